@@ -27,8 +27,8 @@ pub trait Control: fmt::Debug + Send + Sync {
     /// Returns when the control plane last confirmed this process's view.
     fn view_confirmed_at(&self) -> Option<UnixNano>;
 
-    /// Returns whether the view shows no holder for the lease of a journal.
-    fn is_free(&self, log: &Name) -> bool;
+    /// Returns the node that holds the lease of a journal according to the view, which may be outdated.
+    fn holder(&self, log: &Name) -> Option<String>;
 
     /// Requests the lease of a journal, and returns whether this process holds it now.
     async fn acquire(&self, log: &Name) -> bool;
@@ -73,12 +73,8 @@ impl<S: Source> Control for ControlPlane<S> {
         self.following.status().confirmed_at
     }
 
-    fn is_free(&self, log: &Name) -> bool {
-        self.following
-            .view()
-            .load()
-            .holder_of(&log.lease())
-            .is_none()
+    fn holder(&self, log: &Name) -> Option<String> {
+        self.following.view().load().holder_of(&log.lease())
     }
 
     async fn acquire(&self, log: &Name) -> bool {

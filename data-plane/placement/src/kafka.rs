@@ -239,7 +239,8 @@ impl KafkaCluster {
         let works = [Work::Build, Work::Sample, Work::Generate];
         for (work, duty) in works.into_iter().zip(Duty::ALL) {
             for partition in plan::duties(view, duty, node, &state.strays.of(duty)) {
-                let holder = view.holder_of(&duty.lease(partition));
+                let name = self.parts.partitions.name(duty, partition);
+                let holder = self.parts.control.holder(&name);
                 if holder.is_none_or(|holder| holder == node) {
                     wanted.insert(work.on(partition));
                 }

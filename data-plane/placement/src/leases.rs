@@ -12,6 +12,7 @@ use takt_journal::bucket::Name;
 use tokio::time::sleep;
 
 use crate::Control;
+use crate::flaws::Flaw;
 use crate::lifecycle::RETRY;
 
 #[derive(Debug)]
@@ -45,6 +46,9 @@ impl Leases {
     }
 
     pub(crate) async fn release_unclaimed(&self) {
+        if Flaw::KeepLeases.is_on() {
+            return;
+        }
         let claimed = self.claimed.lock().clone();
         self.control.release_others(&claimed).await;
     }
@@ -55,7 +59,9 @@ impl Leases {
         loop {
             sleep(RETRY).await;
             let claimed = self.claimed.lock().clone();
-            let free = claimed.iter().filter(|it| self.control.is_free(it));
+            let free = claimed
+                .iter()
+                .filter(|it| self.control.holder(it).is_none());
             join_all(free.map(|it| self.control.acquire(it))).await;
             self.release_unclaimed().await;
         }

@@ -8,6 +8,7 @@
 
 pub mod bucket;
 mod control;
+pub mod flaws;
 mod flush;
 pub mod kafka;
 mod leases;

@@ -21,6 +21,7 @@ use takt_peers::Tenure;
 use tokio::time::timeout;
 
 use crate::Control;
+use crate::flaws::Flaw;
 
 /// The delay before a failed call to the bucket, Kafka or the control plane is repeated.
 pub(crate) const RETRY: Duration = Duration::from_secs(1);
@@ -95,7 +96,7 @@ impl Lifecycle {
     pub(crate) async fn serve<T>(&self, work: impl Future<Output = T>) -> Result<T, LaneError> {
         tokio::select! {
             biased;
-            () = self.held.lost() => Err(LaneError::Fenced),
+            () = self.held.lost(), if !Flaw::IgnoreFence.is_on() => Err(LaneError::Fenced),
             () = self.tasks.failed() => Err(LaneError::Failed),
             done = work => Ok(done),
         }

@@ -56,7 +56,7 @@ impl BucketCluster {
                     .is_some_and(|own| log.node == own.node && log.began < own.began)
                     && !census.was_answered(&log);
                 let is_due = is_from_earlier_run
-                    || silent >= UNSERVED_FOR && self.parts.control.is_free(&log);
+                    || silent >= UNSERVED_FOR && self.parts.control.holder(&log).is_none();
                 if is_due && busy.len() < self.settings.max_adopted && busy.insert(log.clone()) {
                     adopting.push(async move {
                         if is_from_earlier_run || self.leases.acquire(&log).await {

@@ -15,6 +15,7 @@ use tokio::time::sleep;
 
 use super::{DRAIN_TIMEOUT, Job, KafkaCluster, Work, new_tenure};
 use crate::LaneError;
+use crate::flaws::Flaw;
 use crate::lifecycle::{LaneTasks, Lifecycle};
 
 /// How far back the first metrics generator of a partition starts. The topic may contain days of spans.
@@ -48,8 +49,8 @@ impl KafkaCluster {
             self.state.lock().fenced.remove(name);
             return true;
         }
-        let is_fenced = self.state.lock().fenced.contains(name);
-        !is_fenced && self.view().holder_of(&name.lease()).as_deref() == Some(self.node())
+        let is_fenced = self.state.lock().fenced.contains(name) && !Flaw::TrustStaleView.is_on();
+        !is_fenced && self.parts.control.holder(name).as_deref() == Some(self.node())
     }
 
     /// Fences the previous owner of a partition's checkpoints.

@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout};
 use super::rescue::stop_consumer;
 use super::{KafkaCluster, Work, new_tenure};
 use crate::LaneError;
+use crate::flaws::Flaw;
 use crate::lifecycle::LaneTasks;
 
 /// How often a live store polls the block builder's checkpoints.
@@ -105,8 +106,13 @@ impl KafkaCluster {
                     cuts.apply(&note);
                     may_have_stored_spans |=
                         matches!(note, Note::Stored(..) | Note::Mark(_) | Note::All(_));
-                    if let Note::Stored(tenant, block) = note {
-                        self.parts.lane.kept.tell(tenant, block);
+                    match note {
+                        Note::Stored(tenant, block) => self.parts.lane.kept.tell(tenant, block),
+                        Note::Begun(tenant, cut) if Flaw::DiscardEarly.is_on() => {
+                            cuts.apply(&Note::Stored(tenant, cut.block));
+                            may_have_stored_spans = true;
+                        }
+                        _ => {}
                     }
                 }
             }

@@ -12,6 +12,7 @@ use takt_journal::bucket::{Duty, Name};
 use tokio::time::{Instant, sleep};
 
 use super::{KafkaCluster, plan};
+use crate::flaws::Flaw;
 
 const CHECK_EVERY: Duration = Duration::from_secs(2);
 /// How long a partition keeps its jobs after it last had unread records. More may arrive, and other processes may lag.
@@ -28,6 +29,7 @@ pub(super) struct Strays {
 impl Strays {
     pub(super) fn of(&self, duty: Duty) -> Vec<u32> {
         let strays = self.seen.keys().filter(|(of, _)| *of == duty);
+        let strays = strays.filter(|_| !Flaw::IgnoreStrays.is_on());
         strays.map(|(_, partition)| *partition).collect()
     }
 

@@ -119,22 +119,24 @@ impl Link {
         self.process > 0 && self.bucket.random.lock().random_ratio(rate, 1000)
     }
 
-    /// The way to the bucket, or back. What does not come back has been done all the same.
-    async fn travel(&self) -> Result<()> {
-        if self.process == 0 {
-            return Ok(());
-        }
-        // Long enough, now and then, for a whole log to be taken and ended meanwhile.
+    /// Waits for one message to cross the network, and returns whether it has arrived.
+    pub(crate) async fn transmit(&self) -> bool {
+        // The longest delay is enough for another process to take a whole journal over and end it.
         let longest = match self.happens() {
             true => [2_000, 2_000, 20_000][self.bucket.below(3)],
             false => 40,
         };
         sleep(self.bucket.millis(1..longest)).await;
         self.awake().await;
-        let is_away = Instant::now() < self.bucket.faults.lock().1;
-        match is_away || self.happens() {
-            true => Err(broken("the connection broke")),
-            false => Ok(()),
+        !self.happens()
+    }
+
+    /// Simulates a request to the bucket, or its response. A request whose response is lost has still taken effect.
+    async fn travel(&self) -> Result<()> {
+        let is_available = || Instant::now() >= self.bucket.faults.lock().1;
+        match self.process == 0 || self.transmit().await && is_available() {
+            true => Ok(()),
+            false => Err(broken("the connection broke")),
         }
     }
 

@@ -1,13 +1,17 @@
-//! Processes with their journals in a bucket, under faults. One seed decides everything.
+//! Simulates a cluster under faults, with its journals in a bucket or in Kafka. One seed decides everything.
 //!
-//! Distributor, bucket log, placement, live store, block builder, catalogue and census run as they are shipped, on one thread and a clock that
-//! jumps. They know of each other through a bucket in memory that delays, refuses, loses answers, tells of conflicts that were none, and carries
-//! requests out twice and late. Processes are killed, stopped, put to sleep and cut off, and logs are taken from those that are well.
-//! Leases and greetings are played by `process.rs`; questions are put together from segments and blocks by `run.rs`, not by a frontend.
+//! The shipped distributor, placement, lanes, bucket journal and catalogue run on one thread with a paused clock. The bucket
+//! (`link.rs`) delays and fails requests, loses responses, reports false conflicts, and executes requests twice and late.
+//! Processes are killed, stopped, paused and disconnected, and their journals are fenced while they are healthy.
 //!
-//! `oracle.rs` sees every change of the bucket, and has the invariants J1 to J10. Start reading at `run.rs`.
+//! `process.rs` replaces the control plane, `broker.rs` replaces Kafka, and `run.rs` replaces the query frontend and compaction.
+//! `oracle.rs` sees every change to the bucket, and lists the invariants. Start reading at `run.rs`.
 #![expect(clippy::print_stdout, reason = "a program for the terminal")]
 
+#[cfg(all(debug_assertions, tokio_unstable))]
+mod broker;
+#[cfg(all(debug_assertions, tokio_unstable))]
+mod kafka;
 #[cfg(all(debug_assertions, tokio_unstable))]
 mod link;
 #[cfg(all(debug_assertions, tokio_unstable))]
@@ -19,24 +23,38 @@ mod run;
 
 use std::process::ExitCode;
 
-use clap::Parser;
-use takt_journal::flaws::Flaw;
+use clap::{Parser, ValueEnum};
 
-/// Simulates journals in a bucket under faults.
+/// Simulates clusters with journals in a bucket or in Kafka, under faults.
 #[derive(Debug, Parser)]
 struct Args {
-    /// Runs so many seeds.
+    /// The number of seeds to run for each deployment.
     #[arg(long, default_value_t = 50)]
     seeds: u64,
-    /// The first of them.
+    /// The first seed.
     #[arg(long, default_value_t = 0)]
     first: u64,
-    /// Leaves a rule out on purpose, to see that it is noticed.
-    #[arg(long, value_parser = Flaw::ALL.map(|(name, _)| name))]
+    /// The deployments to simulate.
+    #[arg(long, value_enum, default_values = ["bucket", "kafka"])]
+    deployment: Vec<Deployment>,
+    /// Enables a deliberate fault, to check that the simulation detects it.
+    #[arg(long, value_parser = flaw_names())]
     flaw: Option<String>,
-    /// Says what happens.
+    /// Prints the injected faults and the log of the processes.
     #[arg(long)]
     verbose: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Deployment {
+    Bucket,
+    Kafka,
+}
+
+fn flaw_names() -> Vec<&'static str> {
+    let in_journal = takt_journal::flaws::Flaw::ALL.map(|(name, _)| name);
+    let in_placement = takt_placement::flaws::Flaw::ALL.map(|(name, _)| name);
+    [&in_journal[..], &in_placement[..]].concat()
 }
 
 #[cfg(all(debug_assertions, tokio_unstable))]
@@ -45,17 +63,22 @@ fn main() -> ExitCode {
     if args.verbose {
         tracing_subscriber::fmt().without_time().init();
     }
-    let named = |(name, _): &(&str, Flaw)| args.flaw.as_deref() == Some(name);
-    let flaw = Flaw::ALL.into_iter().find(named).map(|(_, flaw)| flaw);
-    let (mut held, mut all) = (0, oracle::Counts::default());
-    for seed in args.first..args.first.saturating_add(args.seeds) {
-        match run::seed(seed, flaw, args.verbose) {
-            Ok(counts) => (held, all) = (held + 1, all + counts),
-            Err(violation) => println!("seed {seed}: {violation}"),
+    let mut has_failed = false;
+    for deployment in args.deployment {
+        let (mut passed, mut all) = (0, oracle::Counts::default());
+        for seed in args.first..args.first.saturating_add(args.seeds) {
+            match run::seed(deployment, seed, args.flaw.as_deref(), args.verbose) {
+                Ok(counts) => (passed, all) = (passed + 1, all + counts),
+                Err(violation) => println!("{deployment:?}, seed {seed}: {violation}"),
+            }
         }
+        println!(
+            "{deployment:?}: {passed} of {} seeds passed: {all:?}",
+            args.seeds
+        );
+        has_failed |= passed < args.seeds;
     }
-    println!("{held} of {} seeds held: {all:?}", args.seeds);
-    ExitCode::from(u8::from(held < args.seeds))
+    ExitCode::from(u8::from(has_failed))
 }
 
 #[cfg(not(all(debug_assertions, tokio_unstable)))]
@@ -63,10 +86,11 @@ fn main() -> ExitCode {
     let Args {
         seeds,
         first,
+        deployment,
         flaw,
         verbose,
     } = Args::parse();
-    let _unused = (seeds, first, flaw, verbose);
+    let _unused = (seeds, first, deployment, flaw, verbose);
     println!(
         "a seed decides everything only with debug assertions and `--cfg tokio_unstable`: use `make sim-journal`"
     );

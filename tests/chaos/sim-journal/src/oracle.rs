@@ -1,17 +1,21 @@
-//! What must hold. It remembers everything that was ever stored, also what is deleted since.
+//! The invariants. The oracle remembers everything that was ever stored, including the objects that were deleted since.
 //!
-//! | | always |
-//! |---|---|
-//! | J1 | an acknowledged span is in an entry or in a block |
-//! | J2 | the numbers of a log are dense, and after a fence there is no entry of an earlier writer |
-//! | J3 | the mark passes a record, and its entry is deleted, only when each of its spans is in a stored block |
-//! | J4 | fences, ends and voids stay |
-//! | J5 | a block exists only if its cut was noted first; a void never becomes a block |
-//! | J6 | once all logs have ended, each acknowledged span is in exactly one block, and no other in two |
-//! | J7 | no merge takes a block that a replay may still look for |
-//! | J8 | what was acknowledged before a question came is found by it, or the answer says what is missing |
-//! | J9 | after the faults end, every log of a process that is gone ends in time |
-//! | J10 | records that wait, those kept for readers, and lanes of others stay within their bounds |
+//! With Kafka, the journals in the bucket contain only checkpoints, and their marks refer to the records of a partition.
+//!
+//! | | Invariant | Deployment |
+//! |---|---|---|
+//! | J1 | An acknowledged span is in a journal entry or a Kafka partition | both |
+//! | J2 | Entry numbers have no gaps, and no entry of an earlier writer follows a fence | both |
+//! | J3 | The mark passes a record, and its entry is deleted, only when all its spans are in stored blocks | both |
+//! | J4 | Fences, end entries and voids are never deleted | both |
+//! | J5 | A block exists only if a checkpoint announced it, and a void never becomes a block | both |
+//! | J6 | At the end, each acknowledged span is in exactly one block, and no other span is in two | both |
+//! | J7 | Compaction merges no block that a replay may still look for | both |
+//! | J8 | A query finds every span acknowledged before it, in memory or in a block, or its result is partial | both |
+//! | J9 | After the faults end, the journals of stopped processes end in time | bucket |
+//! | J10 | Queued records, cached records and the number of lanes stay within their limits | both |
+//! | J11 | After the faults end, all spans reach blocks in time, each partition in the ring has one builder, and only builders hold leases | Kafka |
+//! | J12 | A process that knows that it is fenced takes the partition back only after a new grant of the lease | Kafka |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -25,7 +29,7 @@ use object_store::path::Path;
 use parking_lot::{Mutex, MutexGuard};
 use takt_block::Meta;
 use takt_journal::bucket::{Entry, Head, Kind, Name};
-use takt_journal::{Cuts, Topic};
+use takt_journal::{Cuts, Record, Topic};
 use takt_model::BlockId;
 use takt_store::Store;
 use takt_trace::SpanColumns;
@@ -91,7 +95,7 @@ pub(crate) struct Known {
     pub(crate) blocks: BTreeMap<BlockId, (Vec<Span>, usize)>,
     /// By name and topic.
     logs: BTreeMap<(String, String), Log>,
-    in_entries: BTreeSet<Span>,
+    in_journals: BTreeSet<Span>,
     in_blocks: BTreeSet<Span>,
     noted: BTreeSet<BlockId>,
     voids: BTreeSet<Path>,
@@ -101,6 +105,8 @@ pub(crate) struct Known {
 #[derive(Debug, Default)]
 struct Log {
     entries: Vec<Created>,
+    /// The spans in the Kafka partition whose checkpoints this journal contains, with their offsets.
+    produced: Vec<(u64, Span)>,
     cuts: Cuts,
 }
 
@@ -115,6 +121,18 @@ fn entry_at(path: &Path) -> Option<((String, String), usize)> {
         }
         _ => None,
     }
+}
+
+/// Returns the spans of a record, each with the record's offset.
+fn spans_in(record: &Record) -> Vec<(u64, Span)> {
+    let mut spans = Vec::new();
+    let scanned = scan(&record.body, |span| {
+        let id = span.span_id.map(|id| u64::from_be_bytes(id.0));
+        spans.extend(id.map(|id| (record.offset.0, id)));
+        true
+    });
+    scanned.expect("the simulation sends only valid requests");
+    spans
 }
 
 pub(crate) fn spans_of(columns: &SpanColumns) -> Vec<Span> {
@@ -206,12 +224,27 @@ impl Known {
     }
 
     pub(crate) fn acknowledge(&mut self, spans: &[Span]) {
-        let is_kept = spans.iter().all(|span| self.in_entries.contains(span));
+        let is_kept = spans.iter().all(|span| self.in_journals.contains(span));
         self.holds(1, is_kept, || {
             format!("{spans:?} are acknowledged and stored nowhere")
         });
         self.counts.acknowledged += spans.len();
         self.acknowledged.extend(spans);
+    }
+
+    /// Records an append to the Kafka partition whose checkpoints are in `journal`.
+    pub(crate) fn produced(&mut self, journal: &Name, record: &Record) {
+        let (key, spans) = (
+            (journal.to_string(), Topic::SPANS.0.into()),
+            spans_in(record),
+        );
+        self.in_journals.extend(spans.iter().map(|(_, span)| span));
+        self.logs.entry(key).or_default().produced.extend(spans);
+    }
+
+    /// Counts the spans that are in a journal and in no block.
+    pub(crate) fn unstored(&self) -> usize {
+        self.in_journals.difference(&self.in_blocks).count()
     }
 
     fn entry(&mut self, by: usize, of: (String, String), number: usize, entry: &Entry) {
@@ -231,17 +264,9 @@ impl Known {
                 last.kind != Kind::End && (is_fence || *writer == by)
             });
             self.holds(2, follows && number == log.entries.len(), wrong);
-            let mut spans = Vec::new();
-            for record in entry.records().unwrap_or_default() {
-                let _ours = scan(&record.body, |span| {
-                    spans.extend(
-                        span.span_id
-                            .map(|id| (record.offset.0, u64::from_be_bytes(id.0))),
-                    );
-                    true
-                });
-            }
-            self.in_entries.extend(spans.iter().map(|(_, span)| span));
+            let records = entry.records().unwrap_or_default();
+            let spans: Vec<_> = records.iter().flat_map(spans_in).collect();
+            self.in_journals.extend(spans.iter().map(|(_, span)| span));
             for note in entry.notes().unwrap_or_default() {
                 log.cuts.apply(&note);
                 self.noted
@@ -257,6 +282,7 @@ impl Known {
                 .entries
                 .iter()
                 .flat_map(|(.., spans)| spans)
+                .chain(&log.produced)
                 .filter(|(offset, _)| *offset < mark);
             let left = passed.find(|(_, span)| !self.in_blocks.contains(span));
             self.holds(3, left.is_none(), || {

@@ -1,8 +1,9 @@
-//! One process: the parts that are shipped, and stand-ins for leases and greetings.
+//! One simulated process: the shipped components, and replacements for the control plane and for greetings between processes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -14,27 +15,39 @@ use takt_kit::{Clock, Tasks};
 use takt_lane::{LaneSettings, Lanes, builder};
 use takt_meter::Meter;
 use takt_model::UnixNano;
-use takt_peers::{Census, GREET_EVERY, Identity, Journals, Peers};
+use takt_peers::{Census, GREET_EVERY, Identity, Journals, Losses, Partitions, Peers};
 use takt_placement::bucket::{self as placement, BucketCluster};
 use takt_placement::{Control, Placement};
 use takt_store::{Catalogue, Store, catalogue};
 use takt_wire::takt::control::v1::PartitionReport;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
+use crate::Deployment;
+use crate::broker::{PARTITIONS, Partition};
 use crate::link::{Bucket, Life, Link};
 
+/// The control plane ends the leases of a process after this time without a heartbeat.
 pub(crate) const LOST_AFTER: Duration = Duration::from_secs(9);
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) const MAX_LANES: usize = 2;
-/// Small, so that they are reached.
+pub(crate) const MAX_REQUEST_BYTES: usize = 1 << 20;
+// These limits are small, so that a run reaches them.
 pub(crate) const QUEUE_BYTES: usize = 1500;
 pub(crate) const CACHE_BYTES: usize = 600;
+const CHECKPOINTS_KEPT: u64 = 8;
 
+/// The state that all processes share.
 #[derive(Debug)]
 pub(crate) struct World {
+    pub(crate) deployment: Deployment,
     pub(crate) bucket: Arc<Bucket>,
     pub(crate) began: Instant,
     pub(crate) processes: Mutex<Vec<Arc<Process>>>,
-    pub(crate) leases: Mutex<BTreeMap<Name, usize>>,
+    /// The number of the process that was last granted each lease.
+    leases: Mutex<BTreeMap<Name, usize>>,
+    pub(crate) partitions: [Arc<Partition>; PARTITIONS as usize],
+    /// The ring consists of the partitions below this number.
+    pub(crate) ring_size: Mutex<u32>,
 }
 
 impl Clock for World {
@@ -47,20 +60,38 @@ impl Clock for World {
 pub(crate) struct Process {
     pub(crate) node: String,
     pub(crate) link: Link,
-    pub(crate) census: Census,
+    pub(crate) journals: Journals,
     pub(crate) catalogue: Catalogue,
     pub(crate) metrics: takt_journal::Metrics,
     /// Set when the process has started.
     pub(crate) serving: Mutex<Option<(Lanes, Arc<Distributor>)>>,
-    /// Until then it reaches nothing but the bucket.
+    /// Until this time, the process reaches only the bucket and Kafka.
     pub(crate) cut_off: Mutex<Instant>,
-    /// When the control plane last heard it.
-    heard: Mutex<Instant>,
-    /// Stopped, it ends its logs.
+    last_heartbeat: Mutex<Instant>,
+    /// The view as of the last heartbeat. With a bucket it stays empty, so every span stays in the process that receives it.
+    pub(crate) view: ViewHandle,
+    /// The lease holders as of the last heartbeat.
+    lease_holders: Mutex<BTreeMap<Name, String>>,
+    /// The partitions that this process has opened as their owner since their lease was last granted to it, and whether it has
+    /// learned since then that it is fenced.
+    pub(crate) owned_since_grant: Mutex<BTreeMap<Name, Arc<AtomicBool>>>,
+    /// Stopping these tasks shuts the process down gracefully.
     pub(crate) tasks: Tasks,
 }
 
 impl World {
+    pub(crate) fn new(deployment: Deployment, seed: u64) -> Arc<Self> {
+        Arc::new(Self {
+            deployment,
+            bucket: Arc::new(Bucket::new(seed)),
+            began: Instant::now(),
+            processes: Mutex::default(),
+            leases: Mutex::default(),
+            partitions: Default::default(),
+            ring_size: Mutex::new(PARTITIONS),
+        })
+    }
+
     pub(crate) fn catalogue(self: &Arc<Self>, link: &Link, prefix: &str) -> Catalogue {
         let metrics = takt_store::Metrics::default;
         let store = Store::over(Arc::new(link.clone()), prefix.into(), 0, metrics());
@@ -72,11 +103,15 @@ impl World {
         )
     }
 
-    pub(crate) fn journal(link: &Link, metrics: takt_journal::Metrics) -> bucket::Bucket {
+    pub(crate) fn journal(&self, link: &Link, metrics: takt_journal::Metrics) -> bucket::Bucket {
         let settings = bucket::Settings {
             entry_bytes: QUEUE_BYTES / 2,
             queue_bytes: QUEUE_BYTES,
             cache_bytes: CACHE_BYTES,
+            notes_kept: match self.deployment {
+                Deployment::Bucket => 0,
+                Deployment::Kafka => CHECKPOINTS_KEPT,
+            },
             ..bucket::Settings::default()
         };
         bucket::Bucket::new(Arc::new(link.clone()), "journal".into(), settings, metrics)
@@ -90,180 +125,261 @@ impl World {
             .collect()
     }
 
+    /// Returns the processes that the control plane considers alive. A restart replaces the node's earlier process.
+    pub(crate) fn members(&self) -> Vec<Arc<Process>> {
+        let all = self.processes.lock();
+        let newest: BTreeMap<_, _> = all.iter().map(|it| (&it.node, it)).collect();
+        let newest = newest.into_values();
+        let alive = newest.filter(|it| it.last_heartbeat.lock().elapsed() < LOST_AFTER);
+        alive.cloned().collect()
+    }
+
+    /// Returns the node that holds each valid lease.
+    pub(crate) fn lease_holders(&self) -> BTreeMap<Name, String> {
+        let (members, leases) = (self.members(), self.leases.lock());
+        let valid = leases.iter().filter_map(|(journal, holder)| {
+            let member = members.iter().find(|it| it.link.process == *holder)?;
+            Some((journal.clone(), member.node.clone()))
+        });
+        valid.collect()
+    }
+
     pub(crate) fn start(self: &Arc<Self>, node: String) {
         let link = Link::new(&self.bucket, self.processes.lock().len() + 1);
-        let (catalogue, metrics) = (
-            self.catalogue(&link, "blocks"),
-            takt_journal::Metrics::default(),
+        let (metrics, view) = (takt_journal::Metrics::default(), ViewHandle::default());
+        let catalogue = self.catalogue(&link, "blocks");
+        let (bucket, catalogues) = (
+            self.journal(&link, metrics.clone()),
+            vec![catalogue.clone()],
         );
+        let journals = match self.deployment {
+            Deployment::Bucket => Journals::Bucket(Census::new(bucket, catalogues)),
+            Deployment::Kafka => {
+                let losses = Losses::new(Arc::new(link.clone()), "losses".into(), None);
+                let (topic, view) = (crate::kafka::TOPIC.to_owned(), view.clone());
+                Journals::Kafka(Partitions::new(topic, bucket, losses, view, catalogues))
+            }
+        };
         let process = Arc::new(Process {
-            census: Census::new(
-                Self::journal(&link, metrics.clone()),
-                vec![catalogue.clone()],
-            ),
             node,
             link,
+            journals,
             catalogue,
             metrics,
             serving: Mutex::default(),
             cut_off: Mutex::new(Instant::now()),
-            heard: Mutex::new(Instant::now()),
+            last_heartbeat: Mutex::new(Instant::now()),
+            view,
+            lease_holders: Mutex::default(),
+            owned_since_grant: Mutex::default(),
             tasks: Tasks::default(),
         });
         self.processes.lock().push(Arc::clone(&process));
-        let this = Neighbourhood(Arc::clone(self), process);
-        self.bucket.tasks.spawn("process", async move {
-            let mut life = this.1.link.life.subscribe();
-            tokio::select! {
-                biased;
-                _ = life.wait_for(|life| *life == Life::Dead) => {}
-                () = this.greet() => {}
-                () = this.tend() => {}
-                () = Box::pin(this.serve()) => {}
-            }
-            this.1.link.life.send_replace(Life::Dead);
-            Ok::<_, Infallible>(())
-        });
+        let world = Arc::clone(self);
+        let environment = Environment { world, process };
+        self.bucket.tasks.spawn("process", environment.run());
     }
 }
 
 impl Process {
-    /// Returns peers that know no other process, so every span stays in the process that receives it.
-    fn peers(&self, journals: Journals) -> Peers {
+    /// Returns peers that know no other process.
+    pub(crate) fn peers(&self) -> Peers {
         let own = Identity {
             node: self.node.clone(),
             zone: String::new(),
             address: self.node.clone(),
         };
         let (view, dial) = (ViewHandle::default(), Box::new(|_: &str| None));
+        let journals = self.journals.clone();
         Peers::new(own, view, journals, dial, &mut Registry::default())
     }
 
     pub(crate) fn is_connected(&self) -> bool {
         self.link.is(Life::Awake) && Instant::now() >= *self.cut_off.lock()
     }
-}
 
-/// A process among the others.
-#[derive(Clone)]
-struct Neighbourhood(Arc<World>, Arc<Process>);
+    /// Returns the lanes and the distributor, if the process has started and is awake.
+    pub(crate) fn serving(&self) -> Option<(Lanes, Arc<Distributor>)> {
+        let serving = self.serving.lock().clone();
+        serving.filter(|_| self.link.is(Life::Awake))
+    }
 
-impl std::fmt::Debug for Neighbourhood {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.1.node)
+    /// Returns whether this process appends new spans to a journal.
+    pub(crate) fn appends_to(&self, journal: &Name) -> bool {
+        let own = self.serving().and_then(|(lanes, _)| lanes.own());
+        own.is_some_and(|own| own.tenure.as_ref().is_some_and(|it| it.log == *journal))
     }
 }
 
-impl Neighbourhood {
-    async fn serve(&self) {
-        let Self(world, process) = self;
-        let lane = LaneSettings {
-            live: takt_live::Settings {
-                trace_idle: Duration::from_secs(1),
-                max_trace_age: Duration::from_secs(9),
-                ..takt_live::Settings::default()
-            },
-            builder: builder::Settings {
-                max_block_age: Duration::from_secs(4),
-                check_period: Duration::from_secs(1),
-                write_bytes: 64 << 20,
-                set_aside: "/nonexistent".into(),
-            },
+pub(crate) fn lane_settings() -> takt_lane::Settings {
+    let lane = LaneSettings {
+        live: takt_live::Settings {
+            trace_idle: Duration::from_secs(1),
+            max_trace_age: Duration::from_secs(9),
+            ..takt_live::Settings::default()
+        },
+        builder: builder::Settings {
+            max_block_age: Duration::from_secs(4),
+            check_period: Duration::from_secs(1),
+            write_bytes: 64 << 20,
+            set_aside: "/nonexistent".into(),
+        },
+    };
+    takt_lane::Settings {
+        kept: lane.clone(),
+        dropped: lane,
+        sampler: takt_sampling::Settings {
+            wait: Duration::from_secs(1),
+            longest_wait: Duration::from_secs(120),
+            most_bytes: 1 << 20,
+            remembered: Duration::from_secs(60),
+        },
+        learned: None,
+    }
+}
+
+/// Connects one process to the simulated control plane and to Kafka.
+#[derive(Clone)]
+pub(crate) struct Environment {
+    pub(crate) world: Arc<World>,
+    pub(crate) process: Arc<Process>,
+}
+
+impl std::fmt::Debug for Environment {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.process.node)
+    }
+}
+
+impl Environment {
+    /// Runs the process until it is killed or has shut down.
+    async fn run(self) -> Result<(), Infallible> {
+        let (life, tasks) = (&self.process.link.life, self.process.tasks.child());
+        let serve = async {
+            match &self.process.journals {
+                Journals::Bucket(census) => self.serve_bucket(census, &tasks).await,
+                Journals::Kafka(partitions) => self.serve_partitions(partitions, &tasks).await,
+            }
         };
+        let mut changes = life.subscribe();
+        tokio::select! {
+            biased;
+            _ = changes.wait_for(|life| *life == Life::Dead) => {}
+            () = self.send_heartbeats() => {}
+            () = Box::pin(serve) => {}
+        }
+        life.send_replace(Life::Dead);
+        // The remaining tasks have no effect, because the requests of a dead process never arrive.
+        tasks.stop();
+        Ok(())
+    }
+
+    pub(crate) fn lane_parts(&self) -> takt_lane::Parts {
+        let Self { world, process } = self;
+        takt_lane::Parts {
+            kept: process.catalogue.clone(),
+            dropped: world.catalogue(&process.link, "dropped"),
+            view: process.view.clone(),
+            clock: world.clone(),
+            metrics: takt_lane::Metrics::default(),
+        }
+    }
+
+    pub(crate) fn start_distributor(&self, placement: Placement) {
+        let (lanes, view) = (placement.local_lanes().clone(), self.process.view.clone());
+        let (clock, registry) = (self.world.clone(), &mut Registry::default());
+        let distributor = Distributor::new(placement, view, clock, registry);
+        *self.process.serving.lock() = Some((lanes, Arc::new(distributor)));
+    }
+
+    async fn serve_bucket(&self, census: &Census, tasks: &Tasks) {
         let settings = placement::Settings {
             max_adopted: MAX_LANES,
-            max_request_bytes: bucket::Settings::default().max_record_bytes,
-            lane: takt_lane::Settings {
-                kept: lane.clone(),
-                dropped: lane,
-                sampler: takt_sampling::Settings {
-                    wait: Duration::from_secs(1),
-                    longest_wait: Duration::from_secs(120),
-                    most_bytes: 1 << 20,
-                    remembered: Duration::from_secs(60),
-                },
-                learned: None,
-            },
+            max_request_bytes: MAX_REQUEST_BYTES,
+            lane: lane_settings(),
         };
         let parts = placement::Parts {
-            peers: process.peers(Journals::Bucket(process.census.clone())),
-            census: process.census.clone(),
+            peers: self.process.peers(),
+            census: census.clone(),
             control: Arc::new(self.clone()),
-            lane: takt_lane::Parts {
-                kept: process.catalogue.clone(),
-                dropped: world.catalogue(&process.link, "dropped"),
-                view: ViewHandle::default(),
-                clock: world.clone(),
-                metrics: takt_lane::Metrics::default(),
-            },
+            lane: self.lane_parts(),
             spool: None,
             generators: None,
             meters: takt_meter::Metrics::default(),
             metrics: placement::Metrics::default(),
         };
         let cluster = BucketCluster::new(settings, parts);
-        let distributor = Distributor::new(
-            Placement::Bucket(Arc::clone(&cluster)),
-            ViewHandle::default(),
-            world.clone(),
-            &mut Registry::default(),
-        );
-        *process.serving.lock() = Some((cluster.lanes().clone(), Arc::new(distributor)));
-        let kept = Box::pin(cluster.run(process.tasks.clone())).await;
-        world
-            .bucket
-            .oracle
+        self.start_distributor(Placement::Bucket(Arc::clone(&cluster)));
+        let result = tokio::select! {
+            biased;
+            never = self.update(census) => match never {},
+            result = Box::pin(cluster.run(tasks.clone())) => result,
+        };
+        let oracle = &self.world.bucket.oracle;
+        oracle
             .known()
-            .holds(9, kept.is_ok(), || format!("{kept:?}"));
+            .holds(9, result.is_ok(), || format!("{result:?}"));
     }
 
-    async fn greet(&self) {
+    async fn update(&self, census: &Census) -> Infallible {
         loop {
-            self.tell();
-            sleep(GREET_EVERY).await;
-        }
-    }
-
-    async fn tend(&self) {
-        loop {
-            self.1.link.awake().await;
-            self.1.census.tend().await;
+            self.process.link.awake().await;
+            census.tend().await;
             sleep(GREET_EVERY / 2).await;
         }
     }
 
-    /// Whether all have heard it.
-    fn tell(&self) -> bool {
-        let Self(world, own) = self;
-        let others = world
-            .living()
-            .into_iter()
-            .filter(|it| !Arc::ptr_eq(it, own));
-        let (reached, not): (Vec<_>, Vec<_>) =
-            others.partition(|it| own.is_connected() && it.is_connected());
-        for other in reached {
-            other.census.heard(&own.census.held());
-            own.census.heard(&other.census.held());
+    async fn send_heartbeats(&self) {
+        let Self { world, process } = self;
+        loop {
+            if process.is_connected() {
+                *process.last_heartbeat.lock() = Instant::now();
+                *process.lease_holders.lock() = world.lease_holders();
+                if world.deployment == Deployment::Kafka {
+                    process.view.publish(world.view());
+                }
+            }
+            self.greet();
+            sleep(GREET_EVERY).await;
         }
-        if own.is_connected() {
-            *own.heard.lock() = Instant::now();
-        }
-        not.is_empty()
     }
 
-    fn holder(&self, log: &Name) -> Option<usize> {
-        let holder = *self.0.leases.lock().get(log)?;
-        let heard = *self.0.processes.lock()[holder - 1].heard.lock();
-        (heard.elapsed() < LOST_AFTER).then_some(holder)
+    /// Exchanges the lists of served journals with the other processes. Returns whether it has reached all of them.
+    fn greet(&self) -> bool {
+        let (own, mut others) = (&self.process, self.world.living());
+        others.retain(|it| !Arc::ptr_eq(it, own));
+        let is_reached = |other: &Arc<Process>| own.is_connected() && other.is_connected();
+        for other in others.iter().filter(|it| is_reached(it)) {
+            if let (Journals::Bucket(own), Journals::Bucket(other)) =
+                (&own.journals, &other.journals)
+            {
+                other.heard(&own.held());
+                own.heard(&other.held());
+            }
+        }
+        others.iter().all(is_reached)
+    }
+
+    /// Grants a lease to this process, unless another one holds it.
+    fn grant(&self, journal: &Name) -> bool {
+        let Self { world, process } = self;
+        let holder = world.lease_holders().remove(journal);
+        let is_granted = process.is_connected() && holder.is_none_or(|it| it == process.node);
+        if is_granted {
+            let number = process.link.process;
+            world.leases.lock().insert(journal.clone(), number);
+            process.owned_since_grant.lock().remove(journal);
+        }
+        is_granted
     }
 }
 
 #[async_trait::async_trait]
-impl Control for Neighbourhood {
+impl Control for Environment {
     async fn announce(&self, _: &Peers) {
-        // As long as a greeting is waited for; whoever wakes up meanwhile answers it.
+        // A real greeting times out after three seconds. A process that wakes up in that time still responds.
         for _ in 0..300 {
-            if self.tell() {
+            if self.greet() {
                 return;
             }
             sleep(Duration::from_millis(10)).await;
@@ -271,30 +387,24 @@ impl Control for Neighbourhood {
     }
 
     fn view_confirmed_at(&self) -> Option<UnixNano> {
-        Some(self.0.now().minus(self.1.heard.lock().elapsed()))
+        let age = self.process.last_heartbeat.lock().elapsed();
+        Some(self.world.now().minus(age))
     }
 
-    fn is_free(&self, log: &Name) -> bool {
-        self.holder(log).is_none()
+    fn holder(&self, log: &Name) -> Option<String> {
+        self.process.lease_holders.lock().get(log).cloned()
     }
 
     async fn acquire(&self, log: &Name) -> bool {
-        let own = self.1.link.process;
-        let may = self.1.is_connected() && self.holder(log).is_none_or(|it| it == own);
-        if may {
-            self.0.leases.lock().insert(log.clone(), own);
-        }
-        may
+        let link = &self.process.link;
+        let call = async { link.transmit().await && self.grant(log) && link.transmit().await };
+        timeout(CALL_TIMEOUT, call).await == Ok(true)
     }
 
     async fn release_others(&self, kept: &BTreeSet<Name>) {
-        let is_done =
-            |log: &Name, holder: usize| holder == self.1.link.process && !kept.contains(log);
-        if self.1.is_connected() {
-            self.0
-                .leases
-                .lock()
-                .retain(|log, holder| !is_done(log, *holder));
+        if self.process.is_connected() {
+            let (own, mut leases) = (self.process.link.process, self.world.leases.lock());
+            leases.retain(|log, holder| *holder != own || kept.contains(log));
         }
     }
 
@@ -303,6 +413,6 @@ impl Control for Neighbourhood {
     fn report_usage(&self, _: Meter, _: &Tasks) {}
 
     async fn report_remaining_usage(&self, _: &Meter) -> bool {
-        self.1.is_connected()
+        self.process.is_connected()
     }
 }

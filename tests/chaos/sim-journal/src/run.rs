@@ -1,6 +1,6 @@
-//! One seed: spans come, questions are asked, blocks merged and things go wrong; then all is well again, and everything must be there once.
+//! One run: it sends spans, queries them, merges blocks and injects faults. After the faults end, every span must be stored once.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,48 +8,50 @@ use std::time::Duration;
 use bytes::Bytes;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::{self as otlp, ResourceSpans, ScopeSpans};
-use parking_lot::Mutex;
 use prost::Message as _;
 use takt_block::{Meta, Spec};
 use takt_journal::bucket::Name;
-use takt_journal::flaws::{self, Flaw};
 use takt_journal::{LogId, Logs as _, Offset, Topic};
 use takt_kit::Clock as _;
 use takt_model::{BlockId, TenantId};
+use takt_peers::{Census, Journals, Partitions, Tenure};
 use takt_store::{Catalogue, News};
 use takt_trace::reorder;
 use tokio::runtime::{Builder, RngSeed};
 use tokio::time::{Instant, sleep};
 
+use crate::Deployment;
+use crate::broker::{PARTITIONS, WRITE_TIMEOUT};
 use crate::link::{Bucket, Life, Link};
 use crate::oracle::{Counts, Span, Violation, spans_of};
 use crate::process::{CACHE_BYTES, LOST_AFTER, MAX_LANES, Process, QUEUE_BYTES, World};
 
 const FAULTS_FOR: Duration = Duration::from_secs(40);
-/// Beside the time until a process is lost: for requests that are still on their way, and for logs that wait for a free lane.
-const READ_WITHIN: Duration = Duration::from_secs(75);
+/// The time to recover after the leases have expired. Late requests may still arrive, and journals may wait for a free lane.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(75);
 const MOST_PROCESSES: usize = 4;
 
-/// What happened in a run in which everything held.
-pub(crate) fn seed(seed: u64, flaw: Option<Flaw>, is_verbose: bool) -> Result<Counts, Violation> {
+/// Runs one seed, with the flaw of the given name. Returns the first violated invariant, if there is one.
+pub(crate) fn seed(
+    deployment: Deployment,
+    seed: u64,
+    flaw: Option<&str>,
+    is_verbose: bool,
+) -> Result<Counts, Violation> {
     takt_kit::simulation::begin(seed);
-    flaws::set(flaw);
+    takt_journal::flaws::set(named(&takt_journal::flaws::Flaw::ALL, flaw));
+    takt_placement::flaws::set(named(&takt_placement::flaws::Flaw::ALL, flaw));
     let mut runtime = Builder::new_current_thread();
     let runtime = runtime.enable_time().start_paused(true);
     let runtime = runtime
         .rng_seed(RngSeed::from_bytes(&seed.to_le_bytes()))
         .build();
     runtime.expect("a runtime without threads").block_on(async {
-        let world = Arc::new(World {
-            bucket: Arc::new(Bucket::new(seed)),
-            began: Instant::now(),
-            processes: Mutex::default(),
-            leases: Mutex::default(),
-        });
+        let world = World::new(deployment, seed);
         let own = Link::new(&world.bucket, 0);
         let run = Run {
             catalogue: world.catalogue(&own, "blocks"),
-            journal: World::journal(&own, takt_journal::Metrics::default()),
+            journal: world.journal(&own, takt_journal::Metrics::default()),
             world,
             questions: Arc::default(),
             is_verbose,
@@ -64,6 +66,20 @@ pub(crate) fn seed(seed: u64, flaw: Option<Flaw>, is_verbose: bool) -> Result<Co
         let known = run.world.bucket.oracle.known();
         known.violation.clone().map_or(Ok(known.counts), Err)
     })
+}
+
+fn named<F: Copy>(flaws: &[(&str, F)], name: Option<&str>) -> Option<F> {
+    let found = flaws.iter().find(|(it, _)| Some(*it) == name);
+    found.map(|(_, flaw)| *flaw)
+}
+
+/// The response of one lane to a query.
+#[derive(Clone)]
+struct Response {
+    tenure: Tenure,
+    /// Whether the lane had read its journal to the end.
+    is_read: bool,
+    spans: Vec<Span>,
 }
 
 #[derive(Clone)]
@@ -117,10 +133,37 @@ impl Run {
             *process.cut_off.lock() = Instant::now();
         }
         self.world.start("last".to_owned());
-        self.until_ended(|log| !self.world.living().iter().any(|it| it.has_begun(log)))
+        match self.world.deployment {
+            Deployment::Bucket => self.check_journals_end().await,
+            Deployment::Kafka => self.check_partitions_settle().await,
+        }
+        self.check_blocks().await;
+    }
+
+    async fn check_journals_end(&self) {
+        self.until_ended(|log| !self.world.living().iter().any(|it| it.appends_to(log)))
             .await;
         self.clone().ask().await;
-        // Two that stop at once may each leave what the other had begun to take.
+        self.stop_all().await;
+        // Two processes that stop together may each leave a journal that the other had begun to take over.
+        self.world.start("heir".to_owned());
+        self.until_ended(|log| log.node != "heir").await;
+    }
+
+    async fn check_partitions_settle(&self) {
+        // Appends that are in flight may still succeed.
+        sleep(WRITE_TIMEOUT).await;
+        self.eventually(11, async || self.world.unsettled_partitions())
+            .await;
+        self.clone().ask().await;
+        self.stop_all().await;
+        let leases = self.world.lease_holders();
+        self.holds(11, leases.is_empty(), || {
+            format!("{leases:?} are not released at shutdown")
+        });
+    }
+
+    async fn stop_all(&self) {
         self.world.living().iter().for_each(|it| it.tasks.stop());
         for _ in 0..60 {
             if self.world.living().is_empty() {
@@ -128,18 +171,23 @@ impl Run {
             }
             sleep(Duration::from_secs(1)).await;
         }
-        self.world.start("heir".to_owned());
-        self.until_ended(|log| log.node != "heir").await;
-        self.check_blocks().await;
     }
 
     async fn until_ended(&self, is_gone: impl Fn(&Name) -> bool) {
-        let deadline = Instant::now() + LOST_AFTER + READ_WITHIN;
-        loop {
+        let still_open = async || {
             let mut open = self.journal.open().await.unwrap_or_default();
             open.retain(&is_gone);
-            if open.is_empty() || Instant::now() >= deadline {
-                return self.holds(9, open.is_empty(), || format!("{open:?} have not ended"));
+            (!open.is_empty()).then(|| format!("{open:?} have not ended"))
+        };
+        self.eventually(9, still_open).await;
+    }
+
+    /// Waits until `problem` returns `None`. The invariant `id` is violated if that takes too long.
+    async fn eventually(&self, id: u8, problem: impl AsyncFn() -> Option<String>) {
+        let deadline = Instant::now() + LOST_AFTER + RECOVERY_TIMEOUT;
+        while let Some(problem) = problem().await {
+            if Instant::now() >= deadline {
+                return self.holds(id, false, || problem);
             }
             sleep(Duration::from_millis(500)).await;
             self.check_bounds();
@@ -196,13 +244,13 @@ impl Run {
                 let open = Vec::from_iter(self.journal.open().await.unwrap_or_default());
                 if let Some(log) = self.pick(&open) {
                     let link = Link::new(&self.world.bucket, usize::MAX);
-                    let journal = World::journal(&link, takt_journal::Metrics::default());
+                    let journal = self.world.journal(&link, takt_journal::Metrics::default());
                     let held = journal.take_over(log, "stranger", &bucket.tasks);
                     self.spawn(async move { drop(held.take(Topic::SPANS).await) });
                 }
             }
             _ if living.iter().all(|it| it.node != node) => self.world.start(node),
-            _ => {}
+            _ => self.world.resize_ring(),
         }
     }
 
@@ -220,12 +268,11 @@ impl Run {
         }
     }
 
-    /// As a frontend does it: all who answer, then the census, then blocks.
+    /// Runs a query like a frontend: it reads the lanes of all reachable processes, and then the blocks.
     async fn answer(&self, frontend: Arc<Process>, living: Vec<Arc<Process>>) {
         let tenant = TenantId::single();
         let mut wanted = self.bucket().oracle.known().acknowledged.clone();
-        let (mut answered, mut news) = (Vec::new(), News::default());
-        let mut found: Vec<(Name, Vec<Span>)> = Vec::new();
+        let (mut responses, mut news) = (Vec::new(), News::default());
         for process in living {
             let is_reached = Arc::ptr_eq(&process, &frontend)
                 || process.is_connected() && frontend.is_connected();
@@ -233,17 +280,14 @@ impl Run {
                 continue;
             };
             for lane in lanes.all() {
-                let Some(tenure) = lane.tenure.clone() else {
-                    continue;
-                };
                 let is_read = lane.live.catch_up(Duration::from_millis(250)).await;
                 let segments = lane.live.segments(&tenant);
-                found.extend(
-                    segments
-                        .iter()
-                        .map(|it| (tenure.log.clone(), spans_of(it.columns()))),
-                );
-                answered.push((tenure, is_read));
+                let spans = segments.iter().flat_map(|it| spans_of(it.columns()));
+                responses.push(Response {
+                    tenure: lane.tenure.clone().expect("lanes in a cluster have one"),
+                    is_read,
+                    spans: spans.collect(),
+                });
             }
             let told = process.catalogue.news(&tenant);
             news.blocks.extend(told.blocks);
@@ -251,44 +295,45 @@ impl Run {
             sleep(self.bucket().millis(0..100)).await;
         }
         news.changes = news.changes.max(self.catalogue.news(&tenant).changes);
-        let account = frontend.census.account(Topic::SPANS, &answered).await;
-        let listed = frontend.catalogue.blocks_with(&tenant, &news).await;
-        let is_read = |log: &Name| {
-            account.ended.contains(log) || answered.iter().any(|(it, is)| *is && it.log == *log)
+        let responses = match &frontend.journals {
+            Journals::Bucket(census) => of_open_journals(census, responses).await,
+            Journals::Kafka(partitions) => self.one_per_partition(partitions, &responses),
         };
-        let is_whole = account.missing.is_empty()
-            && !account.is_unsure
-            && answered.iter().all(|(it, _)| is_read(&it.log));
+        let listed = frontend.catalogue.blocks_with(&tenant, &news).await.ok();
+        let listed = listed.filter(|it| it.lacks.is_none() && it.blocks.unreadable.is_empty());
         let mut known = self.bucket().oracle.known();
-        let Some(listed) = listed
-            .ok()
-            .filter(|it| is_whole && it.lacks.is_none() && it.blocks.unreadable.is_empty())
-        else {
+        let Some((responses, listed)) = responses.zip(listed) else {
             known.counts.partial_answers += 1;
             return;
         };
         known.counts.whole_answers += 1;
-        let live = found
-            .iter()
-            .filter(|(log, _)| !account.ended.contains(log))
-            .map(|(_, spans)| spans);
-        let stored = listed
-            .blocks
-            .metas
-            .iter()
-            .filter_map(|it| known.blocks.get(&it.block));
-        let found: BTreeSet<&Span> = live
-            .chain(stored.map(|(spans, _)| spans))
-            .flatten()
-            .collect();
-        wanted.retain(|span| !found.contains(span));
-        let when = self.world.began.elapsed();
+        let blocks = listed.blocks.metas.iter();
+        let stored = blocks.filter_map(|it| Some(&known.blocks.get(&it.block)?.0));
+        let live = responses.iter().map(|it| &it.spans);
+        for span in live.chain(stored).flatten() {
+            wanted.remove(span);
+        }
+        let (node, when) = (&frontend.node, self.world.began.elapsed());
         known.holds(8, wanted.is_empty(), || {
-            format!(
-                "{wanted:?} are not found by {} at {when:?}, which says nothing",
-                frontend.node
-            )
+            format!("a query by {node} at {when:?} misses {wanted:?}, and is not marked as partial")
         });
+    }
+
+    /// Selects any one complete response for each partition. Returns `None` if a partition has none.
+    fn one_per_partition(
+        &self,
+        partitions: &Partitions,
+        all: &[Response],
+    ) -> Option<Vec<Response>> {
+        let select = |number| {
+            let complete = all
+                .iter()
+                .filter(|it| it.is_read && it.tenure.log.slot == number);
+            let response = self.pick(&Vec::from_iter(complete))?;
+            partitions.heard(&response.tenure);
+            Some(response.clone())
+        };
+        (0..PARTITIONS).map(select).collect()
     }
 
     /// Two blocks become one, and are deleted at once: as if the hour that they stay had passed.
@@ -363,9 +408,13 @@ impl Run {
             // One log takes requests, and two for a moment; those of others are read, and not kept.
             let within =
                 |bytes: i64, bound: usize| usize::try_from(bytes).is_ok_and(|it| it <= 2 * bound);
-            let holds = lanes <= 1 + MAX_LANES
-                && within(waiting, QUEUE_BYTES)
-                && within(cached, CACHE_BYTES);
+            let max_lanes = match self.world.deployment {
+                Deployment::Bucket => 1 + MAX_LANES,
+                // A process reads a partition until its own builder has replayed it.
+                Deployment::Kafka => 2 * PARTITIONS as usize,
+            };
+            let holds =
+                lanes <= max_lanes && within(waiting, QUEUE_BYTES) && within(cached, CACHE_BYTES);
             self.holds(10, holds, || {
                 format!("{lanes} lanes, {waiting} bytes wait, {cached} are kept")
             });
@@ -397,23 +446,16 @@ impl Run {
     }
 }
 
-impl Process {
-    fn serving(&self) -> Option<(takt_lane::Lanes, Arc<takt_distributor::Distributor>)> {
-        self.serving
-            .lock()
-            .clone()
-            .filter(|_| self.link.is(Life::Awake))
-    }
-
-    /// Whether a log is the one that takes its new spans.
-    fn has_begun(&self, log: &Name) -> bool {
-        self.serving().is_some_and(|(lanes, _)| {
-            lanes
-                .own()
-                .and_then(|own| own.tenure.clone())
-                .is_some_and(|it| it.log == *log)
-        })
-    }
+/// Selects the responses for the journals that are still open. Returns `None` if such a journal has no complete response.
+async fn of_open_journals(census: &Census, mut all: Vec<Response>) -> Option<Vec<Response>> {
+    let progress = Vec::from_iter(all.iter().map(|it| (it.tenure.clone(), it.is_read)));
+    let account = census.account(Topic::SPANS, &progress).await;
+    all.retain(|it| !account.ended.contains(&it.tenure.log));
+    let is_read = |log: &Name| all.iter().any(|it| it.is_read && it.tenure.log == *log);
+    let is_complete = account.missing.is_empty()
+        && !account.is_unsure
+        && all.iter().all(|it| is_read(&it.tenure.log));
+    is_complete.then_some(all)
 }
 
 fn request([growing, new]: [Span; 2], now: u64) -> Bytes {
@@ -443,25 +485,53 @@ mod tests {
 
     #[test]
     fn a_seed_does_the_same_again_and_something() {
-        let counts = seed(1, None, false).unwrap();
-        assert_eq!(seed(1, None, false), Ok(counts));
-        assert!(
-            counts.acknowledged > 0 && counts.takeovers > 0,
-            "{counts:?}"
-        );
+        for deployment in [Deployment::Bucket, Deployment::Kafka] {
+            let counts = seed(deployment, 1, None, false).unwrap();
+            assert_eq!(seed(deployment, 1, None, false), Ok(counts));
+            let activity = [counts.acknowledged, counts.takeovers, counts.whole_answers];
+            assert!(!activity.contains(&0), "{deployment:?}: {counts:?}");
+        }
     }
 
-    /// The search begins with the seed that caught it last, and goes on when the simulation has changed.
+    /// Searches for a seed that detects a flaw, and returns the violation.
+    ///
+    /// `first` is the seed that detected the flaw last time. A change of timing makes the search longer. To shorten it again, run
+    /// the tests with `--nocapture` and copy the printed seeds.
+    fn detect(deployment: Deployment, flaw: &str, first: u64) -> Violation {
+        let run = |number| Some((number, seed(deployment, number, Some(flaw), false).err()?));
+        let detected = (first..first + 1000).find_map(run);
+        let (number, violation) =
+            detected.unwrap_or_else(|| panic!("none of 1,000 seeds detects `{flaw}`"));
+        println!("seed {number} detects `{flaw}`: {violation}");
+        if let Err(violation) = seed(deployment, number, None, false) {
+            panic!("seed {number} also fails without `{flaw}`: {violation}");
+        }
+        violation
+    }
+
     #[test]
     fn each_rule_that_is_left_out_is_missed() {
-        for ((name, flaw), first) in Flaw::ALL.into_iter().zip([0, 1, 209, 0, 137, 2, 0, 3]) {
-            let caught = (first..first + 1000).find(|it| seed(*it, Some(flaw), false).is_err());
-            let caught =
-                caught.unwrap_or_else(|| panic!("`{name}` is caught by none of 1,000 seeds"));
-            println!("`{name}` is caught by seed {caught}");
-            assert!(
-                seed(caught, None, false).is_ok(),
-                "seed {caught} does not hold anyway"
+        let first_seeds = [0, 0, 44, 0, 122, 11, 0, 4];
+        for ((flaw, _), first) in takt_journal::flaws::Flaw::ALL.into_iter().zip(first_seeds) {
+            detect(Deployment::Bucket, flaw, first);
+        }
+    }
+
+    #[test]
+    fn each_flaw_in_the_kafka_life_cycle_violates_its_invariant() {
+        use takt_placement::flaws::Flaw;
+        for (name, flaw) in Flaw::ALL {
+            let (first, invariant) = match flaw {
+                Flaw::IgnoreFence => (8, 11),
+                Flaw::KeepLeases => (0, 11),
+                Flaw::TrustStaleView => (3, 12),
+                Flaw::DiscardEarly => (0, 8),
+                Flaw::IgnoreStrays => (6, 11),
+            };
+            assert_eq!(
+                detect(Deployment::Kafka, name, first).id,
+                invariant,
+                "{name}"
             );
         }
     }
