@@ -15,7 +15,7 @@ use bytes::Bytes;
 use prometheus_client::registry::Registry;
 use takt_follower::{View, ViewHandle};
 use takt_journal::AppendError;
-use takt_kit::rate::{Rate, RateLimiter, Refused as RateRefused};
+use takt_kit::rate::{Rate, RateLimiter, Refused as RateError};
 use takt_kit::{Clock, Code, Reject};
 use takt_lane::FirstView;
 use takt_live::Live;
@@ -30,53 +30,53 @@ use crate::metrics::DistributorMetrics;
 pub use crate::service::IngestService;
 use crate::verdict::Verdict;
 
-/// How long a sender is asked to wait when it may try again.
+/// The delay that a retryable error suggests to the client.
 pub const RETRY_AFTER: std::time::Duration = std::time::Duration::from_secs(5);
 
-/// Who was quiet may send the spans of so many seconds at once.
+/// The burst size of the span rate limit, in seconds of that rate.
 const BURST_SECONDS: u64 = 10;
 
-/// A request may take so many times its length in memory before its tenant is charged for more than its
-/// length. Spans of twenty bytes stay below.
-const FREE_GROWTH: u64 = 8;
+/// A tenant is charged for a request's length until its decoded size exceeds this multiple of the length.
+/// Spans of twenty bytes stay below it.
+const FREE_EXPANSION: u64 = 8;
 
-/// What became of a request that was accepted.
+/// The result of an accepted request.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Accepted {
     /// Spans that are durable now.
     pub accepted_spans: u64,
-    /// Spans that were refused for good; sending them again changes nothing.
+    /// Spans that were rejected permanently. A retry would not change that.
     pub rejected_spans: u64,
-    /// Why, if any were.
+    /// The reason for the rejected spans.
     pub reason: Option<String>,
 }
 
-/// A request of which nothing was taken in.
+/// A request that was rejected as a whole.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{reject}")]
 pub struct Rejected {
     pub reject: Reject,
-    /// How many spans it held, as far as that could be read.
+    /// The number of spans in the request, as far as it could be read.
     pub spans: u64,
 }
 
-/// A request after a look at every span of it.
+/// A request whose spans have been validated.
 #[derive(Debug)]
 struct Examined {
     found: Scan,
     verdict: Verdict,
-    /// The request without the spans that were refused.
+    /// The request without the rejected spans.
     body: Bytes,
 }
 
-/// Takes requests in.
+/// Validates requests, applies the tenant's limits, and routes the spans to their journals.
 #[derive(Debug)]
 pub struct Distributor {
     placement: Placement,
     view: ViewHandle,
     first_view: FirstView,
     clock: Arc<dyn Clock>,
-    rates: RateLimiter<TenantId>,
+    byte_rates: RateLimiter<TenantId>,
     span_rates: RateLimiter<TenantId>,
     metrics: DistributorMetrics,
     rejections: Rejections,
@@ -95,7 +95,7 @@ impl Distributor {
             view,
             first_view: FirstView::default(),
             clock,
-            rates: RateLimiter::default(),
+            byte_rates: RateLimiter::default(),
             span_rates: RateLimiter::default(),
             metrics: DistributorMetrics::register(registry),
             rejections: Rejections::default(),
@@ -131,21 +131,22 @@ impl Distributor {
         Err(Reject::new(Code::Unavailable, "NOT_JOINED", message).retry_after(RETRY_AFTER))
     }
 
-    /// What was refused lately, for those who ask.
+    /// Returns the recent rejections, which queries report.
     #[must_use]
     pub fn rejections(&self) -> &Rejections {
         &self.rejections
     }
 
-    /// Counts so many spans and bytes of a tenant that were refused. Of those that [`push`](Self::push) takes in without some
-    /// spans, it does so itself; what was refused whole is for whoever answers, since most of it never comes here.
+    /// Counts rejected spans and bytes. [`push`](Self::push) calls this for a partial success. Receivers call it for a
+    /// request that is rejected as a whole, because most of those never reach the distributor.
     pub fn refused(&self, tenant: &TenantId, reason: &str, (spans, bytes): (u64, u64)) {
-        // The names that Tempo has, where it has one.
+        // In lower case, the reasons match Tempo's label values.
         let reason = reason.to_ascii_lowercase();
-        // Of what nobody has read, nobody knows how many there were.
-        self.metrics.refused(tenant, &reason, (spans.max(1), bytes));
+        // A request that was not read counts as one span.
+        self.metrics
+            .rejected(tenant, &reason, (spans.max(1), bytes));
         let (view, now) = (self.view.load(), self.clock.now());
-        // Names that somebody makes up must not take the room of tenants.
+        // Invented tenant names must not displace real tenants.
         if view.admit(tenant).is_ok() {
             self.rejections
                 .count(tenant, now, &reason, (spans.max(1), bytes));
@@ -155,11 +156,11 @@ impl Distributor {
         }
     }
 
-    /// Takes in an encoded `ExportTraceServiceRequest`. When it returns `Ok`, the accepted spans are durable.
+    /// Accepts an encoded `ExportTraceServiceRequest`. When this returns `Ok`, the accepted spans are durable.
     ///
     /// # Errors
-    /// When nothing was taken in: the tenant may not write, the bytes are no such request, the rate
-    /// is used up, or the journal cannot take more.
+    /// When the tenant may not write, the request is malformed, a rate limit is exceeded,
+    /// or the journal does not accept the spans.
     #[tracing::instrument(level = "debug", skip_all, fields(%tenant, bytes = request.len()))]
     pub async fn push(&self, tenant: &TenantId, request: Bytes) -> Result<Accepted, Rejected> {
         let started = Instant::now();
@@ -169,17 +170,16 @@ impl Distributor {
         accepted
     }
 
-    /// Refuses a request that is over a limit whatever is in it, before anybody has work with it. It has at least so many bytes.
+    /// Checks whether a request of at least `bytes` bytes can be accepted, before any work is spent on decoding it.
     ///
     /// # Errors
-    /// When the tenant may not write, or has used up its rate.
+    /// When the tenant may not write, or has exceeded its rate limit.
     pub fn check(&self, tenant: &TenantId, bytes: u64) -> Result<(), Reject> {
         let view = self.received_view()?;
         view.admit_write(tenant)?;
         let now = Instant::now();
-        within_rate(tenant, &view, (bytes, bytes.min(1)), |of, amount, rate| {
-            self.limiter(of).check(tenant, amount, rate, now)
-        })
+        let check = |unit, amount, rate| self.limiter(unit).check(tenant, amount, rate, now);
+        within_rate(tenant, &view, (bytes, bytes.min(1)), check)
     }
 
     async fn push_at(
@@ -205,7 +205,7 @@ impl Distributor {
             if is_local && self.has_too_many_traces(tenant, view.limits(tenant)) {
                 return Err(too_many_traces(tenant, &view));
             }
-            let charged = bytes.max((bytes + examined.found.overhead() as u64) / FREE_GROWTH);
+            let charged = bytes.max((bytes + examined.found.overhead() as u64) / FREE_EXPANSION);
             self.admit_rate(tenant, &view, (charged, spans), started)?;
             self.append(tenant, &view, examined, bytes).await
         };
@@ -214,16 +214,16 @@ impl Distributor {
             .as_ref()
             .is_ok_and(|accepted| accepted.rejected_spans == 0)
         {
-            let of_all = accepted.as_ref().err().map(|reject| reject.reason);
+            let request_reason = accepted.as_ref().err().map(|reject| reject.reason);
             let refused = traces
                 .into_iter()
-                .filter_map(|(trace, own)| Some((trace, own.or(of_all)?)));
+                .filter_map(|(trace, own)| Some((trace, own.or(request_reason)?)));
             self.rejections.note(tenant, self.clock.now(), refused);
         }
         accepted.map_err(|reject| Rejected { reject, spans })
     }
 
-    /// Looks at every span. A long request is not looked at by a thread that serves connections.
+    /// Validates every span. A large request is scanned on a blocking thread.
     async fn examine(&self, tenant: &TenantId, request: Bytes) -> Result<Examined, Rejected> {
         let (live, room) = (self.live(), room(self.placement.max_request_bytes()));
         if request.len() <= LONG_REQUEST_BYTES {
@@ -231,14 +231,14 @@ impl Distributor {
         }
         let tenant = tenant.clone();
         let work = move || examine(live.as_ref(), &tenant, request, room);
-        // The task can only be lost when the runtime is going away.
+        // The task fails only when the runtime shuts down.
         tokio::task::spawn_blocking(work).await.unwrap_or_else(|_| {
-            let reject = journal_refused(&AppendError::Closed);
+            let reject = journal_rejection(&AppendError::Closed);
             Err(Rejected { reject, spans: 0 })
         })
     }
 
-    /// Whether the tenant may send so many bytes and spans now.
+    /// Charges bytes and spans to the tenant's rate limits.
     fn admit_rate(
         &self,
         tenant: &TenantId,
@@ -246,23 +246,25 @@ impl Distributor {
         (bytes, spans): (u64, u64),
         now: Instant,
     ) -> Result<(), Reject> {
-        within_rate(tenant, view, (bytes, spans), |of, amount, rate| {
-            let owed = match of {
-                Of::Spans => 0,
-                Of::Bytes => self.live().map_or(0, |live| live.take_owed(tenant)) / FREE_GROWTH,
+        within_rate(tenant, view, (bytes, spans), |unit, amount, rate| {
+            let owed = match unit {
+                RateUnit::Spans => 0,
+                RateUnit::Bytes => {
+                    self.live().map_or(0, |live| live.take_owed(tenant)) / FREE_EXPANSION
+                }
             };
-            let taken = self.limiter(of).take(tenant, amount, owed, rate, now);
-            if taken.is_err() && of == Of::Bytes {
+            let taken = self.limiter(unit).take(tenant, amount, owed, rate, now);
+            if taken.is_err() && unit == RateUnit::Bytes {
                 self.span_rates.give_back(tenant, spans);
             }
             taken
         })
     }
 
-    fn limiter(&self, of: Of) -> &RateLimiter<TenantId> {
-        match of {
-            Of::Spans => &self.span_rates,
-            Of::Bytes => &self.rates,
+    fn limiter(&self, unit: RateUnit) -> &RateLimiter<TenantId> {
+        match unit {
+            RateUnit::Spans => &self.span_rates,
+            RateUnit::Bytes => &self.byte_rates,
         }
     }
 
@@ -274,12 +276,12 @@ impl Distributor {
                 .is_some_and(|live| live.traces(tenant) as u64 >= limit)
     }
 
-    /// Where the spans are that this process takes in. Over Kafka they are elsewhere, and limits that depend on them are not known.
+    /// Returns the live store of this process's own lane. With Kafka there is none, so the limits that need it do not apply.
     fn live(&self) -> Option<Live> {
         Some(self.placement.local_lanes().own()?.live.clone())
     }
 
-    /// Has what is left of a request of so many bytes written down.
+    /// Routes the valid spans of a request whose original size is `bytes`.
     async fn append(
         &self,
         tenant: &TenantId,
@@ -292,7 +294,7 @@ impl Distributor {
             verdict,
             body,
         } = examined;
-        let (kept, body) = (body.len() as u64, at_face_value(body));
+        let (kept, body) = (body.len() as u64, billed_by_length(body));
         let route = Route {
             tenant,
             view,
@@ -306,10 +308,10 @@ impl Distributor {
         };
         let partial = routed.map_err(|error| match error {
             RouteError::TooManyTraces => too_many_traces(tenant, view),
-            RouteError::OutcomeUnknown => journal_refused(&AppendError::Failed(
+            RouteError::OutcomeUnknown => journal_rejection(&AppendError::Failed(
                 "the bucket is not responding".to_owned(),
             )),
-            RouteError::Journal(error) => journal_refused(&error),
+            RouteError::Journal(error) => journal_rejection(&error),
         })?;
         let rejected_spans = found.spans.min(found.refused + partial.rejected_spans);
         let reasons: Vec<String> = verdict.reason().into_iter().chain(partial.reason).collect();
@@ -318,45 +320,45 @@ impl Distributor {
             rejected_spans,
             reason: (!reasons.is_empty()).then(|| reasons.join("; ")),
         };
-        // Only now: a sender that is told to try again brings the same spans once more.
+        // Count only after success, because a client that retries sends the same spans again.
         let counters = self.metrics.tenant(tenant);
         counters.received_bytes.inc_by(kept);
         counters.received_spans.inc_by(accepted.accepted_spans);
-        for (reason, amount) in verdict.refused(bytes.saturating_sub(kept)) {
+        for (reason, amount) in verdict.rejected(bytes.saturating_sub(kept)) {
             self.refused(tenant, reason, amount);
         }
         Ok(accepted)
     }
 }
 
-/// What there is a rate of.
+/// The unit of a rate limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Of {
+enum RateUnit {
     Spans,
     Bytes,
 }
 
-/// Asks for so many bytes and spans of a tenant's rates, where there are any.
+/// Calls `charge` for each of the tenant's rate limits, and converts its error into a rejection.
 fn within_rate(
     tenant: &TenantId,
     view: &View,
     (bytes, spans): (u64, u64),
-    ask: impl Fn(Of, u64, Rate) -> Result<(), RateRefused>,
+    charge: impl Fn(RateUnit, u64, Rate) -> Result<(), RateError>,
 ) -> Result<(), Reject> {
     let limits = view.limits(tenant);
     let rejected = |refused, message| {
         let reject = Reject::new(Code::Exhausted, "RATE_LIMITED", message);
         match refused {
-            RateRefused::TooFast if limits.retry_info_enabled => reject.retry_after(RETRY_AFTER),
-            RateRefused::TooFast | RateRefused::LargerThanBurst => reject,
+            RateError::TooFast if limits.retry_info_enabled => reject.retry_after(RETRY_AFTER),
+            RateError::TooFast | RateError::LargerThanBurst => reject,
         }
     };
-    let of_spans = limits.ingestion_span_rate;
-    if of_spans > 0 {
-        let rate = Rate::new(of_spans, of_spans.saturating_mul(BURST_SECONDS));
-        ask(Of::Spans, spans, view.part(limits, rate)).map_err(|refused| {
+    let span_rate = limits.ingestion_span_rate;
+    if span_rate > 0 {
+        let rate = Rate::new(span_rate, span_rate.saturating_mul(BURST_SECONDS));
+        charge(RateUnit::Spans, spans, view.part(limits, rate)).map_err(|refused| {
             let text = format!(
-                "RATE_LIMITED: {spans} spans exceed the span rate limit for user {tenant} ({of_spans} spans/s); \
+                "RATE_LIMITED: {spans} spans exceed the span rate limit for user {tenant} ({span_rate} spans/s); \
                  send less or raise `ingestion.rate_limit_spans`"
             );
             rejected(refused, text)
@@ -364,7 +366,7 @@ fn within_rate(
     }
     let all = limits.ingestion_rate_limit.0;
     let rate = view.part(limits, Rate::new(all, limits.ingestion_burst.0));
-    ask(Of::Bytes, bytes, rate)
+    charge(RateUnit::Bytes, bytes, rate)
         .map_err(|refused| rejected(refused, rate_limited(refused, rate, all, bytes, tenant)))
 }
 
@@ -377,7 +379,7 @@ fn examine(
     let live = live.filter(|live| live.has_oversized(tenant));
     let is_oversized = |trace| live.is_some_and(|live| live.is_oversized(tenant, trace));
     let mut verdict = Verdict::default();
-    let is_none = |why: String| Rejected {
+    let malformed_request = |why: String| Rejected {
         reject: Reject::new(
             Code::Invalid,
             "REQUEST_MALFORMED",
@@ -386,9 +388,9 @@ fn examine(
         spans: 0,
     };
     let found = scan(&request, |span| verdict.keeps(span, is_oversized))
-        .map_err(|malformed| is_none(malformed.to_string()))?;
+        .map_err(|malformed| malformed_request(malformed.to_string()))?;
     if let (0, Some(field)) = (found.spans, found.unknown) {
-        return Err(is_none(format!(
+        return Err(malformed_request(format!(
             "it has no spans and contains the unknown field {field}"
         )));
     }
@@ -412,8 +414,8 @@ fn examine(
     })
 }
 
-/// Pieces and copies say at their end what they are billed as. A client that ends its request like that is billed for its length.
-fn at_face_value(body: Bytes) -> Bytes {
+/// Internal copies of a request end with their billed size. If a client sends such an ending, this overrides it with the length.
+fn billed_by_length(body: Bytes) -> Bytes {
     let length = body.len() as u64;
     if noted_size(&body) == length {
         return body;
@@ -423,8 +425,7 @@ fn at_face_value(body: Bytes) -> Bytes {
     body.into()
 }
 
-/// Tempo drops spans of further traces after it has acknowledged them; here the request is
-/// refused while there are too many traces, and its sender comes again.
+/// Returns a retryable error. Tempo instead acknowledges the spans of further traces and then drops them.
 fn too_many_traces(tenant: &TenantId, view: &View) -> Reject {
     let limit = view.limits(tenant).max_live_traces;
     let message = format!(
@@ -433,36 +434,30 @@ fn too_many_traces(tenant: &TenantId, view: &View) -> Reject {
     Reject::new(Code::Exhausted, "LIVE_TRACES_EXCEEDED", message).retry_after(RETRY_AFTER)
 }
 
-/// Tempo's two texts; programs look for the prefix.
-fn rate_limited(
-    refused: RateRefused,
-    rate: Rate,
-    all: u64,
-    bytes: u64,
-    tenant: &TenantId,
-) -> String {
+/// Returns Tempo's messages, because clients match their prefix.
+fn rate_limited(refused: RateError, rate: Rate, all: u64, bytes: u64, tenant: &TenantId) -> String {
     let Rate {
         per_second,
         largest: burst,
         ..
     } = rate;
-    // Where it is shared, the whole of it is told, too.
+    // If the processes share the limit, the message also shows its total.
     let global = if per_second < all { all } else { 0 };
     let limits =
         format!("local: {per_second} bytes/s, global: {global} bytes/s, burst: {burst} bytes");
     match refused {
-        RateRefused::LargerThanBurst => format!(
+        RateError::LargerThanBurst => format!(
             "RATE_LIMITED: batch size ({bytes} bytes) exceeds ingestion limit ({limits}) for user {tenant}; \
              send smaller batches or raise `ingestion.burst_size_bytes`"
         ),
-        RateRefused::TooFast => format!(
+        RateError::TooFast => format!(
             "RATE_LIMITED: ingestion rate limit ({limits}) exceeded while adding {bytes} bytes for user {tenant}; \
              send less or raise `ingestion.rate_limit_bytes`"
         ),
     }
 }
 
-fn journal_refused(error: &AppendError) -> Reject {
+fn journal_rejection(error: &AppendError) -> Reject {
     let (code, reason) = match error {
         AppendError::TooLarge { .. } | AppendError::Repetitive => {
             return Reject::new(Code::Invalid, "REQUEST_TOO_LARGE", error.to_string());

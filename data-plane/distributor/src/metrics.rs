@@ -1,4 +1,4 @@
-//! What the distributor counts, under the names Tempo's dashboards ask for.
+//! The distributor's metrics. They have the names that Tempo's dashboards use.
 
 use std::sync::Arc;
 
@@ -28,8 +28,8 @@ pub(crate) struct DistributorMetrics {
     ingress_bytes: Family<Tenant, Counter>,
     received_bytes: Family<Tenant, Counter>,
     received_spans: Family<Tenant, Counter>,
-    refused_spans: Family<TenantReason, Counter>,
-    refused_bytes: Family<TenantReason, Counter>,
+    rejected_spans: Family<TenantReason, Counter>,
+    rejected_bytes: Family<TenantReason, Counter>,
     tenants: TenantNames<Arc<TenantCounters>>,
 }
 
@@ -39,7 +39,7 @@ pub(crate) struct TenantCounters {
     pub(crate) ingress_bytes: Counter,
     pub(crate) received_bytes: Counter,
     pub(crate) received_spans: Counter,
-    /// What the tenant is called in metrics.
+    /// The tenant's label value.
     name: String,
 }
 
@@ -51,8 +51,8 @@ impl DistributorMetrics {
             ingress_bytes: Family::default(),
             received_bytes: Family::default(),
             received_spans: Family::default(),
-            refused_spans: Family::default(),
-            refused_bytes: Family::default(),
+            rejected_spans: Family::default(),
+            rejected_bytes: Family::default(),
             tenants: TenantNames::default(),
         };
         registry.register(
@@ -88,12 +88,12 @@ impl DistributorMetrics {
         registry.register(
             "tempo_discarded_spans",
             "Spans rejected, by reason; if a request is rejected before its number of spans is known, it counts as one span",
-            metrics.refused_spans.clone(),
+            metrics.rejected_spans.clone(),
         );
         registry.register(
             "takt_ingest_refused_bytes",
             "Bytes of spans rejected, by reason; a request rejected before decompression counts with its compressed size",
-            metrics.refused_bytes.clone(),
+            metrics.rejected_bytes.clone(),
         );
         metrics
     }
@@ -112,13 +112,13 @@ impl DistributorMetrics {
         })
     }
 
-    pub(crate) fn refused(&self, tenant: &TenantId, reason: &str, (spans, bytes): (u64, u64)) {
+    pub(crate) fn rejected(&self, tenant: &TenantId, reason: &str, (spans, bytes): (u64, u64)) {
         let labels = TenantReason {
             reason: reason.to_owned(),
             tenant: self.tenant(tenant).name.clone(),
         };
-        self.refused_spans.get_or_create(&labels).inc_by(spans);
-        self.refused_bytes.get_or_create(&labels).inc_by(bytes);
+        self.rejected_spans.get_or_create(&labels).inc_by(spans);
+        self.rejected_bytes.get_or_create(&labels).inc_by(bytes);
     }
 }
 
@@ -131,7 +131,7 @@ mod tests {
         let mut registry = Registry::default();
         let metrics = DistributorMetrics::register(&mut registry);
         let tenant = TenantId::single();
-        metrics.refused(&tenant, "trace_too_large", (3, 70));
+        metrics.rejected(&tenant, "trace_too_large", (3, 70));
         metrics.tenant(&tenant).received_spans.inc_by(5);
         let mut text = String::new();
         prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();

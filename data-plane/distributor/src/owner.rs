@@ -50,7 +50,7 @@ impl Owner for Distributor {
             appended.map_err(|_| RouteError::OutcomeUnknown)??;
         }
         if let Some((verdict, bytes)) = rejected {
-            for (reason, amount) in verdict.refused(bytes) {
+            for (reason, amount) in verdict.rejected(bytes) {
                 self.refused(tenant, reason, amount);
             }
             let traces = verdict.traces.into_iter();

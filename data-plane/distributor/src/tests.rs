@@ -79,7 +79,7 @@ impl World {
         self.distributor.push(&TenantId::single(), request).await
     }
 
-    /// What the journal holds, decoded.
+    /// Returns the decoded requests in the journal.
     fn stored(&self) -> Vec<ExportTraceServiceRequest> {
         let records = self
             .journal
@@ -127,7 +127,7 @@ fn span(trace_id: &[u8], span_id: &[u8]) -> Span {
     }
 }
 
-/// Two resources, so that a refusal can empty one of them.
+/// Returns a request with two resources, so that rejecting spans can leave one of them empty.
 fn request(first: Vec<Span>, second: Vec<Span>) -> ExportTraceServiceRequest {
     let resource = |url: &str, spans| ResourceSpans {
         schema_url: url.to_owned(),
@@ -282,7 +282,7 @@ async fn a_tenant_over_its_rate_is_told_when_to_come_back() {
         )),
         "{message}"
     );
-    // The clock of the machine may be set back meanwhile; that keeps nobody out.
+    // Setting the system clock back must not extend the wait.
     world.clock.set(UnixNano::from_secs(1));
     tokio::time::pause();
     tokio::time::advance(Duration::from_secs(1)).await;
@@ -414,7 +414,7 @@ async fn keys_that_nobody_sent_before_are_paid_for_afterwards() {
     assert_eq!(refused.reason, "RATE_LIMITED");
 }
 
-/// A link is two bytes long and takes many times as much.
+/// An encoded link takes two bytes, and a decoded one many times as much.
 #[tokio::test]
 async fn a_request_that_would_fill_the_memory_is_refused_before_it_is_kept() {
     let world = world();
@@ -496,12 +496,12 @@ async fn bytes_that_are_no_request_are_refused_and_an_empty_request_is_fine() {
     assert_eq!(world.stored(), []);
 }
 
-/// What is acknowledged is found: nothing may pass here that a consumer of the journal cannot decode.
+/// Queries must find every acknowledged span, so the distributor must reject a span that the live store cannot decode.
 #[tokio::test]
 async fn a_span_with_malformed_attributes_is_not_acknowledged() {
     let world = world();
     let mut bad = span(&TRACE, &SPAN).encode_to_vec();
-    // Field 9, two bytes: field 1 of three bytes, of which none is there.
+    // Field 9 with two bytes: they announce a field 1 with three bytes, which are missing.
     bad.extend([9 << 3 | 2, 2, 1 << 3 | 2, 3]);
     let scope = [&[2 << 3 | 2, u8::try_from(bad.len()).unwrap()][..], &bad].concat();
     let resource = [

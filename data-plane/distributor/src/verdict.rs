@@ -1,4 +1,4 @@
-//! Which spans of a request stay out, and the sentence that tells the sender.
+//! Decides which spans of a request are rejected, and builds the message for the client.
 
 use std::fmt;
 use std::fmt::Write as _;
@@ -8,19 +8,19 @@ use takt_recent::MAX_TRACES_PER_REQUEST;
 use takt_trace::decode::Malformed;
 use takt_trace::scan::ScannedSpan;
 
-/// The verdict over every span of one request: per kind of fault the first one met, and how many spans
-/// and bytes have it. Beside a bounded list of traces nothing else is kept of a refused span, which may be two bytes long.
+/// The result of validating a request: the first fault of each kind, with the number of spans and bytes that have it.
+/// A rejected span may be only two bytes long, so nothing is stored per span except a limited list of traces.
 #[derive(Debug, Default)]
 pub(crate) struct Verdict {
     faults: Vec<(Fault, Amount)>,
-    /// The first traces of the request, each with the reason if its span is refused.
+    /// The first traces of the request, each with the reason if its span is rejected.
     pub(crate) traces: Vec<(TraceId, Option<&'static str>)>,
 }
 
-/// So many spans, and their bytes.
+/// A number of spans and their size in bytes.
 pub(crate) type Amount = (u64, u64);
 
-/// What is wrong with one span.
+/// The reason why a span is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fault {
     TraceId {
@@ -29,21 +29,21 @@ enum Fault {
     SpanId {
         bytes: u32,
     },
-    /// It could not be decoded, so it could not be found.
+    /// The span cannot be decoded, so no query could find it.
     Malformed(Malformed),
     TraceTooLarge(TraceId),
 }
 
 impl Verdict {
-    /// Whether a span may stay.
+    /// Records a span, and returns whether it is accepted.
     pub(crate) fn keeps(
         &mut self,
         span: &ScannedSpan,
         is_oversized: impl Fn(TraceId) -> bool,
     ) -> bool {
-        let fault = judge(span, is_oversized);
+        let fault = validate(span, is_oversized);
         if let Some(fault) = fault {
-            self.refuse(fault, span.bytes as u64);
+            self.reject(fault, span.bytes as u64);
         }
         if let Some(trace) = span.trace_id.map(|id| (id, fault.map(Fault::reason)))
             && self.traces.len() < MAX_TRACES_PER_REQUEST
@@ -54,7 +54,7 @@ impl Verdict {
         fault.is_none()
     }
 
-    fn refuse(&mut self, fault: Fault, bytes: u64) {
+    fn reject(&mut self, fault: Fault, bytes: u64) {
         let reason = fault.reason();
         match self
             .faults
@@ -66,27 +66,27 @@ impl Verdict {
         }
     }
 
-    /// What was refused of a request, by reason. That is so many bytes: what was around spans goes with the first of them.
-    pub(crate) fn refused(&self, bytes: u64) -> impl Iterator<Item = (&'static str, Amount)> {
-        let of_spans: u64 = self.faults.iter().map(|(_, (_, bytes))| bytes).sum();
-        let mut around = bytes.saturating_sub(of_spans);
+    /// Returns the rejected amounts by reason. `bytes` is their total, and the bytes outside spans count for the first reason.
+    pub(crate) fn rejected(&self, bytes: u64) -> impl Iterator<Item = (&'static str, Amount)> {
+        let span_bytes: u64 = self.faults.iter().map(|(_, (_, bytes))| bytes).sum();
+        let mut overhead = bytes.saturating_sub(span_bytes);
         self.faults.iter().map(move |(fault, (spans, bytes))| {
             (
                 fault.reason(),
-                (*spans, bytes + std::mem::take(&mut around)),
+                (*spans, bytes + std::mem::take(&mut overhead)),
             )
         })
     }
 
-    /// `3 spans refused: 2 because …; 1 because …`.
+    /// Returns a message such as `3 spans rejected: 2 because …; 1 because …`.
     pub(crate) fn reason(&self) -> Option<String> {
-        let refused: u64 = self.faults.iter().map(|(_, (spans, _))| spans).sum();
-        let spans = match refused {
+        let rejected: u64 = self.faults.iter().map(|(_, (spans, _))| spans).sum();
+        let spans = match rejected {
             0 => return None,
             1 => "span",
             _ => "spans",
         };
-        let mut text = format!("{refused} {spans} rejected: ");
+        let mut text = format!("{rejected} {spans} rejected: ");
         for (at, (fault, (count, _))) in self.faults.iter().enumerate() {
             let separator = if at == 0 { "" } else { "; " };
             // Writing to a string cannot fail.
@@ -96,7 +96,7 @@ impl Verdict {
     }
 }
 
-fn judge(span: &ScannedSpan, is_oversized: impl Fn(TraceId) -> bool) -> Option<Fault> {
+fn validate(span: &ScannedSpan, is_oversized: impl Fn(TraceId) -> bool) -> Option<Fault> {
     if let Some(malformed) = span.malformed {
         return Some(Fault::Malformed(malformed));
     }
@@ -112,7 +112,7 @@ fn judge(span: &ScannedSpan, is_oversized: impl Fn(TraceId) -> bool) -> Option<F
 }
 
 impl Fault {
-    /// As Tempo spells it; `malformed_span` is ours, for Tempo refuses such requests whole.
+    /// Returns Tempo's name for the reason. Only Takt has `malformed_span`, because Tempo rejects the whole request.
     fn reason(self) -> &'static str {
         match self {
             Self::TraceId { .. } => "invalid_trace_id",

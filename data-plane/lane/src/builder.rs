@@ -1,17 +1,16 @@
-//! The block builder: writes sealed segments as blocks, and only then lets the journal forget.
+//! The block builder writes sealed segments as blocks, and only then truncates the journal.
 //!
 //! ```text
-//! sealed (live) -> noted: begun -> store: data, index, meta.json -> block list -> release (live)
-//!               -> noted: stored -> noted: mark
+//! seal the segment -> checkpoint `Begun` -> store data, index and meta.json -> add to the catalogue
+//!                  -> free the segment -> checkpoint `Stored` -> checkpoint `Mark`
 //! ```
-//! A crash between any two steps leaves either a begun cut without `meta.json` (dropped, its spans are
-//! replayed) or one with it (kept, its spans are skipped): nothing is lost or stored twice. If the store does not
-//! say which, all are replayed, and the block goes when it answers again. Where the last owner of the log may still be at
-//! work, a block that is not there is made void first, and nothing is replayed before that is known.
+//! After a crash between two steps, a begun block either has no `meta.json` and its spans are replayed, or has one and
+//! its spans are skipped. No span is lost or stored twice. If the store is unavailable, the builder replays all spans and
+//! deletes the block later. If the journal's previous owner may still be running, the builder first voids a missing block,
+//! which prevents a late write, and replays nothing until that has succeeded.
 //!
-//! Tenants are written at the same time, within a bound on memory, and the segments of each one after the
-//! other. A step that fails is tried again until it succeeds or the process stops, and holds up no other
-//! tenant. A segment that cannot be a block is set aside as a file.
+//! The builder writes tenants concurrently within a memory limit, and each tenant's segments in order. It retries a failed
+//! step until the process stops, without blocking other tenants. It quarantines a segment that cannot be encoded in a file.
 
 pub mod metrics;
 
@@ -44,25 +43,25 @@ use crate::set_aside::SetAside;
 pub struct Settings {
     /// A segment is sealed when its oldest span has waited this long.
     pub max_block_age: Duration,
-    /// How often that is looked at.
+    /// How often the builder checks the age of segments.
     pub check_period: Duration,
-    /// What blocks that are being written may take in memory besides their segments.
+    /// Maximum memory for the blocks that are being written, in addition to their segments.
     pub write_bytes: usize,
-    /// The directory for spans that cannot be in a block.
+    /// The directory for quarantined spans.
     pub set_aside: PathBuf,
 }
 
-/// How often the journal is told what it may forget. What tenants sent is written down before.
-const FORGET_EVERY: Duration = Duration::from_secs(2);
-/// How long recent spans wait for the store to say which of them it has.
-const SETTLED_WITHIN: Duration = Duration::from_secs(3);
-/// So many blocks are asked for at once.
-const ASKED_AT_ONCE: usize = 32;
+/// How often the builder saves the tenants' usage and then truncates the journal.
+const TRUNCATE_EVERY: Duration = Duration::from_secs(2);
+/// How long the replay waits for the store to report which interrupted blocks it has.
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Maximum number of interrupted blocks that are checked at the same time.
+const MAX_CONCURRENT_CHECKS: usize = 32;
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(10));
-/// Writing a segment takes so many times its memory: ordered, as arrays, and encoded.
-const TIMES_SEGMENT: usize = 3;
-/// No more blocks than this are written at once.
-const MOST_AT_ONCE: usize = 16;
+/// Writing a segment needs this multiple of its memory: for the sorted copy, the arrays and the encoded block.
+const WRITE_MEMORY_FACTOR: usize = 3;
+/// Maximum number of blocks that are written at the same time.
+const MAX_CONCURRENT_WRITES: usize = 16;
 const PERMIT_BYTES: usize = 64 << 10;
 
 /// Why one attempt to store a block failed.
@@ -81,8 +80,8 @@ enum WriteError {
 }
 
 impl WriteError {
-    /// Another attempt would end the same way.
-    fn is_of_the_spans(&self) -> bool {
+    /// Returns whether the spans caused the error, so that a retry would fail too.
+    fn is_permanent(&self) -> bool {
         match self {
             Self::Encode(_) => true,
             Self::Thread(error) => error.is_panic(),
@@ -91,23 +90,23 @@ impl WriteError {
     }
 }
 
-/// One for each log; owns what is noted there.
+/// Writes the blocks of one journal, and the checkpoints that record them.
 #[derive(Debug)]
 pub struct BlockBuilder {
     settings: Settings,
     parts: Parts,
     set_aside: SetAside,
     permits: Arc<Semaphore>,
-    store_away: Arc<AtomicBool>,
+    is_store_unavailable: Arc<AtomicBool>,
 }
 
-/// What the builder works with.
+/// The dependencies of a block builder.
 #[derive(Debug)]
 pub struct Parts {
     pub live: Live,
     pub log: Arc<dyn Log>,
     pub catalogue: Catalogue,
-    /// Tells the format of each tenant's blocks; without it they are native.
+    /// Selects each tenant's block format. Without it, blocks are native.
     pub formats: Option<ViewHandle>,
     pub metrics: Metrics,
     pub meter: Option<Meter>,
@@ -116,27 +115,27 @@ pub struct Parts {
 impl BlockBuilder {
     #[must_use]
     pub fn new(settings: Settings, parts: Parts) -> Self {
-        let permits = (settings.write_bytes / PERMIT_BYTES).clamp(MOST_AT_ONCE, 1 << 20);
+        let permits = (settings.write_bytes / PERMIT_BYTES).clamp(MAX_CONCURRENT_WRITES, 1 << 20);
         Self {
             set_aside: SetAside::in_dir(settings.set_aside.clone()),
             settings,
             parts,
             permits: Arc::new(Semaphore::new(permits)),
-            store_away: Arc::default(),
+            is_store_unavailable: Arc::default(),
         }
     }
 
-    /// Whether the store refused the last time it was asked.
+    /// Returns a flag that is set while the last request to the object store has failed.
     #[must_use]
-    pub fn store_away(&self) -> Arc<AtomicBool> {
-        Arc::clone(&self.store_away)
+    pub fn is_store_unavailable(&self) -> Arc<AtomicBool> {
+        Arc::clone(&self.is_store_unavailable)
     }
 
-    /// Settles what the last owner of the log left, then seals and writes until stopped; then writes what is
-    /// left, as long as the process is given time.
+    /// Resolves the blocks that the journal's previous owner left unfinished, and then writes blocks until `tasks` stop.
+    /// Finally it tries once to write the remaining spans.
     ///
     /// # Errors
-    /// Never; the type is what [`Tasks::spawn`] takes.
+    /// Never. [`Tasks::spawn`] requires a `Result`.
     pub async fn run(self, mut cuts: Cuts, tasks: Tasks) -> Result<(), Infallible> {
         let set_aside = self.set_aside.clone();
         if let Err(error) = takt_kit::blocking(move || set_aside.sweep()).await {
@@ -145,7 +144,7 @@ impl BlockBuilder {
         let mut backoff = BACKOFF;
         let mut attempts = self.parts.catalogue.store().write_attempts();
         while self.parts.log.is_shared()
-            && let Err(error) = self.settle(&mut cuts).await
+            && let Err(error) = self.resolve_interrupted(&mut cuts).await
         {
             attempts.failed(&error);
             let pause = backoff.delay();
@@ -154,19 +153,19 @@ impl BlockBuilder {
                 return Ok(());
             }
         }
-        let settled = tokio::time::timeout(SETTLED_WITHIN, self.settle(&mut cuts));
-        let unsettled = match settled.await {
+        let resolved = tokio::time::timeout(RESOLVE_TIMEOUT, self.resolve_interrupted(&mut cuts));
+        let unresolved = match resolved.await {
             Ok(Ok(())) => Vec::new(),
-            // Nobody waits for the store to find what was acknowledged: it is read again, and those blocks go.
+            // Queries must not wait for the store. Replay the spans of these blocks, and delete the blocks later.
             _ => cuts.pending(),
         };
-        for (tenant, block) in &unsettled {
+        for (tenant, block) in &unresolved {
             cuts.apply(&Note::Dropped(tenant.clone(), *block));
         }
         self.parts.live.begin(&cuts);
-        while let Err(error) = self.take_back(&unsettled).await {
+        while let Err(error) = self.delete_replayed(&unresolved).await {
             attempts.failed(&error);
-            self.store_away.store(true, Ordering::Relaxed);
+            self.is_store_unavailable.store(true, Ordering::Relaxed);
             let pause = backoff.delay();
             tracing::warn!(%error, retry_in = ?pause, "cannot check which blocks were stored before the last restart; retrying, and no new blocks are written until the check succeeds");
             if !wait(pause, &tasks).await {
@@ -175,7 +174,7 @@ impl BlockBuilder {
         }
         drop(attempts);
         self.build(&tasks).await;
-        // Nothing of this is needed for safety, the journal has it all; it makes the next start quick.
+        // The journal has all these spans, so the rest only shortens the next replay.
         self.parts.live.catch_up(Duration::from_secs(5)).await;
         let live = self.parts.live.clone();
         let seal = move || {
@@ -187,14 +186,14 @@ impl BlockBuilder {
             .into_iter()
             .map(|tenant| self.write_all(tenant, &tasks));
         writing.collect::<FuturesUnordered<_>>().count().await;
-        self.forget(&mut Offset(0)).await;
+        self.truncate(&mut Offset(0)).await;
         Ok(())
     }
 
-    /// Finds out what became of the blocks whose end nobody noted.
-    async fn settle(&self, cuts: &mut Cuts) -> Result<(), WriteError> {
+    /// Determines whether each interrupted block reached the store, and writes the result as a checkpoint.
+    async fn resolve_interrupted(&self, cuts: &mut Cuts) -> Result<(), WriteError> {
         let store = self.parts.catalogue.store();
-        let ask = |(tenant, block)| async move {
+        let check = |(tenant, block)| async move {
             let is_shared = self.parts.log.is_shared();
             let is_stored = match is_shared && !Flaw::NoVoids.is_on() {
                 true => !store.void_block(&tenant, block).await?,
@@ -211,8 +210,9 @@ impl BlockBuilder {
             }
             Ok::<_, takt_store::Error>(Note::Dropped(tenant, block))
         };
-        let asked = stream::iter(cuts.pending()).map(ask);
-        let notes: Vec<Note> = asked.buffer_unordered(ASKED_AT_ONCE).try_collect().await?;
+        let checks = stream::iter(cuts.pending()).map(check);
+        let checks = checks.buffer_unordered(MAX_CONCURRENT_CHECKS);
+        let notes: Vec<Note> = checks.try_collect().await?;
         notes.iter().for_each(|note| cuts.apply(note));
         if !notes.is_empty()
             && let Err(error) = self.parts.log.note(notes).await
@@ -222,38 +222,38 @@ impl BlockBuilder {
         Ok(())
     }
 
-    /// Takes away blocks whose spans were read again, should they be stored. Until then, for the seconds from the store's return to
-    /// this, a block that was finished and not noted as such is counted beside its spans.
-    async fn take_back(&self, blocks: &[(TenantId, BlockId)]) -> Result<(), WriteError> {
+    /// Deletes interrupted blocks whose spans have been replayed. Between the store's recovery and this call, queries count the
+    /// spans of such a block twice if the block is complete.
+    async fn delete_replayed(&self, blocks: &[(TenantId, BlockId)]) -> Result<(), WriteError> {
         let catalogue = &self.parts.catalogue;
         let mut notes = Vec::new();
         for (tenant, block) in blocks {
-            // First: the next start asks for it, and skips its spans if it is there.
+            // Delete it first, because the next start skips the spans of a block that exists.
             catalogue.store().delete_block(tenant, *block).await?;
-            // Somebody may have listed it.
+            // The block may already be in the catalogue.
             catalogue.withdraw(tenant, *block).await?;
             notes.push(Note::Dropped(tenant.clone(), *block));
         }
-        self.store_away.store(false, Ordering::Relaxed);
+        self.is_store_unavailable.store(false, Ordering::Relaxed);
         if !notes.is_empty() {
             self.parts.log.note(notes).await?;
         }
         Ok(())
     }
 
-    /// Seals and writes until stopped.
+    /// Seals and writes segments until `tasks` stop.
     async fn build(&self, tasks: &Tasks) {
         let mut stopped = std::pin::pin!(tasks.stopped());
         let mut writing = FuturesUnordered::<BoxFuture<'_, TenantId>>::new();
         let mut busy = BTreeSet::new();
         let mut check = tokio::time::interval(self.settings.check_period);
         check.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        // Beside the rest: a log in a bucket takes its time, and so does a meter that is kept in one.
-        let mut forgetting = std::pin::pin!(async {
-            let mut forgotten = Offset(0);
+        // This runs concurrently, because writing checkpoints and usage to a bucket is slow.
+        let mut truncating = std::pin::pin!(async {
+            let mut truncated_to = Offset(0);
             loop {
-                self.forget(&mut forgotten).await;
-                tokio::time::sleep(FORGET_EVERY).await;
+                self.truncate(&mut truncated_to).await;
+                tokio::time::sleep(TRUNCATE_EVERY).await;
             }
         });
         while !tasks.is_stopped() {
@@ -263,21 +263,21 @@ impl BlockBuilder {
                     busy.remove(&tenant);
                 }
                 _ = check.tick() => {
-                    for tenant in self.due().await {
+                    for tenant in self.seal_due().await {
                         if busy.insert(tenant.clone()) {
                             writing.push(self.write_all(tenant, tasks).boxed());
                         }
                     }
                 }
-                () = &mut forgetting => {}
+                () = &mut truncating => {}
             }
         }
-        // Those that are under way make one more attempt.
+        // Each write in progress makes one more attempt.
         writing.count().await;
     }
 
-    /// The tenants that have something to write.
-    async fn due(&self) -> Vec<TenantId> {
+    /// Seals the segments that are due, and returns the tenants that have sealed segments.
+    async fn seal_due(&self) -> Vec<TenantId> {
         let (live, mut max_age) = (self.parts.live.clone(), self.settings.max_block_age);
         // A full live store reads no more of the journal, so acknowledged spans are not found until a block frees memory.
         if live.saturated() {
@@ -294,7 +294,7 @@ impl BlockBuilder {
         .await
     }
 
-    /// Writes the sealed segments of a tenant, one after the other: the stored ones are always the first.
+    /// Writes a tenant's sealed segments in order, so that the stored ones are always the oldest.
     async fn write_all(&self, tenant: TenantId, tasks: &Tasks) -> TenantId {
         while let Some(sealed) = self.parts.live.sealed(&tenant) {
             let mut backoff = BACKOFF;
@@ -313,7 +313,7 @@ impl BlockBuilder {
         tenant
     }
 
-    /// One attempt, from wherever the last one came to.
+    /// Makes one attempt to store a segment. `is_begun` says whether an earlier attempt has written the first checkpoint.
     async fn write(
         &self,
         tenant: &TenantId,
@@ -324,8 +324,8 @@ impl BlockBuilder {
         let Parts { log, live, .. } = &self.parts;
         let block = sealed.cut.block;
         if *is_begun {
-            // Encoding takes long; a store that is away is found out for less.
-            self.asked(self.parts.catalogue.store().has_block(tenant, block))
+            // Encoding is expensive, so first check with a cheap request that the store is available.
+            self.track_availability(self.parts.catalogue.store().has_block(tenant, block))
                 .await?;
         } else {
             let begun = Note::Begun(tenant.clone(), sealed.cut.clone());
@@ -333,7 +333,7 @@ impl BlockBuilder {
             *is_begun = true;
         }
         match self.store(tenant, sealed).await {
-            Err(error) if error.is_of_the_spans() => {
+            Err(error) if error.is_permanent() => {
                 let (aside, of) = (self.set_aside.clone(), tenant.clone());
                 let segment = sealed.segment.clone();
                 let written = move || aside.write(&of, block, segment.columns());
@@ -341,15 +341,15 @@ impl BlockBuilder {
                 self.parts.metrics.set_aside.inc();
                 tracing::error!(%tenant, %block, path = %path.display(), %error, "cannot write a block; its spans are quarantined in this file, restore them with `takt send`");
             }
-            // It was made void, by who has the log now; the log hears of that when it is written to.
+            // The journal's new owner has voided the block. Writing a checkpoint makes this process notice the fence.
             Err(error @ WriteError::Put(takt_store::Error::Taken(_))) if log.is_shared() => {
                 log.note(Vec::new()).await?;
                 return Err(error);
             }
             stored => stored?,
         }
-        // The block is listed and its cut is known as begun: a start that reads no more than that
-        // asks the store and finds it. So its spans may leave memory, noted or not.
+        // The block is in the catalogue, and a restart finds it through the first checkpoint. Its spans can therefore
+        // leave memory before the second checkpoint is written.
         live.release(tenant, block);
         let mut backoff = BACKOFF;
         while let Err(error) = log.note(vec![Note::Stored(tenant.clone(), block)]).await {
@@ -365,8 +365,8 @@ impl BlockBuilder {
     async fn store(&self, tenant: &TenantId, sealed: &Sealed) -> Result<(), WriteError> {
         let columns = sealed.segment.columns();
         let spans = columns.len();
-        let room = (TIMES_SEGMENT * columns.memory() / PERMIT_BYTES).max(1);
-        let _room = self.room(room).await;
+        let permits = (WRITE_MEMORY_FACTOR * columns.memory() / PERMIT_BYTES).max(1);
+        let _reserved = self.reserve_memory(permits).await;
         let formats = self.parts.formats.as_ref();
         let spec = Spec {
             format: formats
@@ -383,13 +383,13 @@ impl BlockBuilder {
         let segment = sealed.segment.clone();
         let encoded = takt_kit::spawn_blocking(move || write(segment.columns(), &spec));
         let encoded = encoded.await??;
-        self.asked(self.parts.catalogue.store().put_block(&encoded))
+        self.track_availability(self.parts.catalogue.store().put_block(&encoded))
             .await?;
         let announced = self
             .parts
             .catalogue
             .announce_if_late(tenant, sealed.cut.block);
-        self.asked(announced).await?;
+        self.track_availability(announced).await?;
         let bytes = encoded.data.len() + encoded.index.len();
         let (block, carried) = (sealed.cut.block, sealed.cut.carried.len());
         tracing::info!(%tenant, %block, spans, bytes, carried, "block stored");
@@ -398,37 +398,37 @@ impl BlockBuilder {
         Ok(())
     }
 
-    /// Waits until there is memory for `permits`, at least a small share of all and at most all.
-    async fn room(&self, permits: usize) -> Option<tokio::sync::SemaphorePermit<'_>> {
-        let all = (self.settings.write_bytes / PERMIT_BYTES).clamp(MOST_AT_ONCE, 1 << 20);
-        let permits = permits.clamp(all / MOST_AT_ONCE, all);
+    /// Waits for memory to write a block. A block takes enough permits to limit concurrency, and at most all of them.
+    async fn reserve_memory(&self, permits: usize) -> Option<tokio::sync::SemaphorePermit<'_>> {
+        let all = (self.settings.write_bytes / PERMIT_BYTES).clamp(MAX_CONCURRENT_WRITES, 1 << 20);
+        let permits = permits.clamp(all / MAX_CONCURRENT_WRITES, all);
         let permits = u32::try_from(permits).unwrap_or(u32::MAX);
         self.permits.acquire_many(permits).await.ok()
     }
 
-    /// What the store answers, remembering whether it does.
-    async fn asked<T>(
+    /// Runs a request to the store, and records whether it has failed.
+    async fn track_availability<T>(
         &self,
-        asked: impl Future<Output = Result<T, takt_store::Error>>,
+        request: impl Future<Output = Result<T, takt_store::Error>>,
     ) -> Result<T, WriteError> {
-        let answer = asked.await;
-        self.store_away.store(answer.is_err(), Ordering::Relaxed);
-        Ok(answer?)
+        let response = request.await;
+        self.is_store_unavailable
+            .store(response.is_err(), Ordering::Relaxed);
+        Ok(response?)
     }
 
-    /// Lets the journal forget what is in blocks. When that fails the next turn tries again: until then it
-    /// holds more than it must.
-    async fn forget(&self, forgotten: &mut Offset) {
+    /// Truncates the journal up to the first record that is not in blocks. After a failure, the next call retries.
+    async fn truncate(&self, truncated_to: &mut Offset) {
         let low = self.parts.live.low_watermark();
-        if low <= *forgotten {
+        if low <= *truncated_to {
             return;
         }
-        // The journal forgets all the same: a full disk has to become emptier.
+        // Truncate even if the usage cannot be saved, because that frees a full disk.
         if let Some(meter) = &self.parts.meter {
             meter.write_down().await;
         }
         match self.parts.log.forget(low).await {
-            Ok(()) => *forgotten = low,
+            Ok(()) => *truncated_to = low,
             Err(error) => {
                 tracing::warn!(%error, "cannot truncate the journal; it keeps records that are already stored in blocks");
             }

@@ -1,4 +1,4 @@
-//! Holds back all work on spans until the process has a view of the control plane.
+//! Delays all work on spans until the process has a view of the control plane.
 //!
 //! Before that, the process knows no tenants, limits or sampling policies. It would keep traces that a policy drops, truncate
 //! attributes at the default limit, and skip spans that a metrics generator should count.

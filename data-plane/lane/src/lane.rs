@@ -288,7 +288,7 @@ fn start_builder(
     );
     let lane = Lane {
         tenure: cx.tenure.clone(),
-        is_store_unavailable: builder.store_away(),
+        is_store_unavailable: builder.is_store_unavailable(),
         ..Lane::unmanaged(live.clone(), spans.intake)
     };
     let (stages, first_view) = (cx.stages, &cx.stages.first_view);

@@ -1,12 +1,12 @@
-//! Samples traces between two logs: *arrivals*, where the client's acknowledgement is, and *spans*, which the lane follows.
+//! The sampler reads acknowledged spans from the *arrivals* journal, and copies the kept ones to the *spans* journal.
 //!
 //! ```text
 //! arrivals ──read──► Window ──decisions──► decisions ──then──► arrivals, read again ──kept spans──► spans
 //! ```
-//! Decisions are written down before anything is copied because of them, and each copy says which arrival it is of. So a
-//! restart goes on behind the last copy and decides nothing twice (ADR 49). Spans that are sure to be kept are copied when they are first read (ADR 53),
-//! and those of traces that wait longer than others in a third pass (ADR 68).
-//! What is decided, and when, is [`takt_sampling`]'s.
+//! The sampler records a decision before it copies any span because of it, and each copy names its source record. A restart
+//! therefore continues after the last copy, and decides no trace twice (ADR 49). Spans that are certain to be kept are copied on
+//! the first read (ADR 53), and traces that wait for their root span in a third pass (ADR 68).
+//! [`takt_sampling`] makes the decisions.
 
 mod allowance;
 mod arriving;
@@ -34,66 +34,66 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use allowance::Allowances;
-use arriving::Arriving;
-use checkpoints::{Checkpoints, Recalled};
+use arriving::ArrivalDecoder;
+use checkpoints::{Checkpoints, LatestCheckpoints};
 use copy::{Copier, Copies, Pass};
 pub use handle::SamplerHandle;
 pub use metrics::Metrics;
 
-/// How much is read in one go.
+/// Maximum size of one read from a journal.
 const BATCH_BYTES: usize = 8 << 20;
-/// How often time passes while nothing comes.
+/// How often the window's clock advances while no spans arrive.
 const TICK: Duration = Duration::from_millis(200);
-/// How often the logs are told what they may forget.
-const FORGET_EVERY: Duration = Duration::from_secs(2);
-/// How often what policies have learned is saved, beside when the process stops.
+/// How often the journals are truncated.
+const TRUNCATE_EVERY: Duration = Duration::from_secs(2);
+/// How often the policies' learned state is saved. It is also saved at shutdown.
 const SAVE_EVERY: Duration = Duration::from_secs(300);
 const RETRY_FIRST: Duration = Duration::from_millis(20);
-const RETRY_MOST: Duration = Duration::from_secs(5);
-/// So many dropped records are appended at once, and tried again so often while the journal is busy.
-const APPENDED_AT_ONCE: usize = 100;
-const BUSY_TRIES: usize = 10;
+const RETRY_MAX: Duration = Duration::from_secs(5);
+/// The number of dropped records in one append, and the number of retries while the journal is busy.
+const DROPPED_BATCH_RECORDS: usize = 100;
+const BUSY_RETRIES: usize = 10;
 
-/// What a sampler works with.
+/// The dependencies of a sampler.
 #[derive(Debug)]
 pub struct Parts {
     pub arrivals: Taken,
     pub decisions: Taken,
-    /// Where what is kept goes, and how far it went before.
+    /// The journal for kept spans. Its checkpoints say how far they have been copied.
     pub spans: Taken,
-    /// The same for what is dropped, which stays for a while.
+    /// The journal for dropped spans, which are stored for a limited time.
     pub dropped: Taken,
-    /// The file with what policies have learned; none for a log of another process.
+    /// The file with the policies' learned state. An adopted journal has none.
     pub learned: Option<PathBuf>,
     pub view: ViewHandle,
     pub clock: Arc<dyn Clock>,
-    /// Counts what tenants send, if somebody wants to know.
+    /// Counts the tenants' usage, if present.
     pub meter: Option<Meter>,
-    /// How many samplers have a part of a tenant's traces, and so of its budgets.
+    /// Returns the number of samplers that share a tenant's traces and budgets.
     pub samplers: fn(&View, &TenantId) -> usize,
     pub metrics: Metrics,
 }
 
-/// One for each log of arrivals.
+/// Samples one journal of arrivals.
 #[derive(Debug)]
 pub struct Sampler {
     parts: Parts,
     window: Arc<Mutex<Window>>,
-    /// One past the last arrival that was read, and how far what is kept is in the log of spans.
+    /// The offset after the last arrival that was read, and how far the kept spans are copied.
     read: watch::Sender<Offset>,
     copied: watch::Sender<Copied>,
-    /// The arrivals between the two, and what each takes in the log, so that no more is read again than is needed.
-    unsettled: VecDeque<(Offset, usize)>,
-    forgotten: watch::Sender<Offset>,
-    /// When it had last done all that could be done.
-    turned: watch::Sender<Instant>,
-    /// How far the arrivals were read, and so counted, when the meter last wrote that down.
+    /// The offset and size of each arrival that is read and not yet copied. The sizes limit later reads.
+    uncopied: VecDeque<(Offset, usize)>,
+    truncated_to: watch::Sender<Offset>,
+    /// When the sampler last had no work left.
+    idle_at: watch::Sender<Instant>,
+    /// The offset up to which the saved usage includes the arrivals.
     metered: Offset,
     allowances: Arc<Mutex<Allowances>>,
     checkpoints: Arc<Mutex<Checkpoints>>,
 }
 
-/// Why a sampler gave up.
+/// Why a sampler has failed.
 #[derive(Debug, thiserror::Error)]
 pub enum SampleError {
     #[error("the journal cannot be read")]
@@ -127,9 +127,9 @@ impl Sampler {
                 due: from.0,
                 held: from.0,
             }),
-            unsettled: VecDeque::new(),
-            forgotten: watch::Sender::new(from),
-            turned: watch::Sender::new(Instant::now()),
+            uncopied: VecDeque::new(),
+            truncated_to: watch::Sender::new(from),
+            idle_at: watch::Sender::new(Instant::now()),
             metered: from,
             allowances: Arc::default(),
             checkpoints: Arc::new(Mutex::new(Checkpoints::new(
@@ -140,33 +140,33 @@ impl Sampler {
         let progress = SamplerProgress {
             read: sampler.read.subscribe(),
             copied: sampler.copied.subscribe(),
-            idle_at: sampler.turned.subscribe(),
+            idle_at: sampler.idle_at.subscribe(),
         };
         let Taken { log, intake, .. } = sampler.parts.arrivals.clone();
         let handle = SamplerHandle {
             reader: SamplerReader::new(Arc::clone(&log), Arc::clone(&sampler.window), progress),
             log,
             intake,
-            forgotten: sampler.forgotten.subscribe(),
+            truncated_to: sampler.truncated_to.subscribe(),
             window: Arc::clone(&sampler.window),
         };
         (sampler, handle)
     }
 
-    /// Samples until stopped. What is not decided then stays in the log of arrivals, for the next start.
+    /// Samples until `tasks` stop. Undecided traces stay in the journal of arrivals for the next start.
     ///
     /// # Errors
-    /// When a log cannot be read: what was acknowledged could then not be found, and going on would hide that.
+    /// When a journal cannot be read. Continuing would hide the loss of acknowledged spans.
     pub async fn run(mut self, tasks: Tasks) -> Result<(), SampleError> {
-        self.recall().await?;
+        self.load_decisions().await?;
         let mut end = self.parts.arrivals.log.watch();
         let mut stopped = std::pin::pin!(tasks.stopped());
-        let mut forget_at = Instant::now() + FORGET_EVERY;
+        let mut truncate_at = Instant::now() + TRUNCATE_EVERY;
         let mut save_at = Instant::now() + SAVE_EVERY;
         while !tasks.is_stopped() {
             let (read, mut ahead) = (*self.read.borrow(), Vec::new());
             if *end.borrow_and_update() > read {
-                ahead = self.read_on().await?;
+                ahead = self.read_next().await?;
             } else {
                 tokio::select! {
                     () = &mut stopped => break,
@@ -178,21 +178,21 @@ impl Sampler {
                 }
             }
             if !self.write_decisions(&tasks).await? {
-                // Policies have learned from traces that the next run decides anew.
+                // Save nothing, because the learned state includes traces that the next run decides again.
                 return Ok(());
             }
             if !append(&*self.parts.spans.intake, ahead, &tasks).await || !self.copy(&tasks).await?
             {
                 break;
             }
-            self.turned.send_replace(Instant::now());
+            self.idle_at.send_replace(Instant::now());
             self.parts.metrics.observe(&mut self.window.lock());
-            if forget_at <= Instant::now() {
+            if truncate_at <= Instant::now() {
                 let view = self.parts.view.load();
                 let samples = |tenant: &TenantId| view.sampling.of(tenant).is_some();
                 self.window.lock().release_unless(samples);
-                self.forget().await;
-                forget_at = Instant::now() + FORGET_EVERY;
+                self.truncate().await;
+                truncate_at = Instant::now() + TRUNCATE_EVERY;
             }
             if save_at <= Instant::now() {
                 self.save().await;
@@ -200,10 +200,10 @@ impl Sampler {
             }
         }
         self.save().await;
-        self.write(&tasks, |all, window| all.last(window.learned()))
+        self.write(&tasks, |all, window| all.for_shutdown(window.learned()))
             .await?;
         let copied = Offset(self.copied.borrow().held);
-        if copied > *self.forgotten.borrow()
+        if copied > *self.truncated_to.borrow()
             && let Err(error) = self.parts.arrivals.log.forget(copied).await
         {
             tracing::debug!(%error, "cannot truncate the sampler's journal; after a restart, the sampler reads some records that it has already processed");
@@ -221,41 +221,41 @@ impl Sampler {
         }
     }
 
-    /// Remembers what earlier runs decided and learned, here or elsewhere.
-    async fn recall(&mut self) -> Result<(), SampleError> {
+    /// Loads the decisions and the learned state of the journal's earlier owners.
+    async fn load_decisions(&mut self) -> Result<(), SampleError> {
         let Taken { log, cuts, .. } = &self.parts.decisions;
-        let (mut next, end, mut recalled) =
-            (cuts.mark(), *log.watch().borrow(), Recalled::default());
+        let (mut next, end) = (cuts.mark(), *log.watch().borrow());
+        let mut latest = LatestCheckpoints::default();
         while next < end {
             let batch = log.read(next, BATCH_BYTES).await?;
             let window = Arc::clone(&self.window);
             next = batch.next;
-            recalled = takt_kit::spawn_blocking(move || {
+            latest = takt_kit::spawn_blocking(move || {
                 let mut window = window.lock();
                 for record in batch.records {
                     let (decisions, checkpoint) = takt_sampling::decode(&record.body);
                     window.forget(record.received, record.offset.0);
                     window.recall(&record.tenant, &decisions);
-                    recalled.note(&record.tenant, checkpoint);
+                    latest.note(&record.tenant, checkpoint);
                 }
                 if next >= end {
-                    recalled.restore(window.learned());
+                    latest.restore(window.learned());
                 }
-                recalled
+                latest
             })
             .await?;
         }
         Ok(())
     }
 
-    /// Takes in the next arrivals. Returns what goes ahead of them, once the decisions are written down.
-    async fn read_on(&mut self) -> Result<Vec<Append>, SampleError> {
+    /// Reads the next arrivals. Returns the early copies, which may be appended once the decisions are recorded.
+    async fn read_next(&mut self) -> Result<Vec<Append>, SampleError> {
         let log = &self.parts.arrivals.log;
         let from = *self.read.borrow();
         let Batch { records, next } = log.read(from, BATCH_BYTES).await?;
         let size = |record: &Record| (record.offset, record.size());
-        self.unsettled.extend(records.iter().map(size));
-        let arriving = Arriving {
+        self.uncopied.extend(records.iter().map(size));
+        let decoder = ArrivalDecoder {
             allowances: Arc::clone(&self.allowances),
             window: Arc::clone(&self.window),
             view: self.parts.view.clone(),
@@ -265,7 +265,8 @@ impl Sampler {
             max_record_bytes: self.parts.arrivals.intake.max_record_bytes(),
         };
         let copier = self.copier(Pass::Ahead);
-        let ahead = takt_kit::spawn_blocking(move || copier.ahead(&arriving.take(records))).await?;
+        let ahead =
+            takt_kit::spawn_blocking(move || copier.ahead(&decoder.decode(records))).await?;
         self.read.send_replace(next);
         Ok(ahead)
     }
@@ -284,13 +285,13 @@ impl Sampler {
         }
     }
 
-    /// Writes down what was decided, with what was learned from it. False when the process stops before that.
+    /// Records the new decisions with the learned state. Returns false if the process stops first.
     async fn write_decisions(&self, tasks: &Tasks) -> Result<bool, SampleError> {
         let made = self.window.lock().take_made();
         if made.is_empty() {
             return Ok(true);
         }
-        self.write(tasks, |all, window| all.with(made, window.learned()))
+        self.write(tasks, |all, window| all.encode_new(made, window.learned()))
             .await
     }
 
@@ -311,7 +312,7 @@ impl Sampler {
         Ok(append(&*self.parts.decisions.intake, records.collect(), tasks).await)
     }
 
-    /// Copies what is kept of the arrivals that are settled, and of traces that were held. False when the process stops before that.
+    /// Copies the kept spans of decided arrivals and of traces that waited for a root. Returns false if the process stops first.
     async fn copy(&mut self, tasks: &Tasks) -> Result<bool, SampleError> {
         let (settled, released, held_until) = {
             let window = self.window.lock();
@@ -330,7 +331,7 @@ impl Sampler {
                 _ => break,
             };
             match self
-                .copy_some(pass, Offset(*cursor)..Offset(to), tasks)
+                .copy_batch(pass, Offset(*cursor)..Offset(to), tasks)
                 .await?
             {
                 Some(next) => *cursor = next.0,
@@ -338,23 +339,23 @@ impl Sampler {
             }
             self.copied.send_replace(Copied { due, held });
         }
-        // Where no trace was held, nothing is read a third time.
+        // Records without a trace that waited for its root need no third pass.
         let held = self.copied.borrow().held.max(released);
         self.copied.send_modify(|copied| copied.held = held);
-        let done = self.unsettled.partition_point(|(at, _)| at.0 < held);
-        self.unsettled.drain(..done);
+        let done = self.uncopied.partition_point(|(at, _)| at.0 < held);
+        self.uncopied.drain(..done);
         Ok(true)
     }
 
-    /// Copies the first of some records, and says where to go on; none when the process stops before that.
-    async fn copy_some(
+    /// Copies one batch from the start of `wanted`, and returns the next offset. Returns `None` if the process stops first.
+    async fn copy_batch(
         &mut self,
         pass: Pass,
         wanted: Range<Offset>,
         tasks: &Tasks,
     ) -> Result<Option<Offset>, SampleError> {
-        let (first, mut bytes) = (self.unsettled.partition_point(|it| it.0 < wanted.start), 0);
-        for (offset, size) in self.unsettled.range(first..) {
+        let (first, mut bytes) = (self.uncopied.partition_point(|it| it.0 < wanted.start), 0);
+        for (offset, size) in self.uncopied.range(first..) {
             if *offset >= wanted.end || bytes >= BATCH_BYTES {
                 break;
             }
@@ -367,29 +368,29 @@ impl Sampler {
         let copier = self.copier(pass);
         let copies = takt_kit::spawn_blocking(move || copier.settled(&records));
         let Copies { kept, dropped } = copies.await?;
-        // The next start may read nothing again that is copied. Reading is ahead by the wait for a decision, so this is seldom.
+        // A restart may skip copied records, so save their usage first. This is rare, because reading is a decision wait ahead.
         if let Some(meter) = self.parts.meter.as_ref().filter(|_| next > self.metered) {
             self.metered = *self.read.borrow();
             meter.write_down().await;
         }
-        self.keep_dropped(dropped).await;
+        self.store_dropped(dropped).await;
         let is_copied = append(&*self.parts.spans.intake, kept, tasks).await;
         Ok(is_copied.then_some(next))
     }
 
-    /// What is dropped holds up nothing: where there is no room for it, it is gone.
-    async fn keep_dropped(&self, records: Vec<Append>) {
-        // A bucket takes a few requests a second.
+    /// Stores dropped spans. They must not block sampling, so they are discarded if their journal does not accept them.
+    async fn store_dropped(&self, records: Vec<Append>) {
+        // A bucket journal writes only a few entries per second, so use one append.
         let is_shared = self.parts.dropped.log.is_shared();
-        let at_once = if is_shared {
+        let batch_records = if is_shared {
             usize::MAX
         } else {
-            APPENDED_AT_ONCE
+            DROPPED_BATCH_RECORDS
         };
-        for records in records.chunks(at_once) {
+        for records in records.chunks(batch_records) {
             let intake = &self.parts.dropped.intake;
             let mut appended = intake.append_all(records.to_vec()).await;
-            for _ in 0..BUSY_TRIES {
+            for _ in 0..BUSY_RETRIES {
                 if appended != Err(AppendError::Busy) {
                     break;
                 }
@@ -397,28 +398,28 @@ impl Sampler {
                 appended = intake.append_all(records.to_vec()).await;
             }
             if let Err(error) = appended {
-                self.parts.metrics.gone(records.len());
+                self.parts.metrics.dropped_lost(records.len());
                 tracing::debug!(%error, "cannot store dropped spans; they cannot be restored later");
             }
         }
     }
 
-    /// Lets the logs forget what is of no use any more. When that fails, the next turn tries again.
-    async fn forget(&mut self) {
+    /// Truncates the journals of arrivals and decisions. After a failure, the next call retries.
+    async fn truncate(&mut self) {
         let (arrivals, decisions) = (&self.parts.arrivals.log, &self.parts.decisions.log);
         let copied = Offset(self.copied.borrow().held);
-        if copied <= *self.forgotten.borrow() {
+        if copied <= *self.truncated_to.borrow() {
             return;
         }
         let next = *decisions.watch().borrow();
-        let of_no_use = self.window.lock().forget(self.parts.clock.now(), next.0);
-        let mut forgotten = arrivals.forget(copied).await;
-        // The next start reads arrivals from their mark on, and needs their decisions.
-        if let Some(before) = of_no_use.filter(|_| forgotten.is_ok()) {
-            forgotten = decisions.forget(Offset(before)).await;
+        let expired = self.window.lock().forget(self.parts.clock.now(), next.0);
+        let mut result = arrivals.forget(copied).await;
+        // A restart replays the arrivals from their mark, and needs the decisions for them.
+        if let Some(before) = expired.filter(|_| result.is_ok()) {
+            result = decisions.forget(Offset(before)).await;
         }
-        match forgotten {
-            Ok(()) => self.forgotten.send_modify(|forgotten| *forgotten = copied),
+        match result {
+            Ok(()) => self.truncated_to.send_modify(|to| *to = copied),
             Err(error) => {
                 tracing::warn!(%error, "cannot truncate the sampler's journal; it keeps records that are already sampled")
             }
@@ -426,9 +427,9 @@ impl Sampler {
     }
 }
 
-/// Appends until it is done, or the process stops.
+/// Retries an append until it succeeds. Returns false if the process stops first.
 async fn append(intake: &dyn Intake, records: Vec<Append>, tasks: &Tasks) -> bool {
-    let mut backoff = Backoff::new(RETRY_FIRST, RETRY_MOST);
+    let mut backoff = Backoff::new(RETRY_FIRST, RETRY_MAX);
     while !records.is_empty()
         && let Err(error) = intake.append_all(records.clone()).await
     {

@@ -1,4 +1,4 @@
-//! Spans that no block can hold: a file for each such block, which `takt send` reads.
+//! Quarantines spans that cannot be encoded as a block. Each such block becomes a file that `takt send` can read.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader, BufWriter, Read as _, Write as _};
@@ -9,16 +9,16 @@ use takt_trace::decode::{DecodeLimits, Decoder};
 use takt_trace::{SpanColumns, encode};
 use uuid::Uuid;
 
-/// So many spans make one request.
-const SPANS: usize = 1000;
+/// Maximum number of spans in one request of a file.
+const SPANS_PER_REQUEST: usize = 1000;
 
-/// The directory of these files.
+/// The directory of quarantine files.
 #[derive(Debug, Clone)]
 pub struct SetAside {
     dir: PathBuf,
 }
 
-/// The spans of a block: export requests, each behind its length (u32, little endian).
+/// The quarantine file of one block. It contains export requests, each preceded by its length (u32, little endian).
 #[derive(Debug, PartialEq, Eq)]
 pub struct Spans {
     pub block: BlockId,
@@ -31,7 +31,7 @@ impl SetAside {
         Self { dir }
     }
 
-    /// Writes spans down, for good.
+    /// Writes spans durably to a new file, and returns its path.
     pub(crate) fn write(
         &self,
         tenant: &TenantId,
@@ -44,7 +44,7 @@ impl SetAside {
         Ok(path)
     }
 
-    /// What there is of a tenant.
+    /// Lists the files of a tenant.
     ///
     /// # Errors
     /// When the directory cannot be read.
@@ -58,7 +58,7 @@ impl SetAside {
         Ok(self.files()?.into_iter().filter_map(spans).collect())
     }
 
-    /// Deletes what a crash has left half written. Nobody may be writing.
+    /// Deletes files that a crash has left incomplete. No write may be in progress.
     pub(crate) fn sweep(&self) -> io::Result<()> {
         let mut files = self.files()?;
         files.retain(|path| path.extension().is_some_and(|kind| kind == "new"));
@@ -78,22 +78,22 @@ impl Spans {
     /// # Errors
     /// When the file cannot be read, or is damaged.
     pub fn read(&self) -> io::Result<SpanColumns> {
-        read(&self.path).map_err(|error| self.named(&error))
+        read(&self.path).map_err(|error| self.with_path(&error))
     }
 
-    /// Puts others in their place, or nothing.
+    /// Replaces the spans of the file, or deletes the file if `columns` is empty.
     ///
     /// # Errors
-    /// When the disk refuses.
+    /// When the file cannot be written or deleted.
     pub fn replace(&self, columns: &SpanColumns) -> io::Result<()> {
         let replaced = match columns.is_empty() {
             true => remove(&self.path),
             false => write(&self.path, columns),
         };
-        replaced.map_err(|error| self.named(&error))
+        replaced.map_err(|error| self.with_path(&error))
     }
 
-    fn named(&self, error: &io::Error) -> io::Error {
+    fn with_path(&self, error: &io::Error) -> io::Error {
         io::Error::new(error.kind(), format!("`{}`: {error}", self.path.display()))
     }
 }
@@ -102,7 +102,7 @@ fn write(path: &Path, columns: &SpanColumns) -> io::Result<()> {
     let rows: Vec<u32> = (0..).take(columns.len()).collect();
     takt_kit::file::replace(path, |file| {
         let mut file = BufWriter::new(file);
-        for rows in rows.chunks(SPANS) {
+        for rows in rows.chunks(SPANS_PER_REQUEST) {
             let request = encode::trace_proto(columns, rows);
             let length = u32::try_from(request.len()).map_err(io::Error::other)?;
             file.write_all(&length.to_le_bytes())?;
@@ -112,7 +112,7 @@ fn write(path: &Path, columns: &SpanColumns) -> io::Result<()> {
     })
 }
 
-/// It does not come back with a power cut.
+/// Deletes a file durably, so that it stays deleted after a power failure.
 fn remove(path: &Path) -> io::Result<()> {
     fs::remove_file(path)?;
     match path.parent() {
@@ -124,7 +124,7 @@ fn remove(path: &Path) -> io::Result<()> {
 fn read(path: &Path) -> io::Result<SpanColumns> {
     let mut file = BufReader::new(File::open(path)?);
     let (mut columns, mut decoder) = (SpanColumns::default(), Decoder::default());
-    let whole = DecodeLimits {
+    let unlimited = DecodeLimits {
         max_attribute_bytes: 0,
     };
     let mut request = Vec::new();
@@ -136,7 +136,7 @@ fn read(path: &Path) -> io::Result<SpanColumns> {
         if file.by_ref().take(length).read_to_end(&mut request)? as u64 != length {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        let appended = decoder.append(&mut columns, &request, &whole);
+        let appended = decoder.append(&mut columns, &request, &unlimited);
         appended.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
     }
     Ok(columns)
@@ -159,7 +159,7 @@ mod tests {
             name: format!("span {number}"),
             ..Span::default()
         };
-        let count = 2 * SPANS as u64 + 1;
+        let count = 2 * SPANS_PER_REQUEST as u64 + 1;
         let of_scope = ScopeSpans {
             spans: (1..=count).map(span).collect(),
             ..ScopeSpans::default()

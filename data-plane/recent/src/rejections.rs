@@ -1,4 +1,4 @@
-//! What this process has refused lately, for those who miss something. The traces are saved in a file; the ledger has the sums for good.
+//! The recent rejections of this process, which explain missing spans. Traces are saved in a file, and the ledger keeps the totals.
 
 use std::collections::{BTreeMap, HashMap};
 use std::convert::Infallible;
@@ -13,29 +13,29 @@ use takt_kit::{Clock, Tasks};
 use takt_model::{TenantId, TraceId, UnixNano};
 
 const HOUR_MINUTES: u64 = 60;
-/// Beyond so many tenants, the sums of the one are forgotten who was refused longest ago.
-const MOST_TENANTS: usize = 256;
-/// Of one request, so many traces are noted.
+/// Maximum number of tenants with sums. A new one replaces the tenant whose last rejection is the oldest.
+const MAX_TENANTS: usize = 256;
+/// Maximum number of traces that are recorded for one request.
 pub const MAX_TRACES_PER_REQUEST: usize = 2048;
-/// Traces of all tenants, each of whom counts as some more; beyond it those who have most forget their older half.
-const MOST_REMEMBERED: usize = 200_000;
-const A_TENANT: usize = 8;
-const REMEMBERED: Duration = Duration::from_hours(24);
+/// Maximum number of traces, where each tenant counts as `TENANT_WEIGHT` more. The largest tenants then lose their older half.
+const MAX_TRACES: usize = 200_000;
+const TENANT_WEIGHT: usize = 8;
+const RETENTION: Duration = Duration::from_hours(24);
 const SAVE_EVERY: Duration = Duration::from_secs(30);
 
-/// Clones are the same.
+/// Records rejected spans by tenant and by trace. Clones share the state.
 #[derive(Debug, Clone, Default)]
-pub struct Rejections(Arc<Mutex<All>>);
+pub struct Rejections(Arc<Mutex<State>>);
 
 /// Spans and bytes, by minute and reason.
 type Sums = BTreeMap<(u64, String), (u64, u64)>;
 
 #[derive(Debug, Default)]
-struct All {
+struct State {
     sums: BTreeMap<TenantId, Sums>,
     traces: BTreeMap<TenantId, HashMap<TraceId, Rejection>>,
     count: usize,
-    /// There are few, and traces name them by their places.
+    /// The distinct reasons. A `Rejection` refers to one by its index.
     reasons: Vec<String>,
     is_unsaved: bool,
 }
@@ -53,7 +53,7 @@ impl Rejection {
     }
 }
 
-impl All {
+impl State {
     fn note(&mut self, tenant: &TenantId, at: UnixNano, trace: TraceId, reason: &str) {
         let known = self
             .reasons
@@ -70,16 +70,16 @@ impl All {
         let traces = self.traces.entry(tenant.clone()).or_default();
         self.count += usize::from(traces.insert(trace, rejection).is_none());
         self.is_unsaved = true;
-        if self.count + A_TENANT * self.traces.len() > MOST_REMEMBERED {
-            self.make_room();
+        if self.count + TENANT_WEIGHT * self.traces.len() > MAX_TRACES {
+            self.evict();
         }
     }
 
-    /// For many traces at once, as it takes a look at all tenants.
-    fn make_room(&mut self) {
+    /// Evicts many traces at once, because it has to visit every tenant.
+    fn evict(&mut self) {
         let (mut tenants, mut freed) = (Vec::from_iter(self.traces.values_mut()), 0);
         tenants.sort_by_key(|traces| traces.len());
-        while freed < MOST_REMEMBERED / 64
+        while freed < MAX_TRACES / 64
             && let Some(traces) = tenants.pop()
         {
             let mut all = Vec::from_iter(std::mem::take(traces));
@@ -91,11 +91,11 @@ impl All {
         self.retain(|_| true);
     }
 
-    /// Forgets the other traces.
-    fn retain(&mut self, stays: impl Fn(Rejection) -> bool) {
+    /// Removes the traces for which `keep` returns false.
+    fn retain(&mut self, keep: impl Fn(Rejection) -> bool) {
         let before = std::mem::take(&mut self.count);
         self.traces.retain(|_, traces| {
-            traces.retain(|_, rejection| stays(*rejection));
+            traces.retain(|_, rejection| keep(*rejection));
             traces.shrink_to_fit();
             self.count += traces.len();
             !traces.is_empty()
@@ -113,7 +113,7 @@ impl Rejections {
         (spans, bytes): (u64, u64),
     ) {
         let sums = &mut self.0.lock().sums;
-        if sums.len() >= MOST_TENANTS && !sums.contains_key(tenant) {
+        if sums.len() >= MAX_TENANTS && !sums.contains_key(tenant) {
             let oldest = sums.iter().min_by_key(|(_, it)| it.keys().next_back());
             let oldest = oldest.map(|(tenant, _)| tenant.clone());
             sums.retain(|tenant, _| Some(tenant) != oldest.as_ref());
@@ -136,7 +136,7 @@ impl Rejections {
         }
     }
 
-    /// Spans and bytes by reason. A request that was refused unread counts as one span.
+    /// Returns the last hour's rejected spans and bytes by reason. A request that was not read counts as one span.
     #[must_use]
     pub fn last_hour(&self, tenant: &TenantId, now: UnixNano) -> BTreeMap<String, (u64, u64)> {
         let (all, mut sums) = (self.0.lock(), BTreeMap::<String, (u64, u64)>::new());
@@ -150,7 +150,7 @@ impl Rejections {
         sums
     }
 
-    /// When and why spans of a trace were refused last. Of requests that were refused unread nobody knows the traces.
+    /// Returns when and why spans of a trace were last rejected. The traces of a request that was not read are unknown.
     #[must_use]
     pub fn of(&self, tenant: &TenantId, trace: TraceId) -> Option<(UnixNano, String)> {
         let all = self.0.lock();
@@ -161,17 +161,17 @@ impl Rejections {
         ))
     }
 
-    /// Takes in the traces that an earlier run has saved. Without them, those are unknown instead of refused.
+    /// Loads the traces that an earlier run has saved. If that fails, queries report them as unknown instead of rejected.
     pub fn load(&self, path: &Path) {
         let read = || -> io::Result<()> {
-            let (mut all, mut ended) = (self.0.lock(), Ok(()));
+            let (mut all, mut result) = (self.0.lock(), Ok(()));
             for line in BufReader::new(std::fs::File::open(path)?).split(b'\n') {
                 match parse(&String::from_utf8_lossy(&line?)) {
                     Some((tenant, at, trace, reason)) => all.note(&tenant, at, trace, reason),
-                    None => ended = Err(io::ErrorKind::InvalidData.into()),
+                    None => result = Err(io::ErrorKind::InvalidData.into()),
                 }
             }
-            ended
+            result
         };
         if let Err(error) = read()
             && error.kind() != io::ErrorKind::NotFound
@@ -180,10 +180,10 @@ impl Rejections {
         }
     }
 
-    /// Until stopped, and then once more, forgets what is old or of deleted tenants, and saves the rest.
+    /// Saves the traces periodically and when `tasks` stop. It first removes expired traces and those of deleted tenants.
     ///
     /// # Errors
-    /// Never: it is tried again.
+    /// Never. A failed save is retried.
     pub async fn keep(
         self,
         path: PathBuf,
@@ -195,7 +195,7 @@ impl Rejections {
                 .await
                 .is_ok();
             let (this, path, view) = (self.clone(), path.clone(), view.load());
-            let since = clock.now().minus(REMEMBERED);
+            let since = clock.now().minus(RETENTION);
             let save = move || this.save(&path, since, |tenant| view.admit(tenant).is_err());
             if let Err(error) = takt_kit::blocking(save).await {
                 self.0.lock().is_unsaved = true;
@@ -207,16 +207,16 @@ impl Rejections {
         }
     }
 
-    /// A line for each trace: seconds, id, reason and tenant.
+    /// Writes one line for each trace: the time in seconds, the ID, the reason and the tenant.
     fn save(
         &self,
         path: &Path,
         since: UnixNano,
-        is_gone: impl Fn(&TenantId) -> bool,
+        is_deleted: impl Fn(&TenantId) -> bool,
     ) -> io::Result<()> {
         let (tenants, reasons) = {
             let mut all = self.0.lock();
-            all.traces.retain(|tenant, _| !is_gone(tenant));
+            all.traces.retain(|tenant, _| !is_deleted(tenant));
             all.retain(|rejection| rejection.at() >= since);
             if !std::mem::take(&mut all.is_unsaved) {
                 return Ok(());
@@ -262,25 +262,25 @@ mod tests {
 
     #[test]
     fn an_hour_is_summed_and_a_flood_makes_only_its_own_tenant_forget() {
-        let (refusals, at) = (Rejections::default(), UnixNano::from_secs);
+        let (rejections, at) = (Rejections::default(), UnixNano::from_secs);
         let [quiet, loud] = ["quiet", "loud"].map(|name| TenantId::new(name).unwrap());
         for second in [0, 60, 61, 3000] {
-            refusals.count(&quiet, at(second), "why", (1, 10));
+            rejections.count(&quiet, at(second), "why", (1, 10));
         }
-        assert_eq!(refusals.last_hour(&quiet, at(3600))["why"], (3, 30));
+        assert_eq!(rejections.last_hour(&quiet, at(3600))["why"], (3, 30));
         let id = |number: usize| TraceId((number as u128 + 1).to_be_bytes());
-        refusals.note(&quiet, at(1), [(id(0), "WHY")]);
-        for number in 0..2 * MOST_REMEMBERED {
-            refusals.note(&loud, at(number as u64), [(id(number), "OTHER")]);
+        rejections.note(&quiet, at(1), [(id(0), "WHY")]);
+        for number in 0..2 * MAX_TRACES {
+            rejections.note(&loud, at(number as u64), [(id(number), "OTHER")]);
         }
-        for stranger in (0..2 * MOST_TENANTS).map(|it| TenantId::new(&it.to_string()).unwrap()) {
-            refusals.count(&stranger, at(4000), "why", (1, 10));
-            refusals.note(&stranger, at(4000), [(id(0), "WHY")]);
+        for other in (0..2 * MAX_TENANTS).map(|it| TenantId::new(&it.to_string()).unwrap()) {
+            rejections.count(&other, at(4000), "why", (1, 10));
+            rejections.note(&other, at(4000), [(id(0), "WHY")]);
         }
-        assert_eq!(refusals.of(&quiet, id(0)), Some((at(1), "why".into())));
-        assert_eq!(refusals.of(&loud, id(0)), None);
-        let last = 2 * MOST_REMEMBERED - MOST_REMEMBERED / 3..2 * MOST_REMEMBERED;
-        assert!(last.map(id).all(|id| refusals.of(&loud, id).is_some()));
+        assert_eq!(rejections.of(&quiet, id(0)), Some((at(1), "why".into())));
+        assert_eq!(rejections.of(&loud, id(0)), None);
+        let last = 2 * MAX_TRACES - MAX_TRACES / 3..2 * MAX_TRACES;
+        assert!(last.map(id).all(|id| rejections.of(&loud, id).is_some()));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! What the block builder says of itself.
+//! The block builder's metrics.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;

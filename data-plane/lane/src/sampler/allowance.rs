@@ -1,4 +1,4 @@
-//! One sampler serves all tenants, and a regular expression can take milliseconds a span. So each tenant has a part of its time.
+//! Limits each tenant's share of the sampler's time. One sampler serves all tenants, and a regular expression can be slow.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,19 +6,19 @@ use std::time::Duration;
 use takt_model::TenantId;
 use tokio::time::Instant;
 
-/// A tenant's conditions may take so long a span, and beyond that one part in so many of the time, of which so much can be saved up.
+/// A tenant's conditions may take `PER_SPAN` for each span, plus one `TIME_DIVISOR`th of the time with bursts of `MAX_BURST`.
 const PER_SPAN: Duration = Duration::from_micros(20);
-const ONE_IN: u32 = 10;
-const SAVED: Duration = Duration::from_secs(2);
-/// A process that was paused is nobody's debt for long.
-const LONGEST_DEBT: Duration = Duration::from_secs(120);
+const TIME_DIVISOR: u32 = 10;
+const MAX_BURST: Duration = Duration::from_secs(2);
+/// Limits the time that a tenant is charged, for example when the process was paused during its work.
+const MAX_DEBT: Duration = Duration::from_secs(120);
 
-/// Of each tenant who has spent some, when it will have all of it again.
+/// The time at which each tenant's allowance is full again.
 #[derive(Debug, Default)]
 pub(super) struct Allowances(BTreeMap<TenantId, Instant>);
 
 impl Allowances {
-    /// Runs `work` on so many spans. It is given a function that says whether there is time left.
+    /// Runs `work` on `spans` spans. `work` receives a function that returns whether the tenant has time left.
     pub(super) fn spend<T>(
         &mut self,
         tenant: &TenantId,
@@ -29,16 +29,16 @@ impl Allowances {
         let owed = self
             .0
             .remove(tenant)
-            .map_or(Duration::ZERO, |whole| whole - began);
+            .map_or(Duration::ZERO, |full_at| full_at - began);
         let until = began
-            + SAVED
-                .checked_sub(owed / ONE_IN)
+            + MAX_BURST
+                .checked_sub(owed / TIME_DIVISOR)
                 .map_or(Duration::ZERO, |left| left + free);
         let done = work(&|| Instant::now() < until);
-        let owed = owed + began.elapsed().saturating_sub(free) * ONE_IN;
+        let owed = owed + began.elapsed().saturating_sub(free) * TIME_DIVISOR;
         if !owed.is_zero() {
             self.0
-                .insert(tenant.clone(), Instant::now() + owed.min(LONGEST_DEBT));
+                .insert(tenant.clone(), Instant::now() + owed.min(MAX_DEBT));
         }
         done
     }

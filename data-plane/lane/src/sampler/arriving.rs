@@ -1,4 +1,4 @@
-//! The first reading of arrivals: they are decoded, counted, and shown to the policies.
+//! The first pass over arrivals: it decodes them, counts their usage, and evaluates the policies' conditions.
 
 use std::sync::Arc;
 
@@ -16,8 +16,8 @@ use takt_trace::scan::room;
 use super::Metrics;
 use super::allowance::Allowances;
 
-/// What arrivals are taken in with.
-pub(super) struct Arriving {
+/// The state that the first pass needs on a blocking thread.
+pub(super) struct ArrivalDecoder {
     pub(super) allowances: Arc<Mutex<Allowances>>,
     pub(super) window: Arc<Mutex<Window>>,
     pub(super) view: ViewHandle,
@@ -27,9 +27,9 @@ pub(super) struct Arriving {
     pub(super) max_record_bytes: usize,
 }
 
-impl Arriving {
-    /// Takes the decoder's time. Returns the records with spans that go ahead.
-    pub(super) fn take(&self, mut records: Vec<Record>) -> Vec<Record> {
+impl ArrivalDecoder {
+    /// Adds records to the window, which is CPU-intensive. Returns the records with spans that can be copied immediately.
+    pub(super) fn decode(&self, mut records: Vec<Record>) -> Vec<Record> {
         let (view, mut ahead) = (self.view.load(), Vec::new());
         for records in records.chunk_by(|one, next| one.tenant == next.tenant) {
             let Some(tenant) = records.first().map(|record| &record.tenant) else {
@@ -51,7 +51,7 @@ impl Arriving {
             let mut arrivals = Vec::with_capacity(records.len());
             for record in records {
                 let before = rows(&columns);
-                // Of a malformed record the spans before the bad place are there all the same.
+                // A malformed record still yields the spans before the error.
                 let _malformed = decoder.append_within(
                     &mut columns,
                     &record.body,
@@ -73,8 +73,8 @@ impl Arriving {
             }
             takt_sampling::shorten(&mut columns);
             let (sets, count) = (self.window.lock().sets(tenant, policies), rows(&columns));
-            let spans = self.allowances.lock().spend(tenant, count, |still| {
-                sets.probe(&columns, &arrivals, still)
+            let spans = self.allowances.lock().spend(tenant, count, |has_time| {
+                sets.probe(&columns, &arrivals, has_time)
             });
             if spans.are_unjudged() {
                 self.metrics.unjudged(tenant, count.into());

@@ -1,6 +1,6 @@
-//! What policies have learned, in the log of decisions: it outlasts a crash, and moves with a partition (ADR 62).
+//! Saves the policies' learned state in the journal of decisions, where it survives a crash and moves with a partition (ADR 62).
 //!
-//! A checkpoint stands in one record with the decisions that led to it, so the log has both or neither.
+//! A checkpoint is in the same record as the decisions that led to it, so the journal has both or neither.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -8,7 +8,7 @@ use std::io;
 use takt_model::TenantId;
 use takt_sampling::{END_OF_DECISIONS, Learned, Made, Traffic};
 
-/// The first byte of a checkpoint says how much it has.
+/// The contents of a checkpoint, stored in its first byte.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Extent {
     Whole = 1,
@@ -16,11 +16,11 @@ enum Extent {
 }
 
 impl Extent {
-    /// The larger first.
+    /// All extents, the largest first.
     const ALL: [Self; 2] = [Self::Whole, Self::WithoutBaselines];
 
-    /// What such checkpoints may take of the log for each second, for all tenants together, beside as much as their decisions take.
-    fn spare_bytes(self) -> usize {
+    /// The bytes per second that such checkpoints may use for all tenants together, in addition to the size of their decisions.
+    fn bytes_per_second(self) -> usize {
         match self {
             Self::Whole => 1 << 10,
             Self::WithoutBaselines => 8 << 10,
@@ -28,7 +28,7 @@ impl Extent {
     }
 }
 
-/// Writes small ones with every second, and larger ones as often as they can be afforded.
+/// Writes small checkpoints every second, and larger ones as often as their byte budget allows.
 #[derive(Debug)]
 pub(super) struct Checkpoints {
     max_record_bytes: usize,
@@ -37,9 +37,9 @@ pub(super) struct Checkpoints {
 
 #[derive(Debug, Default)]
 struct Account {
-    /// When it was last asked for a checkpoint.
+    /// The progress of the learned state when a checkpoint was last considered.
     progress: (u64, u64),
-    /// For each of [`Extent::ALL`], the bytes of the last checkpoint that are not earned yet.
+    /// For each of [`Extent::ALL`], the bytes of the last checkpoint that the budget has not covered yet.
     debts: [usize; 2],
 }
 
@@ -51,8 +51,8 @@ impl Checkpoints {
         }
     }
 
-    /// The bodies of records with these decisions.
-    pub(super) fn with(&mut self, made: Made, learned: &Learned) -> Vec<(TenantId, Vec<u8>)> {
+    /// Encodes each tenant's decisions as a record body, with a checkpoint if one is due.
+    pub(super) fn encode_new(&mut self, made: Made, learned: &Learned) -> Vec<(TenantId, Vec<u8>)> {
         if self.accounts.len() > learned.len() {
             self.accounts
                 .retain(|tenant, _| learned.contains_key(tenant));
@@ -67,8 +67,8 @@ impl Checkpoints {
         bodies.filter(|(_, body)| !body.is_empty()).collect()
     }
 
-    /// The bodies of records with everything, for whoever goes on.
-    pub(super) fn last(&self, learned: &Learned) -> Vec<(TenantId, Vec<u8>)> {
+    /// Encodes the largest checkpoint of each tenant that fits into a record, for the journal's next owner.
+    pub(super) fn for_shutdown(&self, learned: &Learned) -> Vec<(TenantId, Vec<u8>)> {
         let bodies = learned.iter().filter_map(|(tenant, traffic)| {
             let mut all = Extent::ALL
                 .into_iter()
@@ -93,7 +93,7 @@ impl Checkpoints {
             return;
         }
         for (extent, debt) in Extent::ALL.into_iter().zip(&mut account.debts) {
-            *debt = debt.saturating_sub(body.len() + extent.spare_bytes() / tenants);
+            *debt = debt.saturating_sub(body.len() + extent.bytes_per_second() / tenants);
         }
         for (extent, debt) in Extent::ALL.into_iter().zip(&mut account.debts) {
             if *debt > 0 || extent == Extent::Whole && !traffic.has_baselines() {
@@ -114,36 +114,36 @@ fn encode(traffic: &Traffic, extent: Extent) -> Vec<u8> {
         Extent::Whole => serde_json::to_vec(traffic),
         Extent::WithoutBaselines => serde_json::to_vec(&traffic.without_baselines()),
     };
-    let packed = zstd::bulk::compress(&json.expect("numbers and texts serialise"), 1);
+    let compressed = zstd::bulk::compress(&json.expect("numbers and texts serialise"), 1);
     [
         &END_OF_DECISIONS[..],
         &[extent as u8],
-        &packed.expect("memory is written to"),
+        &compressed.expect("memory is written to"),
     ]
     .concat()
 }
 
-fn decode(packed: &[u8]) -> io::Result<Traffic> {
-    Ok(serde_json::from_slice(&zstd::decode_all(packed)?)?)
+fn decode(compressed: &[u8]) -> io::Result<Traffic> {
+    Ok(serde_json::from_slice(&zstd::decode_all(compressed)?)?)
 }
 
-/// The last checkpoints of a log. Only those are unpacked.
+/// The newest checkpoints in a journal. Older ones are never decompressed.
 #[derive(Debug, Default)]
-pub(super) struct Recalled(BTreeMap<(TenantId, Extent), Vec<u8>>);
+pub(super) struct LatestCheckpoints(BTreeMap<(TenantId, Extent), Vec<u8>>);
 
-impl Recalled {
-    /// `rest` is what stands behind the decisions of a record.
+impl LatestCheckpoints {
+    /// Remembers the checkpoint in `rest`, the bytes after the decisions of a record.
     pub(super) fn note(&mut self, tenant: &TenantId, rest: &[u8]) {
         for extent in Extent::ALL {
-            if let Some(packed) = rest.strip_prefix(&[extent as u8]) {
-                self.0.insert((tenant.clone(), extent), packed.to_vec());
+            if let Some(compressed) = rest.strip_prefix(&[extent as u8]) {
+                self.0.insert((tenant.clone(), extent), compressed.to_vec());
             }
         }
     }
 
     pub(super) fn restore(&self, learned: &mut Learned) {
-        for ((tenant, _), packed) in &self.0 {
-            match decode(packed) {
+        for ((tenant, _), compressed) in &self.0 {
+            match decode(compressed) {
                 Ok(traffic) => learned
                     .entry(tenant.clone())
                     .or_default()
@@ -164,7 +164,7 @@ mod tests {
 
     use super::*;
 
-    /// With so many kinds for diversity, and so many patterns among its baselines.
+    /// Returns learned state with `kinds` kinds for diversity and `patterns` patterns in its baselines.
     fn traffic(second: u64, kinds: u64, patterns: u64) -> Learned {
         let each = |count: u64, value: Value| -> serde_json::Map<_, _> {
             let keys = (0..count).map(|n| n.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_string());
@@ -184,7 +184,7 @@ mod tests {
     }
 
     fn recalled(log: &[(TenantId, Vec<u8>)], mut from_file: Learned) -> Value {
-        let mut recalled = Recalled::default();
+        let mut recalled = LatestCheckpoints::default();
         for (tenant, body) in log {
             recalled.note(tenant, takt_sampling::decode(body).1);
         }
@@ -198,7 +198,7 @@ mod tests {
             vec![(TraceId([1; 16]), Decision::UNTOUCHED)],
         )]);
         let each = (1..=seconds)
-            .map(|second| checkpoints.with(made.clone(), &traffic(second, second, 1000)));
+            .map(|second| checkpoints.encode_new(made.clone(), &traffic(second, second, 1000)));
         each.flatten().collect()
     }
 
@@ -221,7 +221,7 @@ mod tests {
             Some(40),
             "a newer file counts"
         );
-        log.extend(checkpoints.last(&traffic(30, 30, 1000)));
+        log.extend(checkpoints.for_shutdown(&traffic(30, 30, 1000)));
         assert_eq!(seen(&recalled(&log, traffic(3, 1, 1))), Some(30));
     }
 
@@ -229,7 +229,7 @@ mod tests {
     fn no_record_is_longer_than_the_log_takes() {
         let mut checkpoints = Checkpoints::new(1000);
         let mut log = written(&mut checkpoints, 3);
-        log.extend(checkpoints.last(&traffic(4, 4, 1000)));
+        log.extend(checkpoints.for_shutdown(&traffic(4, 4, 1000)));
         assert!(log.iter().all(|(_, body)| body.len() <= 1000));
         assert_eq!(recalled(&log, Learned::new())["second"], 4);
     }

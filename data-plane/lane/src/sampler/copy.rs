@@ -1,4 +1,4 @@
-//! From records of arrivals to those of other logs, as their traces were decided.
+//! Splits arrival records into records of kept and dropped spans, according to the decisions for their traces.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ pub(super) struct Copier {
     pub(super) view: Arc<View>,
     pub(super) pass: Pass,
     pub(super) origin: LogId,
-    /// What was kept and dropped of earlier records has its copy already.
+    /// The offsets before which the kept and the dropped spans are already copied.
     pub(super) kept_from: Offset,
     pub(super) dropped_from: Offset,
     pub(super) now: UnixNano,
@@ -31,7 +31,7 @@ pub(super) struct Copies {
     pub(super) dropped: Vec<Append>,
 }
 
-/// A log is copied in three passes, each as far as it has come. Each span is in one of them.
+/// Arrivals are copied in three passes, each with its own position. Each span belongs to one pass.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Pass {
     Ahead,
@@ -40,7 +40,7 @@ pub(super) enum Pass {
 }
 
 impl Pass {
-    /// What its copies say that they are of.
+    /// Returns the journal ID that the copies of this pass name as their origin.
     pub(super) fn origin(self, log: LogId) -> LogId {
         let flipped = match self {
             Self::Due => 0,
@@ -52,7 +52,7 @@ impl Pass {
 }
 
 impl Copier {
-    /// The spans that need not wait until their record is due.
+    /// Copies the spans that are certain to be kept, before their record is due.
     pub(super) fn ahead(&self, records: &[Record]) -> Vec<Append> {
         let copies = records.iter().filter_map(|record| {
             let picked = self.pick(record, &self.window.lock(), Decision::ahead);
@@ -61,7 +61,7 @@ impl Copier {
         copies.collect()
     }
 
-    /// All others, of records that are due.
+    /// Copies the remaining spans of records that are due.
     pub(super) fn settled(&self, records: &[Record]) -> Copies {
         let mut copies = Copies::default();
         for record in records {
@@ -72,7 +72,7 @@ impl Copier {
                 decision.due(stamp)
             });
             let is_new = record.offset >= self.kept_from;
-            // The distributor has scanned every record that it acknowledged; one by other hands is the live store's to tell of.
+            // Only another producer can write a malformed record. Copy it unchanged, so that the live store reports it.
             let Ok(picked) = picked else {
                 if is_new && self.pass == Pass::Due {
                     copies.kept.push(self.copy(record, record.body.to_vec()));
@@ -83,8 +83,8 @@ impl Copier {
             copies
                 .kept
                 .extend(self.kept(record, picked).filter(|_| is_new));
-            let stay = !self.view.limits(&record.tenant).dropped_retention.is_zero();
-            if stay && dropped > 0 && record.offset >= self.dropped_from {
+            let stores_dropped = !self.view.limits(&record.tenant).dropped_retention.is_zero();
+            if stores_dropped && dropped > 0 && record.offset >= self.dropped_from {
                 let picked = self.pick(record, &window, Decision::dropped);
                 let copy = picked.map(|picked| self.copy(record, picked.request));
                 copies.dropped.extend(copy);
@@ -93,7 +93,7 @@ impl Copier {
         copies
     }
 
-    /// `choose` is asked about the spans that are for this pass.
+    /// Selects spans from a record. `choose` is called only for the spans of this pass.
     fn pick(
         &self,
         record: &Record,
@@ -120,7 +120,7 @@ impl Copier {
         })
     }
 
-    /// With what it is billed as.
+    /// Returns the copy of a record's kept spans, annotated with their billed size.
     fn kept(&self, of: &Record, mut picked: Picked) -> Option<Append> {
         let billed = picked.part_of(noted_size(&of.body));
         note_size(&mut picked.request, billed);

@@ -16,7 +16,7 @@ pub struct SamplerHandle {
     /// The journal of arrivals, in which spans wait for their decision.
     pub log: Arc<dyn Log>,
     pub(crate) intake: Arc<dyn Intake>,
-    pub(super) forgotten: watch::Receiver<Offset>,
+    pub(super) truncated_to: watch::Receiver<Offset>,
     pub(super) window: Arc<Mutex<Window>>,
 }
 
@@ -25,11 +25,11 @@ impl SamplerHandle {
     pub(crate) async fn flush(&self) -> Result<(), AppendError> {
         let end = self.log.part().await?;
         self.window.lock().hurry(end.0);
-        let mut progress = self.forgotten.clone();
+        let mut progress = self.truncated_to.clone();
         let _or_stopped = progress.wait_for(|at| *at >= end).await.is_ok();
-        let forgotten = *progress.borrow();
-        self.log.forget(forgotten).await?;
-        if forgotten < end {
+        let truncated_to = *progress.borrow();
+        self.log.forget(truncated_to).await?;
+        if truncated_to < end {
             Err(AppendError::Closed)
         } else {
             Ok(())

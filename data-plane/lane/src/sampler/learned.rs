@@ -1,4 +1,4 @@
-//! What policies have learned of their tenants' traffic, between two runs that may each have a log of their own. Without it they learn again, and no trace is lost.
+//! Saves the policies' learned state in a file, because the next run may use another journal. Losing the file loses no trace.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write as _};
@@ -25,7 +25,7 @@ pub(super) fn load(path: &Path) -> Learned {
     })
 }
 
-/// What tenants without policies have left behind is forgotten.
+/// Saves the learned state, and discards that of tenants without policies.
 pub(super) fn save(path: &Path, window: &Mutex<Window>, view: &View) -> io::Result<()> {
     let json = {
         let mut window = window.lock();

@@ -1,4 +1,4 @@
-//! What the sampler counts. Of each tenant, what was received is what was kept, what was dropped and what waits.
+//! The sampler's metrics. For each tenant, the received spans equal the sum of the kept, dropped and waiting spans.
 
 use std::sync::Arc;
 
@@ -17,9 +17,9 @@ struct Tenant {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct OfPolicy {
+struct PolicyLabels {
     tenant: String,
-    /// Its number.
+    /// The policy's number.
     policy: u32,
     effect: &'static str,
 }
@@ -32,8 +32,8 @@ pub struct Metrics {
     dropped: Family<Tenant, Counter>,
     waiting: Family<Tenant, Gauge>,
     unjudged: Family<Tenant, Counter>,
-    by_policy: Family<OfPolicy, Counter>,
-    gone: Counter,
+    by_policy: Family<PolicyLabels, Counter>,
+    dropped_lost: Counter,
     traces_waiting: Gauge,
     waiting_bytes: Gauge,
     remembered: Gauge,
@@ -43,7 +43,7 @@ pub struct Metrics {
     tenants: TenantNames<Arc<Counters>>,
 }
 
-/// Those of one tenant.
+/// The counters of one tenant.
 #[derive(Debug)]
 struct Counters {
     name: String,
@@ -85,7 +85,7 @@ impl Metrics {
         registry.register(
             "takt_sampler_dropped_records_gone",
             "Batches of dropped spans that cannot be restored because they could not be written to the journal",
-            metrics.gone.clone(),
+            metrics.dropped_lost.clone(),
         );
         registry.register(
             "takt_sampler_traces_waiting",
@@ -154,14 +154,14 @@ impl Metrics {
         }
     }
 
-    pub(super) fn gone(&self, records: usize) {
-        self.gone.inc_by(records as u64);
+    pub(super) fn dropped_lost(&self, records: usize) {
+        self.dropped_lost.inc_by(records as u64);
     }
 
     pub(super) fn observe(&self, window: &mut Window) {
         for ((tenant, policy, effect), traces) in window.take_tally() {
             let tenant = self.of(&tenant).name.clone();
-            let of = OfPolicy {
+            let of = PolicyLabels {
                 tenant,
                 policy: policy.0,
                 effect: effect.name(),
