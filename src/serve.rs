@@ -48,9 +48,12 @@ use takt_model::UnixNano;
 use takt_oidc::Keys;
 use takt_peers::Peers;
 use takt_placement::{ControlPlane, Placement};
-use takt_query::{ApiState, Frontend, LiveService, QuerierService};
+use takt_query::{Executor, LiveService, QuerierService};
+use takt_query_api::ApiState;
 use takt_receive::Receiver;
 use takt_recent::ReadPlacement as _;
+use takt_remote_sampling::RemoteSampling;
+use takt_sampling_ops::Restorer;
 use takt_server::auth::{Guard, HttpKeys};
 use takt_store::Catalogue;
 use tokio::net::TcpListener;
@@ -92,7 +95,10 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
         Nodes::Here(router) => server.start_maintenance(&storage, Replicas::new(vec![router])),
         Nodes::Elsewhere(channels) => server.start_maintenance(&storage, Replicas::new(channels)),
     }
-    let frontend = server.frontend(&storage, &distributor)?.among(cells);
+    let frontend = server.executor(&storage, &distributor, cells)?;
+    let restorer = server.restorer(&storage, &frontend);
+    let sampling = server.remote_sampling(&storage);
+    let metrics = takt_query_api::Metrics::register(&mut server.registry);
     let duties = server.duties(&control, &storage, &frontend)?;
     server.serve_nodes(
         ports.nodes.take(),
@@ -119,17 +125,19 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
     let registry = Arc::new(Mutex::new(registry));
     let pages = Arc::new(edge::pages(&config, &stages, registry, ready.clone()));
     let state = ApiState {
-        frontend: frontend.clone(),
+        executor: frontend.clone(),
+        restorer,
+        metrics,
         pages,
     };
     let api = match settings.target.has(Role::QueryFrontend) {
-        true => takt_query::router(state).merge(duties.rules),
-        false => takt_query::pages_router(state),
+        true => takt_query_api::router(state, sampling.clone().router()).merge(duties.rules),
+        false => takt_query_api::pages_router(state),
     };
     let api = usage::with_cluster_scope(api, &storage, &clock);
     let api = api.merge(generator::router(&storage, settings));
     let (api, admin) = (api.merge(ring), control.admin.as_ref());
-    let api = edge::router(api, &frontend, admin, &gateway, settings)?;
+    let api = edge::router(api, &frontend, sampling, admin, &gateway, settings)?;
     open(&stages, (ports, settings), &receiver, api, tls)?;
     say_serving(settings);
 
@@ -393,7 +401,7 @@ impl<'a> Server<'a> {
         port: Option<TcpListener>,
         control: &Control,
         storage: &Storage,
-        (distributor, frontend): (Arc<Distributor>, &Frontend),
+        (distributor, frontend): (Arc<Distributor>, &Executor),
         of_duties: Router,
     ) -> Result<()> {
         let Some(port) = port else {
@@ -459,30 +467,52 @@ impl<'a> Server<'a> {
         Arc::new(distributor.with_first_view(self.stages.pipeline.first_view.clone()))
     }
 
-    fn frontend(&mut self, storage: &Storage, distributor: &Distributor) -> Result<Frontend> {
-        let frontend = Frontend::new(takt_query::Parts {
+    fn executor(
+        &mut self,
+        storage: &Storage,
+        distributor: &Distributor,
+        cells: Cells,
+    ) -> Result<Executor> {
+        let executor = Executor::new(takt_query::Parts {
             settings: self.settings.query.clone(),
             placement: Arc::new(storage.placement.clone()),
-            lanes: storage.placement.local_lanes().clone(),
+            cells,
             catalogue: storage.catalogue.clone(),
             dropped: Some(takt_query::Dropped {
                 catalogue: storage.dropped.clone(),
-                refusals: distributor.rejections().clone(),
+                rejections: distributor.rejections().clone(),
             }),
             view: storage.view.clone(),
             clock: Arc::clone(&self.clock),
             metrics: takt_query::Metrics::register(&mut self.registry),
         });
-        let frontend = frontend.map_err(|problem| anyhow!("`query.queriers`: {problem}"))?;
-        let tasks = &self.stages.pipeline.sample;
-        // Both write blocks.
-        if self.settings.storage.read_only {
-            return Ok(frontend);
+        executor.map_err(|problem| anyhow!("`query.queriers`: {problem}"))
+    }
+
+    fn remote_sampling(&self, storage: &Storage) -> RemoteSampling {
+        RemoteSampling {
+            view: storage.view.clone(),
+            clock: Arc::clone(&self.clock),
+            multitenancy_enabled: self.settings.query.multitenancy_enabled,
         }
-        tasks.spawn("reviver", frontend.clone().revive(tasks.clone()));
-        let every = self.settings.storage.blocklist_poll;
-        tasks.spawn("mender", frontend.clone().mend(every, tasks.clone()));
-        Ok(frontend)
+    }
+
+    /// Starts the tasks that restore dropped spans, unless the store is read-only.
+    fn restorer(&mut self, storage: &Storage, executor: &Executor) -> Restorer {
+        let lanes = storage.placement.local_lanes().clone();
+        let restorer = Restorer::new(executor, lanes, &mut self.registry);
+        if !self.settings.storage.read_only {
+            let tasks = &self.stages.pipeline.sample;
+            tasks.spawn(
+                "reviver",
+                restorer.clone().restore_late_keeps(tasks.clone()),
+            );
+            let every = self.settings.storage.blocklist_poll;
+            let repair =
+                takt_sampling_ops::repair_split_traces(restorer.clone(), every, tasks.clone());
+            tasks.spawn("mender", repair);
+        }
+        restorer
     }
 }
 

@@ -83,6 +83,9 @@ const FLOORS: &[(Floor, &[&str])] = &[
             "takt-gateway",
             "takt-receive",
             "takt-query",
+            "takt-query-api",
+            "takt-sampling-ops",
+            "takt-remote-sampling",
             "takt-rules",
         ],
     ),
@@ -235,6 +238,121 @@ fn no_floor_depends_on_what_it_must_never_know() {
         }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+/// Returns the direct and indirect dependencies of a crate. Other projects' crates are listed without their own dependencies.
+fn all_imports<'a>(metadata: &'a Metadata, name: &str) -> BTreeSet<&'a str> {
+    let find = |name: &str| metadata.packages.iter().find(|it| it.name.as_str() == name);
+    let mut pending = vec![find(name).expect("the crate is in the workspace")];
+    let mut found = BTreeSet::new();
+    while let Some(package) = pending.pop() {
+        for import in imports(package) {
+            if found.insert(import) {
+                pending.extend(find(import));
+            }
+        }
+    }
+    found
+}
+
+#[test]
+fn the_write_path_imports_in_the_direction_of_a_span() {
+    const STAGES: [&[&str]; 5] = [
+        &["takt-receive"],
+        &["takt-distributor"],
+        &["takt-placement"],
+        &["takt-lane"],
+        &["takt-journal", "takt-live", "takt-block", "takt-store"],
+    ];
+    let metadata = workspace();
+    for (position, stage) in STAGES.iter().enumerate() {
+        for name in *stage {
+            let imported = all_imports(&metadata, name);
+            for earlier in STAGES[..position].concat() {
+                assert!(!imported.contains(earlier), "{name} depends on {earlier}");
+            }
+            for next in STAGES.get(position + 1).copied().unwrap_or_default() {
+                assert!(imported.contains(next), "{name} does not depend on {next}");
+            }
+        }
+    }
+}
+
+#[test]
+fn the_query_executor_depends_on_no_writer_and_no_api_framework() {
+    let metadata = workspace();
+    let imported = all_imports(&metadata, "takt-query");
+    assert!(imported.contains("takt-recent"));
+    for forbidden in [
+        "takt-receive",
+        "takt-distributor",
+        "takt-placement",
+        "takt-lane",
+        "takt-compact",
+        "takt-generator",
+        "takt-kafka",
+        "rdkafka",
+        "axum",
+        "rmcp",
+    ] {
+        assert!(
+            !imported.contains(forbidden),
+            "takt-query depends on {forbidden}"
+        );
+    }
+}
+
+/// Methods of `Store` and `Catalogue` that change the store or a tenant's list of blocks.
+const STORE_WRITES: &[&str] = &[
+    "abandon_block",
+    "announce_if_late",
+    "commit",
+    "commit_indexed",
+    "delete_block",
+    "delete_partition",
+    "delete_tenant",
+    "hand_over",
+    "purge",
+    "put_block",
+    "quarantine",
+    "restore",
+    "stage",
+    "stage_striped",
+    "take_mended",
+    "tell",
+    "tidy",
+    "upload_partition",
+    "void_block",
+    "withdraw",
+];
+
+/// Returns the calls of writing methods in the sources of a crate, each with its file.
+fn store_writes(directory: &str) -> Vec<String> {
+    let methods = STORE_WRITES.iter().map(|method| format!(".{method}("));
+    // These names are too common to search for without their receiver.
+    let common = [
+        "catalogue().add(",
+        "catalogue.add(",
+        "catalogue().replace(",
+        "catalogue.replace(",
+    ];
+    let calls: Vec<String> = methods.chain(common.map(str::to_owned)).collect();
+    let mut found = Vec::new();
+    for file in sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join(directory)) {
+        let text = fs::read_to_string(&file).expect("a source can be read");
+        let code: String = text.split_whitespace().collect();
+        let made = calls.iter().filter(|call| code.contains(call.as_str()));
+        found.extend(made.map(|call| format!("{} calls {call}", file.display())));
+    }
+    found
+}
+
+#[test]
+fn the_query_executor_calls_no_method_that_writes_to_the_store() {
+    let writes = store_writes("data-plane/query/src");
+    assert!(writes.is_empty(), "{writes:#?}");
+    // Restoring does write, which shows that the search finds such calls.
+    assert!(!store_writes("data-plane/sampling-ops/src").is_empty());
 }
 
 #[test]

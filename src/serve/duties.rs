@@ -12,7 +12,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use serde::{Deserialize, Serialize};
 use takt_follower::{Action, Claim, Election, Replicas};
 use takt_peers::{Peer, Peers};
-use takt_query::Frontend;
+use takt_query::Executor;
 use tokio::sync::watch;
 
 use super::{Control, Nodes, Server, Storage, peer_http, rules, usage, wire};
@@ -45,7 +45,7 @@ impl Server<'_> {
         &mut self,
         control: &Control,
         storage: &Storage,
-        frontend: &Frontend,
+        frontend: &Executor,
     ) -> Result<DutyRoutes> {
         let elected = Family::<[(&'static str, &'static str); 1], Gauge>::default();
         self.registry.register(

@@ -18,7 +18,9 @@ use takt_follower::Following;
 use takt_gateway::Gateway;
 use takt_kit::{Clock, Problem, Problems, Tasks};
 use takt_lane::Lanes;
-use takt_query::{BuildInfo, Frontend, Pages, QuerierService, RemoteSampling, Streaming};
+use takt_query::{Executor, QuerierService};
+use takt_query_api::{BuildInfo, Pages, Streaming};
+use takt_remote_sampling::RemoteSampling;
 use takt_wire::methods::AdminMethod;
 use tokio::net::TcpListener;
 use tokio::time::timeout;
@@ -232,7 +234,8 @@ pub(super) fn pages(
 /// is elsewhere.
 pub(super) fn router(
     http: Router,
-    frontend: &Frontend,
+    frontend: &Executor,
+    sampling: RemoteSampling,
     admin: Option<&Admin>,
     gateway: &Gateway,
     settings: &Settings,
@@ -257,7 +260,7 @@ pub(super) fn router(
     let mut grpc = grpc.add_service(reflection);
     if settings.target.has(Role::QueryFrontend) {
         grpc = grpc
-            .add_service(RemoteSampling::server(frontend.clone()))
+            .add_service(sampling.server())
             .add_service(Streaming::new(frontend.clone()).server());
     }
     if frontend.settings().serve_jobs {
@@ -297,8 +300,9 @@ pub(super) fn router(
     }))
 }
 
-fn advised(admin: Admin, frontend: Frontend) -> Admin {
-    let advisor = takt_server::Advisor::new(move |set| frontend.clone().recommend(set));
+fn advised(admin: Admin, frontend: Executor) -> Admin {
+    let advisor =
+        takt_server::Advisor::new(move |set| takt_sampling_ops::recommend(frontend.clone(), set));
     Admin {
         services: admin.services.advised_by(advisor),
         ..admin

@@ -15,8 +15,8 @@ use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
 use takt_follower::{Action, ViewHandle};
 use takt_model::{TenantId, TimeRange, format_float};
 use takt_peers::{Peer, Peers};
-use takt_query::Frontend;
 use takt_query::request::Metrics;
+use takt_query::{Executor, RequestContext};
 use takt_rules::{
     Availability, Board, EvaluationError, Evaluator, Ruler, Sample, Settings, Snapshot, Version,
 };
@@ -44,7 +44,7 @@ pub(super) struct Rules {
 
 impl Server<'_> {
     /// A frontend in a cluster serves the rules and alerts APIs even if only other processes have the ruler enabled.
-    pub(super) fn rules(&mut self, frontend: &Frontend, storage: &Storage) -> Result<Rules> {
+    pub(super) fn rules(&mut self, frontend: &Executor, storage: &Storage) -> Result<Rules> {
         let (settings, board) = (self.settings, Board::default());
         let peers = storage.peers();
         let peers = peers.filter(|_| settings.target.has(Role::QueryFrontend));
@@ -78,7 +78,7 @@ impl Server<'_> {
     fn ruler(
         &mut self,
         settings: &Settings,
-        frontend: &Frontend,
+        frontend: &Executor,
         storage: &Storage,
         board: &Board,
     ) -> Result<Action<Infallible>> {
@@ -158,13 +158,13 @@ async fn copy_from_active(board: Board, peers: Peers, view: ViewHandle) -> Infal
 
 /// The frontend, asked by rules.
 #[derive(Debug)]
-struct Asking(Frontend);
+struct Asking(RequestContext);
 
 impl Asking {
     /// Nobody sits and waits for a rule, and a partial answer decides nothing. So a live store that lags
     /// may take half of the time that a rule has; then there still is time to say what was wrong.
-    fn new(frontend: &Frontend, timeout: Duration) -> Self {
-        Self(frontend.waiting(timeout / 2))
+    fn new(frontend: &Executor, timeout: Duration) -> Self {
+        Self(RequestContext::new(frontend).with_journal_wait(timeout / 2))
     }
 }
 
@@ -176,7 +176,7 @@ impl Evaluator for Asking {
         window: TimeRange,
     ) -> Result<Vec<Sample>, EvaluationError> {
         let tenants = slice::from_ref(tenant);
-        let answer = self.0.query_instant(tenants, request(query, window)).await;
+        let answer = takt_query::query_instant(&self.0, tenants, request(query, window)).await;
         let answer = answer.map_err(|failure| EvaluationError::Failed(Box::new(failure)))?;
         if answer.status() == PartialStatus::Partial {
             return Err(EvaluationError::Partial(answer.message));

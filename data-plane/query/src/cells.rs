@@ -21,8 +21,8 @@ use takt_kit::{Code, Reject};
 use takt_model::{Route, TenantId};
 
 use crate::answer::{Answer, NEXT_PAGE_HEADER, PARTIAL_HEADER, WARNING_HEADER};
+use crate::context::{CellScope, RequestContext};
 use crate::failure::Failure;
-use crate::frontend::Frontend;
 use crate::work::Lease;
 pub(crate) use parameters::{Parameters, escape, window};
 
@@ -127,90 +127,95 @@ impl<T: Send + 'static> Elsewhere<T> {
     }
 }
 
-impl Frontend {
-    /// Who is to be asked about the tenants on a route.
-    ///
-    /// # Errors
-    /// When the route is switched off, or the caller sees a part of the spans and they are not all here: another cell
-    /// would show everything.
-    pub(crate) fn places(&self, tenants: &[TenantId], route: Route) -> Result<Places, Failure> {
-        let cells = self.cells();
-        for tenant in tenants {
-            cells.admit(tenant, route)?;
-        }
-        if self.is_asked_by_cell() {
-            return Ok(Places::only(tenants));
-        }
-        let places = cells.reads(tenants)?;
-        if !places.elsewhere.is_empty() && !self.sees_all(tenants) {
-            let text = "a token that is restricted to some spans can only query tenants in this cell (this Takt installation), not in other cells";
-            return Err(Reject::new(Code::Denied, "SELECTORS_UNFIT", text).into());
-        }
-        Ok(places)
+/// Returns the cells to query for `tenants`.
+///
+/// # Errors
+/// When the route is disabled, or a caller with a label policy would query another cell, which would not apply the policy.
+pub(crate) fn route_to_cells(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    route: Route,
+) -> Result<Places, Failure> {
+    let cells = context.executor().cells();
+    for tenant in tenants {
+        cells.admit(tenant, route)?;
     }
-
-    /// Asks the cells of `places` other than this one as soon as somebody polls.
-    pub(crate) fn elsewhere<T: Read>(
-        &self,
-        places: &Places,
-        path: &str,
-        parameters: Parameters,
-    ) -> Elsewhere<T> {
-        let question = Arc::new((path.to_owned(), parameters));
-        self.asking(places, |asked| {
-            let question = Arc::clone(&question);
-            async move { asked.ask(&question.0, &question.1).await }
-        })
+    if context.cell_scope() == CellScope::Local {
+        return Ok(Places::only(tenants));
     }
+    let places = cells.reads(tenants)?;
+    if !places.elsewhere.is_empty() && !context.sees_all(tenants) {
+        let text = "a token that is restricted to some spans can only query tenants in this cell (this Takt installation), not in other cells";
+        return Err(Reject::new(Code::Denied, "SELECTORS_UNFIT", text).into());
+    }
+    Ok(places)
+}
 
-    /// The same with several questions, of which each cell answers all or none.
-    pub(crate) fn all_elsewhere<T: Read>(
-        &self,
-        places: &Places,
-        path: &'static str,
-        questions: Vec<Parameters>,
-    ) -> Elsewhere<Vec<T>> {
-        let questions = Arc::new(questions);
-        self.asking(places, |asked| {
-            let questions = Arc::clone(&questions);
-            async move {
-                let answers = questions.iter().map(|question| asked.ask(path, question));
-                let mut all = Answer::new(Vec::new(), Vec::new());
-                for answer in try_join_all(answers).await? {
-                    all.message.push(answer.message);
-                    all.missing.extend(answer.missing);
-                }
-                all.missing.dedup();
-                Ok(all)
+/// Prepares a request to the other cells of `places`. It is sent when the result is first polled.
+pub(crate) fn query_other_cells<T: Read>(
+    context: &RequestContext,
+    places: &Places,
+    path: &str,
+    parameters: Parameters,
+) -> Elsewhere<T> {
+    let question = Arc::new((path.to_owned(), parameters));
+    fan_out(context, places, |asked| {
+        let question = Arc::clone(&question);
+        async move { asked.ask(&question.0, &question.1).await }
+    })
+}
+
+/// Like [`query_other_cells`], but with several requests. A cell contributes either all of its responses or none.
+pub(crate) fn query_other_cells_batch<T: Read>(
+    context: &RequestContext,
+    places: &Places,
+    path: &'static str,
+    questions: Vec<Parameters>,
+) -> Elsewhere<Vec<T>> {
+    let questions = Arc::new(questions);
+    fan_out(context, places, |asked| {
+        let questions = Arc::clone(&questions);
+        async move {
+            let answers = questions.iter().map(|question| asked.ask(path, question));
+            let mut all = Answer::new(Vec::new(), Vec::new());
+            for answer in try_join_all(answers).await? {
+                all.message.push(answer.message);
+                all.missing.extend(answer.missing);
             }
-        })
-    }
-
-    fn asking<T, A>(&self, places: &Places, ask: impl Fn(Asked) -> A) -> Elsewhere<T>
-    where
-        T: Send + 'static,
-        A: Future<Output = Result<Answer<T>, Failure>> + Send + 'static,
-    {
-        let asked = places.elsewhere.iter().cloned().map(|(cell, tenants)| {
-            let name = cell.name().to_owned();
-            let answer = ask(Asked {
-                frontend: self.clone(),
-                cell,
-                tenants,
-            });
-            async { (name, answer.await) }
-        });
-        Elsewhere {
-            cells: places.elsewhere.len(),
-            is_all: places.here.is_empty(),
-            answers: join_all(asked).boxed(),
+            all.missing.dedup();
+            Ok(all)
         }
+    })
+}
+
+fn fan_out<T, A>(
+    context: &RequestContext,
+    places: &Places,
+    ask: impl Fn(Asked) -> A,
+) -> Elsewhere<T>
+where
+    T: Send + 'static,
+    A: Future<Output = Result<Answer<T>, Failure>> + Send + 'static,
+{
+    let asked = places.elsewhere.iter().cloned().map(|(cell, tenants)| {
+        let name = cell.name().to_owned();
+        let answer = ask(Asked {
+            context: context.clone(),
+            cell,
+            tenants,
+        });
+        async { (name, answer.await) }
+    });
+    Elsewhere {
+        cells: places.elsewhere.len(),
+        is_all: places.here.is_empty(),
+        answers: join_all(asked).boxed(),
     }
 }
 
 /// A cell that is asked about some tenants.
 struct Asked {
-    frontend: Frontend,
+    context: RequestContext,
     cell: Arc<Cell>,
     tenants: Vec<TenantId>,
 }
@@ -221,8 +226,8 @@ impl Asked {
         path: &str,
         parameters: &Parameters,
     ) -> Result<Answer<T>, Failure> {
-        let running = self.frontend.begin(&self.tenants);
-        let held = running.context().lease();
+        let running = self.context.begin(&self.tenants);
+        let held = running.handle().lease();
         ask(&self.cell, &self.tenants, (path, parameters), held).await
     }
 }

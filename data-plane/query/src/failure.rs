@@ -7,10 +7,31 @@ use takt_kit::budget::Exhausted;
 use takt_kit::shares::Whose;
 use takt_kit::{Code, Reject};
 
-use crate::params::Invalid;
 use crate::trace_by_id::DiffRefusal;
 
-/// Everything that can become of a query instead of an answer.
+/// An invalid request. The API responds with status 400 and this text.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Invalid {
+    #[error("invalid {name}: {reason}")]
+    Parameter { name: &'static str, reason: String },
+    #[error("{0}")]
+    Rule(String),
+}
+
+impl Invalid {
+    pub fn parameter(name: &'static str, reason: impl Into<String>) -> Self {
+        Self::Parameter {
+            name,
+            reason: reason.into(),
+        }
+    }
+
+    pub fn rule(text: impl Into<String>) -> Self {
+        Self::Rule(text.into())
+    }
+}
+
+/// The reason why a query has no result.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
     #[error(transparent)]
@@ -155,23 +176,24 @@ impl Failure {
             _ => None,
         }
     }
-}
 
-/// A failure as gRPC clients of Tempo expect it.
-pub(crate) fn status(failure: &Failure) -> tonic::Status {
-    if let Some(seconds) = failure.retry_after_seconds() {
-        let busy = Reject::new(Code::Exhausted, "QUERIES_BUSY", failure.to_string());
-        return busy.retry_after(Duration::from_secs(seconds)).status();
+    /// Returns the status that Tempo's gRPC clients expect.
+    #[must_use]
+    pub fn to_grpc(&self) -> tonic::Status {
+        if let Some(seconds) = self.retry_after_seconds() {
+            let busy = Reject::new(Code::Exhausted, "QUERIES_BUSY", self.to_string());
+            return busy.retry_after(Duration::from_secs(seconds)).status();
+        }
+        let code = match self.status().as_u16() {
+            400 | 422 => tonic::Code::InvalidArgument,
+            401 => tonic::Code::Unauthenticated,
+            403 => tonic::Code::PermissionDenied,
+            404 => tonic::Code::NotFound,
+            429 => tonic::Code::ResourceExhausted,
+            499 => tonic::Code::Cancelled,
+            503 => tonic::Code::DeadlineExceeded,
+            _ => tonic::Code::Internal,
+        };
+        tonic::Status::new(code, self.to_string())
     }
-    let code = match failure.status().as_u16() {
-        400 | 422 => tonic::Code::InvalidArgument,
-        401 => tonic::Code::Unauthenticated,
-        403 => tonic::Code::PermissionDenied,
-        404 => tonic::Code::NotFound,
-        429 => tonic::Code::ResourceExhausted,
-        499 => tonic::Code::Cancelled,
-        503 => tonic::Code::DeadlineExceeded,
-        _ => tonic::Code::Internal,
-    };
-    tonic::Status::new(code, failure.to_string())
 }

@@ -4,20 +4,11 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 use takt_kit::TenantNames;
 use takt_model::TenantId;
 
 use crate::slowest::Slowest;
-
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub(crate) struct RequestLabels {
-    pub(crate) method: String,
-    pub(crate) route: &'static str,
-    pub(crate) status_code: u16,
-    pub(crate) ws: &'static str,
-}
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub(crate) struct QueryLabels {
@@ -31,24 +22,16 @@ pub(crate) struct TenantLabel {
     pub(crate) tenant: String,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub(crate) struct ToolLabel {
-    pub(crate) tool: &'static str,
-}
-
 /// Handles to the metrics; clones count together.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Metrics {
-    pub(crate) requests: Family<RequestLabels, Histogram, fn() -> Histogram>,
     queries: Family<QueryLabels, Counter>,
     queries_within_slo: Family<QueryLabels, Counter>,
     pub(crate) bytes_inspected: Counter,
     pub(crate) queue_length: Family<TenantLabel, Gauge>,
     pub(crate) discarded: Family<TenantLabel, Counter>,
-    pub(crate) mcp_calls: Family<ToolLabel, Counter>,
     pub(crate) memory: Gauge,
     pub(crate) behind: Counter,
-    pub(crate) mended: Counter,
     pub(crate) job_cache_hits: Counter,
     pub(crate) job_cache_misses: Counter,
     pub(crate) job_retries: Counter,
@@ -61,32 +44,8 @@ impl Metrics {
     /// Makes the metrics and enters them into `registry`.
     #[must_use]
     pub fn register(registry: &mut Registry) -> Self {
-        let metrics = Self {
-            requests: Family::new_with_constructor(latency as fn() -> Histogram),
-            queries: Family::default(),
-            queries_within_slo: Family::default(),
-            bytes_inspected: Counter::default(),
-            queue_length: Family::default(),
-            discarded: Family::default(),
-            mcp_calls: Family::default(),
-            memory: Gauge::default(),
-            behind: Counter::default(),
-            mended: Counter::default(),
-            job_cache_hits: Counter::default(),
-            job_cache_misses: Counter::default(),
-            job_retries: Counter::default(),
-            job_hedges: Counter::default(),
-            slowest: Slowest::default(),
-            tenants: TenantNames::default(),
-        };
-        let tempo = registry.sub_registry_with_prefix("tempo");
-        tempo.register_with_unit(
-            "request_duration",
-            "Time taken to serve HTTP requests",
-            Unit::Seconds,
-            metrics.requests.clone(),
-        );
-        let frontend = tempo.sub_registry_with_prefix("query_frontend");
+        let metrics = Self::default();
+        let frontend = registry.sub_registry_with_prefix("tempo_query_frontend");
         frontend.register(
             "queries",
             "Queries completed or cancelled",
@@ -112,7 +71,7 @@ impl Metrics {
             "Queries rejected because too many were already in progress",
             metrics.discarded.clone(),
         );
-        frontend.register("mcp_calls", "MCP tool calls", metrics.mcp_calls.clone());
+
         let own = registry.sub_registry_with_prefix("takt_query");
         own.register_with_unit(
             "memory",
@@ -121,11 +80,7 @@ impl Metrics {
             metrics.memory.clone(),
         );
         own.register("behind", "Queries that stopped waiting for the live store to catch up, and so may have missed the newest spans", metrics.behind.clone());
-        own.register(
-            "traces_mended",
-            "Partly kept traces that Takt made complete by restoring the spans that sampling had dropped",
-            metrics.mended.clone(),
-        );
+
         metrics.register_jobs(own);
         metrics
     }
@@ -163,7 +118,8 @@ impl Metrics {
         }
     }
 
-    pub(crate) fn query(&self, tenant: &TenantId, op: &'static str, cancelled: bool, good: bool) {
+    /// Counts a finished or cancelled query. `good` is false if it failed with a server error.
+    pub fn count_query(&self, tenant: &TenantId, op: &'static str, cancelled: bool, good: bool) {
         let result = if cancelled { "canceled" } else { "completed" };
         let labels = QueryLabels {
             tenant: self.tenant(tenant).tenant,
@@ -175,10 +131,4 @@ impl Metrics {
             self.queries_within_slo.get_or_create(&labels).inc();
         }
     }
-}
-
-fn latency() -> Histogram {
-    Histogram::new([
-        0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 25.0, 50.0, 100.0,
-    ])
 }

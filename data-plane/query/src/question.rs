@@ -9,11 +9,15 @@ use takt_traceql::{
     Stage, Static, What,
 };
 
-use crate::failure::Failure;
+use crate::failure::{Failure, Invalid};
 use crate::hints::EXTRAPOLATE;
-use crate::params::Invalid;
 use crate::tags::List;
-use crate::work::QueryContext;
+use crate::work::QueryHandle;
+
+/// Parses TraceQL, and returns the query with the parser's warnings.
+pub(crate) fn parse(text: &str) -> Result<(Query, Vec<String>), Failure> {
+    takt_traceql::parse_with_warnings(text).map_err(|error| Failure::Query(error.explain(text)))
+}
 
 /// A question, the same for every source.
 #[derive(Debug)]
@@ -278,7 +282,7 @@ impl Question {
     }
 
     /// What pieces of a query work with: they may look through spans that its caller must not know of.
-    pub(crate) fn context_of_pieces(&self, own: &QueryContext) -> QueryContext {
+    pub(crate) fn handle_for_jobs(&self, own: &QueryHandle) -> QueryHandle {
         match self {
             Self::Metrics(Metrics { seen: Some(_), .. }) => own.aside(),
             Self::Metrics(_) | Self::Search(_) | Self::Tags(_) | Self::List(_) => own.clone(),

@@ -23,10 +23,12 @@ use takt_peers::{Census, Journals, Tenure};
 use takt_recent::{LaneReader, SamplerReader};
 use takt_store::News;
 
-pub(crate) use self::observe::{Observed, Standing};
+pub use self::observe::{Observed, Standing, observe};
+use self::partitions::kafka_snapshot;
 pub(crate) use self::remote::Remote;
+use self::remote::peer_snapshot;
 pub use self::service::LiveService;
-use crate::frontend::Frontend;
+use crate::context::{Dataset, RequestContext};
 use crate::trace_index::Number;
 use crate::work::RunningQuery;
 
@@ -102,11 +104,11 @@ impl Progress {
 
 /// What is known of the one trace that is asked for where it lives.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct TraceState {
+pub struct TraceState {
     /// It has passed its limit.
     pub(crate) is_oversized: bool,
     /// Sampling has decided about it, and earlier spans are still to follow.
-    pub(crate) is_held_back: bool,
+    pub is_held_back: bool,
 }
 
 impl Snapshot {
@@ -127,151 +129,160 @@ impl Snapshot {
     }
 }
 
-impl Frontend {
-    /// Everything that was acknowledged before this call, by whichever process, and is not in blocks; `running` notes what is missing.
-    /// Ask for blocks after this: what moves there meanwhile is then seen twice, never missed.
-    pub(crate) async fn recent(
-        &self,
-        tenants: &[TenantId],
-        about: Option<TraceId>,
-        running: &RunningQuery,
-    ) -> Snapshot {
-        let here = self.snapshot(tenants, about);
-        let all = match self.peers().map(|peers| (peers, peers.journals())) {
-            None => here.await,
-            Some((peers, Journals::Kafka(partitions))) => {
-                Box::pin(self.of_partitions((peers, partitions), tenants, about, running)).await
-            }
-            Some((peers, Journals::Bucket(census))) => {
-                let others = peers.answering().into_iter();
-                let there =
-                    others.map(|peer| self.open_at(peer, tenants, about, running.context()));
-                let (mut all, there) = futures::join!(here, join_all(there));
-                there
-                    .into_iter()
-                    .flatten()
-                    .for_each(|other| all.join(other));
-                account(census, self.topic(), all, running).await
-            }
+/// Returns the spans that any process acknowledged before this call and that are not in blocks. Records gaps in `running`.
+///
+/// List the blocks afterwards: spans that move to a block in between are then seen twice, and never missed.
+pub(crate) async fn snapshot_recent(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    about: Option<TraceId>,
+    running: &RunningQuery,
+) -> Snapshot {
+    let here = local_snapshot(context, tenants, about);
+    let peers = context.executor().peers();
+    let all = match peers.map(|peers| (peers, peers.journals())) {
+        None => here.await,
+        Some((peers, Journals::Kafka(partitions))) => {
+            Box::pin(kafka_snapshot(
+                context,
+                (peers, partitions),
+                tenants,
+                about,
+                running,
+            ))
+            .await
+        }
+        Some((peers, Journals::Bucket(census))) => {
+            let others = peers.answering().into_iter();
+            let there =
+                others.map(|peer| peer_snapshot(context, peer, tenants, about, running.handle()));
+            let (mut all, there) = futures::join!(here, join_all(there));
+            there
+                .into_iter()
+                .flatten()
+                .for_each(|other| all.join(other));
+            account(census, context.dataset().topic(), all, running).await
+        }
+    };
+    let is_read = |lane: &Progress| {
+        let is_read_elsewhere = |it: &Progress| it.is_read && it.log() == lane.log();
+        lane.is_read || all.lanes.iter().any(is_read_elsewhere)
+    };
+    let behind: Vec<&Progress> = all.lanes.iter().filter(|lane| !is_read(lane)).collect();
+    if let Some(lag) = behind.iter().map(|lane| lane.lag.as_secs()).max() {
+        if context.dataset() == Dataset::Kept {
+            context.executor().metrics().behind.inc();
+        }
+        let logs: Vec<&Name> = behind.iter().filter_map(|lane| lane.log()).collect();
+        let what = if logs.is_empty() {
+            "the journal".to_owned()
+        } else {
+            named(&logs)
         };
-        let is_read = |lane: &Progress| {
-            let is_read_elsewhere = |it: &Progress| it.is_read && it.log() == lane.log();
-            lane.is_read || all.lanes.iter().any(is_read_elsewhere)
+        let which = match lag {
+            0 => "the newest spans".to_owned(),
+            lag => format!("spans from the last {lag} s"),
         };
-        let behind: Vec<&Progress> = all.lanes.iter().filter(|lane| !is_read(lane)).collect();
-        if let Some(lag) = behind.iter().map(|lane| lane.lag.as_secs()).max() {
-            if !self.is_of_dropped() {
-                self.metrics().behind.inc();
+        running.lacks(match logs.iter().any(|log| log.duty().is_some()) {
+            true => format!("the live store is lagging on {what} or Kafka is unreachable, so {which} may be missing"),
+            false => format!("the live store is still reading {what}, so {which} may be missing"),
+        });
+    }
+    all
+}
+
+/// Returns this process's recent spans, after a limited wait for its journals.
+async fn local_snapshot(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    about: Option<TraceId>,
+) -> Snapshot {
+    let (placement, wait) = (context.executor().placement(), context.journal_wait());
+    let is_sent = context.dataset() == Dataset::Dropped || placement.catch_up(wait).await;
+    let lanes = placement.lanes();
+    let lives = lanes
+        .iter()
+        .map(|lane| lane.live_of(context.dataset().topic()).cloned());
+    let lives: Vec<Option<Live>> = lives.collect();
+    let progress = lanes.iter().map(|lane| lane_progress(context, lane));
+    let mut progress = join_all(progress).await;
+    if let Some(own) = progress.first_mut() {
+        own.is_read &= is_sent;
+    }
+    // Who has a lane for one of them has said more.
+    progress.extend(placement.unread_journals().into_iter().map(|log| Progress {
+        tenure: Some(Tenure { log, term: 0 }),
+        is_read: false,
+        lag: NOT_HERE,
+    }));
+    // Before its spans: what leaves the sampler meanwhile is found where it went.
+    let trace = about.map(|id| local_trace_state(context, &lanes, tenants, id));
+    let of = tenants.to_vec();
+    let segments = takt_kit::blocking(move || {
+        let mut all = Vec::new();
+        for (lane, live) in lives.iter().enumerate() {
+            for (at, tenant) in of.iter().enumerate() {
+                let places = live
+                    .iter()
+                    .flat_map(|it| it.segments(tenant))
+                    .map(Place::Here);
+                all.extend(places.map(|place| (at, Recent { lane, place })));
             }
-            let logs: Vec<&Name> = behind.iter().filter_map(|lane| lane.log()).collect();
-            let what = if logs.is_empty() {
-                "the journal".to_owned()
-            } else {
-                named(&logs)
-            };
-            let which = match lag {
-                0 => "the newest spans".to_owned(),
-                lag => format!("spans from the last {lag} s"),
-            };
-            running.lacks(match logs.iter().any(|log| log.duty().is_some()) {
-                true => format!("the live store is lagging on {what} or Kafka is unreachable, so {which} may be missing"),
-                false => format!("the live store is still reading {what}, so {which} may be missing"),
-            });
         }
         all
+    });
+    let segments = segments.await;
+    let news = |tenant| match placement.peers() {
+        Some(_) => context.catalogue().news(tenant),
+        None => News::default(),
+    };
+    Snapshot {
+        lanes: progress,
+        segments,
+        news: tenants.iter().map(news).collect(),
+        trace: trace.unwrap_or_default(),
     }
+}
 
-    fn topic(&self) -> Topic {
-        match self.is_of_dropped() {
-            true => Topic::DROPPED,
-            false => Topic::SPANS,
-        }
+async fn lane_progress(context: &RequestContext, lane: &LaneReader) -> Progress {
+    let is_apart = lane.kept.is_none();
+    let sampler = lane.sampler.as_ref().map(SamplerReader::lag);
+    let sampler = sampler.filter(|lag| is_apart && *lag > SAMPLER_BEHIND);
+    let (is_read, lag) = match (sampler, lane.live_of(context.dataset().topic())) {
+        (Some(lag), _) => (false, lag),
+        (None, Some(live)) => (
+            live.catch_up(context.journal_wait()).await,
+            live.log().lag(),
+        ),
+        (None, None) => (true, Duration::ZERO),
+    };
+    Progress {
+        tenure: lane.tenure.clone(),
+        is_read,
+        lag,
     }
+}
 
-    /// What this process has, after a bounded wait for its logs.
-    async fn snapshot(&self, tenants: &[TenantId], about: Option<TraceId>) -> Snapshot {
-        let wait = self.journal_wait();
-        let is_sent = self.is_of_dropped() || self.placement().catch_up(wait).await;
-        let lanes = self.placement().lanes();
-        let lives = lanes.iter().map(|lane| lane.live_of(self.topic()).cloned());
-        let lives: Vec<Option<Live>> = lives.collect();
-        let progress = lanes.iter().map(|lane| self.progress(lane));
-        let mut progress = join_all(progress).await;
-        if let Some(own) = progress.first_mut() {
-            own.is_read &= is_sent;
-        }
-        // Who has a lane for one of them has said more.
-        progress.extend(
-            self.placement()
-                .unread_journals()
-                .into_iter()
-                .map(|log| Progress {
-                    tenure: Some(Tenure { log, term: 0 }),
-                    is_read: false,
-                    lag: NOT_HERE,
-                }),
-        );
-        // Before its spans: what leaves the sampler meanwhile is found where it went.
-        let trace = about.map(|id| self.trace_state(&lanes, tenants, id));
-        let of = tenants.to_vec();
-        let segments = takt_kit::blocking(move || {
-            let mut all = Vec::new();
-            for (lane, live) in lives.iter().enumerate() {
-                for (at, tenant) in of.iter().enumerate() {
-                    let places = live
-                        .iter()
-                        .flat_map(|it| it.segments(tenant))
-                        .map(Place::Here);
-                    all.extend(places.map(|place| (at, Recent { lane, place })));
-                }
-            }
-            all
-        });
-        let segments = segments.await;
-        let news = |tenant| match self.peers() {
-            Some(_) => self.catalogue().news(tenant),
-            None => News::default(),
-        };
-        Snapshot {
-            lanes: progress,
-            segments,
-            news: tenants.iter().map(news).collect(),
-            trace: trace.unwrap_or_default(),
-        }
+fn local_trace_state(
+    context: &RequestContext,
+    lanes: &[LaneReader],
+    tenants: &[TenantId],
+    id: TraceId,
+) -> TraceState {
+    let (view, mut state) = (context.executor().view(), TraceState::default());
+    for (lane, tenant) in lanes
+        .iter()
+        .flat_map(|lane| tenants.iter().map(move |it| (lane, it)))
+    {
+        let live = lane.live_of(context.dataset().topic());
+        state.is_oversized |= live.is_some_and(|live| live.is_oversized(tenant, id));
+        let sampler = lane
+            .sampler
+            .as_ref()
+            .filter(|_| view.sampling.of(tenant).is_some());
+        state.is_held_back |= sampler.is_some_and(|it| it.holds_back(tenant, id));
     }
-
-    async fn progress(&self, lane: &LaneReader) -> Progress {
-        let is_apart = lane.kept.is_none();
-        let sampler = lane.sampler.as_ref().map(SamplerReader::lag);
-        let sampler = sampler.filter(|lag| is_apart && *lag > SAMPLER_BEHIND);
-        let (is_read, lag) = match (sampler, lane.live_of(self.topic())) {
-            (Some(lag), _) => (false, lag),
-            (None, Some(live)) => (live.catch_up(self.journal_wait()).await, live.log().lag()),
-            (None, None) => (true, Duration::ZERO),
-        };
-        Progress {
-            tenure: lane.tenure.clone(),
-            is_read,
-            lag,
-        }
-    }
-
-    fn trace_state(&self, lanes: &[LaneReader], tenants: &[TenantId], id: TraceId) -> TraceState {
-        let (view, mut state) = (self.view(), TraceState::default());
-        for (lane, tenant) in lanes
-            .iter()
-            .flat_map(|lane| tenants.iter().map(move |it| (lane, it)))
-        {
-            let live = lane.live_of(self.topic());
-            state.is_oversized |= live.is_some_and(|live| live.is_oversized(tenant, id));
-            let sampler = lane
-                .sampler
-                .as_ref()
-                .filter(|_| view.sampling.of(tenant).is_some());
-            state.is_held_back |= sampler.is_some_and(|it| it.holds_back(tenant, id));
-        }
-        state
-    }
+    state
 }
 
 /// Says which logs nobody answered for, and leaves out those that have ended.

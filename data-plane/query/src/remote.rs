@@ -12,18 +12,19 @@ use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Response, Status};
 
+use crate::context::RequestContext;
+use crate::executor::Executor;
 use crate::failure::Failure;
-use crate::frontend::Frontend;
 use crate::run::job::{Done, Job};
 use crate::run::wire;
-use crate::work::QueryContext;
+use crate::work::QueryHandle;
 
 /// Largest message between frontend and querier, in bytes.
 pub(crate) const MAX_MESSAGE: usize = 256 << 20;
 
 /// A querier elsewhere.
 #[derive(Debug, Clone)]
-pub struct Querier {
+pub(crate) struct Querier {
     client: QuerierServiceClient<Channel>,
     authorization: Option<AsciiMetadataValue>,
     timeout: Duration,
@@ -47,7 +48,11 @@ impl Querier {
     ///
     /// # Errors
     /// When `address` is no URL like `http://querier:9095`.
-    pub fn at(address: &str, token: Option<&Secret>, timeout: Duration) -> Result<Self, String> {
+    pub(crate) fn at(
+        address: &str,
+        token: Option<&Secret>,
+        timeout: Duration,
+    ) -> Result<Self, String> {
         let shown = token.and_then(|token| format!("Bearer {}", token.reveal()).parse().ok());
         let authorization = shown.map(|mut shown: AsciiMetadataValue| {
             shown.set_sensitive(true);
@@ -86,7 +91,7 @@ impl Querier {
         self.missed.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(crate) async fn run(&self, job: Job, context: &QueryContext) -> Result<Done, Failure> {
+    pub(crate) async fn run(&self, job: Job, handle: &QueryHandle) -> Result<Done, Failure> {
         self.under_way.fetch_add(1, Ordering::Relaxed);
         let _under_way = UnderWay(&self.under_way);
         let mut request = Request::new(wire::request(&job));
@@ -105,7 +110,7 @@ impl Querier {
         self.missed.store(0, Ordering::Relaxed);
         let answer = answer.into_inner();
         let cpu = answer.cost.as_ref().map_or(0, |cost| cost.cpu_nanoseconds);
-        context.took(Duration::from_nanos(cpu));
+        handle.took(Duration::from_nanos(cpu));
         wire::done(answer, &job.question)
     }
 }
@@ -122,12 +127,12 @@ pub(crate) fn failure(status: Status) -> Failure {
 
 /// Runs the jobs of frontends elsewhere.
 #[derive(Debug, Clone)]
-pub struct QuerierService(Frontend);
+pub struct QuerierService(Executor);
 
 impl QuerierService {
     #[must_use]
-    pub fn new(frontend: Frontend) -> Self {
-        Self(frontend)
+    pub fn new(executor: Executor) -> Self {
+        Self(executor)
     }
 
     /// The gRPC service.
@@ -139,11 +144,12 @@ impl QuerierService {
     }
 
     async fn answer(&self, request: proto::RunRequest) -> Result<proto::RunResponse, Failure> {
-        let job = wire::job(request, &self.0)?;
-        let running = self.0.begin_part(&job.meta.tenant);
-        let context = job.question.context_of_pieces(running.context());
-        let done = job.run(&self.0, &context).await?;
-        Ok(wire::response(done, context.cpu_nanoseconds()))
+        let job = wire::job(request)?;
+        let context = RequestContext::new(&self.0);
+        let running = context.begin_part(&job.meta.tenant);
+        let handle = job.question.handle_for_jobs(running.handle());
+        let done = job.run(&context, &handle).await?;
+        Ok(wire::response(done, handle.cpu_nanoseconds()))
     }
 }
 
@@ -156,7 +162,7 @@ impl querier_service_server::QuerierService for QuerierService {
         match self.answer(request.into_inner()).await {
             Ok(answer) => Ok(Response::new(answer)),
             Err(failure) if failure.is_of_a_block() => Err(Status::data_loss(failure.to_string())),
-            Err(failure) => Err(crate::failure::status(&failure)),
+            Err(failure) => Err(failure.to_grpc()),
         }
     }
 }

@@ -1,31 +1,145 @@
-//! Requests of the Tempo API, from parameters to checked values. Pure.
+//! Validated requests. `takt-query-api` builds them from the parameters of Tempo's API.
 
-pub(crate) mod diff;
-pub(crate) mod logfmt;
-pub mod metrics;
-pub mod search;
-pub mod tags;
-pub mod time;
-pub mod trace;
+use std::collections::BTreeMap;
+use std::time::Duration;
 
-pub use metrics::Metrics;
-pub use search::Search;
-pub use tags::{Scope, TagNames, TagValues};
+use takt_model::{TimeRange, TraceId, UnixNano};
+use takt_trace_view::diff::Format;
 
-use crate::params::{Invalid, Params};
-
-/// The text of the query in `q` (or `query`), unless it is too long.
-pub(crate) fn expression(params: &Params, max_bytes: usize) -> Result<Option<&str>, Invalid> {
-    within(params.get("q").or_else(|| params.get("query")), max_bytes)
+/// The time range of a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Window {
+    /// The request has no time range.
+    Everything,
+    Between(TimeRange),
 }
 
-/// `text`, unless it is too long for a query.
-pub(crate) fn within(text: Option<&str>, max_bytes: usize) -> Result<Option<&str>, Invalid> {
-    match text {
-        Some(text) if text.len() > max_bytes => Err(Invalid::rule(format!(
-            "TraceQL query exceeds maximum length: {} bytes, the limit is {max_bytes}",
-            text.len()
-        ))),
-        text => Ok(text),
+impl Window {
+    #[must_use]
+    pub fn range(self) -> TimeRange {
+        match self {
+            Self::Everything => TimeRange::ALL,
+            Self::Between(range) => range,
+        }
     }
+}
+
+/// A search for traces.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Search {
+    pub what: What,
+    pub window: Window,
+    /// Traces wanted, at least one.
+    pub limit: u32,
+    /// Spans shown of each trace; zero is all of them.
+    pub spans_per_set: u32,
+    /// The token that the page before came with.
+    pub page: Option<String>,
+}
+
+/// The search criteria, in one of Tempo's two forms.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum What {
+    TraceQl(String),
+    Legacy(Legacy),
+}
+
+/// A search by tags and trace duration, as older clients send it. The result has no spans.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Legacy {
+    pub tags: BTreeMap<String, String>,
+    pub min_duration: Option<Duration>,
+    pub max_duration: Option<Duration>,
+}
+
+/// A range query or an instant query.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Metrics {
+    pub query: String,
+    /// As asked for, before it is aligned to the step.
+    pub window: TimeRange,
+    /// Length of an interval in nanoseconds; that of the whole window for an instant query.
+    pub step: u64,
+    /// One interval, and a value instead of samples.
+    pub instant: bool,
+    /// Most exemplars wanted.
+    pub exemplars: u32,
+    /// Most series wanted; zero is no bound.
+    pub max_series: u32,
+}
+
+impl Metrics {
+    /// Returns the window rounded outward to whole steps, with one more step before its start.
+    #[must_use]
+    pub fn aligned(&self) -> TimeRange {
+        if self.instant {
+            return self.window;
+        }
+        let (start, end, step) = (self.window.start.0, self.window.end.0, self.step);
+        let start = start - start % step;
+        let end = end.checked_next_multiple_of(step).unwrap_or(end);
+        TimeRange {
+            start: UnixNano(start.saturating_sub(step)),
+            end: UnixNano(end),
+        }
+    }
+}
+
+/// The scope of a tag.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    /// Everywhere.
+    None,
+    Intrinsic,
+    Trace,
+    Span,
+    Resource,
+    Event,
+    Link,
+    Instrumentation,
+}
+
+/// A request for tag names.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TagNames {
+    pub scope: Scope,
+    /// Spans to look at: a filter that may be unfinished.
+    pub query: Option<String>,
+    pub window: Window,
+    /// Most names of each scope; zero is no bound.
+    pub limit: u32,
+}
+
+/// A request for the values of one tag.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TagValues {
+    pub tag: String,
+    pub query: Option<String>,
+    pub window: Window,
+    /// Most values; zero is no bound.
+    pub limit: u32,
+}
+
+/// A trace to look up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TraceById {
+    pub id: TraceId,
+    pub window: Window,
+}
+
+/// Two traces to compare.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Diff {
+    pub base: TraceById,
+    pub compare: TraceById,
+    pub format: Format,
+}
+
+/// Encodes tags as logfmt, the format of the `tags` parameter.
+pub fn encode_tags<'a>(pairs: impl IntoIterator<Item = (&'a String, &'a String)>) -> String {
+    let pairs: Vec<String> = pairs
+        .into_iter()
+        .map(|(key, value)| format!("{key}={}", serde_json::Value::from(value.as_str())))
+        .collect();
+    pairs.join(" ")
 }

@@ -33,16 +33,17 @@ use takt_live::Segment;
 use takt_model::{TenantId, TraceId, UnixNano};
 use takt_trace::TraceSummary;
 
-use self::job::{Done, Found, Job};
+use self::job::{Cost, Done, Found, Job};
 use self::schedule::{Input, Schedule, Task, Work};
 use self::unindexed::Coverage;
+use crate::context::RequestContext;
 use crate::failure::Failure;
-use crate::frontend::{Cost, Frontend, in_segment};
 use crate::question::Question;
 use crate::recent;
 use crate::slowest::Timer;
+use crate::sources::sources_for;
 use crate::trace_index::Number;
-use crate::work::{Lease, QueryContext, RunningQuery};
+use crate::work::{Lease, QueryHandle, RunningQuery};
 
 pub(crate) use dispatch::Dispatch;
 pub(crate) use places::{Place, Source};
@@ -56,11 +57,11 @@ const LOOKED_NEAR: &str = "a trace whose spans are far apart in time may appear 
 /// A query under way.
 #[derive(Debug)]
 pub(crate) struct Run {
-    frontend: Frontend,
+    context: RequestContext,
     question: Arc<Question>,
     running: RunningQuery,
     /// What its pieces work with.
-    context: QueryContext,
+    handle: QueryHandle,
     tenants: Vec<TenantId>,
     /// How much it may read; 0 is no bound.
     most_bytes: u64,
@@ -143,29 +144,31 @@ pub(crate) struct Progress {
 impl Run {
     /// Counts what it has read, now that it is over.
     pub(crate) fn count_cost(&self) {
-        self.frontend
+        self.context
+            .executor()
             .inspected(&self.tenants, self.progress.cost.bytes);
     }
 
     /// Plans the query; nothing is read yet but what the live store still has to.
     ///
     /// # Errors
-    /// As [`Frontend::sources`].
+    /// As [`sources_for`].
     pub(crate) async fn start(
-        frontend: &Frontend,
+        context: &RequestContext,
         tenants: &[TenantId],
         question: Question,
     ) -> Result<Self, Failure> {
         let question = Arc::new(question);
-        let timer = frontend.metrics().slowest.time(tenants, &question);
+        let executor = context.executor();
+        let timer = executor.metrics().slowest.time(tenants, &question);
         let window = question.window();
-        let (mut sources, running) = frontend.sources_for(tenants, &question).await?;
+        let (mut sources, running) = sources_for(context, tenants, &question).await?;
         if question.never_matches() {
             sources.recent.clear();
             sources.blocks.clear();
         }
         let mut progress = Progress {
-            is_secret: !frontend.sees_all(tenants),
+            is_secret: !context.sees_all(tenants),
             warnings: sources.warnings,
             ..Progress::default()
         };
@@ -173,16 +176,16 @@ impl Run {
             progress.total_blocks += 1;
             progress.total_block_bytes += meta.size;
         }
-        let context = question.context_of_pieces(running.context());
+        let handle = question.handle_for_jobs(running.handle());
         let sum = match &*question {
             Question::Search(search) => Sum::Search(Best::new(&search.options)),
             Question::Tags(tags) => Sum::Search(Best::of_newest(tags.limit)),
             Question::Metrics(_) | Question::List(_) => Sum::All(Found::nothing(&question)),
         };
         let input = Input {
-            frontend: frontend.clone(),
-            question: Arc::clone(&question),
             context: context.clone(),
+            question: Arc::clone(&question),
+            handle: handle.clone(),
             tenants: tenants.to_vec(),
             live: sources.recent,
             blocks: sources.blocks,
@@ -190,12 +193,12 @@ impl Run {
             may_settle: matches!(&sum, Sum::Search(best) if best.may_settle()),
         };
         Ok(Self {
-            frontend: frontend.clone(),
+            context: context.clone(),
             tenants: tenants.to_vec(),
             // Whoever sees a part of what is read must not learn how much that is.
             most_bytes: match &*question {
                 Question::Metrics(metrics) if metrics.seen.is_some() => 0,
-                _ => frontend.limits(tenants).max_bytes_per_query.0,
+                _ => executor.limits(tenants).max_bytes_per_query.0,
             },
             input: Arc::new(input),
             schedule: None,
@@ -203,9 +206,9 @@ impl Run {
             started_jobs: 0,
             found_in: HashSet::new(),
             parts: BTreeMap::new(),
-            held: context.lease(),
-            found: running.context().lease(),
-            context,
+            held: handle.lease(),
+            found: running.handle().lease(),
+            handle,
             running,
             to_gather: VecDeque::new(),
             gathering: 0,
@@ -224,8 +227,8 @@ impl Run {
         &self.question
     }
 
-    pub(crate) fn context(&self) -> &QueryContext {
-        self.running.context()
+    pub(crate) fn handle(&self) -> &QueryHandle {
+        self.running.handle()
     }
 
     /// Why the answer may lack something.
@@ -381,7 +384,8 @@ impl Run {
     async fn start_pieces(&mut self, schedule: &mut Schedule) -> Result<(), Failure> {
         self.add_splits(schedule);
         // Every process works for itself, and none of them can be left out.
-        while self.frontend.peers().is_some() && self.started_live < self.input.live.len() {
+        while self.context.executor().peers().is_some() && self.started_live < self.input.live.len()
+        {
             self.start_live(schedule);
         }
         while self.under_way.len() + self.gathers.len() < self.at_once() {
@@ -405,7 +409,7 @@ impl Run {
     /// A search that may end early begins with two pieces and goes on with more each time one was not
     /// enough: what is begun for nothing holds up the others.
     fn at_once(&self) -> usize {
-        let most = self.frontend.settings().concurrent_blocks.max(1);
+        let most = self.context.settings().concurrent_blocks.max(1);
         match &self.sum {
             Sum::Search(best) if best.may_settle() => {
                 most.min(2 + 2 * self.progress.completed_jobs as usize)
@@ -420,14 +424,14 @@ impl Run {
         self.started_live += 1;
         self.started_jobs += 1;
         let skip = Arc::new(schedule.skipped_at(place));
-        let (frontend, question) = (self.frontend.clone(), Arc::clone(&self.question));
-        let context = self.context.clone();
+        let (context, question) = (self.context.clone(), Arc::clone(&self.question));
+        let handle = self.handle.clone();
         let live = async move {
             let done = match &recent.place {
                 recent::Place::Here(segment) => {
-                    ask_segment(&frontend, segment, question, skip, &context).await?
+                    ask_segment(&context, segment, question, skip, &handle).await?
                 }
-                recent::Place::There(remote) => remote.run(&question, &skip, &context).await?,
+                recent::Place::There(remote) => remote.run(&question, &skip, &handle).await?,
             };
             Ok(Step {
                 done,
@@ -453,13 +457,14 @@ impl Run {
                 skip: Arc::clone(&skip),
                 rollup: rollup.clone(),
             };
-            let (frontend, context) = (self.frontend.clone(), self.context.clone());
+            let (context, handle) = (self.context.clone(), self.handle.clone());
             let newest_left = (at + 1 == count).then(|| newest_left.unwrap_or(UnixNano::MIN));
             let stored = async move {
                 let (block, nothing) = (job.meta.key(), Done::nothing(&job.question));
-                let done = frontend.dispatch().run(&frontend, job, &context).await;
+                let dispatch = &context.executor().shared().dispatch;
+                let done = dispatch.run(&context, job, &handle).await;
                 Ok(Step {
-                    done: context.given(block, done)?.unwrap_or(nothing),
+                    done: handle.given(block, done)?.unwrap_or(nothing),
                     of: Piece::Stored { place, newest_left },
                 })
             };
@@ -473,7 +478,7 @@ impl Run {
             Work::FindSplits(_) => return Vec::new(),
             // Aggregates and rollups are of all row groups.
             Work::Scan(_) if self.question.on_aggregates(&task.meta).is_none() => {
-                self.frontend.settings().target_bytes_per_job
+                self.context.settings().target_bytes_per_job
             }
             Work::Scan(_) | Work::Rollup(_) => u64::MAX,
         };
@@ -504,10 +509,10 @@ impl Run {
 
     fn start_gathering(&mut self, batch: Vec<Split>, schedule: &Schedule) {
         self.started_jobs += 1;
-        let (frontend, question) = (self.frontend.clone(), Arc::clone(&self.question));
-        let (places, context) = (schedule.places.clone(), self.context.clone());
+        let (context, question) = (self.context.clone(), Arc::clone(&self.question));
+        let (places, handle) = (schedule.places.clone(), self.handle.clone());
         let gathered = async move {
-            let gathered = gather::ask(&frontend, question, places.sources(), &batch, &context);
+            let gathered = gather::ask(&context, question, places.sources(), &batch, &handle);
             let gathered = gathered.await?;
             Ok(Step {
                 done: gathered.done,
@@ -538,23 +543,25 @@ fn parts(meta: &Meta, target: u64) -> Vec<Range<usize>> {
 
 /// Asks a live segment.
 pub(crate) async fn ask_segment(
-    frontend: &Frontend,
+    context: &RequestContext,
     segment: &Segment,
     question: Arc<Question>,
     skip: Arc<Vec<Number>>,
-    context: &QueryContext,
+    handle: &QueryHandle,
 ) -> Result<Done, Failure> {
-    in_segment(frontend, segment, context, move |columns, context| {
-        Ok(Done {
-            found: job::ask(&question, columns, &skip, context)?,
-            cost: Cost {
-                bytes: columns.memory() as u64,
-                spans: columns.len() as u64,
-                traces: columns.traces.len() as u64,
-                jobs: 1,
-                ..Cost::default()
-            },
+    context
+        .workers()
+        .run_on_segment(segment, handle, move |columns, handle| {
+            Ok(Done {
+                found: job::ask(&question, columns, &skip, handle)?,
+                cost: Cost {
+                    bytes: columns.memory() as u64,
+                    spans: columns.len() as u64,
+                    traces: columns.traces.len() as u64,
+                    jobs: 1,
+                    ..Cost::default()
+                },
+            })
         })
-    })
-    .await
+        .await
 }

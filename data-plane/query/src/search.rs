@@ -6,28 +6,36 @@ mod whole;
 
 use takt_engine::{NEWEST_FIRST, SearchOptions, TagSearch, TraceHit};
 use takt_model::{Route, TenantId};
-use takt_traceql::Order;
+use takt_traceql::{Order, Query};
 use takt_wire::tempopb::SearchResponse;
 
 use crate::answer::Answer;
-use crate::cells::{Elsewhere, join};
-use crate::failure::Failure;
-use crate::frontend::Frontend;
-use crate::hints;
-use crate::params::Invalid;
+use crate::cells::{Elsewhere, join, query_other_cells, route_to_cells};
+use crate::context::RequestContext;
+use crate::failure::{Failure, Invalid};
 use crate::question::{self, Question};
-use crate::request;
-use crate::request::search::What;
+use crate::request::{Legacy, What};
 use crate::run::{Run, Sum};
+use crate::series::enable_extrapolation;
+use crate::{hints, request};
 use page::Page;
 
 /// Said of questions about whole traces.
 pub(crate) const EACH_ALONE: &str = "the query ran in several cells (Takt installations), and each cell sees only its own spans. A condition on several spans of a trace matches only if those spans are in the same cell";
 
-/// A search under way.
+/// The parsed form of [`What`].
+enum Criteria<'a> {
+    TraceQl {
+        query: Box<Query>,
+        warnings: Vec<String>,
+    },
+    Tags(&'a Legacy),
+}
+
+/// A running search.
 #[derive(Debug)]
-pub(crate) struct SearchRun {
-    frontend: Frontend,
+pub struct SearchRun {
+    context: RequestContext,
     run: Run,
     elsewhere: Elsewhere<SearchResponse>,
     is_several: bool,
@@ -41,104 +49,113 @@ pub(crate) struct SearchRun {
     fingerprint: u64,
 }
 
-impl Frontend {
-    /// The best traces that match: the newest, if the query does not order them otherwise.
-    ///
-    /// # Errors
-    /// When the query is wrong, a block cannot be read, or there is no room for it.
-    #[tracing::instrument(level = "debug", skip_all)]
-    pub async fn search(
-        &self,
-        tenants: &[TenantId],
-        request: &request::Search,
-    ) -> Result<Answer<SearchResponse>, Failure> {
-        let mut search = self.start_search(tenants, request).await?;
-        while search.advance().await? {}
-        search.answer().await
-    }
+/// Returns the best matching traces: the newest, unless the query has another order.
+///
+/// # Errors
+/// When the query is invalid, no block can be read, or the query exceeds a limit.
+#[tracing::instrument(level = "debug", skip_all)]
+pub async fn search(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    request: &request::Search,
+) -> Result<Answer<SearchResponse>, Failure> {
+    let mut search = plan_search(context, tenants, request).await?;
+    while search.advance().await? {}
+    search.answer().await
+}
 
-    /// Plans a search; [`SearchRun::advance`] takes it further.
-    pub(crate) async fn start_search(
-        &self,
-        tenants: &[TenantId],
-        request: &request::Search,
-    ) -> Result<SearchRun, Failure> {
-        if let What::TraceQl(text) = &request.what
-            && let Some(dropped) = self.asked_for(text)?
-        {
-            return Box::pin(dropped.start_search(tenants, request)).await;
+/// Parses and plans a search. [`SearchRun::advance`] executes it.
+///
+/// # Errors
+/// As [`search`].
+pub async fn plan_search(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    request: &request::Search,
+) -> Result<SearchRun, Failure> {
+    let criteria = match &request.what {
+        What::TraceQl(text) => {
+            let (query, warnings) = question::parse(text)?;
+            let query = Box::new(query);
+            Criteria::TraceQl { query, warnings }
         }
-        let places = self.places(tenants, Route::Search)?;
-        let is_several = places.cells() > 1;
-        if request.page.is_some() && is_several {
-            let text = "pagination is not supported for a search across several cells; narrow the time range or raise `limit`";
-            return Err(Invalid::parameter("page", text).into());
-        }
-        let window = request.window.range();
-        let limit = request.limit as usize;
-        let mut order = NEWEST_FIRST;
-        let mut warnings = Vec::new();
-        let fingerprint = page::fingerprint(request);
-        let page = request.page.as_deref();
-        let page = page
-            .map(|token| Page::parse(token, fingerprint))
-            .transpose()?;
-        let question = match &request.what {
-            What::TraceQl(text) => {
-                let mut query = self.parse(text)?;
-                warnings = takt_traceql::warnings(text);
-                warnings.extend(hints::normalize(&mut query));
-                self.weigh(tenants, &mut query);
-                order = query.order.unwrap_or(NEWEST_FIRST);
-                let options = SearchOptions {
-                    // One more than wanted: it tells that there are more.
-                    limit: limit.saturating_add(1),
-                    spans_per_set: request.spans_per_set as usize,
-                    order,
-                    after: page.map(|page| (page.key, page.trace)),
-                };
-                Question::Search(question::Search::new(
-                    &takt_traceql::optimise(query),
-                    window,
-                    options,
-                )?)
-            }
-            What::Legacy(legacy) => Question::Tags(question::Tags {
-                search: TagSearch {
-                    tags: legacy.tags.clone().into_iter().collect(),
-                    min_duration: legacy.min_duration,
-                    max_duration: legacy.max_duration,
-                },
-                window,
-                limit: limit.saturating_add(1),
-            }),
-        };
-        if is_several && !question.is_span_local() {
-            warnings.push(EACH_ALONE.to_owned());
-        }
-        Ok(SearchRun {
-            frontend: self.clone(),
-            run: Run::start(self, &places.here, question).await?,
-            elsewhere: self.elsewhere(&places, "/api/search", request.parameters()),
-            is_several,
-            copies: places.copies,
-            order,
-            limit,
-            left_pad: self.limits(tenants).left_pad_trace_ids,
-            warnings,
-            fingerprint,
-        })
+        What::Legacy(legacy) => Criteria::Tags(legacy),
+    };
+    let context = &match &criteria {
+        Criteria::TraceQl { query, .. } => context.for_query(query),
+        Criteria::Tags(_) => context.clone(),
+    };
+    let places = route_to_cells(context, tenants, Route::Search)?;
+    let is_several = places.cells() > 1;
+    if request.page.is_some() && is_several {
+        let text = "pagination is not supported for a search across several cells; narrow the time range or raise `limit`";
+        return Err(Invalid::parameter("page", text).into());
     }
+    let window = request.window.range();
+    let limit = request.limit as usize;
+    let fingerprint = page::fingerprint(request);
+    let page = request.page.as_deref();
+    let page = page
+        .map(|token| Page::parse(token, fingerprint))
+        .transpose()?;
+    // One more than the limit, to find out whether there are more results.
+    let max_hits = limit.saturating_add(1);
+    let (question, order, mut warnings) = match criteria {
+        Criteria::TraceQl {
+            mut query,
+            mut warnings,
+        } => {
+            warnings.extend(hints::normalize(&mut query));
+            enable_extrapolation(context.executor(), tenants, &mut query);
+            let order = query.order.unwrap_or(NEWEST_FIRST);
+            let options = SearchOptions {
+                limit: max_hits,
+                spans_per_set: request.spans_per_set as usize,
+                order,
+                after: page.map(|page| (page.key, page.trace)),
+            };
+            let search = question::Search::new(&takt_traceql::optimise(*query), window, options)?;
+            (Question::Search(search), order, warnings)
+        }
+        Criteria::Tags(legacy) => {
+            let search = TagSearch {
+                tags: legacy.tags.clone().into_iter().collect(),
+                min_duration: legacy.min_duration,
+                max_duration: legacy.max_duration,
+            };
+            let tags = question::Tags {
+                search,
+                window,
+                limit: max_hits,
+            };
+            (Question::Tags(tags), NEWEST_FIRST, Vec::new())
+        }
+    };
+    if is_several && !question.is_span_local() {
+        warnings.push(EACH_ALONE.to_owned());
+    }
+    Ok(SearchRun {
+        context: context.clone(),
+        run: Run::start(context, &places.here, question).await?,
+        elsewhere: query_other_cells(context, &places, "/api/search", request.parameters()),
+        is_several,
+        copies: places.copies,
+        order,
+        limit,
+        left_pad: context.executor().limits(tenants).left_pad_trace_ids,
+        warnings,
+        fingerprint,
+    })
 }
 
 impl SearchRun {
-    /// Takes the search one step further. False when all is found.
-    pub(crate) async fn advance(&mut self) -> Result<bool, Failure> {
+    /// Executes one step. Returns false when the search is complete.
+    pub async fn advance(&mut self) -> Result<bool, Failure> {
         self.elsewhere.beside(self.run.advance()).await
     }
 
-    /// The traces that are new and sure to be in the answer, and how far the search is.
-    pub(crate) async fn diff(&mut self) -> Result<SearchResponse, Failure> {
+    /// Returns the progress, and the traces that have become certain to be in the result since the last call.
+    pub async fn diff(&mut self) -> Result<SearchResponse, Failure> {
         let hits = match (&mut self.run.sum, self.run.progress.complete_from) {
             (Sum::Search(best), Some(newest_left)) => best.take_settled(newest_left),
             (Sum::Search(_) | Sum::All(_), _) => Vec::new(),
@@ -146,8 +163,8 @@ impl SearchRun {
         self.response(hits).await
     }
 
-    /// All that was found.
-    pub(crate) async fn answer(mut self) -> Result<Answer<SearchResponse>, Failure> {
+    /// Returns the complete result.
+    pub async fn answer(mut self) -> Result<Answer<SearchResponse>, Failure> {
         let (hits, cut) = match &mut self.run.sum {
             Sum::Search(best) => (best.hits(), best.is_cut()),
             Sum::All(_) => (Vec::new(), false),
@@ -200,13 +217,13 @@ impl SearchRun {
         &self,
         hits: Vec<TraceHit>,
     ) -> impl Future<Output = Result<SearchResponse, Failure>> + Send + use<> {
-        let (frontend, left_pad) = (self.frontend.clone(), self.left_pad);
-        let (places, asked) = (self.run.sources_of_hits(), self.run.context().clone());
+        let (context, left_pad) = (self.context.clone(), self.left_pad);
+        let (places, asked) = (self.run.sources_of_hits(), self.run.handle().clone());
         let progress = self.run.progress.clone();
         let known = hits.iter().filter_map(|hit| self.run.head(hit.trace));
         let known = known.map(|head| (head.id, head.clone())).collect();
         async move {
-            let wholes = whole::complete(&frontend, &places, &hits, known, &asked).await?;
+            let wholes = whole::complete(&context, &places, &hits, known, &asked).await?;
             Ok(respond::response(hits, &wholes, &progress, left_pad))
         }
     }

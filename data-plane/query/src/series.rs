@@ -14,18 +14,17 @@ use takt_wire::tempopb::{
     TimeSeries,
 };
 
-use crate::cells::Elsewhere;
-use crate::cells::{Parameters, join};
-use crate::failure::Failure;
-use crate::frontend::Frontend;
+use crate::cells::{Elsewhere, Parameters, join, query_other_cells_batch, route_to_cells};
+use crate::context::RequestContext;
+use crate::executor::Executor;
+use crate::failure::{Failure, Invalid};
 use crate::hints::{self, EXTRAPOLATE};
-use crate::params::Invalid;
 use crate::question::{self, Question};
 use crate::request;
 use crate::run::job::{Found, with_scope};
 use crate::run::{Run, Sum};
 use crate::search::{EACH_ALONE, respond};
-use crate::work::{Lease, QueryContext};
+use crate::work::{Lease, QueryHandle};
 
 /// The hint that asks for an end of the confidence interval.
 const BOUND: &str = "bound";
@@ -39,10 +38,10 @@ const COPIES: usize = 10;
 /// The label that every example has.
 const TRACE_ID: &str = "trace:id";
 
-/// A metrics query under way.
+/// A running metrics query.
 #[derive(Debug)]
-pub(crate) struct MetricsRun {
-    frontend: Frontend,
+pub struct MetricsRun {
+    context: RequestContext,
     run: Run,
     others: Others,
     /// What is missing from the start.
@@ -68,207 +67,220 @@ enum Others {
     Instant(Elsewhere<Vec<QueryInstantResponse>>),
 }
 
-impl Frontend {
-    /// Series over time.
-    ///
-    /// # Errors
-    /// When the query is wrong, a block cannot be read, or there is no room for it.
-    #[tracing::instrument(level = "debug", skip_all)]
-    pub async fn query_range(
-        &self,
-        tenants: &[TenantId],
-        request: request::Metrics,
-    ) -> Result<QueryRangeResponse, Failure> {
-        let mut run = self.start_metrics(tenants, request).await?;
-        while run.advance().await? {}
-        run.range_answer().await
-    }
+/// Evaluates a metrics query as time series.
+///
+/// # Errors
+/// When the query is invalid, no block can be read, or the query exceeds a limit.
+#[tracing::instrument(level = "debug", skip_all)]
+pub async fn query_range(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    request: request::Metrics,
+) -> Result<QueryRangeResponse, Failure> {
+    let mut run = plan_metrics(context, tenants, request).await?;
+    while run.advance().await? {}
+    run.range_answer().await
+}
 
-    /// One value for each series.
-    ///
-    /// # Errors
-    /// When the query is wrong, a block cannot be read, or there is no room for it.
-    #[tracing::instrument(level = "debug", skip_all)]
-    pub async fn query_instant(
-        &self,
-        tenants: &[TenantId],
-        request: request::Metrics,
-    ) -> Result<QueryInstantResponse, Failure> {
-        let mut run = self.start_metrics(tenants, request).await?;
-        while run.advance().await? {}
-        Ok(instant(run.range_answer().await?))
-    }
+/// Evaluates a metrics query as one value per series.
+///
+/// # Errors
+/// As [`query_range`].
+#[tracing::instrument(level = "debug", skip_all)]
+pub async fn query_instant(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    request: request::Metrics,
+) -> Result<QueryInstantResponse, Failure> {
+    let mut run = plan_metrics(context, tenants, request).await?;
+    while run.advance().await? {}
+    Ok(to_instant(run.range_answer().await?))
+}
 
-    /// Plans a metrics query; [`MetricsRun::advance`] takes it further.
-    pub(crate) async fn start_metrics(
-        &self,
-        tenants: &[TenantId],
-        request: request::Metrics,
-    ) -> Result<MetricsRun, Failure> {
-        if let Some(dropped) = self.asked_for(&request.query)? {
-            return Box::pin(dropped.start_metrics(tenants, request)).await;
+/// Parses and plans a metrics query. [`MetricsRun::advance`] executes it.
+///
+/// # Errors
+/// As [`query_range`].
+pub async fn plan_metrics(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    request: request::Metrics,
+) -> Result<MetricsRun, Failure> {
+    let (mut query, mut warnings) = question::parse(&request.query)?;
+    let context = &context.for_query(&query);
+    warnings.extend(hints::normalize(&mut query));
+    let mut missing = Vec::new();
+    let places = route_metrics(context, tenants, &mut missing)?;
+    let parts = parts(&query, &request);
+    enable_extrapolation(context.executor(), tenants, &mut query);
+    warnings.extend(extrapolation_warnings(
+        context.executor(),
+        tenants,
+        &query,
+        &places,
+    )?);
+    let window = request.aligned();
+    let interval = Interval {
+        start: window.start.0,
+        end: window.end.0,
+        step: request.step,
+    };
+    let options = metrics_options(context, &query, &request);
+    let (run_context, question, asked) =
+        restrict_to_visible(context, tenants, query, interval, options)?;
+    if places.cells() > 1 && !question.is_span_local() {
+        warnings.push(EACH_ALONE.to_owned());
+    }
+    let others = match (places.elsewhere.is_empty(), request.instant) {
+        (true, _) => Others::Nobody,
+        (false, false) => {
+            let path = "/api/metrics/query_range";
+            Others::Range(query_other_cells_batch(context, &places, path, parts))
         }
-        let mut query = self.parse(&request.query)?;
-        let mut warnings = takt_traceql::warnings(&request.query);
-        warnings.extend(hints::normalize(&mut query));
-        let mut missing = Vec::new();
-        let places = self.places_of_series(tenants, &mut missing)?;
-        let parts = parts(&query, &request);
-        self.weigh(tenants, &mut query);
-        warnings.extend(self.about_weights(tenants, &query, &places)?);
-        let window = request.aligned();
-        let interval = Interval {
-            start: window.start.0,
-            end: window.end.0,
-            step: request.step,
-        };
-        let options = self.metrics_options(&query, &request);
-        let (frontend, question, asked) = self.within_sight(tenants, query, interval, options)?;
-        if places.cells() > 1 && !question.is_span_local() {
-            warnings.push(EACH_ALONE.to_owned());
+        (false, true) => {
+            let path = "/api/metrics/query";
+            Others::Instant(query_other_cells_batch(context, &places, path, parts))
         }
-        let others = match (places.elsewhere.is_empty(), request.instant) {
-            (true, _) => Others::Nobody,
-            (false, false) => {
-                let path = "/api/metrics/query_range";
-                Others::Range(self.all_elsewhere(&places, path, parts))
-            }
-            (false, true) => {
-                let path = "/api/metrics/query";
-                Others::Instant(self.all_elsewhere(&places, path, parts))
-            }
-        };
-        let mut run = Run::start(&frontend, &places.here, question).await?;
-        // Then spans were looked at that the caller must not see.
-        run.progress.is_secret |= asked.is_some();
-        Ok(MetricsRun {
-            run,
-            others,
-            missing,
-            frontend,
-            asked,
-            warnings,
-            request,
-            sent_from: UnixNano::MAX,
-            held: None,
-            told: None,
-        })
-    }
+    };
+    let mut run = Run::start(&run_context, &places.here, question).await?;
+    // Then spans were looked at that the caller must not see.
+    run.progress.is_secret |= asked.is_some();
+    Ok(MetricsRun {
+        run,
+        others,
+        missing,
+        context: run_context,
+        asked,
+        warnings,
+        request,
+        sent_from: UnixNano::MAX,
+        held: None,
+        told: None,
+    })
+}
 
-    /// Spans of tenants whose traces are sampled count for as many as they stand for, unless the query says otherwise.
-    pub(crate) fn weigh(&self, tenants: &[TenantId], query: &mut Query) {
-        let view = self.view();
-        let is_sampled = tenants.iter().any(|tenant| view.sampling.weighs(tenant));
-        if (is_sampled || query.hint(BOUND).is_some()) && query.hint(EXTRAPOLATE).is_none() {
-            query.hints.push(Hint {
-                name: EXTRAPOLATE.to_owned(),
-                value: Static::Bool(true),
-            });
-        }
-    }
-
-    /// What to say of them beforehand. Bounds that would not hold are refused.
-    fn about_weights(
-        &self,
-        tenants: &[TenantId],
-        query: &Query,
-        places: &Places,
-    ) -> Result<Vec<String>, Invalid> {
-        let view = self.view();
-        let mut sets = tenants.iter().filter_map(|tenant| view.sampling.of(tenant));
-        let is_weighed =
-            sets.clone().next().is_some() && query.hint(EXTRAPOLATE) == Some(&Static::Bool(true));
-        let said = match (query.hint(BOUND), sets.clone().any(|set| set.are_salted())) {
-            (None, is_salted) => is_weighed.then_some(if is_salted { SALTED } else { WEIGHED }),
-            (Some(_), true) => return Err(Invalid::rule(SALTED)),
-            (Some(_), _) if !places.elsewhere.is_empty() => {
-                return Err(Invalid::rule(
-                    "the `bound` hint is not supported for queries that involve other cells; query each cell separately",
-                ));
-            }
-            (Some(Static::String(name)), _) if Bound::named(name).is_some() => {
-                has_quantile(query).then_some(GAPS)
-            }
-            (Some(_), _) => {
-                return Err(Invalid::rule(
-                    r#"the `bound` hint must be "lower" or "upper""#,
-                ));
-            }
-        };
-        let is_short = is_weighed && sets.any(|set| !set.give_all_a_chance(self.now()));
-        let said = said.into_iter().chain(is_short.then_some(NO_CHANCE));
-        Ok(said.map(str::to_owned).collect())
-    }
-
-    /// Who is asked. Where two cells have the same spans, it is those that have the newest alone.
-    fn places_of_series(
-        &self,
-        tenants: &[TenantId],
-        missing: &mut Vec<String>,
-    ) -> Result<Places, Failure> {
-        let places = self.places(tenants, Route::Metrics)?;
-        if places.cells() < 2 || !places.copies {
-            return Ok(places);
-        }
-        let why = "one cell receives copies of another cell's spans, so a query of both cells would count these spans twice";
-        let homes = self.cells().homes(tenants)?;
-        if homes.cells() > 1 {
-            let text =
-                format!("the tenants are in several cells, and {why}; query one tenant at a time");
-            return Err(Invalid::rule(text).into());
-        }
-        missing.push(format!(
-            "the cells in `routing.read_also` were skipped: {why}"
-        ));
-        Ok(homes)
-    }
-
-    /// The question, who is asked, and what examples are shown with if a caller sees a part of the spans. What they see is a
-    /// condition like any other where no span is asked about others.
-    fn within_sight(
-        &self,
-        tenants: &[TenantId],
-        query: Query,
-        interval: Interval,
-        options: MetricsOptions,
-    ) -> Result<(Self, Question, Option<BTreeSet<String>>), Failure> {
-        let ask = |query: Query| {
-            let query = takt_traceql::optimise(query);
-            question::Metrics::new(&query, interval, options)
-        };
-        let metrics = ask(query.clone())?;
-        let condition = self.condition(tenants);
-        // A sample is told with how many spans it is of, and those are counted first.
-        // Bounds go by the weights of spans that do not match, too.
-        let is_plain =
-            options.sample.is_none() && options.bound.is_none() && !metrics.names_children();
-        let condition = condition.filter(|_| is_plain && metrics.is_span_local());
-        let Some(condition) = condition else {
-            return Ok((self.clone(), Question::Metrics(metrics), None));
-        };
-        let labels = metrics.plans.iter().flat_map(MetricsPlan::example_labels);
-        let labels = labels.chain([TRACE_ID.to_owned()]).collect();
-        let mut metrics = ask(takt_traceql::restrict(query, &condition))?;
-        metrics.seen = Some(condition);
-        Ok((self.open(), Question::Metrics(metrics), Some(labels)))
-    }
-
-    /// What parameters and hints ask for, within the bounds of the settings.
-    fn metrics_options(&self, query: &Query, request: &request::Metrics) -> MetricsOptions {
-        let options = MetricsOptions {
-            exemplars: request.exemplars as usize,
-            max_groups: self.settings().metrics.max_groups,
-            extrapolate: false,
-            sample: None,
-            bound: None,
-        };
-        options.with_hints(&query.hints)
+/// Adds the `extrapolate` hint for sampled tenants and for confidence bounds, unless the query sets it.
+pub(crate) fn enable_extrapolation(executor: &Executor, tenants: &[TenantId], query: &mut Query) {
+    let view = executor.view();
+    let is_sampled = tenants.iter().any(|tenant| view.sampling.weighs(tenant));
+    if (is_sampled || query.hint(BOUND).is_some()) && query.hint(EXTRAPOLATE).is_none() {
+        query.hints.push(Hint {
+            name: EXTRAPOLATE.to_owned(),
+            value: Static::Bool(true),
+        });
     }
 }
 
+/// Returns the warnings about extrapolated values. Rejects a `bound` hint whose result would be wrong.
+fn extrapolation_warnings(
+    executor: &Executor,
+    tenants: &[TenantId],
+    query: &Query,
+    places: &Places,
+) -> Result<Vec<String>, Invalid> {
+    let view = executor.view();
+    let mut sets = tenants.iter().filter_map(|tenant| view.sampling.of(tenant));
+    let is_weighed =
+        sets.clone().next().is_some() && query.hint(EXTRAPOLATE) == Some(&Static::Bool(true));
+    let said = match (query.hint(BOUND), sets.clone().any(|set| set.are_salted())) {
+        (None, is_salted) => is_weighed.then_some(if is_salted { SALTED } else { WEIGHED }),
+        (Some(_), true) => return Err(Invalid::rule(SALTED)),
+        (Some(_), _) if !places.elsewhere.is_empty() => {
+            return Err(Invalid::rule(
+                "the `bound` hint is not supported for queries that involve other cells; query each cell separately",
+            ));
+        }
+        (Some(Static::String(name)), _) if Bound::named(name).is_some() => {
+            has_quantile(query).then_some(GAPS)
+        }
+        (Some(_), _) => {
+            return Err(Invalid::rule(
+                r#"the `bound` hint must be "lower" or "upper""#,
+            ));
+        }
+    };
+    let is_short = is_weighed && sets.any(|set| !set.give_all_a_chance(executor.now()));
+    let said = said.into_iter().chain(is_short.then_some(NO_CHANCE));
+    Ok(said.map(str::to_owned).collect())
+}
+
+/// Chooses the cells to query. If cells have copies of the same spans, only those that receive new spans are queried.
+fn route_metrics(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    missing: &mut Vec<String>,
+) -> Result<Places, Failure> {
+    let places = route_to_cells(context, tenants, Route::Metrics)?;
+    if places.cells() < 2 || !places.copies {
+        return Ok(places);
+    }
+    let why = "one cell receives copies of another cell's spans, so a query of both cells would count these spans twice";
+    let homes = context.executor().cells().homes(tenants)?;
+    if homes.cells() > 1 {
+        let text =
+            format!("the tenants are in several cells, and {why}; query one tenant at a time");
+        return Err(Invalid::rule(text).into());
+    }
+    missing.push(format!(
+        "the cells in `routing.read_also` were skipped: {why}"
+    ));
+    Ok(homes)
+}
+
+/// Compiles the query, and returns it with the context in which it must run.
+///
+/// If the query evaluates each span alone, the caller's label policy becomes a condition of the query. The third value then lists
+/// the exemplar labels that the caller may see.
+fn restrict_to_visible(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    query: Query,
+    interval: Interval,
+    options: MetricsOptions,
+) -> Result<(RequestContext, Question, Option<BTreeSet<String>>), Failure> {
+    let ask = |query: Query| {
+        let query = takt_traceql::optimise(query);
+        question::Metrics::new(&query, interval, options)
+    };
+    let metrics = ask(query.clone())?;
+    let condition = context.condition(tenants);
+    // A sample is told with how many spans it is of, and those are counted first.
+    // Bounds go by the weights of spans that do not match, too.
+    let is_plain = options.sample.is_none() && options.bound.is_none() && !metrics.names_children();
+    let condition = condition.filter(|_| is_plain && metrics.is_span_local());
+    let Some(condition) = condition else {
+        return Ok((context.clone(), Question::Metrics(metrics), None));
+    };
+    let labels = metrics.plans.iter().flat_map(MetricsPlan::example_labels);
+    let labels = labels.chain([TRACE_ID.to_owned()]).collect();
+    let mut metrics = ask(takt_traceql::restrict(query, &condition))?;
+    metrics.seen = Some(condition);
+    Ok((
+        context.unrestricted(),
+        Question::Metrics(metrics),
+        Some(labels),
+    ))
+}
+
+/// Combines the parameters and hints with the configured limits.
+fn metrics_options(
+    context: &RequestContext,
+    query: &Query,
+    request: &request::Metrics,
+) -> MetricsOptions {
+    let options = MetricsOptions {
+        exemplars: request.exemplars as usize,
+        max_groups: context.settings().metrics.max_groups,
+        extrapolate: false,
+        sample: None,
+        bound: None,
+    };
+    options.with_hints(&query.hints)
+}
+
 impl MetricsRun {
-    /// Takes the query one step further. False when all is counted.
-    pub(crate) async fn advance(&mut self) -> Result<bool, Failure> {
+    /// Executes one step. Returns false when the query is complete.
+    pub async fn advance(&mut self) -> Result<bool, Failure> {
         let step = self.run.advance();
         match &mut self.others {
             Others::Nobody => step.await,
@@ -304,13 +316,13 @@ impl MetricsRun {
             }
         }
         let question = Arc::clone(self.run.question());
-        let read = move |context: &QueryContext| {
+        let read = move |handle: &QueryHandle| {
             let Question::Metrics(metrics) = &*question else {
                 return Err(Failure::Internal(
                     "internal error: time series were requested from a search query".to_owned(),
                 ));
             };
-            let (mut found, mut held) = (Found::nothing(&question), context.lease());
+            let (mut found, mut held) = (Found::nothing(&question), handle.lease());
             let (mut bytes, mut is_cut) = (0, false);
             for parts in answers {
                 let mut parts = parts.into_iter().map(|part| {
@@ -330,8 +342,8 @@ impl MetricsRun {
             }
             Ok((found, is_cut, held))
         };
-        let context = self.run.context();
-        let (found, is_cut, held) = self.frontend.workers().run(context, read).await?;
+        let handle = self.run.handle();
+        let (found, is_cut, held) = self.context.workers().run(handle, read).await?;
         if is_cut {
             missing.push("some attributes have many distinct values, and another cell returned only the most frequent ones, so the counts of less frequent values may be too low".to_owned());
         }
@@ -342,8 +354,8 @@ impl MetricsRun {
         Ok(())
     }
 
-    /// All series, and why they may lack something.
-    pub(crate) async fn range_answer(&mut self) -> Result<QueryRangeResponse, Failure> {
+    /// Returns the complete result.
+    pub async fn range_answer(&mut self) -> Result<QueryRangeResponse, Failure> {
         self.run.count_cost();
         let mut missing = self.run.missing()?;
         self.join(&mut missing).await?;
@@ -379,8 +391,8 @@ impl MetricsRun {
         })
     }
 
-    /// The samples that no source left can change and that were not sent yet, and how far the query is.
-    pub(crate) async fn range_diff(&mut self) -> Result<QueryRangeResponse, Failure> {
+    /// Returns the progress, and the samples that have become final since the last call.
+    pub async fn range_diff(&mut self) -> Result<QueryRangeResponse, Failure> {
         let mut answer = QueryRangeResponse {
             metrics: Some(respond::metrics(&self.run.progress)),
             ..QueryRangeResponse::default()
@@ -418,14 +430,14 @@ impl MetricsRun {
         self.held = None;
         let (question, asked) = (Arc::clone(self.run.question()), self.asked.clone());
         let (start, step) = (self.request.aligned().start.0, self.request.step);
-        let make = move |context: &QueryContext| {
+        let make = move |handle: &QueryHandle| {
             let Question::Metrics(metrics) = &*question else {
                 return Err(Failure::Internal(
                     "internal error: time series were requested from a search query".to_owned(),
                 ));
             };
             partials.iter_mut().for_each(Partial::settle);
-            let mut series = with_scope(TimeRange::ALL, None, context, |scope| {
+            let mut series = with_scope(TimeRange::ALL, None, handle, |scope| {
                 evaluate(&metrics.expr, &metrics.plans, &partials, scope)
             })?;
             let cut = most > 0 && series.len() > most;
@@ -437,15 +449,15 @@ impl MetricsRun {
                 examples
                     .for_each(|example| example.labels.retain(|(label, _)| asked.contains(label)));
             }
-            let mut held = context.lease();
+            let mut held = handle.lease();
             let bytes: usize = series.iter().map(Series::memory).sum();
             held.hold(bytes.saturating_mul(COPIES))?;
             let series = series.into_iter();
             let shown = series.map(|series| shown(series, start, step, &within));
             Ok((partials, (shown.collect(), cut), held))
         };
-        let context = self.run.context();
-        let (partials, made, held) = self.frontend.workers().run(context, make).await?;
+        let handle = self.run.handle();
+        let (partials, made, held) = self.context.workers().run(handle, make).await?;
         self.run.sum = Sum::All(Found::Metrics(partials));
         self.held = Some(held);
         Ok(made)
@@ -557,8 +569,8 @@ fn about_sample(partial: &Partial) -> String {
     )
 }
 
-/// The last value of each series that has one.
-pub(crate) fn instant(range: QueryRangeResponse) -> QueryInstantResponse {
+/// Keeps the last value of each series.
+pub fn to_instant(range: QueryRangeResponse) -> QueryInstantResponse {
     let last = |series: TimeSeries| {
         let value = series.samples.last()?.value;
         Some(InstantSeries {

@@ -27,12 +27,14 @@ use takt_trace::{Projection, SpanColumns, encode, reorder};
 use takt_traceql::{BinaryOp, Expr, Filter, Static, UnaryOp};
 
 use self::decisions::Purpose;
+use crate::context::RequestContext;
 use crate::failure::Failure;
-use crate::frontend::{Cost, Frontend, in_segment};
 use crate::recent::Recent;
-use crate::run::job::{load, with_scope};
+use crate::run::job::{Cost, load, with_scope};
 use crate::sources::Sources;
-use crate::work::{QueryContext, in_order};
+use crate::stripes::list_stripes;
+use crate::trace_by_id::stored_fragment;
+use crate::work::{QueryHandle, in_order};
 
 /// The selectors of a caller, ready to be asked.
 #[derive(Debug)]
@@ -107,56 +109,63 @@ impl Seen {
     /// What there is for the caller, of one tenant, in the place of everything: of `window`, or of one trace.
     pub(crate) async fn of(
         &self,
-        frontend: &Frontend,
+        context: &RequestContext,
         tenant: &TenantId,
         sources: Sources,
         window: TimeRange,
         about: Option<TraceId>,
-        context: &QueryContext,
+        handle: &QueryHandle,
     ) -> Result<Sources, Failure> {
         let Some(rules) = self.rules.get(tenant) else {
             return Ok(sources);
         };
         // Of what is looked through, only what they see is held against their query.
-        let (all, mut held) = (context.aside(), context.lease());
+        let (all, mut held) = (handle.aside(), handle.lease());
         let mut looked_through = all.lease();
         let mut parts = Vec::new();
-        for segment in &sources.segments(frontend, &all).await? {
+        for segment in &sources.segments(context, &all).await? {
             let asked = Arc::clone(&rules.asked);
-            let part = in_segment(frontend, segment, &all, move |columns, context| {
-                part(columns, &asked, about, context)
-            });
+            let part = context
+                .workers()
+                .run_on_segment(segment, &all, move |columns, handle| {
+                    part(columns, &asked, about, handle)
+                });
             parts.push(part.await?);
             looked_through.hold(size(&parts))?;
         }
         let segments = match about {
             Some(id) => {
                 let stored = sources.blocks.iter().map(|meta| {
-                    let stored = stored_trace(frontend, meta, &rules.asked, id, &all);
+                    let stored = stored_trace(context, meta, &rules.asked, id, &all);
                     all.on_block(meta.key(), stored)
                 });
-                let at_once = frontend.settings().concurrent_blocks;
+                let at_once = context.settings().concurrent_blocks;
                 let mut stored = in_order(stored.collect(), at_once);
                 while let Some(part) = stored.try_next().await? {
                     parts.extend(part);
                     looked_through.hold(size(&parts))?;
                 }
                 vec![
-                    self.decoded(frontend, parts, Purpose::Response, context)
+                    self.decoded(context, parts, Purpose::Response, handle)
                         .await?,
                 ]
             }
             None => {
                 let mut segments = vec![
-                    self.decoded(frontend, parts, Purpose::Evaluation, context)
+                    self.decoded(context, parts, Purpose::Evaluation, handle)
                         .await?,
                 ];
                 let mut bytes = segments[0].columns().memory();
                 let is_in_window = |meta: &Meta| meta.overlaps(window);
-                let stripes = Box::pin(frontend.stripes(&sources.blocks, &is_in_window)).await;
-                for meta in &stripes.or_skip(context) {
-                    let block = Box::pin(self.of_block(frontend, meta, rules, context)).await;
-                    let Some(block) = context.given(meta.key(), block)? else {
+                let stripes = Box::pin(list_stripes(
+                    context.store(),
+                    &sources.blocks,
+                    &is_in_window,
+                ))
+                .await;
+                for meta in &stripes.or_skip(handle) {
+                    let block = Box::pin(self.of_block(context, meta, rules, handle)).await;
+                    let Some(block) = handle.given(meta.key(), block)? else {
                         continue;
                     };
                     bytes += block.columns().memory();
@@ -168,7 +177,7 @@ impl Seen {
         };
         let bytes = segments.iter().map(|segment| segment.columns().memory());
         held.hold(bytes.sum())?;
-        context.keep(held);
+        handle.keep(held);
         let segments = segments.into_iter();
         let segments = segments.filter(|segment| !segment.columns().is_empty());
         // Each has a lane of its own, because two of them can hold copies of one span.
@@ -185,41 +194,42 @@ impl Seen {
     /// What a block has for all who see the same of it. It never changes, so it is kept for the next question.
     async fn of_block(
         &self,
-        frontend: &Frontend,
+        context: &RequestContext,
         meta: &Arc<Meta>,
         rules: &Rules,
-        context: &QueryContext,
+        handle: &QueryHandle,
     ) -> Result<Segment, Failure> {
         let key = SeenKey {
             stripe: meta.stripe_key(),
             size: meta.size,
             rules: Arc::clone(&rules.written),
         };
-        if let Some(known) = frontend.seen_blocks().0.get(&key) {
+        let cache = &context.executor().shared().seen_blocks.0;
+        if let Some(known) = cache.get(&key) {
             return Ok(known);
         }
-        let parts = stored(frontend, meta, &rules.asked, &context.aside()).await?;
+        let parts = stored(context, meta, &rules.asked, &handle.aside()).await?;
         let segment = self
-            .decoded(frontend, parts, Purpose::Evaluation, context)
+            .decoded(context, parts, Purpose::Evaluation, handle)
             .await?;
-        frontend.seen_blocks().0.insert(key, segment.clone());
+        cache.insert(key, segment.clone());
         Ok(segment)
     }
 
     async fn decoded(
         &self,
-        frontend: &Frontend,
+        context: &RequestContext,
         parts: Vec<Part>,
         purpose: Purpose,
-        context: &QueryContext,
+        handle: &QueryHandle,
     ) -> Result<Segment, Failure> {
         let redaction = self.redaction.clone();
-        let decode = move |_: &QueryContext| {
+        let decode = move |_: &QueryHandle| {
             let mut columns = together(&parts, &redaction)?;
             decisions::hide(&mut columns, purpose);
             Ok(columns)
         };
-        let columns = frontend.workers().run(context, decode).await?;
+        let columns = context.workers().run(handle, decode).await?;
         Ok(Segment::of(columns))
     }
 }
@@ -257,51 +267,52 @@ fn size(parts: &[Part]) -> usize {
 
 /// What a block has for the caller.
 async fn stored(
-    frontend: &Frontend,
+    context: &RequestContext,
     meta: &Arc<Meta>,
     rules: &Arc<Vec<Asked>>,
-    context: &QueryContext,
+    handle: &QueryHandle,
 ) -> Result<Vec<Part>, Failure> {
-    let opened = frontend.store().opened(meta).await?;
+    let opened = context.store().opened(meta).await?;
     let (mut parts, mut cost) = (Vec::new(), Cost::default());
     for group in 0..opened.groups() {
-        let (mut held, all) = (context.lease(), &Projection::All);
+        let (mut held, all) = (handle.lease(), &Projection::All);
         let columns = load(
-            frontend,
+            context,
             &opened,
             (group, takt_block::Rows::All),
             all,
-            context,
+            handle,
             &mut held,
             &mut cost,
         )
         .await?;
         let rules = Arc::clone(rules);
-        let work = move |context: &QueryContext| part(&columns, &rules, None, context);
-        parts.push(frontend.workers().run(context, work).await?);
+        let work = move |handle: &QueryHandle| part(&columns, &rules, None, handle);
+        parts.push(context.workers().run(handle, work).await?);
     }
-    frontend.inspected(std::slice::from_ref(&meta.tenant), cost.bytes);
+    context
+        .executor()
+        .inspected(std::slice::from_ref(&meta.tenant), cost.bytes);
     Ok(parts)
 }
 
 /// What a block has of a trace, if anything.
 async fn stored_trace(
-    frontend: &Frontend,
+    context: &RequestContext,
     meta: &Arc<Meta>,
     rules: &Arc<Vec<Asked>>,
     id: TraceId,
-    context: &QueryContext,
+    handle: &QueryHandle,
 ) -> Result<Option<Part>, Failure> {
-    let Some(fragment) = frontend
-        .stored_fragment(meta, id, &Projection::All, context)
-        .await?
-    else {
+    let Some(fragment) = stored_fragment(context, meta, id, &Projection::All, handle).await? else {
         return Ok(None);
     };
-    frontend.inspected(std::slice::from_ref(&meta.tenant), fragment.bytes_read);
+    context
+        .executor()
+        .inspected(std::slice::from_ref(&meta.tenant), fragment.bytes_read);
     let rules = Arc::clone(rules);
-    let work = move |context: &QueryContext| part(&fragment.columns, &rules, Some(id), context);
-    frontend.workers().run(context, work).await.map(Some)
+    let work = move |handle: &QueryHandle| part(&fragment.columns, &rules, Some(id), handle);
+    context.workers().run(handle, work).await.map(Some)
 }
 
 /// Asks columns at hand.
@@ -309,7 +320,7 @@ fn part(
     columns: &SpanColumns,
     rules: &[Asked],
     about: Option<TraceId>,
-    context: &QueryContext,
+    handle: &QueryHandle,
 ) -> Result<Part, Failure> {
     let one;
     let columns = match about {
@@ -324,7 +335,7 @@ fn part(
     };
     let mut seen = Bitmap::none(columns.len());
     for rule in rules {
-        seen.or(&rule.shows(columns, context)?);
+        seen.or(&rule.shows(columns, handle)?);
     }
     let message = |rows: &Bitmap| {
         let rows: Vec<u32> = rows.iter().collect();
@@ -388,9 +399,9 @@ impl Asked {
         Some(binary(BinaryOp::And, allowed, denied))
     }
 
-    fn shows(&self, columns: &SpanColumns, context: &QueryContext) -> Result<Bitmap, Failure> {
+    fn shows(&self, columns: &SpanColumns, handle: &QueryHandle) -> Result<Bitmap, Failure> {
         let find = |filter: &Filter| {
-            with_scope(TimeRange::ALL, None, context, |scope| {
+            with_scope(TimeRange::ALL, None, handle, |scope| {
                 takt_engine::find(columns, filter, scope)
             })
         };

@@ -8,11 +8,10 @@ use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use takt_block::partition::{IndexedBlock, Partition};
 use takt_block::{BlockKey, Meta, StripeKey, TraceFilter};
 use takt_model::{BlockId, TenantId, TraceId};
-use takt_store::{Blocks, Error, Partitions};
+use takt_store::{Blocks, Error, Partitions, Store};
 
 use crate::failure::Failure;
-use crate::frontend::Frontend;
-use crate::work::{QueryContext, in_order};
+use crate::work::{QueryHandle, in_order};
 
 /// Number of concurrent requests for a few kilobytes each.
 pub(crate) const SMALL_READS: usize = 256;
@@ -34,21 +33,23 @@ impl TenantPartitions {
 
 /// The stripes of some blocks, and the blocks whose stripes are unknown.
 #[derive(Debug, Default)]
-pub(crate) struct Stripes {
+pub struct Stripes {
     found: Vec<Arc<Meta>>,
     failed: Vec<(BlockKey, Error)>,
 }
 
 impl Stripes {
     /// Marks the query as partial for each block that failed.
-    pub(crate) fn or_skip(self, context: &QueryContext) -> Vec<Arc<Meta>> {
+    pub(crate) fn or_skip(self, handle: &QueryHandle) -> Vec<Arc<Meta>> {
         for (block, error) in self.failed {
-            context.skips(block, error);
+            handle.skips(block, error);
         }
         self.found
     }
 
-    pub(crate) fn or_fail(mut self) -> Result<Vec<Arc<Meta>>, Failure> {
+    /// # Errors
+    /// When the stripes of a block could not be read.
+    pub fn or_fail(mut self) -> Result<Vec<Arc<Meta>>, Failure> {
         match self.failed.pop() {
             Some((_, error)) => Err(error.into()),
             None => Ok(self.found),
@@ -56,114 +57,115 @@ impl Stripes {
     }
 }
 
-impl Frontend {
-    /// Returns the stripes for which `keep` is true, in the order of their blocks. `keep` must be true for their blocks too.
-    pub(crate) async fn stripes(
-        &self,
-        blocks: &[Arc<Meta>],
-        keep: &(dyn Fn(&Meta) -> bool + Sync),
-    ) -> Stripes {
-        let blocks = Vec::from_iter(blocks.iter().filter(|meta| keep(meta)));
-        let striped = blocks.iter().filter(|meta| meta.is_striped());
-        let heads = striped.map(|meta| self.store().stripes(meta).map(Ok).boxed());
-        let heads = in_order(heads.collect(), SMALL_READS).collect::<Vec<_>>();
-        let (mut heads, mut stripes) = (heads.await.into_iter().flatten(), Stripes::default());
-        for meta in blocks {
-            match meta.is_striped().then(|| heads.next()).flatten() {
-                None => stripes.found.push(Arc::clone(meta)),
-                Some(Ok(all)) => stripes
-                    .found
-                    .extend(all.iter().filter(|it| keep(it)).cloned()),
-                Some(Err(error)) => stripes.failed.push((meta.key(), error)),
-            }
+/// Returns the stripes for which `keep` is true, in the order of their blocks. `keep` must be true for their blocks too.
+pub async fn list_stripes(
+    store: &Store,
+    blocks: &[Arc<Meta>],
+    keep: &(dyn Fn(&Meta) -> bool + Sync),
+) -> Stripes {
+    let blocks = Vec::from_iter(blocks.iter().filter(|meta| keep(meta)));
+    let striped = blocks.iter().filter(|meta| meta.is_striped());
+    let heads = striped.map(|meta| store.stripes(meta).map(Ok).boxed());
+    let heads = in_order(heads.collect(), SMALL_READS).collect::<Vec<_>>();
+    let (mut heads, mut stripes) = (heads.await.into_iter().flatten(), Stripes::default());
+    for meta in blocks {
+        match meta.is_striped().then(|| heads.next()).flatten() {
+            None => stripes.found.push(Arc::clone(meta)),
+            Some(Ok(all)) => stripes
+                .found
+                .extend(all.iter().filter(|it| keep(it)).cloned()),
+            Some(Err(error)) => stripes.failed.push((meta.key(), error)),
         }
-        stripes
     }
+    stripes
+}
 
-    /// Returns the stripes with their trace filters. Of the filters that must be read, it takes those that arrived last, up to
-    /// `max_bytes`. The stripes that it leaves out are returned second.
-    ///
-    /// # Errors
-    /// When a filter cannot be read.
-    pub(crate) async fn with_filters(
-        &self,
-        stripes: Vec<Arc<Meta>>,
-        max_bytes: usize,
-    ) -> Result<(Vec<Arc<Meta>>, Vec<Arc<Meta>>), Failure> {
-        let mut omitted = Vec::from_iter(stripes.iter().filter(|it| it.takt.is_filter_omitted));
-        omitted.sort_by_key(|meta| Reverse((meta.came(), meta.stripe_id())));
-        let mut bytes = 0;
-        let beyond = omitted.into_iter().skip_while(|meta| {
-            let fits = bytes <= max_bytes as u64;
-            bytes += FILTER_BYTES_PER_TRACE * meta.traces;
-            fits
-        });
-        let beyond: HashSet<StripeKey> = beyond.map(|meta| meta.stripe_key()).collect();
-        let fits = |meta: &Arc<Meta>| beyond.is_empty() || !beyond.contains(&meta.stripe_key());
-        let (mut stripes, left_out): (Vec<_>, Vec<_>) = stripes.into_iter().partition(fits);
-        let omitted = stripes.iter_mut().filter(|it| it.takt.is_filter_omitted);
-        let reads = omitted.map(|meta| {
-            let read = async move {
-                *meta = self.store().with_filter(meta).await?;
-                Ok(())
-            };
-            read.boxed()
-        });
-        in_order(reads.collect(), FILTER_READS)
-            .try_collect::<()>()
-            .await?;
-        Ok((stripes, left_out))
-    }
+/// Returns the stripes with their trace filters. Of the filters that must be read, it takes those that arrived last, up to
+/// `max_bytes`. The stripes that it leaves out are returned second.
+///
+/// # Errors
+/// When a filter cannot be read.
+pub async fn load_filters(
+    store: &Store,
+    stripes: Vec<Arc<Meta>>,
+    max_bytes: usize,
+) -> Result<(Vec<Arc<Meta>>, Vec<Arc<Meta>>), Failure> {
+    let mut omitted = Vec::from_iter(stripes.iter().filter(|it| it.takt.is_filter_omitted));
+    omitted.sort_by_key(|meta| Reverse((meta.came(), meta.stripe_id())));
+    let mut bytes = 0;
+    let beyond = omitted.into_iter().skip_while(|meta| {
+        let fits = bytes <= max_bytes as u64;
+        bytes += FILTER_BYTES_PER_TRACE * meta.traces;
+        fits
+    });
+    let beyond: HashSet<StripeKey> = beyond.map(|meta| meta.stripe_key()).collect();
+    let fits = |meta: &Arc<Meta>| beyond.is_empty() || !beyond.contains(&meta.stripe_key());
+    let (mut stripes, left_out): (Vec<_>, Vec<_>) = stripes.into_iter().partition(fits);
+    let omitted = stripes.iter_mut().filter(|it| it.takt.is_filter_omitted);
+    let reads = omitted.map(|meta| {
+        let read = async move {
+            *meta = store.with_filter(meta).await?;
+            Ok(())
+        };
+        read.boxed()
+    });
+    in_order(reads.collect(), FILTER_READS)
+        .try_collect::<()>()
+        .await?;
+    Ok((stripes, left_out))
+}
 
-    /// Returns the stripes that may have a trace, the newest block first. If a partition cannot be read, the filters of its blocks are.
-    pub(crate) async fn locate(&self, tenant: &TenantId, blocks: &Blocks, id: TraceId) -> Stripes {
-        let (store, partitions) = (self.store(), blocks.partitions.all());
-        let lookups = partitions.iter().map(|partition| {
-            let lookup = async move {
-                let reader = store.partition(tenant, partition);
-                Ok(reader.find(partition.traces, TraceFilter::hash(id)).await?)
-            };
-            lookup.boxed()
-        });
-        let lookups = in_order(lookups.collect(), SMALL_READS).collect::<Vec<_>>();
-        let (mut located, mut failed) = (HashMap::<BlockId, Vec<u32>>::new(), HashSet::new());
-        for (partition, found) in partitions.iter().zip(lookups.await) {
-            match found {
-                Ok(found) => {
-                    for stripe in found {
-                        located.entry(stripe.block).or_default().push(stripe.number);
-                    }
+/// Returns the stripes that may have a trace, the newest block first. If a partition cannot be read, the filters of its blocks are.
+pub(crate) async fn locate_trace(
+    store: &Store,
+    tenant: &TenantId,
+    blocks: &Blocks,
+    id: TraceId,
+) -> Stripes {
+    let partitions = blocks.partitions.all();
+    let lookups = partitions.iter().map(|partition| {
+        let lookup = async move {
+            let reader = store.partition(tenant, partition);
+            Ok(reader.find(partition.traces, TraceFilter::hash(id)).await?)
+        };
+        lookup.boxed()
+    });
+    let lookups = in_order(lookups.collect(), SMALL_READS).collect::<Vec<_>>();
+    let (mut located, mut failed) = (HashMap::<BlockId, Vec<u32>>::new(), HashSet::new());
+    for (partition, found) in partitions.iter().zip(lookups.await) {
+        match found {
+            Ok(found) => {
+                for stripe in found {
+                    located.entry(stripe.block).or_default().push(stripe.number);
                 }
-                Err(_) => _ = failed.insert(partition.id),
             }
+            Err(_) => _ = failed.insert(partition.id),
         }
-        let is_searched = |block: BlockId| {
-            let indexed = blocks.partitions.of(block);
-            indexed.is_some_and(|(partition, _)| !failed.contains(&partition.id))
-        };
-        let candidates = Meta::that_may_hold(&blocks.metas, id)
-            .cloned()
-            .collect::<Vec<_>>();
-        let keep = |meta: &Meta| match (is_searched(meta.block), located.get(&meta.block)) {
-            (false, _) => true,
-            (true, None) => false,
-            (true, Some(numbers)) => {
-                meta.is_striped() || numbers.contains(&meta.stripe_id().number)
-            }
-        };
-        let mut stripes = self.stripes(&candidates, &keep).await;
-        let checks = std::mem::take(&mut stripes.found).into_iter().map(|meta| {
-            let is_searched = is_searched(meta.block);
-            let check = async move {
-                // Without its filter the stripe is opened, which reports the damage.
-                let may_hold = |it: Arc<Meta>| it.may_hold(id);
-                let is_kept = is_searched || store.with_filter(&meta).await.map_or(true, may_hold);
-                Ok(is_kept.then_some(meta))
-            };
-            check.boxed()
-        });
-        let checks = in_order(checks.collect(), FILTER_READS).collect::<Vec<_>>();
-        stripes.found = checks.await.into_iter().flatten().flatten().collect();
-        stripes
     }
+    let is_searched = |block: BlockId| {
+        let indexed = blocks.partitions.of(block);
+        indexed.is_some_and(|(partition, _)| !failed.contains(&partition.id))
+    };
+    let candidates = Meta::that_may_hold(&blocks.metas, id)
+        .cloned()
+        .collect::<Vec<_>>();
+    let keep = |meta: &Meta| match (is_searched(meta.block), located.get(&meta.block)) {
+        (false, _) => true,
+        (true, None) => false,
+        (true, Some(numbers)) => meta.is_striped() || numbers.contains(&meta.stripe_id().number),
+    };
+    let mut stripes = list_stripes(store, &candidates, &keep).await;
+    let checks = std::mem::take(&mut stripes.found).into_iter().map(|meta| {
+        let is_searched = is_searched(meta.block);
+        let check = async move {
+            // Without its filter the stripe is opened, which reports the damage.
+            let may_hold = |it: Arc<Meta>| it.may_hold(id);
+            let is_kept = is_searched || store.with_filter(&meta).await.map_or(true, may_hold);
+            Ok(is_kept.then_some(meta))
+        };
+        check.boxed()
+    });
+    let checks = in_order(checks.collect(), FILTER_READS).collect::<Vec<_>>();
+    stripes.found = checks.await.into_iter().flatten().flatten().collect();
+    stripes
 }

@@ -17,22 +17,24 @@ use takt_wire::tempopb::TraceByIdMetrics;
 use tokio::time::Instant;
 
 use crate::answer::FoundTrace;
-use crate::cells::{Elsewhere, Spans, window};
+use crate::cells::{Elsewhere, Spans, query_other_cells, route_to_cells, window};
+use crate::context::RequestContext;
+use crate::dropped::dropped_part_notice;
 use crate::failure::Failure;
-use crate::frontend::{Frontend, in_segment};
-use crate::request::trace::TraceById;
+use crate::request::TraceById;
 use crate::run::job::EXPANSION;
-use crate::sources::Sources;
+use crate::sources::{Sources, list_sources};
 use crate::trace_index::{around, is_early};
-use crate::work::{Lease, QueryContext, in_order};
+use crate::work::{Lease, QueryHandle, in_order};
 
-pub use views::DiffRefusal;
+pub use views::{DiffRefusal, trace_diff, trace_view};
 
-pub(crate) const HELD_BACK: &str = "the sampling decision for this trace is made, but its earlier spans are still buffered in the sampler and will appear later";
+/// The reason why a trace is partial while the sampler still has some of its spans.
+pub const HELD_BACK: &str = "the sampling decision for this trace is made, but its earlier spans are still buffered in the sampler and will appear later";
 
 /// A trace, without spans if it was not found, and whether it is larger than the tenant may have.
 #[derive(Debug, Clone, Default)]
-pub struct Whole {
+pub struct TraceResult {
     pub trace: FoundTrace,
     /// The limit in bytes, if the trace was cut to it.
     pub cut_at: Option<u64>,
@@ -40,7 +42,7 @@ pub struct Whole {
     pub is_part: bool,
 }
 
-impl Whole {
+impl TraceResult {
     #[must_use]
     pub fn is_found(&self) -> bool {
         !self.trace.proto.is_empty() || self.cut_at.is_some()
@@ -60,239 +62,259 @@ pub(crate) struct Fragment {
     _held: Lease,
 }
 
-impl Frontend {
-    /// The whole trace, as far as it can be read.
-    ///
-    /// # Errors
-    /// When no block can be read, or stored spans cannot be encoded.
-    #[tracing::instrument(level = "debug", name = "trace_by_id", skip_all)]
-    pub async fn trace(&self, tenants: &[TenantId], request: &TraceById) -> Result<Whole, Failure> {
-        if self.sees_all(tenants) {
-            return self.whole_or_dropped(tenants, request).await;
-        }
-        // Kept until the answer: those who wait for a place wait as long, whether others asked for what there is or not.
-        let asks = self.begin(tenants);
-        let _place = self.lookups().turn(asks.context()).await;
-        let began = Instant::now();
-        let whole = self.whole_or_dropped(tenants, request).await?;
-        if !whole.is_found() {
-            tokio::time::sleep_until(self.same_for_all(began)).await;
-        }
-        Ok(whole)
+/// Returns all readable spans of a trace.
+///
+/// # Errors
+/// When no block can be read, or stored spans cannot be encoded.
+#[tracing::instrument(level = "debug", name = "trace_by_id", skip_all)]
+pub async fn find_trace(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    request: &TraceById,
+) -> Result<TraceResult, Failure> {
+    if context.sees_all(tenants) {
+        return find_kept_or_dropped(context, tenants, request).await;
     }
-
-    /// What was dropped is found as if it had been kept, as long as it is there.
-    async fn whole_or_dropped(
-        &self,
-        tenants: &[TenantId],
-        request: &TraceById,
-    ) -> Result<Whole, Failure> {
-        let whole = self.whole(tenants, request).await?;
-        match self.dropped().filter(|_| !whole.is_found()) {
-            Some(dropped) => {
-                let mut found = dropped.whole(tenants, request).await?;
-                found.trace.missing.extend(whole.trace.missing);
-                Ok(found)
-            }
-            None => Ok(whole),
-        }
+    // Kept until the answer: those who wait for a place wait as long, whether others asked for what there is or not.
+    let asks = context.begin(tenants);
+    let _place = context
+        .executor()
+        .shared()
+        .lookups
+        .turn(asks.handle())
+        .await;
+    let began = Instant::now();
+    let whole = find_kept_or_dropped(context, tenants, request).await?;
+    if !whole.is_found() {
+        tokio::time::sleep_until(not_found_time(context, began)).await;
     }
+    Ok(whole)
+}
 
-    async fn whole(&self, tenants: &[TenantId], request: &TraceById) -> Result<Whole, Failure> {
-        let sees_all = self.sees_all(tenants);
-        let places = self.places(tenants, Route::Traces)?;
-        let path = format!("/api/traces/{}", request.id);
-        let mut others = self.elsewhere(&places, &path, window(request.window));
-        let limit = self.limits(tenants).max_bytes_per_trace.0;
-        // The window is about the whole trace, wherever its parts are.
-        let window = request.window.range();
-        let sources = self.sources(&places.here, window, Some(request.id));
-        let (sources, running) = others.beside(sources).await?;
-        let fragments = self.fragments(request, &sources, &Projection::All, running.context());
-        let (mut fragments, is_complete) = others.beside(fragments).await?;
-        let mut missing = running.missing()?;
-        let more = self.fragments_elsewhere(request.id, others, &mut missing, running.context());
-        fragments.extend(more.await?);
-        let start = fragments.iter().map(|part| part.times.start).min();
-        let end = fragments.iter().map(|part| part.times.end).max();
-        let overlaps = |(start, end)| window.overlaps(start, end);
-        if !start.zip(end).is_some_and(overlaps) {
-            return Ok(Whole {
-                trace: FoundTrace {
-                    missing,
-                    ..FoundTrace::default()
-                },
-                ..Whole::default()
-            });
+/// Looks among the dropped traces if the trace is not among the kept ones.
+async fn find_kept_or_dropped(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    request: &TraceById,
+) -> Result<TraceResult, Failure> {
+    let whole = find_in_dataset(context, tenants, request).await?;
+    match context.dropped().filter(|_| !whole.is_found()) {
+        Some(dropped) => {
+            let mut found = find_in_dataset(&dropped, tenants, request).await?;
+            found.trace.missing.extend(whole.trace.missing);
+            Ok(found)
         }
-        if !is_complete {
-            missing.push("blocks outside the requested time range were not searched, and may contain more spans of the trace".to_owned());
-        }
-        // It is by the spans that must not be seen, too.
-        let is_oversized = sees_all && sources.trace.is_oversized;
-        if is_oversized {
-            missing.push(format!("the trace has reached its size limit of {limit} bytes, so later spans may have been rejected"));
-        }
-        if sees_all && sources.trace.is_held_back {
-            missing.push(HELD_BACK.to_owned());
-        }
-        // Under a label policy, this compares only the spans that the caller may see.
-        let kept: Vec<_> = fragments.iter().map(|part| &*part.columns).collect();
-        for tenant in &places.here {
-            missing.extend(self.dropped_part(tenant, request.id, &kept).await);
-        }
-        let cost = metrics(&fragments);
-        self.inspected(tenants, cost.inspected_bytes);
-        let metrics = match sees_all {
-            true => cost,
-            false => TraceByIdMetrics::default(),
-        };
-        let (proto, cut_at) = self
-            .workers()
-            .run(running.context(), move |context| {
-                let (proto, cut_at) = assemble(fragments, limit, context)?;
-                let proto = if sees_all { proto } else { by_key(&proto)? };
-                Ok((proto, cut_at))
-            })
-            .await?;
-        if let Some(limit) = cut_at {
-            missing.push(format!(
-                "Trace exceeds maximum size of {limit} bytes, a partial trace is returned"
-            ));
-        }
-        Ok(Whole {
+        None => Ok(whole),
+    }
+}
+
+async fn find_in_dataset(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    request: &TraceById,
+) -> Result<TraceResult, Failure> {
+    let sees_all = context.sees_all(tenants);
+    let places = route_to_cells(context, tenants, Route::Traces)?;
+    let path = format!("/api/traces/{}", request.id);
+    let mut others = query_other_cells(context, &places, &path, window(request.window));
+    let limit = context.executor().limits(tenants).max_bytes_per_trace.0;
+    // The window is about the whole trace, wherever its parts are.
+    let window = request.window.range();
+    let sources = list_sources(context, &places.here, window, Some(request.id));
+    let (sources, running) = others.beside(sources).await?;
+    let fragments = read_fragments(
+        context,
+        request,
+        &sources,
+        &Projection::All,
+        running.handle(),
+    );
+    let (mut fragments, is_complete) = others.beside(fragments).await?;
+    let mut missing = running.missing()?;
+    let more = fragments_from_cells(context, request.id, others, &mut missing, running.handle());
+    fragments.extend(more.await?);
+    let start = fragments.iter().map(|part| part.times.start).min();
+    let end = fragments.iter().map(|part| part.times.end).max();
+    let overlaps = |(start, end)| window.overlaps(start, end);
+    if !start.zip(end).is_some_and(overlaps) {
+        return Ok(TraceResult {
             trace: FoundTrace {
-                proto,
-                metrics,
                 missing,
+                ..FoundTrace::default()
             },
-            cut_at,
-            is_part: is_oversized || cut_at.is_some(),
-        })
-    }
-
-    /// When to say that there is no such trace: how long it took to find out must not tell whether there is one that must not
-    /// be seen.
-    fn same_for_all(&self, began: Instant) -> Instant {
-        let step = self.settings().trace_by_id.not_found_after;
-        if step.is_zero() {
-            return began;
-        }
-        let steps = began.elapsed().div_duration_f64(step).floor() + 1.0;
-        began + step.mul_f64(steps)
-    }
-
-    /// All parts of a trace, with at least the columns of `projection`. False when blocks outside the window are left that may hold more.
-    pub(crate) async fn fragments(
-        &self,
-        request: &TraceById,
-        sources: &Sources,
-        projection: &Projection,
-        context: &QueryContext,
-    ) -> Result<(Vec<Fragment>, bool), Failure> {
-        let (id, window) = (request.id, request.window.range());
-        let mut fragments = Vec::new();
-        for segment in &sources.segments(self, context).await? {
-            let live = move |columns: &SpanColumns, context: &QueryContext| {
-                live_fragment(columns, id, context)
-            };
-            fragments.extend(in_segment(self, segment, context, live).await?);
-        }
-        // The metas of early blocks, and of Tempo's, do not say what they hold, so only those of that time are asked.
-        let is_opened = |meta: &&Arc<Meta>| {
-            let is_located = meta.has_filter() || sources.partitions.of(meta).is_some();
-            is_located || meta.overlaps(around(window))
-        };
-        let (opened, left): (Vec<_>, Vec<_>) = sources.blocks.iter().partition(is_opened);
-        let stored = opened.into_iter().map(|meta| {
-            let fragment = self.stored_fragment(meta, id, projection, context);
-            context.on_block(meta.key(), fragment)
+            ..TraceResult::default()
         });
-        let stored = stored.collect();
-        let mut stored = in_order(stored, self.settings().concurrent_blocks);
-        while let Some(fragment) = stored.try_next().await? {
-            fragments.extend(fragment);
-        }
-        let may_go_on = |part: &Fragment| left.iter().any(|meta| meta.overlaps(part.times));
-        let is_complete = !fragments.iter().any(may_go_on) && !left.iter().any(|it| is_early(it));
-        Ok((fragments, is_complete))
     }
+    if !is_complete {
+        missing.push("blocks outside the requested time range were not searched, and may contain more spans of the trace".to_owned());
+    }
+    // It is by the spans that must not be seen, too.
+    let is_oversized = sees_all && sources.trace.is_oversized;
+    if is_oversized {
+        missing.push(format!("the trace has reached its size limit of {limit} bytes, so later spans may have been rejected"));
+    }
+    if sees_all && sources.trace.is_held_back {
+        missing.push(HELD_BACK.to_owned());
+    }
+    // Under a label policy, this compares only the spans that the caller may see.
+    let kept: Vec<_> = fragments.iter().map(|part| &*part.columns).collect();
+    for tenant in &places.here {
+        missing.extend(dropped_part_notice(context, tenant, request.id, &kept).await);
+    }
+    let cost = metrics(&fragments);
+    context.executor().inspected(tenants, cost.inspected_bytes);
+    let metrics = match sees_all {
+        true => cost,
+        false => TraceByIdMetrics::default(),
+    };
+    let (proto, cut_at) = context
+        .workers()
+        .run(running.handle(), move |handle| {
+            let (proto, cut_at) = assemble(fragments, limit, handle)?;
+            let proto = if sees_all { proto } else { by_key(&proto)? };
+            Ok((proto, cut_at))
+        })
+        .await?;
+    if let Some(limit) = cut_at {
+        missing.push(format!(
+            "Trace exceeds maximum size of {limit} bytes, a partial trace is returned"
+        ));
+    }
+    Ok(TraceResult {
+        trace: FoundTrace {
+            proto,
+            metrics,
+            missing,
+        },
+        cut_at,
+        is_part: is_oversized || cut_at.is_some(),
+    })
+}
 
-    /// What other cells have of the trace.
-    async fn fragments_elsewhere(
-        &self,
-        id: TraceId,
-        mut others: Elsewhere<Spans>,
-        missing: &mut Vec<String>,
-        context: &QueryContext,
-    ) -> Result<Vec<Fragment>, Failure> {
-        let mut fragments = Vec::new();
-        for answer in others.answers(missing).await? {
-            let Spans(spans) = answer.message;
-            let decode = move |context: &QueryContext| {
-                let (mut columns, mut held) = (SpanColumns::default(), context.lease());
-                held.hold(spans.len().saturating_mul(EXPANSION))?;
-                let all = DecodeLimits {
-                    max_attribute_bytes: 0,
-                };
-                let decoded = Decoder::default().append(&mut columns, &spans, &all);
-                decoded.map_err(|error| {
-                    Failure::Unreadable(format!(
-                        "cannot decode the spans from another cell: {error}"
-                    ))
-                })?;
-                live_fragment(&columns, id, context)
+/// Returns when to report a missing trace. The response time must not reveal whether a hidden trace exists.
+fn not_found_time(context: &RequestContext, began: Instant) -> Instant {
+    let step = context.settings().trace_by_id.not_found_after;
+    if step.is_zero() {
+        return began;
+    }
+    let steps = began.elapsed().div_duration_f64(step).floor() + 1.0;
+    began + step.mul_f64(steps)
+}
+
+/// All parts of a trace, with at least the columns of `projection`. False when blocks outside the window are left that may hold more.
+pub(crate) async fn read_fragments(
+    context: &RequestContext,
+    request: &TraceById,
+    sources: &Sources,
+    projection: &Projection,
+    handle: &QueryHandle,
+) -> Result<(Vec<Fragment>, bool), Failure> {
+    let (id, window) = (request.id, request.window.range());
+    let mut fragments = Vec::new();
+    for segment in &sources.segments(context, handle).await? {
+        let live =
+            move |columns: &SpanColumns, handle: &QueryHandle| live_fragment(columns, id, handle);
+        fragments.extend(
+            context
+                .workers()
+                .run_on_segment(segment, handle, live)
+                .await?,
+        );
+    }
+    // The metas of early blocks, and of Tempo's, do not say what they hold, so only those of that time are asked.
+    let is_opened = |meta: &&Arc<Meta>| {
+        let is_located = meta.has_filter() || sources.partitions.of(meta).is_some();
+        is_located || meta.overlaps(around(window))
+    };
+    let (opened, left): (Vec<_>, Vec<_>) = sources.blocks.iter().partition(is_opened);
+    let stored = opened.into_iter().map(|meta| {
+        let fragment = stored_fragment(context, meta, id, projection, handle);
+        handle.on_block(meta.key(), fragment)
+    });
+    let stored = stored.collect();
+    let mut stored = in_order(stored, context.settings().concurrent_blocks);
+    while let Some(fragment) = stored.try_next().await? {
+        fragments.extend(fragment);
+    }
+    let may_go_on = |part: &Fragment| left.iter().any(|meta| meta.overlaps(part.times));
+    let is_complete = !fragments.iter().any(may_go_on) && !left.iter().any(|it| is_early(it));
+    Ok((fragments, is_complete))
+}
+
+/// Returns the parts of the trace that other cells have.
+async fn fragments_from_cells(
+    context: &RequestContext,
+    id: TraceId,
+    mut others: Elsewhere<Spans>,
+    missing: &mut Vec<String>,
+    handle: &QueryHandle,
+) -> Result<Vec<Fragment>, Failure> {
+    let mut fragments = Vec::new();
+    for answer in others.answers(missing).await? {
+        let Spans(spans) = answer.message;
+        let decode = move |handle: &QueryHandle| {
+            let (mut columns, mut held) = (SpanColumns::default(), handle.lease());
+            held.hold(spans.len().saturating_mul(EXPANSION))?;
+            let all = DecodeLimits {
+                max_attribute_bytes: 0,
             };
-            fragments.extend(self.workers().run(context, decode).await?);
-        }
-        Ok(fragments)
+            let decoded = Decoder::default().append(&mut columns, &spans, &all);
+            decoded.map_err(|error| {
+                Failure::Unreadable(format!(
+                    "cannot decode the spans from another cell: {error}"
+                ))
+            })?;
+            live_fragment(&columns, id, handle)
+        };
+        fragments.extend(context.workers().run(handle, decode).await?);
     }
+    Ok(fragments)
+}
 
-    /// Index lookup, then a read of just these rows.
-    pub(crate) async fn stored_fragment(
-        &self,
-        meta: &Arc<Meta>,
-        id: TraceId,
-        projection: &Projection,
-        context: &QueryContext,
-    ) -> Result<Option<Fragment>, Failure> {
-        if !self.store().may_hold(meta, id).await? {
-            return Ok(None);
-        }
-        let opened = self.store().opened(meta).await?;
-        let Some(place) = opened.find(id) else {
-            return Ok(None);
-        };
-        let part = takt_block::Rows::Of(vec![place.rows]);
-        let bytes_read: u64 = opened
-            .ranges(place.group, projection, &part)?
-            .iter()
-            .map(|range| range.end - range.start)
-            .sum();
-        let mut held = context.lease();
-        let room = usize::try_from(bytes_read).unwrap_or(usize::MAX);
-        held.hold(room.saturating_mul(EXPANSION))?;
-        let worker = |decode| self.workers().spawn(context, decode);
-        let columns = self
-            .store()
-            .columns(&opened, place.group, projection, part, worker)
-            .await?;
-        let Some(trace) = columns.traces.find(id) else {
-            return Err(Failure::Unreadable(format!(
-                "block `{}` has trace {id} in its index but not in its rows",
-                meta.block
-            )));
-        };
-        held.hold(2 * columns.memory())?;
-        Ok(Some(Fragment {
-            rows: rows(&columns, trace),
-            times: times(&columns, trace),
-            columns,
-            bytes_read,
-            came: Some(meta.came()),
-            _held: held,
-        }))
+/// Index lookup, then a read of just these rows.
+pub(crate) async fn stored_fragment(
+    context: &RequestContext,
+    meta: &Arc<Meta>,
+    id: TraceId,
+    projection: &Projection,
+    handle: &QueryHandle,
+) -> Result<Option<Fragment>, Failure> {
+    if !context.store().may_hold(meta, id).await? {
+        return Ok(None);
     }
+    let opened = context.store().opened(meta).await?;
+    let Some(place) = opened.find(id) else {
+        return Ok(None);
+    };
+    let part = takt_block::Rows::Of(vec![place.rows]);
+    let bytes_read: u64 = opened
+        .ranges(place.group, projection, &part)?
+        .iter()
+        .map(|range| range.end - range.start)
+        .sum();
+    let mut held = handle.lease();
+    let room = usize::try_from(bytes_read).unwrap_or(usize::MAX);
+    held.hold(room.saturating_mul(EXPANSION))?;
+    let worker = |decode| context.workers().spawn(handle, decode);
+    let columns = context
+        .store()
+        .columns(&opened, place.group, projection, part, worker)
+        .await?;
+    let Some(trace) = columns.traces.find(id) else {
+        return Err(Failure::Unreadable(format!(
+            "block `{}` has trace {id} in its index but not in its rows",
+            meta.block
+        )));
+    };
+    held.hold(2 * columns.memory())?;
+    Ok(Some(Fragment {
+        rows: rows(&columns, trace),
+        times: times(&columns, trace),
+        columns,
+        bytes_read,
+        came: Some(meta.came()),
+        _held: held,
+    }))
 }
 
 fn metrics(fragments: &[Fragment]) -> TraceByIdMetrics {
@@ -309,14 +331,14 @@ fn metrics(fragments: &[Fragment]) -> TraceByIdMetrics {
 fn live_fragment(
     columns: &SpanColumns,
     id: TraceId,
-    context: &QueryContext,
+    handle: &QueryHandle,
 ) -> Result<Option<Fragment>, Failure> {
     let Some(trace) = columns.traces.find(id) else {
         return Ok(None);
     };
     let bytes_read = columns.traces.bytes[trace as usize];
     let columns = Arc::new(takt_trace::reorder::select(columns, &[trace]));
-    let mut held = context.lease();
+    let mut held = handle.lease();
     held.hold(2 * columns.memory())?;
     let Some(trace) = columns.traces.find(id) else {
         return Ok(None);
@@ -376,7 +398,7 @@ fn by_key(proto: &[u8]) -> Result<Vec<u8>, Failure> {
 fn assemble(
     mut fragments: Vec<Fragment>,
     limit: u64,
-    context: &QueryContext,
+    handle: &QueryHandle,
 ) -> Result<(Vec<u8>, Option<u64>), Failure> {
     // A client's retry is the same to the nanosecond; Zipkin's reporters do send different spans of one id and kind.
     let mut seen = HashSet::<(SpanId, u8, u64, u64)>::new();
@@ -394,7 +416,7 @@ fn assemble(
     let mut proto = Vec::new();
     let mut cut_at = None;
     for fragment in &fragments {
-        if !context.still() {
+        if !handle.still() {
             return Err(Failure::Cancelled);
         }
         let left = usize::try_from(limit)

@@ -17,82 +17,79 @@ use parking_lot::{RwLock, RwLockReadGuard};
 use takt_block::{Meta, StripeKey, TraceFilter};
 use takt_model::{BlockFormat, TenantId, TimeRange};
 
+use crate::context::RequestContext;
 use crate::failure::Failure;
-use crate::frontend::Frontend;
-use crate::work::{QueryContext, in_order};
+use crate::work::{QueryHandle, in_order};
 
 /// What a trace is known by here.
 pub(crate) type Number = u64;
 
-impl Frontend {
-    /// An index with the blocks that are `needed` and, as far as there is room, the `others`, those nearest to the time
-    /// that is asked for first. False when it lacks some.
-    pub(crate) async fn trace_index(
-        &self,
-        tenants: &[TenantId],
-        needed: Vec<Arc<Meta>>,
-        mut others: Vec<Arc<Meta>>,
-        near: TimeRange,
-        context: &QueryContext,
-    ) -> Result<(Arc<TraceIndex>, bool), Failure> {
-        others.sort_by_key(|meta| meta.start.since(near.end).max(near.start.since(meta.end)));
-        let index = self
-            .trace_indexes()
-            .of(tenants, needed.iter().chain(&others));
-        let (mut to_open, mut is_complete) = to_open(&needed, &others, near, &index.read());
-        let mut room = self.trace_indexes().capacity();
-        for meta in needed.iter().chain(&others) {
-            if meta.takt.is_filter_omitted && !index.read().has(&meta.stripe_key()) {
-                is_complete &= room > 0;
-                to_open.extend((room > 0).then(|| Arc::clone(meta)));
-                room = room.saturating_sub(meta.traces);
-            }
+/// An index with the blocks that are `needed` and, as far as there is room, the `others`, those nearest to the time
+/// that is asked for first. False when it lacks some.
+pub(crate) async fn build_trace_index(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    needed: Vec<Arc<Meta>>,
+    mut others: Vec<Arc<Meta>>,
+    near: TimeRange,
+    handle: &QueryHandle,
+) -> Result<(Arc<TraceIndex>, bool), Failure> {
+    others.sort_by_key(|meta| meta.start.since(near.end).max(near.start.since(meta.end)));
+    let indexes = &context.executor().shared().trace_indexes;
+    let index = indexes.of(tenants, needed.iter().chain(&others));
+    let (mut to_open, mut is_complete) = to_open(&needed, &others, near, &index.read());
+    let mut room = indexes.capacity();
+    for meta in needed.iter().chain(&others) {
+        if meta.takt.is_filter_omitted && !index.read().has(&meta.stripe_key()) {
+            is_complete &= room > 0;
+            to_open.extend((room > 0).then(|| Arc::clone(meta)));
+            room = room.saturating_sub(meta.traces);
         }
-        let lacking: u64 = {
-            let (table, all) = (index.read(), needed.iter().chain(&others));
-            let told = all.filter(|meta| meta.has_filter() && !table.has(&meta.stripe_key()));
-            told.fold(0, |sum, meta| meta.traces.max(1).saturating_add(sum))
-        };
-        if lacking == 0 && to_open.is_empty() {
-            return Ok((index, is_complete));
-        }
-        let filters = to_open.into_iter().map(|meta| async move {
-            let filter = self.store().filter(&meta).await.map_err(Failure::from);
-            let filter = context.given(meta.key(), filter)?;
-            Ok::<_, Failure>(filter.map(|filter| (meta.stripe_key(), filter)))
-        });
-        let filters = in_order(
-            filters.map(FutureExt::boxed).collect(),
-            self.settings().concurrent_blocks,
-        );
-        let early: Vec<_> = filters.try_collect().await?;
-        is_complete &= early.iter().all(Option::is_some);
-        let (entered, most) = (Arc::clone(&index), self.trace_indexes().most_bytes);
-        let enter = move |context: &QueryContext| {
-            entered.expect(lacking, most);
-            let known = needed.iter().chain(&others).filter_map(|meta| {
-                let filter = meta.takt.filter.as_ref()?;
-                Some((meta.stripe_key(), filter))
-            });
-            let early = early
-                .iter()
-                .flatten()
-                .map(|(block, filter)| (block.clone(), filter));
-            for (block, filter) in early.chain(known) {
-                if entered.read().has(&block) {
-                    continue;
-                }
-                if !has_room(&entered.read(), most) || !context.still() {
-                    return Ok(false);
-                }
-                entered.enter(block, filter);
-            }
-            Ok(true)
-        };
-        is_complete &= self.workers().run(context, enter).await?;
-        self.trace_indexes().weigh(tenants, &index);
-        Ok((index, is_complete))
     }
+    let lacking: u64 = {
+        let (table, all) = (index.read(), needed.iter().chain(&others));
+        let told = all.filter(|meta| meta.has_filter() && !table.has(&meta.stripe_key()));
+        told.fold(0, |sum, meta| meta.traces.max(1).saturating_add(sum))
+    };
+    if lacking == 0 && to_open.is_empty() {
+        return Ok((index, is_complete));
+    }
+    let filters = to_open.into_iter().map(|meta| async move {
+        let filter = context.store().filter(&meta).await.map_err(Failure::from);
+        let filter = handle.given(meta.key(), filter)?;
+        Ok::<_, Failure>(filter.map(|filter| (meta.stripe_key(), filter)))
+    });
+    let filters = in_order(
+        filters.map(FutureExt::boxed).collect(),
+        context.settings().concurrent_blocks,
+    );
+    let early: Vec<_> = filters.try_collect().await?;
+    is_complete &= early.iter().all(Option::is_some);
+    let (entered, most) = (Arc::clone(&index), indexes.most_bytes);
+    let enter = move |handle: &QueryHandle| {
+        entered.expect(lacking, most);
+        let known = needed.iter().chain(&others).filter_map(|meta| {
+            let filter = meta.takt.filter.as_ref()?;
+            Some((meta.stripe_key(), filter))
+        });
+        let early = early
+            .iter()
+            .flatten()
+            .map(|(block, filter)| (block.clone(), filter));
+        for (block, filter) in early.chain(known) {
+            if entered.read().has(&block) {
+                continue;
+            }
+            if !has_room(&entered.read(), most) || !handle.still() {
+                return Ok(false);
+            }
+            entered.enter(block, filter);
+        }
+        Ok(true)
+    };
+    is_complete &= context.workers().run(handle, enter).await?;
+    indexes.weigh(tenants, &index);
+    Ok((index, is_complete))
 }
 
 /// The blocks that tell of their traces only when they are opened, as early ones and Tempo's do, and whether those are all that matter. What

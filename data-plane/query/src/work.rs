@@ -1,6 +1,6 @@
-//! Where queries compute: a bounded number of worker threads shared fairly by the tenants, a bounded
-//! amount of memory, and an end for what nobody waits for any more. What they take of processors is measured on
-//! the threads that work.
+//! The resources of queries: worker threads that tenants share fairly, memory, admission and deadlines.
+//!
+//! A query stops when its client goes away. CPU time is measured on the worker threads.
 
 mod memory;
 mod missing;
@@ -19,9 +19,11 @@ use takt_block::BlockKey;
 use takt_kit::Credential;
 use takt_kit::clock::thread_time;
 use takt_kit::shares::{Refused, Share, Shares};
+use takt_live::Segment;
 use takt_meter::Dimension;
 use takt_model::TenantId;
 use takt_store::Unreadable;
+use takt_trace::SpanColumns;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 use tokio::task::JoinError;
@@ -30,13 +32,14 @@ use tokio::time::Instant;
 use crate::bill::Bill;
 use crate::failure::Failure;
 use crate::metrics::Metrics;
-pub(crate) use memory::{Lease, Memory};
+pub use memory::Lease;
+pub(crate) use memory::Memory;
 use missing::Missing;
 use turns::{Turn, Turns};
 
 /// Worker threads, shared by all queries; tenants that wait get them in turn.
 #[derive(Debug, Clone)]
-pub(crate) struct Workers(Turns);
+pub struct Workers(Turns);
 
 impl Workers {
     pub(crate) fn new(count: usize) -> Self {
@@ -44,27 +47,27 @@ impl Workers {
     }
 
     /// Waits for a place without using a thread.
-    pub(crate) async fn turn(&self, context: &QueryContext) -> Turn {
-        self.0.take(context.query.memory.seat()).await
+    pub(crate) async fn turn(&self, handle: &QueryHandle) -> Turn {
+        self.0.take(handle.query.memory.seat()).await
     }
 
     /// Runs `work` on a worker thread when it is this query's turn, and counts its CPU time. Dropping the future before that cancels it.
     ///
     /// The work starts even if the future is not being polled. A streamed query does not poll its pieces while it makes a message.
     /// If they held their turns meanwhile, the message would wait for a worker forever.
-    pub(crate) async fn spawn<T: Send + 'static>(
+    pub async fn spawn<T: Send + 'static>(
         &self,
-        context: &QueryContext,
+        handle: &QueryHandle,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, JoinError> {
-        let (seat, context) = (context.query.memory.seat(), context.clone());
+        let (seat, handle) = (handle.query.memory.seat(), handle.clone());
         let (start, started) = oneshot::channel();
         let runtime = Handle::current();
         let _request = self.0.request(seat, move |turn| {
             let thread = runtime.spawn_blocking(move || {
                 let _working = Working {
                     began: thread_time(),
-                    context,
+                    handle,
                     _turn: turn,
                 };
                 work()
@@ -77,14 +80,14 @@ impl Workers {
             .await
     }
 
-    /// Like [`spawn`](Self::spawn), but skips `work` if the query has ended. `work` should look at `context` and give up early.
-    pub(crate) async fn run<T: Send + 'static>(
+    /// Like [`spawn`](Self::spawn), but skips `work` if the query has ended. `work` should look at `handle` and give up early.
+    pub async fn run<T: Send + 'static>(
         &self,
-        context: &QueryContext,
-        work: impl FnOnce(&QueryContext) -> Result<T, Failure> + Send + 'static,
+        handle: &QueryHandle,
+        work: impl FnOnce(&QueryHandle) -> Result<T, Failure> + Send + 'static,
     ) -> Result<T, Failure> {
-        let own = context.clone();
-        let done = self.spawn(context, move || match own.still() {
+        let own = handle.clone();
+        let done = self.spawn(handle, move || match own.still() {
             true => work(&own),
             false => Err(Failure::Cancelled),
         });
@@ -92,37 +95,45 @@ impl Workers {
             Failure::Internal(format!("a query worker stopped unexpectedly: {error}"))
         })?
     }
+
+    /// [Runs](Self::run) `work` on the columns of a live segment.
+    pub async fn run_on_segment<T: Send + 'static>(
+        &self,
+        segment: &Segment,
+        handle: &QueryHandle,
+        work: impl FnOnce(&SpanColumns, &QueryHandle) -> Result<T, Failure> + Send + 'static,
+    ) -> Result<T, Failure> {
+        let segment = segment.clone();
+        self.run(handle, move |handle| work(segment.columns(), handle))
+            .await
+    }
 }
 
 /// A thread that works for a query; counts its time when dropped, and passes its turn on.
 #[derive(Debug)]
 struct Working {
     began: Duration,
-    context: QueryContext,
+    handle: QueryHandle,
     _turn: Turn,
 }
 
 impl Drop for Working {
     fn drop(&mut self) {
-        self.context.took(thread_time().saturating_sub(self.began));
+        self.handle.took(thread_time().saturating_sub(self.began));
     }
 }
 
-/// Results of `jobs` in their order, a few of them under way at once.
-pub(crate) fn in_order<T>(
-    jobs: Vec<Job<'_, T>>,
-    at_once: usize,
-) -> Buffered<Iter<IntoIter<Job<'_, T>>>> {
+/// Runs up to `at_once` jobs concurrently, and yields their results in order.
+pub fn in_order<T>(jobs: Vec<Job<'_, T>>, at_once: usize) -> Buffered<Iter<IntoIter<Job<'_, T>>>> {
     stream::iter(jobs).buffered(at_once.max(1))
 }
 
 /// One piece of a query. Boxed, so that a list of them has no closure in its type.
-pub(crate) type Job<'a, T> = BoxFuture<'a, Result<T, Failure>>;
+pub type Job<'a, T> = BoxFuture<'a, Result<T, Failure>>;
 
-/// A query under way, as its pieces see it: for whom, with how much memory, whether somebody still waits
-/// for the answer, and what that lacks.
+/// A handle to a running query. Jobs use it to reserve memory, check for cancellation and report missing data.
 #[derive(Debug, Clone)]
-pub(crate) struct QueryContext {
+pub struct QueryHandle {
     query: Arc<Query>,
     is_aside: bool,
 }
@@ -153,8 +164,9 @@ impl Drop for Query {
     }
 }
 
-impl QueryContext {
-    pub(crate) fn still(&self) -> bool {
+impl QueryHandle {
+    /// Whether the client is still waiting for the result.
+    pub fn still(&self) -> bool {
         self.query.waits.load(Ordering::Relaxed)
     }
 
@@ -179,8 +191,8 @@ impl QueryContext {
         free.take(wanted.min(fit)).collect()
     }
 
-    /// Memory for one piece of the query.
-    pub(crate) fn lease(&self) -> Lease {
+    /// Returns an empty reservation in the query's memory.
+    pub fn lease(&self) -> Lease {
         match self.is_aside {
             true => self.query.memory.aside(),
             false => self.query.memory.lease(),
@@ -233,9 +245,9 @@ impl QueryContext {
     }
 }
 
-/// Lives as long as the query: dropped with its future when the client goes away.
+/// Owns a query. Dropping it cancels the query.
 #[derive(Debug)]
-pub(crate) struct RunningQuery(QueryContext);
+pub struct RunningQuery(QueryHandle);
 
 impl RunningQuery {
     pub(crate) fn new(memory: Memory, bill: Option<Bill>) -> Self {
@@ -248,7 +260,7 @@ impl RunningQuery {
             kept: Mutex::default(),
             ahead: Semaphore::new(GROUPS_AHEAD),
         };
-        Self(QueryContext {
+        Self(QueryHandle {
             query: Arc::new(query),
             is_aside: false,
         })
@@ -269,15 +281,15 @@ impl RunningQuery {
         missing.unlisted((tenant.clone(), known.block), &known.reason);
     }
 
-    /// Why the answer may lack something, once all is read.
+    /// Returns the reasons why the result is partial.
     ///
     /// # Errors
-    /// When what is missing is all that is stored.
-    pub(crate) fn missing(&self) -> Result<Vec<String>, Failure> {
+    /// When none of the stored data could be read.
+    pub fn missing(&self) -> Result<Vec<String>, Failure> {
         self.0.query.missing.lock().told()
     }
 
-    pub(crate) fn context(&self) -> &QueryContext {
+    pub fn handle(&self) -> &QueryHandle {
         &self.0
     }
 }
@@ -288,18 +300,18 @@ impl Drop for RunningQuery {
     }
 }
 
-/// When a query has to be done.
+/// The time limit of a query.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Deadline(Option<Instant>);
+pub struct Deadline(Option<Instant>);
 
 impl Deadline {
     /// Zero is no limit.
-    pub(crate) fn after(limit: Duration) -> Self {
+    pub fn after(limit: Duration) -> Self {
         Self((!limit.is_zero()).then(|| Instant::now() + limit))
     }
 
-    /// What `work` comes to, if it is done in time.
-    pub(crate) async fn within<T>(
+    /// Returns the result of `work`, or [`Failure::TimedOut`].
+    pub async fn within<T>(
         self,
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
@@ -320,9 +332,9 @@ pub(crate) struct Admission {
     metrics: Metrics,
 }
 
-/// One query that may go on; ends with this value.
+/// A permit for one running query, which is released on drop.
 #[derive(Debug)]
-pub(crate) struct Admitted {
+pub struct Admitted {
     tenant: TenantId,
     place: Share,
     admission: Admission,
@@ -412,7 +424,7 @@ mod tests {
         let refused = enter(1).unwrap_err();
         assert!(matches!(refused, Failure::QueueShare(14)), "{refused}");
         assert_eq!(refused.status().as_u16(), 429);
-        let status = crate::failure::status(&refused);
+        let status = refused.to_grpc();
         let details = String::from_utf8_lossy(status.details());
         assert!(details.contains("RetryInfo"), "{details}");
         assert!(enter(2).is_ok());
@@ -426,33 +438,33 @@ mod tests {
     #[tokio::test]
     async fn time_on_processors_counts_and_waiting_does_not() {
         let (workers, running) = (Workers::new(1), running());
-        let context = running.context();
-        let wait = |_: &QueryContext| {
+        let handle = running.handle();
+        let wait = |_: &QueryHandle| {
             std::thread::park_timeout(Duration::from_millis(100));
             Ok(())
         };
-        workers.run(context, wait).await.unwrap();
-        let waited = Duration::from_nanos(context.cpu_nanoseconds());
+        workers.run(handle, wait).await.unwrap();
+        let waited = Duration::from_nanos(handle.cpu_nanoseconds());
         assert!(waited < Duration::from_millis(50), "{waited:?}");
-        let work = |_: &QueryContext| {
+        let work = |_: &QueryHandle| {
             let began = thread_time();
             while thread_time() - began < Duration::from_millis(60) {}
             Ok(())
         };
-        workers.run(context, work).await.unwrap();
-        let took = Duration::from_nanos(context.cpu_nanoseconds()) - waited;
+        workers.run(handle, work).await.unwrap();
+        let took = Duration::from_nanos(handle.cpu_nanoseconds()) - waited;
         assert!(took >= Duration::from_millis(60), "{took:?}");
     }
 
     #[tokio::test]
     async fn pieces_that_are_not_polled_do_not_hold_their_turns() {
         let (workers, running) = (Workers::new(1), running());
-        let context = running.context();
-        let busy = workers.turn(context).await;
-        let mut piece = workers.run(context, |_| Ok("piece")).boxed();
+        let handle = running.handle();
+        let busy = workers.turn(handle).await;
+        let mut piece = workers.run(handle, |_| Ok("piece")).boxed();
         assert!(futures::poll!(&mut piece).is_pending());
         drop(busy);
-        let message = workers.run(context, |_| Ok("message"));
+        let message = workers.run(handle, |_| Ok("message"));
         let message = tokio::time::timeout(Duration::from_secs(30), message).await;
         assert_eq!(message.expect("no deadlock").unwrap(), "message");
         assert_eq!(piece.await.unwrap(), "piece");
@@ -462,16 +474,16 @@ mod tests {
     async fn work_nobody_waits_for_is_not_begun() {
         let workers = Workers::new(1);
         let running = running();
-        let context = running.context().clone();
+        let handle = running.handle().clone();
         assert!(
             workers
-                .run(&context, |context| Ok(context.still()))
+                .run(&handle, |handle| Ok(handle.still()))
                 .await
                 .unwrap()
         );
         drop(running);
         assert!(matches!(
-            workers.run(&context, |_| Ok(())).await,
+            workers.run(&handle, |_| Ok(())).await,
             Err(Failure::Cancelled)
         ));
     }

@@ -35,7 +35,7 @@ pub use duration::{format_duration, parse_duration};
 pub use error::{Expected, ParseError, Problem};
 pub use lenient::{Lenient, lenient};
 pub use optimise::{names_children, optimise, restrict};
-pub use parse::{parse, parse_filter, parse_search, warnings};
+pub use parse::{parse, parse_filter, parse_search, parse_with_warnings, warnings};
 pub use pattern::Pattern;
 pub use query::{
     Aggregate, Body, Compare, Function, Hint, MetricsExpr, MetricsQuery, Mode, Order, OrderKey,

@@ -13,7 +13,7 @@ use crate::validate;
 /// # Errors
 /// When the query is no TraceQL, has types that do not fit, or asks for what cannot be run.
 pub fn parse(query: &str) -> Result<Query, ParseError> {
-    read(query).map(|(query, _)| query)
+    parse_with_warnings(query).map(|(query, _)| query)
 }
 
 /// Parses a query that selects traces.
@@ -53,10 +53,14 @@ pub fn parse_filter(query: &str) -> Result<Filter, ParseError> {
 /// What is legal in a query and may yet be meant otherwise. Empty for what is no query.
 #[must_use]
 pub fn warnings(query: &str) -> Vec<String> {
-    read(query).map_or_else(|_| Vec::new(), |(_, warnings)| warnings)
+    parse_with_warnings(query).map_or_else(|_| Vec::new(), |(_, warnings)| warnings)
 }
 
-fn read(text: &str) -> Result<(Query, Vec<String>), ParseError> {
+/// Parses a query, and returns it with its [`warnings`].
+///
+/// # Errors
+/// As [`parse`].
+pub fn parse_with_warnings(text: &str) -> Result<(Query, Vec<String>), ParseError> {
     let lexemes = lex(text)?;
     let mut parser = Parser::new(text, &lexemes);
     let query = parser.query()?;

@@ -17,7 +17,9 @@ use takt_kit::SystemClock;
 use takt_live::Live;
 use takt_model::TenantId;
 use takt_policy::sight::Sight;
-use takt_query::{ApiState, BuildInfo, Frontend, Pages};
+use takt_query::Executor;
+use takt_query_api::{ApiState, BuildInfo, Pages};
+use takt_sampling_ops::Restorer;
 use takt_store::{Catalogue, Store, catalogue};
 use takt_testkit::Shim;
 use tempfile::TempDir;
@@ -56,20 +58,21 @@ impl World {
         let live = Live::new(takt_live::Settings::default(), parts);
         live.begin(&taken.cuts);
         let lanes: takt_lane::Lanes = takt_lane::Lane::unmanaged(live, taken.intake).into();
-        let frontend = Frontend::new(takt_query::Parts {
+        let registry = &mut Registry::default();
+        let executor = Executor::new(takt_query::Parts {
             settings: takt_query::Settings {
                 multitenancy_enabled: true,
                 ..takt_query::Settings::default()
             },
             placement: Arc::new(lanes.clone()),
-            lanes,
+            cells: takt_cells::Cells::alone(ViewHandle::default()),
             catalogue: catalogue.clone(),
             dropped: None,
             view: ViewHandle::default(),
             clock: Arc::new(SystemClock),
-            metrics: takt_query::Metrics::register(&mut Registry::default()),
+            metrics: takt_query::Metrics::register(registry),
         });
-        let frontend = frontend.map_err(|problem| anyhow!("{problem}"))?;
+        let executor = executor.map_err(|problem| anyhow!("{problem}"))?;
         let pages = Pages {
             first_steps: String::new(),
             build: BuildInfo::default(),
@@ -78,12 +81,17 @@ impl World {
             services: Box::new(String::new),
             config: Box::new(String::new),
         };
-        let pages = Arc::new(pages);
+        let state = ApiState {
+            restorer: Restorer::new(&executor, lanes, registry),
+            executor,
+            metrics: takt_query_api::Metrics::register(registry),
+            pages: Arc::new(pages),
+        };
         Ok(Self {
             shim,
             catalogue,
             metrics,
-            router: takt_query::router(ApiState { frontend, pages }),
+            router: takt_query_api::router(state, Router::new()),
             _dir: dir,
         })
     }

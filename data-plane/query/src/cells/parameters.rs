@@ -1,29 +1,18 @@
 //! Requests as parameters of Tempo's API, for another cell.
 
-use std::fmt::Write as _;
 use std::time::Duration;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use takt_model::{TimeRange, UnixNano};
 
-use crate::request::search::What;
-use crate::request::tags::Scope;
-use crate::request::time::Window;
-use crate::request::{Metrics, Search, TagNames, TagValues, logfmt};
+use crate::request::{Metrics, Scope, Search, TagNames, TagValues, What, Window, encode_tags};
 
 pub(crate) type Parameters = Vec<(&'static str, String)>;
 
-/// Text as one part of a path.
+/// Percent-encodes one segment of a path.
 pub(crate) fn escape(text: &str) -> String {
-    let mut out = String::new();
-    for byte in text.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'-' | b'_' => {
-                out.push(char::from(byte));
-            }
-            _ => drop(write!(out, "%{byte:02X}")),
-        }
-    }
-    out
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'.').remove(b'-').remove(b'_');
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 /// In whole seconds, which is what Tempo takes, and no shorter.
@@ -47,7 +36,7 @@ impl Search {
         match &self.what {
             What::TraceQl(query) => parameters.push(("q", query.clone())),
             What::Legacy(legacy) => {
-                parameters.push(("tags", logfmt::encode(&legacy.tags)));
+                parameters.push(("tags", encode_tags(&legacy.tags)));
                 let millis = |duration: Duration| format!("{}ms", duration.as_millis());
                 parameters.extend(
                     legacy

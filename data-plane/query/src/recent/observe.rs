@@ -12,29 +12,29 @@ use takt_wire::takt::query::v1::ObserveRequest;
 use tokio::time::timeout;
 
 use super::remote::client;
-use crate::frontend::Frontend;
+use crate::executor::Executor;
 
-/// Either of one trace, or of all.
+/// The in-memory records of samplers and distributors, about one trace or about all of a tenant's traffic.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Observed {
+pub struct Observed {
     /// Today and yesterday, the newer first.
-    pub(crate) days: Vec<Day>,
+    pub days: Vec<Day>,
     /// With the policy that found each, the newest first.
-    pub(crate) anomalies: Vec<(u32, Anomaly)>,
+    pub anomalies: Vec<(u32, Anomaly)>,
     /// Spans and bytes of the last hour, by reason.
-    pub(crate) refusals: BTreeMap<String, (u64, u64)>,
+    pub refusals: BTreeMap<String, (u64, u64)>,
     /// When spans of the trace were refused last, in seconds since the Unix epoch, and why.
-    pub(crate) refused: Option<(u64, String)>,
-    pub(crate) standing: Option<Standing>,
-    pub(crate) waits_for_root: bool,
+    pub refused: Option<(u64, String)>,
+    pub standing: Option<Standing>,
+    pub waits_for_root: bool,
     /// Why this may not be all.
-    pub(crate) missing: Vec<String>,
+    pub missing: Vec<String>,
 }
 
-/// How a trace stands with a sampler.
+/// The status of a trace in a sampler.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(crate) enum Standing {
+pub enum Standing {
     Waiting,
     Dropped {
         by: Option<u32>,
@@ -77,99 +77,100 @@ impl Observed {
     }
 }
 
-impl Frontend {
-    /// What all processes that are there remember.
-    pub(crate) async fn observed(&self, tenant: &TenantId, about: Option<TraceId>) -> Observed {
-        let others = self
-            .peers()
-            .into_iter()
-            .flat_map(takt_peers::Peers::answering);
-        let there = others.map(|peer| async move {
-            let request = ObserveRequest {
-                tenant: tenant.to_string(),
-                trace_id: about.map(|id| id.0.to_vec()).unwrap_or_default(),
-            };
-            let mut client = client(&peer);
-            let told = timeout(
-                self.settings().querier_timeout,
-                peer.call(client.observe(request)),
-            )
-            .await;
-            let told = told.ok().and_then(Result::ok);
-            let told = told.and_then(|it| serde_json::from_slice(&it.get_ref().observed).ok());
-            told.unwrap_or_else(|| Observed {
-                missing: vec!["a process in the cluster did not respond".to_owned()],
-                ..Observed::default()
-            })
-        });
-        let (mut all, there) = futures::join!(self.observed_here(tenant, about), join_all(there));
-        there.into_iter().for_each(|other| all.join(other));
-        all
-    }
-
-    pub(super) async fn observed_here(
-        &self,
-        tenant: &TenantId,
-        about: Option<TraceId>,
-    ) -> Observed {
-        let (mut all, now) = (Observed::default(), self.now());
-        match (self.refusals(), about) {
-            (Some(refusals), None) => all.refusals = refusals.last_hour(tenant, now),
-            (Some(refusals), Some(id)) => {
-                all.refused = refusals.of(tenant, id).map(|(at, why)| (at.as_secs(), why))
-            }
-            (None, _) => {}
-        }
-        let lanes = self.placement().lanes();
-        for sampler in lanes.into_iter().filter_map(|lane| lane.sampler) {
-            all.join(match about {
-                Some(id) => self.standing(&sampler, tenant, id).await,
-                None => {
-                    let seen = sampler.traffic(tenant, |traffic| Observed {
-                        days: traffic.days(now.as_secs()),
-                        anomalies: traffic
-                            .anomalies()
-                            .into_iter()
-                            .map(|(by, it)| (by.0, it))
-                            .collect(),
-                        ..Observed::default()
-                    });
-                    seen.unwrap_or_default()
-                }
-            });
-        }
-        all
-    }
-
-    async fn standing(&self, sampler: &SamplerReader, tenant: &TenantId, id: TraceId) -> Observed {
-        let (view, wait, mut observed) = (
-            self.view(),
-            self.settings().journal_wait,
-            Observed::default(),
-        );
-        if view.sampling.of(tenant).is_some()
-            && !(self.placement().catch_up(wait).await && sampler.catch_up(wait).await)
-        {
-            observed
-                .missing
-                .push("the sampler is still reading the journal".to_owned());
-        }
-        let stays = !view.limits(tenant).dropped_retention.is_zero();
-        observed.waits_for_root = sampler.waits_for_root(tenant, id);
-        observed.standing = match sampler.status(tenant, id) {
-            (_, Some(decision))
-                if !decision.is_kept && (!stays || sampler.has_copied(&decision)) =>
-            {
-                Some(Standing::Dropped {
-                    by: decision.by.map(|by| by.0),
-                    threshold: decision.threshold.get(),
-                    version: decision.version,
-                })
-            }
-            (_, Some(decision)) if !sampler.has_copied(&decision) => Some(Standing::Waiting),
-            (true, _) => Some(Standing::Waiting),
-            (false, _) => None,
+/// Collects the records of all reachable processes, `about` one trace or about all traffic.
+pub async fn observe(executor: &Executor, tenant: &TenantId, about: Option<TraceId>) -> Observed {
+    let others = executor
+        .peers()
+        .into_iter()
+        .flat_map(takt_peers::Peers::answering);
+    let there = others.map(|peer| async move {
+        let request = ObserveRequest {
+            tenant: tenant.to_string(),
+            trace_id: about.map(|id| id.0.to_vec()).unwrap_or_default(),
         };
-        observed
+        let mut client = client(&peer);
+        let told = timeout(
+            executor.settings().querier_timeout,
+            peer.call(client.observe(request)),
+        )
+        .await;
+        let told = told.ok().and_then(Result::ok);
+        let told = told.and_then(|it| serde_json::from_slice(&it.get_ref().observed).ok());
+        told.unwrap_or_else(|| Observed {
+            missing: vec!["a process in the cluster did not respond".to_owned()],
+            ..Observed::default()
+        })
+    });
+    let (mut all, there) = futures::join!(observe_local(executor, tenant, about), join_all(there));
+    there.into_iter().for_each(|other| all.join(other));
+    all
+}
+
+pub(super) async fn observe_local(
+    executor: &Executor,
+    tenant: &TenantId,
+    about: Option<TraceId>,
+) -> Observed {
+    let (mut all, now) = (Observed::default(), executor.now());
+    match (executor.rejections(), about) {
+        (Some(refusals), None) => all.refusals = refusals.last_hour(tenant, now),
+        (Some(refusals), Some(id)) => {
+            all.refused = refusals.of(tenant, id).map(|(at, why)| (at.as_secs(), why))
+        }
+        (None, _) => {}
     }
+    let lanes = executor.placement().lanes();
+    for sampler in lanes.into_iter().filter_map(|lane| lane.sampler) {
+        all.join(match about {
+            Some(id) => sampler_status(executor, &sampler, tenant, id).await,
+            None => {
+                let seen = sampler.traffic(tenant, |traffic| Observed {
+                    days: traffic.days(now.as_secs()),
+                    anomalies: traffic
+                        .anomalies()
+                        .into_iter()
+                        .map(|(by, it)| (by.0, it))
+                        .collect(),
+                    ..Observed::default()
+                });
+                seen.unwrap_or_default()
+            }
+        });
+    }
+    all
+}
+
+async fn sampler_status(
+    executor: &Executor,
+    sampler: &SamplerReader,
+    tenant: &TenantId,
+    id: TraceId,
+) -> Observed {
+    let (view, wait, mut observed) = (
+        executor.view(),
+        executor.settings().journal_wait,
+        Observed::default(),
+    );
+    if view.sampling.of(tenant).is_some()
+        && !(executor.placement().catch_up(wait).await && sampler.catch_up(wait).await)
+    {
+        observed
+            .missing
+            .push("the sampler is still reading the journal".to_owned());
+    }
+    let stays = !view.limits(tenant).dropped_retention.is_zero();
+    observed.waits_for_root = sampler.waits_for_root(tenant, id);
+    observed.standing = match sampler.status(tenant, id) {
+        (_, Some(decision)) if !decision.is_kept && (!stays || sampler.has_copied(&decision)) => {
+            Some(Standing::Dropped {
+                by: decision.by.map(|by| by.0),
+                threshold: decision.threshold.get(),
+                version: decision.version,
+            })
+        }
+        (_, Some(decision)) if !sampler.has_copied(&decision) => Some(Standing::Waiting),
+        (true, _) => Some(Standing::Waiting),
+        (false, _) => None,
+    };
+    observed
 }

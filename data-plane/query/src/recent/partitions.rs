@@ -14,8 +14,9 @@ use takt_peers::{Partitions, Peers};
 use takt_store::News;
 use tokio::time::{Instant, timeout_at};
 
-use super::{NOT_HERE, Progress, Snapshot, named};
-use crate::frontend::Frontend;
+use super::remote::peer_snapshot;
+use super::{NOT_HERE, Progress, Snapshot, local_snapshot, named};
+use crate::context::{Dataset, RequestContext};
 use crate::work::RunningQuery;
 
 /// Those who change blocks and have no recent spans are waited for so much longer; what they tell is found by the next look anyway.
@@ -24,87 +25,88 @@ const NEWS_WITHIN: Duration = Duration::from_millis(50);
 /// A snapshot that is under way, of a process that is asked for its news alone or not.
 type Asked<'a> = BoxFuture<'a, (bool, Option<Snapshot>)>;
 
-impl Frontend {
-    /// What the live stores and samplers have; `running` notes which partitions nobody has answered for.
-    pub(super) async fn of_partitions(
-        &self,
-        (peers, partitions): (&Peers, &Partitions),
-        tenants: &[TenantId],
-        about: Option<TraceId>,
-        running: &RunningQuery,
-    ) -> Snapshot {
-        let (view, is_of_kept) = (self.view(), !self.is_of_dropped());
-        // Spans may wait for a sampler after the last policy is gone.
-        let samples = tenants.iter().any(|it| view.sampling.weighs(it));
-        let mut needed = BTreeSet::new();
-        if is_of_kept {
-            needed.extend(partitions.of_ring(&view, Duty::Build));
-            if view.partitions.is_empty() {
-                running.lacks(
-                    "no live store is reading a Kafka partition yet, so recent spans are missing"
-                        .to_owned(),
-                );
-            }
+/// Collects the recent spans from the live stores and samplers. Records the partitions without a response in `running`.
+pub(super) async fn kafka_snapshot(
+    context: &RequestContext,
+    (peers, partitions): (&Peers, &Partitions),
+    tenants: &[TenantId],
+    about: Option<TraceId>,
+    running: &RunningQuery,
+) -> Snapshot {
+    let (view, is_of_kept) = (
+        context.executor().view(),
+        context.dataset() == Dataset::Kept,
+    );
+    // Spans may wait for a sampler after the last policy is gone.
+    let samples = tenants.iter().any(|it| view.sampling.weighs(it));
+    let mut needed = BTreeSet::new();
+    if is_of_kept {
+        needed.extend(partitions.of_ring(&view, Duty::Build));
+        if view.partitions.is_empty() {
+            running.lacks(
+                "no live store is reading a Kafka partition yet, so recent spans are missing"
+                    .to_owned(),
+            );
         }
-        if samples {
-            needed.extend(partitions.open(&view, Duty::Sample));
-        }
-        let matters = |log: &Name| match log.duty() {
-            Some(Duty::Build) => is_of_kept,
-            Some(Duty::Sample) | None => samples,
-            Some(Duty::Generate) => false,
-        };
-        // A distributor may know before this process that they take spans, and Tempo's may have written to them all along.
-        let pending = view
-            .partitions
-            .iter()
-            .filter(|it| is_of_kept && !it.standing.readable());
-        let pending: BTreeSet<Name> = pending
-            .map(|it| partitions.name(Duty::Build, it.number))
-            .collect();
-        let awaited = pending.union(&needed).cloned().collect();
-
-        let (asked, mut tellers) = (FuturesUnordered::new(), 0);
-        asked.push(
-            self.snapshot(tenants, about)
-                .map(|it| (false, Some(it)))
-                .boxed(),
-        );
-        for peer in peers.answering() {
-            let has_spans =
-                is_of_kept && peer.has(Role::LiveStore) || samples && peer.has(Role::Sampler);
-            let is_teller = !has_spans && (peer.has(Role::Worker) || peer.has(Role::QueryFrontend));
-            if has_spans || is_teller {
-                tellers += usize::from(is_teller);
-                let opened = self.open_at(peer, tenants, about, running.context());
-                asked.push(opened.map(move |it| (is_teller, it)).boxed());
-            }
-        }
-        let mut all = Snapshot {
-            news: vec![News::default(); tenants.len()],
-            ..Snapshot::default()
-        };
-        all.gather(asked, (awaited, &matters), tellers).await;
-        needed.extend(all.unread().filter(|log| matters(log)).cloned());
-        // In a ring that is new, nobody has looked yet whether they have records.
-        let is_new = pending.len() == view.partitions.len();
-        let is_opened = |log: &Name| all.lanes.iter().any(|lane| lane.log() == Some(log));
-        needed.extend(pending.into_iter().filter(|log| is_new || is_opened(log)));
-        all.keep_one_of_each(&needed);
-        let read = all.lanes.iter().filter(|lane| lane.is_read);
-        read.filter_map(|lane| lane.tenure.as_ref())
-            .for_each(|it| partitions.heard(it));
-        partitions.tend();
-        let answered: BTreeSet<&Name> = all.lanes.iter().filter_map(Progress::log).collect();
-        let missing: Vec<&Name> = needed.iter().filter(|it| !answered.contains(it)).collect();
-        if !missing.is_empty() {
-            running.lacks(format!(
-                "no reachable process serves {}, so recent spans are missing",
-                named(&missing)
-            ));
-        }
-        all
     }
+    if samples {
+        needed.extend(partitions.open(&view, Duty::Sample));
+    }
+    let matters = |log: &Name| match log.duty() {
+        Some(Duty::Build) => is_of_kept,
+        Some(Duty::Sample) | None => samples,
+        Some(Duty::Generate) => false,
+    };
+    // A distributor may know before this process that they take spans, and Tempo's may have written to them all along.
+    let pending = view
+        .partitions
+        .iter()
+        .filter(|it| is_of_kept && !it.standing.readable());
+    let pending: BTreeSet<Name> = pending
+        .map(|it| partitions.name(Duty::Build, it.number))
+        .collect();
+    let awaited = pending.union(&needed).cloned().collect();
+
+    let (asked, mut tellers) = (FuturesUnordered::new(), 0);
+    asked.push(
+        local_snapshot(context, tenants, about)
+            .map(|it| (false, Some(it)))
+            .boxed(),
+    );
+    for peer in peers.answering() {
+        let has_spans =
+            is_of_kept && peer.has(Role::LiveStore) || samples && peer.has(Role::Sampler);
+        let is_teller = !has_spans && (peer.has(Role::Worker) || peer.has(Role::QueryFrontend));
+        if has_spans || is_teller {
+            tellers += usize::from(is_teller);
+            let opened = peer_snapshot(context, peer, tenants, about, running.handle());
+            asked.push(opened.map(move |it| (is_teller, it)).boxed());
+        }
+    }
+    let mut all = Snapshot {
+        news: vec![News::default(); tenants.len()],
+        ..Snapshot::default()
+    };
+    all.gather(asked, (awaited, &matters), tellers).await;
+    needed.extend(all.unread().filter(|log| matters(log)).cloned());
+    // In a ring that is new, nobody has looked yet whether they have records.
+    let is_new = pending.len() == view.partitions.len();
+    let is_opened = |log: &Name| all.lanes.iter().any(|lane| lane.log() == Some(log));
+    needed.extend(pending.into_iter().filter(|log| is_new || is_opened(log)));
+    all.keep_one_of_each(&needed);
+    let read = all.lanes.iter().filter(|lane| lane.is_read);
+    read.filter_map(|lane| lane.tenure.as_ref())
+        .for_each(|it| partitions.heard(it));
+    partitions.tend();
+    let answered: BTreeSet<&Name> = all.lanes.iter().filter_map(Progress::log).collect();
+    let missing: Vec<&Name> = needed.iter().filter(|it| !answered.contains(it)).collect();
+    if !missing.is_empty() {
+        running.lacks(format!(
+            "no reachable process serves {}, so recent spans are missing",
+            named(&missing)
+        ));
+    }
+    all
 }
 
 impl Snapshot {

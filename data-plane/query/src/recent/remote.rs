@@ -18,13 +18,13 @@ use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
 use super::{Place, Progress, Recent, Snapshot, TraceState, wire};
+use crate::context::{Dataset, RequestContext};
 use crate::failure::Failure;
-use crate::frontend::Frontend;
 use crate::question::Question;
 use crate::remote::MAX_MESSAGE;
 use crate::run::job::{Done, EXPANSION};
 use crate::trace_index::Number;
-use crate::work::QueryContext;
+use crate::work::QueryHandle;
 
 /// How much longer than for its log a process is waited for.
 const OPENS_WITHIN: Duration = Duration::from_secs(5);
@@ -58,91 +58,89 @@ pub(super) fn client(peer: &Peer) -> LiveServiceClient<Channel> {
     LiveServiceClient::new(peer.channel.clone()).max_decoding_message_size(MAX_MESSAGE)
 }
 
-impl Frontend {
-    /// What another process has; none if it does not say, and then nobody has answered for its logs.
-    pub(super) async fn open_at(
-        &self,
-        peer: Peer,
-        tenants: &[TenantId],
-        about: Option<TraceId>,
-        context: &QueryContext,
-    ) -> Option<Snapshot> {
-        let wait = self.journal_wait();
-        let request = proto::OpenRequest {
-            tenants: tenants.iter().map(TenantId::to_string).collect(),
-            dropped: self.is_of_dropped(),
-            wait_nanoseconds: u64::try_from(wait.as_nanos()).unwrap_or(u64::MAX),
-            trace_id: about.map(|id| id.0.to_vec()).unwrap_or_default(),
-        };
-        let open = async {
-            let mut open = client(&peer).open(request).await?.into_inner();
-            let opened = open.message().await?;
-            let missing = || Status::internal("the peer returned no snapshot of its recent spans");
-            Ok((opened.ok_or_else(missing)?, open))
-        };
-        let (opened, open) = match timeout(wait.saturating_add(OPENS_WITHIN), peer.call(open))
-            .await
-            .ok()?
-        {
-            Ok(opened) => opened,
-            Err(status) => {
-                tracing::debug!(address = &*peer.address, %status, "cannot get recent spans from a peer");
-                return None;
-            }
-        };
-        let lanes = opened.lanes.iter().map(|lane| {
-            let (log, term) = (lane.log.parse().ok()?, lane.term);
-            Some(Progress {
-                tenure: Some(Tenure { log, term }),
-                is_read: !lane.behind,
-                lag: Duration::from_nanos(lane.lag_nanoseconds),
-            })
-        });
-        let lanes: Vec<_> = lanes.collect::<Option<_>>()?;
-        let logs: Vec<_> = lanes.iter().filter_map(Progress::log).collect();
-        let session = Arc::new(Session {
-            peer,
-            snapshot: opened.snapshot,
-            logs: super::named(&logs),
-            timeout: self.settings().querier_timeout,
-            _open: Mutex::new(open),
-        });
-        let mut segments = Vec::new();
-        for (segment, told) in (0..).zip(opened.segments) {
-            let (tenant, lane) = (told.tenant as usize, told.lane as usize);
-            let block = wire::block(&told.block);
-            let place = match told.spans {
-                Some(spans) => Place::Here(
-                    Segment::of(decode(self, spans, context).await.ok()?).bound_for(block),
-                ),
-                None => Place::There(Remote {
-                    session: Arc::clone(&session),
-                    segment,
-                    block,
-                    traces: told.traces.into(),
-                }),
-            };
-            (tenant < tenants.len() && lane < lanes.len()).then_some(())?;
-            segments.push((tenant, Recent { lane, place }));
+/// Returns the recent spans of another process, or `None` if it does not respond.
+pub(super) async fn peer_snapshot(
+    context: &RequestContext,
+    peer: Peer,
+    tenants: &[TenantId],
+    about: Option<TraceId>,
+    handle: &QueryHandle,
+) -> Option<Snapshot> {
+    let wait = context.journal_wait();
+    let request = proto::OpenRequest {
+        tenants: tenants.iter().map(TenantId::to_string).collect(),
+        dropped: context.dataset() == Dataset::Dropped,
+        wait_nanoseconds: u64::try_from(wait.as_nanos()).unwrap_or(u64::MAX),
+        trace_id: about.map(|id| id.0.to_vec()).unwrap_or_default(),
+    };
+    let open = async {
+        let mut open = client(&peer).open(request).await?.into_inner();
+        let opened = open.message().await?;
+        let missing = || Status::internal("the peer returned no snapshot of its recent spans");
+        Ok((opened.ok_or_else(missing)?, open))
+    };
+    let (opened, open) = match timeout(wait.saturating_add(OPENS_WITHIN), peer.call(open))
+        .await
+        .ok()?
+    {
+        Ok(opened) => opened,
+        Err(status) => {
+            tracing::debug!(address = &*peer.address, %status, "cannot get recent spans from a peer");
+            return None;
         }
-        let news = opened.news.into_iter().map(|news| News {
-            blocks: news
-                .blocks
-                .iter()
-                .filter_map(|it| wire::block(it))
-                .collect(),
-            changes: news.changes,
-        });
-        Some(Snapshot {
-            lanes,
-            segments,
-            news: news.collect(),
-            trace: TraceState {
-                is_oversized: opened.oversized,
-                is_held_back: opened.held_back,
-            },
+    };
+    let lanes = opened.lanes.iter().map(|lane| {
+        let (log, term) = (lane.log.parse().ok()?, lane.term);
+        Some(Progress {
+            tenure: Some(Tenure { log, term }),
+            is_read: !lane.behind,
+            lag: Duration::from_nanos(lane.lag_nanoseconds),
         })
+    });
+    let lanes: Vec<_> = lanes.collect::<Option<_>>()?;
+    let logs: Vec<_> = lanes.iter().filter_map(Progress::log).collect();
+    let session = Arc::new(Session {
+        peer,
+        snapshot: opened.snapshot,
+        logs: super::named(&logs),
+        timeout: context.settings().querier_timeout,
+        _open: Mutex::new(open),
+    });
+    let mut segments = Vec::new();
+    for (segment, told) in (0..).zip(opened.segments) {
+        let (tenant, lane) = (told.tenant as usize, told.lane as usize);
+        let block = wire::block(&told.block);
+        let place = match told.spans {
+            Some(spans) => Place::Here(
+                Segment::of(decode(context, spans, handle).await.ok()?).bound_for(block),
+            ),
+            None => Place::There(Remote {
+                session: Arc::clone(&session),
+                segment,
+                block,
+                traces: told.traces.into(),
+            }),
+        };
+        (tenant < tenants.len() && lane < lanes.len()).then_some(())?;
+        segments.push((tenant, Recent { lane, place }));
     }
+    let news = opened.news.into_iter().map(|news| News {
+        blocks: news
+            .blocks
+            .iter()
+            .filter_map(|it| wire::block(it))
+            .collect(),
+        changes: news.changes,
+    });
+    Some(Snapshot {
+        lanes,
+        segments,
+        news: news.collect(),
+        trace: TraceState {
+            is_oversized: opened.oversized,
+            is_held_back: opened.held_back,
+        },
+    })
 }
 
 impl Remote {
@@ -151,13 +149,13 @@ impl Remote {
         &self,
         question: &Question,
         skip: &[Number],
-        context: &QueryContext,
+        handle: &QueryHandle,
     ) -> Result<Done, Failure> {
         let request = crate::run::wire::request_of(question, skip);
-        match self.ask(Ask::Run(request), context).await? {
+        match self.ask(Ask::Run(request), handle).await? {
             Some(Answer::Run(found)) => {
                 let cpu = found.cost.as_ref().map_or(0, |cost| cost.cpu_nanoseconds);
-                context.took(Duration::from_nanos(cpu));
+                handle.took(Duration::from_nanos(cpu));
                 crate::run::wire::done(found, question)
             }
             _ => Ok(Done::nothing(question)),
@@ -167,16 +165,16 @@ impl Remote {
     /// The spans of some of its traces.
     pub(crate) async fn fetch(
         &self,
-        frontend: &Frontend,
+        context: &RequestContext,
         mut traces: Vec<Number>,
-        context: &QueryContext,
+        handle: &QueryHandle,
     ) -> Result<SpanColumns, Failure> {
         traces.sort_unstable();
         match self
-            .ask(Ask::Fetch(proto::TraceNumbers { traces }), context)
+            .ask(Ask::Fetch(proto::TraceNumbers { traces }), handle)
             .await?
         {
-            Some(Answer::Spans(spans)) => decode(frontend, spans, context).await,
+            Some(Answer::Spans(spans)) => decode(context, spans, handle).await,
             _ => Ok(SpanColumns::default()),
         }
     }
@@ -185,7 +183,7 @@ impl Remote {
     pub(crate) async fn summarize(
         &self,
         mut traces: Vec<Number>,
-        context: &QueryContext,
+        handle: &QueryHandle,
     ) -> Result<Vec<TraceSummary>, Failure> {
         traces.sort_unstable();
         if !self
@@ -196,7 +194,7 @@ impl Remote {
             return Ok(Vec::new());
         }
         match self
-            .ask(Ask::Summarize(proto::TraceNumbers { traces }), context)
+            .ask(Ask::Summarize(proto::TraceNumbers { traces }), handle)
             .await?
         {
             Some(Answer::Summaries(heads)) => {
@@ -207,7 +205,7 @@ impl Remote {
     }
 
     /// Nothing if the process has gone meanwhile; the answer says so. That it has no room, or that the question is too much, fails the query as it would here.
-    async fn ask(&self, ask: Ask, context: &QueryContext) -> Result<Option<Answer>, Failure> {
+    async fn ask(&self, ask: Ask, handle: &QueryHandle) -> Result<Option<Answer>, Failure> {
         let Session { peer, logs, .. } = &*self.session;
         let request = proto::AskRequest {
             snapshot: self.session.snapshot,
@@ -237,7 +235,7 @@ impl Remote {
             }
             Ok(_) => {}
         }
-        context.lacks(format!(
+        handle.lacks(format!(
             "the process that serves {logs} stopped responding, so recent spans are missing"
         ));
         Ok(None)
@@ -245,15 +243,15 @@ impl Remote {
 }
 
 async fn decode(
-    frontend: &Frontend,
+    context: &RequestContext,
     spans: proto::Spans,
-    context: &QueryContext,
+    handle: &QueryHandle,
 ) -> Result<SpanColumns, Failure> {
     // What its caller may not see is among them.
-    let mut held = context.aside().lease();
+    let mut held = handle.aside().lease();
     held.hold(spans.otlp.len().saturating_mul(EXPANSION / 2))?;
-    frontend
+    context
         .workers()
-        .run(context, move |_| wire::columns(&spans))
+        .run(handle, move |_| wire::columns(&spans))
         .await
 }

@@ -13,14 +13,15 @@ use takt_wire::takt::query::v1::live_service_server::{self, LiveServiceServer};
 use takt_wire::takt::query::v1::{self as proto, ask_request::Ask, ask_response::Answer};
 use tonic::{Request, Response, Status};
 
-use super::{Place, Snapshot, numbers, wire};
-use crate::failure::{Failure, status};
-use crate::frontend::{Frontend, in_segment};
-use crate::params::Invalid;
+use super::observe::observe_local;
+use super::{Place, Snapshot, local_snapshot, numbers, wire};
+use crate::context::RequestContext;
+use crate::executor::Executor;
+use crate::failure::{Failure, Invalid};
 use crate::remote::MAX_MESSAGE;
 use crate::run::job::ordinals;
 use crate::run::{self, ask_segment};
-use crate::work::QueryContext;
+use crate::work::QueryHandle;
 
 /// A snapshot whose caller has neither ended the call nor been heard of is let go after this.
 const KEPT_AT_MOST: Duration = Duration::from_secs(300);
@@ -30,7 +31,7 @@ type Kept = Arc<Mutex<HashMap<u64, Vec<(TenantId, Segment)>>>>;
 /// Clones are the same.
 #[derive(Debug, Clone)]
 pub struct LiveService {
-    frontend: Frontend,
+    executor: Executor,
     snapshots: Kept,
 }
 
@@ -45,9 +46,9 @@ impl Drop for Keeping {
 
 impl LiveService {
     #[must_use]
-    pub fn new(frontend: Frontend) -> Self {
+    pub fn new(executor: Executor) -> Self {
         Self {
-            frontend,
+            executor,
             snapshots: Kept::default(),
         }
     }
@@ -66,21 +67,20 @@ impl LiveService {
         let tenants = request.tenants.iter().map(|name| tenant(name));
         let tenants: Vec<TenantId> = tenants.collect::<Result<_, _>>()?;
         let about = request.trace_id.as_slice().try_into().ok().map(TraceId);
-        let frontend = self
-            .frontend
-            .waiting(Duration::from_nanos(request.wait_nanoseconds));
-        let frontend = frontend
+        let context = RequestContext::new(&self.executor)
+            .with_journal_wait(Duration::from_nanos(request.wait_nanoseconds));
+        let context = context
             .dropped()
             .filter(|_| request.dropped)
-            .unwrap_or(frontend);
+            .unwrap_or(context);
         let Snapshot {
             lanes,
             segments,
             news,
             trace,
-        } = frontend.snapshot(&tenants, about).await;
+        } = local_snapshot(&context, &tenants, about).await;
         let running =
-            frontend.begin_part(&tenants.first().cloned().unwrap_or_else(TenantId::single));
+            context.begin_part(&tenants.first().cloned().unwrap_or_else(TenantId::single));
         let (mut told, mut kept) = (Vec::new(), Vec::new());
         for (at, recent) in segments {
             let Place::Here(segment) = recent.place else {
@@ -98,11 +98,15 @@ impl LiveService {
             match about.map(|id| segment.columns().traces.find(id)) {
                 Some(None) => continue,
                 Some(Some(trace)) => {
-                    let encode = move |columns: &SpanColumns, _: &QueryContext| {
+                    let encode = move |columns: &SpanColumns, _: &QueryHandle| {
                         Ok(wire::spans(columns, &[trace]))
                     };
-                    message.spans =
-                        Some(in_segment(&frontend, &segment, running.context(), encode).await?);
+                    message.spans = Some(
+                        context
+                            .workers()
+                            .run_on_segment(&segment, running.handle(), encode)
+                            .await?,
+                    );
                 }
                 None => {
                     message.traces = numbers(&segment);
@@ -143,35 +147,42 @@ impl LiveService {
         segment: &Segment,
         ask: Ask,
     ) -> Result<Answer, Failure> {
-        let (frontend, running) = (&self.frontend, self.frontend.begin_part(tenant));
+        let context = &RequestContext::new(&self.executor);
+        let running = context.begin_part(tenant);
         match ask {
             Ask::Run(request) => {
-                let (question, skip) = run::wire::question(request, frontend)?;
-                let context = question.context_of_pieces(running.context());
-                let done = ask_segment(frontend, segment, question, skip, &context).await?;
+                let (question, skip) = run::wire::question(request)?;
+                let handle = question.handle_for_jobs(running.handle());
+                let done = ask_segment(context, segment, question, skip, &handle).await?;
                 Ok(Answer::Run(run::wire::response(
                     done,
-                    context.cpu_nanoseconds(),
+                    handle.cpu_nanoseconds(),
                 )))
             }
             Ask::Fetch(wanted) => {
-                let fetch = move |columns: &SpanColumns, _: &QueryContext| {
+                let fetch = move |columns: &SpanColumns, _: &QueryHandle| {
                     Ok(Answer::Spans(wire::spans(
                         columns,
                         &ordinals(columns, &wanted.traces),
                     )))
                 };
-                in_segment(frontend, segment, running.context(), fetch).await
+                context
+                    .workers()
+                    .run_on_segment(segment, running.handle(), fetch)
+                    .await
             }
             Ask::Summarize(wanted) => {
-                let summarize = move |columns: &SpanColumns, _: &QueryContext| {
+                let summarize = move |columns: &SpanColumns, _: &QueryHandle| {
                     let traces = ordinals(columns, &wanted.traces).into_iter();
                     let traces = traces
                         .map(|it| wire::summary(columns.summary(it)))
                         .collect();
                     Ok(Answer::Summaries(proto::Summaries { traces }))
                 };
-                in_segment(frontend, segment, running.context(), summarize).await
+                context
+                    .workers()
+                    .run_on_segment(segment, running.handle(), summarize)
+                    .await
             }
         }
     }
@@ -192,7 +203,7 @@ impl live_service_server::LiveService for LiveService {
         let (opened, kept) = self
             .opened(request.into_inner())
             .await
-            .map_err(|it| status(&it))?;
+            .map_err(|it| it.to_grpc())?;
         let snapshot = opened.snapshot;
         let opened = stream::iter([Ok(opened)]);
         if kept.is_empty() {
@@ -233,7 +244,7 @@ impl live_service_server::LiveService for LiveService {
         let answer = self
             .answer(&tenant, &segment, ask)
             .await
-            .map_err(|it| status(&it))?;
+            .map_err(|it| it.to_grpc())?;
         Ok(Response::new(proto::AskResponse {
             answer: Some(answer),
         }))
@@ -244,9 +255,9 @@ impl live_service_server::LiveService for LiveService {
         request: Request<proto::ObserveRequest>,
     ) -> Result<Response<proto::ObserveResponse>, Status> {
         let request = request.into_inner();
-        let tenant = tenant(&request.tenant).map_err(|it| status(&it))?;
+        let tenant = tenant(&request.tenant).map_err(|it| it.to_grpc())?;
         let about = request.trace_id.as_slice().try_into().ok().map(TraceId);
-        let observed = serde_json::to_vec(&self.frontend.observed_here(&tenant, about).await);
+        let observed = serde_json::to_vec(&observe_local(&self.executor, &tenant, about).await);
         let observed = observed.map_err(|error| Status::internal(error.to_string()))?;
         Ok(Response::new(proto::ObserveResponse { observed }))
     }

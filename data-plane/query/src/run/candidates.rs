@@ -8,7 +8,7 @@ use takt_block::partition::{Partition, PartitionId};
 use takt_block::{BlockKey, Meta, StripeKey};
 use takt_model::TenantId;
 
-use crate::frontend::Frontend;
+use crate::context::RequestContext;
 use crate::question::Question;
 use crate::stripes::{SMALL_READS, TenantPartitions};
 use crate::work::in_order;
@@ -27,7 +27,7 @@ pub(super) struct Candidates {
 impl Candidates {
     /// Looks up the values that the query requires, in the partitions of `blocks`. A partition that cannot be read is left out.
     pub(super) async fn find(
-        frontend: &Frontend,
+        context: &RequestContext,
         question: &Question,
         blocks: &[Arc<Meta>],
         partitions: &TenantPartitions,
@@ -50,7 +50,7 @@ impl Candidates {
             for (clause, hashes) in clauses.iter().enumerate() {
                 lookups.extend(hashes.iter().copied().map(|hash| {
                     let lookup = async move {
-                        let reader = frontend.store().partition(tenant, partition);
+                        let reader = context.store().partition(tenant, partition);
                         let found = reader.find(partition.values, hash).await;
                         Ok((tenant, partition.id, clause, found))
                     };

@@ -12,15 +12,15 @@ use takt_model::{BlockFormat, TimeRange};
 use takt_peers::Seat;
 use takt_store::shared::{self, Role};
 
-use super::job::{Done, Found, Job};
+use super::job::{Cost, Done, Found, Job};
 use super::wire;
+use crate::context::{Dataset, RequestContext};
 use crate::failure::Failure;
-use crate::frontend::Frontend;
 use crate::metrics::Metrics;
 use crate::question::Question;
 use crate::remote::Querier;
 use crate::settings::Settings;
-use crate::work::QueryContext;
+use crate::work::QueryHandle;
 
 /// Runs jobs on stored spans.
 #[derive(Debug)]
@@ -76,9 +76,9 @@ impl Dispatch {
     /// When no attempt succeeded.
     pub(crate) async fn run(
         &self,
-        frontend: &Frontend,
+        context: &RequestContext,
         job: Job,
-        context: &QueryContext,
+        handle: &QueryHandle,
     ) -> Result<Done, Failure> {
         let asked = Arc::clone(&job.question);
         // Asked about its own steps, a block gives an answer that outlasts the window.
@@ -86,54 +86,53 @@ impl Dispatch {
             && let Some(narrow) = job.meta.takt.starts.and_then(|it| metrics.narrowed(it))
         {
             let (interval, question) = (narrow.interval, Arc::new(Question::Metrics(narrow)));
-            let mut done =
-                Box::pin(self.cached(frontend, Job { question, ..job }, context)).await?;
+            let mut done = Box::pin(self.cached(context, Job { question, ..job }, handle)).await?;
             if let Found::Metrics(partials) = &mut done.found {
                 let each = metrics.plans.iter().zip(partials);
                 each.for_each(|(plan, partial)| plan.widen(partial, interval));
             }
             return Ok(done);
         }
-        self.cached(frontend, job, context).await
+        self.cached(context, job, handle).await
     }
 
     async fn cached(
         &self,
-        frontend: &Frontend,
+        context: &RequestContext,
         job: Job,
-        context: &QueryContext,
+        handle: &QueryHandle,
     ) -> Result<Done, Failure> {
         let Some(key) = key(&job) else {
-            return self.tried(frontend, &job, context).await;
+            return self.tried(context, &job, handle).await;
         };
-        if let Some(known) = self.known(frontend, &job, &key).await {
+        if let Some(known) = self.known(context, &job, &key).await {
             self.metrics.job_cache_hits.inc();
             // What was read once is not read again.
             return Ok(Done {
                 found: known.found.clone(),
-                cost: crate::frontend::Cost {
+                cost: Cost {
                     jobs: known.cost.jobs,
-                    ..crate::frontend::Cost::default()
+                    ..Cost::default()
                 },
             });
         }
-        let done = self.tried(frontend, &job, context).await?;
+        let done = self.tried(context, &job, handle).await?;
         self.metrics.job_cache_misses.inc();
         let encoded = || wire::response(done.clone(), 0).encode_to_vec().into();
-        let shared = frontend.store().shared();
+        let shared = context.store().shared();
         shared.put(key.shared(&job.meta), encoded);
-        if done.found.memory() < frontend.settings().job_cache_bytes {
+        if done.found.memory() < context.settings().job_cache_bytes {
             self.found.insert(key, Arc::new(done.clone())).await;
         }
         Ok(done)
     }
 
     /// What a job found before, here or in another process.
-    async fn known(&self, frontend: &Frontend, job: &Job, key: &Key) -> Option<Arc<Done>> {
+    async fn known(&self, context: &RequestContext, job: &Job, key: &Key) -> Option<Arc<Done>> {
         if let Some(known) = self.found.get(key).await {
             return Some(known);
         }
-        let encoded = frontend.store().shared().get(&key.shared(&job.meta)).await;
+        let encoded = context.store().shared().get(&key.shared(&job.meta)).await;
         let response = prost::Message::decode(encoded?).ok()?;
         let known = Arc::new(wire::done(response, &job.question).ok()?);
         self.found.insert(key.clone(), Arc::clone(&known)).await;
@@ -143,28 +142,28 @@ impl Dispatch {
     /// Tries again what may pass, elsewhere if there is an elsewhere.
     async fn tried(
         &self,
-        frontend: &Frontend,
+        context: &RequestContext,
         job: &Job,
-        context: &QueryContext,
+        handle: &QueryHandle,
     ) -> Result<Done, Failure> {
-        let mut left = frontend.settings().max_retries.max(1);
+        let mut left = context.settings().max_retries.max(1);
         // What was dropped is where other queriers do not look.
-        let is_here = frontend.is_of_dropped() || job.rollup.is_some();
+        let is_here = context.dataset() == Dataset::Dropped || job.rollup.is_some();
         let mut at = self.least_burdened(None).filter(|_| !is_here);
         if at.is_none()
             && !is_here
-            && let Some(done) = Box::pin(self.at_owner(frontend, job, context)).await
+            && let Some(done) = Box::pin(self.at_owner(context, job, handle)).await
         {
             return Ok(done);
         }
         loop {
             left -= 1;
             let done = match at {
-                None => job.clone().run(frontend, context).await,
-                Some(at) => self.hedged(frontend, job, at, context).await,
+                None => job.clone().run(context, handle).await,
+                Some(at) => self.hedged(context, job, at, handle).await,
             };
             match done {
-                Err(failure) if left > 0 && failure.may_pass() && context.still() => {
+                Err(failure) if left > 0 && failure.may_pass() && handle.still() => {
                     self.metrics.job_retries.inc();
                     tracing::debug!(block = %job.meta.block, error = &failure as &dyn std::error::Error, "retrying a failed query job");
                     if let Some(at) = at {
@@ -181,22 +180,23 @@ impl Dispatch {
     /// if that is this one, or it has failed or takes long: then the job runs here.
     async fn at_owner(
         &self,
-        frontend: &Frontend,
+        context: &RequestContext,
         job: &Job,
-        context: &QueryContext,
+        handle: &QueryHandle,
     ) -> Option<Done> {
         // The stripes of one block are spread over the processes.
         let stripe = job.meta.stripe_id();
         let key = stripe.block.0.as_u128() ^ u128::from(stripe.number);
-        let Seat::At(peer, _) = frontend
+        let Seat::At(peer, _) = context
+            .executor()
             .peers()?
             .owner_of(takt_follower::Role::Querier, &key.to_be_bytes())
         else {
             return None;
         };
-        let settings = frontend.settings();
+        let settings = context.settings();
         let querier = Querier::over(peer.channel.clone(), settings.querier_timeout);
-        let there = peer.call(async { Ok(querier.run(job.clone(), context).await.ok()) });
+        let there = peer.call(async { Ok(querier.run(job.clone(), handle).await.ok()) });
         self.hedges.earn();
         let late = async {
             tokio::time::sleep(settings.hedge_jobs_at).await;
@@ -217,14 +217,14 @@ impl Dispatch {
     /// Gives a job that takes long to a second querier as well; the first answer counts.
     async fn hedged(
         &self,
-        frontend: &Frontend,
+        context: &RequestContext,
         job: &Job,
         at: usize,
-        context: &QueryContext,
+        handle: &QueryHandle,
     ) -> Result<Done, Failure> {
-        let after = frontend.settings().hedge_jobs_at;
+        let after = context.settings().hedge_jobs_at;
         self.hedges.earn();
-        let first = Box::pin(self.queriers[at].run(job.clone(), context));
+        let first = Box::pin(self.queriers[at].run(job.clone(), handle));
         if after.is_zero() {
             return first.await;
         }
@@ -237,7 +237,7 @@ impl Dispatch {
             return first.await;
         };
         self.metrics.job_hedges.inc();
-        let second = Box::pin(self.queriers[other].run(job.clone(), context));
+        let second = Box::pin(self.queriers[other].run(job.clone(), handle));
         match select(first, second).await {
             Either::Left((Ok(done), _)) => Ok(done),
             Either::Right((Ok(done), _)) => {

@@ -10,15 +10,15 @@ use takt_block::{Meta, Rows, StripeKey, TraceFilter};
 use takt_model::TimeRange;
 use takt_trace::{Column, Projection, SpanColumns, TraceSummary, reorder};
 
-use super::job::{self, Done, Found, ordinals};
+use super::job::{self, Cost, Done, Found, ordinals};
 use super::places::{Place, Places, Source};
 use super::splits::{Split, Splits};
+use crate::context::RequestContext;
 use crate::failure::Failure;
-use crate::frontend::{Cost, Frontend, in_segment};
 use crate::question::{Metrics, Question};
 use crate::recent;
 use crate::trace_index::Number;
-use crate::work::{Lease, QueryContext, in_order};
+use crate::work::{Lease, QueryHandle, in_order};
 
 /// How many traces are put together at once.
 pub(crate) const BATCH: usize = 512;
@@ -45,27 +45,27 @@ pub(super) struct Gathered {
 
 /// Asks `question` of traces that lie in several places.
 pub(super) async fn ask(
-    frontend: &Frontend,
+    context: &RequestContext,
     question: Arc<Question>,
     places: &[Source],
     traces: &[Split],
-    context: &QueryContext,
+    handle: &QueryHandle,
 ) -> Result<Gathered, Failure> {
     let mut columns = question.columns().union(Projection::only(IDENTITY));
     if !question.is_span_local() {
         columns = columns.union(Projection::only([Column::ParentId]));
     }
-    let parts = parts(frontend, places, traces, &columns, context).await?;
-    frontend
+    let parts = parts(context, places, traces, &columns, handle).await?;
+    context
         .workers()
-        .run(context, move |context| {
+        .run(handle, move |handle| {
             let mut whole = reorder::join(&parts.fragments);
             if let Question::Metrics(Metrics {
                 seen: Some(seen), ..
             }) = &*question
             {
                 // First: what must not be seen stands in for nothing that may.
-                let rows = job::with_scope(TimeRange::ALL, None, context, |scope| {
+                let rows = job::with_scope(TimeRange::ALL, None, handle, |scope| {
                     takt_engine::find(&whole, seen, scope)
                 })?;
                 whole = reorder::pick(&whole, &rows.iter().collect::<Vec<u32>>());
@@ -75,7 +75,7 @@ pub(super) async fn ask(
             drop(parts.fragments);
             cost.spans = whole.len() as u64;
             cost.traces = whole.traces.len() as u64;
-            let found = job::ask(&question, &whole, &[], context)?;
+            let found = job::ask(&question, &whole, &[], handle)?;
             let heads = match &found {
                 Found::Search(hits) => {
                     let found = hits.iter().filter_map(|hit| whole.traces.find(hit.trace));
@@ -95,32 +95,32 @@ pub(super) async fn ask(
 /// Traces of which a span lies in several places, one of them in `stripes`. Those that nobody has compared
 /// yet are compared now, once for all queries.
 pub(super) async fn copied(
-    frontend: &Frontend,
+    context: &RequestContext,
     places: &Places,
     splits: &Splits,
     stripes: &[StripeKey],
-    context: &QueryContext,
+    handle: &QueryHandle,
 ) -> Result<Vec<Split>, Failure> {
     let (mut comparable, mut copied) = splits.unclear(stripes, places);
     // So that a batch is of few blocks.
     comparable.sort_unstable_by(|one, other| one.1.cmp(&other.1));
     for batch in comparable.chunks(BATCH) {
         let parts = parts(
-            frontend,
+            context,
             places.sources(),
             batch,
             &Projection::only(IDENTITY),
-            context,
+            handle,
         )
         .await?;
-        let compare = move |_: &QueryContext| {
+        let compare = move |_: &QueryHandle| {
             let joined = reorder::join(&parts.fragments);
             let again = reorder::copies(&joined).into_iter();
             let id = |row: u32| joined.traces.id[joined.trace[row as usize] as usize];
             let trace = |row: u32| TraceFilter::number(id(row));
             Ok(again.map(trace).collect())
         };
-        splits.compared(batch, frontend.workers().run(context, compare).await?);
+        splits.compared(batch, context.workers().run(handle, compare).await?);
     }
     copied.extend(splits.copied(places));
     Ok(copied)
@@ -142,11 +142,11 @@ impl Parts {
 
 /// Reads each trace from the places that are listed with it.
 pub(crate) async fn parts(
-    frontend: &Frontend,
+    context: &RequestContext,
     places: &[Source],
     traces: &[Split],
     projection: &Projection,
-    context: &QueryContext,
+    handle: &QueryHandle,
 ) -> Result<Parts, Failure> {
     let mut by_place = BTreeMap::<Place, Vec<Number>>::new();
     for (trace, places) in traces {
@@ -157,7 +157,7 @@ pub(crate) async fn parts(
     let mut parts = Parts {
         fragments: Vec::new(),
         cost: Cost::default(),
-        held: context.lease(),
+        held: handle.lease(),
     };
     // The oldest first: of copies, the one stays that was there before.
     let mut by_place: Vec<(Place, Vec<Number>)> = by_place.into_iter().rev().collect();
@@ -167,14 +167,7 @@ pub(crate) async fn parts(
     });
     let each = by_place.into_iter().map(|(place, mut traces)| {
         traces.sort_unstable();
-        part(
-            frontend,
-            &places[place as usize],
-            traces,
-            projection,
-            context,
-        )
-        .boxed()
+        part(context, &places[place as usize], traces, projection, handle).boxed()
     });
     let mut each = in_order(each.collect(), PLACES_AT_ONCE);
     while let Some((fragments, groups)) = each.try_next().await? {
@@ -188,25 +181,27 @@ pub(crate) async fn parts(
 
 /// What one place has of some traces, and how many row groups were read for it.
 async fn part(
-    frontend: &Frontend,
+    context: &RequestContext,
     place: &Source,
     traces: Vec<Number>,
     projection: &Projection,
-    context: &QueryContext,
+    handle: &QueryHandle,
 ) -> Result<(Vec<SpanColumns>, u64), Failure> {
     let live = match place {
         Source::Live(recent) => &recent.place,
         Source::Block(meta) => {
-            let stored = stored(frontend, meta, &traces, projection, context);
-            return context.on_block(meta.key(), stored).await;
+            let stored = stored(context, meta, &traces, projection, handle);
+            return handle.on_block(meta.key(), stored).await;
         }
     };
     let spans = match live {
-        recent::Place::There(remote) => remote.fetch(frontend, traces, context).await?,
+        recent::Place::There(remote) => remote.fetch(context, traces, handle).await?,
         recent::Place::Here(segment) => {
-            let selected = in_segment(frontend, segment, context, move |columns, _| {
-                Ok(reorder::select(columns, &ordinals(columns, &traces)))
-            });
+            let selected = context
+                .workers()
+                .run_on_segment(segment, handle, move |columns, _| {
+                    Ok(reorder::select(columns, &ordinals(columns, &traces)))
+                });
             selected.await?
         }
     };
@@ -215,13 +210,13 @@ async fn part(
 
 /// What a block has of the traces, and in how many row groups.
 pub(crate) async fn stored(
-    frontend: &Frontend,
+    context: &RequestContext,
     meta: &Arc<Meta>,
     traces: &[Number],
     projection: &Projection,
-    context: &QueryContext,
+    handle: &QueryHandle,
 ) -> Result<(Vec<SpanColumns>, u64), Failure> {
-    let opened = frontend.store().opened(meta).await?;
+    let opened = context.store().opened(meta).await?;
     let mut by_group = BTreeMap::<usize, Vec<Range<u32>>>::new();
     for (_, located) in opened.numbered(traces) {
         by_group
@@ -231,8 +226,8 @@ pub(crate) async fn stored(
     }
     let (mut fragments, groups) = (Vec::new(), by_group.len() as u64);
     let read = |group, rows| {
-        let worker = |decode| frontend.workers().spawn(context, decode);
-        frontend
+        let worker = |decode| context.workers().spawn(handle, decode);
+        context
             .store()
             .columns(&opened, group, projection, rows, worker)
     };
@@ -247,7 +242,7 @@ pub(crate) async fn stored(
         } else {
             let select = |all: Arc<SpanColumns>| reorder::select(&all, &ordinals(&all, traces));
             fragments.push(
-                match frontend.store().at_hand(&opened, group, projection).await {
+                match context.store().at_hand(&opened, group, projection).await {
                     Some(all) => select(all),
                     None if opened.index().is_none() => select(read(group, Rows::All).await?),
                     None => Arc::unwrap_or_clone(read(group, Rows::Of(each)).await?),

@@ -14,13 +14,14 @@ use takt_engine::{
 use takt_model::{TimeRange, TraceId};
 use takt_trace::{Projection, SpanColumns};
 
+use crate::context::RequestContext;
 use crate::failure::Failure;
-use crate::frontend::{Cost, Frontend};
+
 use crate::prune;
 use crate::question::Question;
 use crate::tags::Listed;
 use crate::trace_index::Number;
-use crate::work::{Lease, QueryContext, in_order};
+use crate::work::{Lease, QueryHandle, in_order};
 
 /// Memory a group is expected to take, for each byte that is fetched: pages are compressed.
 pub(crate) const EXPANSION: usize = 6;
@@ -42,6 +43,29 @@ pub(crate) struct Job {
 pub(crate) struct Done {
     pub(crate) found: Found,
     pub(crate) cost: Cost,
+}
+
+/// The work that a query or job did, for the metrics in the response.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Cost {
+    pub(crate) bytes: u64,
+    pub(crate) spans: u64,
+    pub(crate) traces: u64,
+    /// Sources looked at, live segments and blocks.
+    pub(crate) jobs: u32,
+    pub(crate) groups: u64,
+    pub(crate) groups_skipped: u64,
+}
+
+impl std::ops::AddAssign for Cost {
+    fn add_assign(&mut self, other: Self) {
+        self.bytes += other.bytes;
+        self.spans += other.spans;
+        self.traces += other.traces;
+        self.jobs += other.jobs;
+        self.groups += other.groups;
+        self.groups_skipped += other.groups_skipped;
+    }
 }
 
 impl Done {
@@ -114,10 +138,10 @@ pub(crate) fn ask(
     question: &Question,
     columns: &SpanColumns,
     skip: &[Number],
-    context: &QueryContext,
+    handle: &QueryHandle,
 ) -> Result<Found, Failure> {
     let skip = skipped(columns, skip);
-    let mut found = with_scope(question.scope(), skip.as_ref(), context, |scope| {
+    let mut found = with_scope(question.scope(), skip.as_ref(), handle, |scope| {
         Ok(match question {
             Question::Search(search) => Found::Search(engine::search(
                 columns,
@@ -145,7 +169,7 @@ pub(crate) fn ask(
         })
     })?;
     if let Found::Search(hits) = &mut found {
-        hits.extend(matching_parts(question, columns, skip.as_ref(), context)?);
+        hits.extend(matching_parts(question, columns, skip.as_ref(), handle)?);
     }
     Ok(found)
 }
@@ -155,7 +179,7 @@ fn matching_parts(
     question: &Question,
     columns: &SpanColumns,
     parts: Option<&Bitmap>,
-    context: &QueryContext,
+    handle: &QueryHandle,
 ) -> Result<Vec<TraceHit>, Failure> {
     let (Question::Search(search), Some(parts), true) = (question, parts, question.names_parts())
     else {
@@ -168,7 +192,7 @@ fn matching_parts(
         after: None,
         ..search.options
     };
-    let traces = with_scope(TimeRange::ALL, Some(&others), context, |scope| {
+    let traces = with_scope(TimeRange::ALL, Some(&others), handle, |scope| {
         engine::best_traces(columns, &search.plan, scope, &all)
     })?;
     Ok(engine::whole_traces(columns, &traces, all.limit, all.order))
@@ -178,15 +202,15 @@ fn matching_parts(
 pub(crate) fn with_scope<T>(
     window: TimeRange,
     skip: Option<&Bitmap>,
-    context: &QueryContext,
+    handle: &QueryHandle,
     work: impl FnOnce(&Scope<'_>) -> Result<T, engine::Stopped>,
 ) -> Result<T, Failure> {
     let refused = RefCell::new(None);
-    let lease = RefCell::new(context.lease());
+    let lease = RefCell::new(handle.lease());
     let result = work(&Scope {
         window,
         skip,
-        keep_going: &|| context.still(),
+        keep_going: &|| handle.still(),
         may_hold: &|bytes| match lease.borrow_mut().hold(bytes) {
             Ok(()) => true,
             Err(failure) => {
@@ -228,22 +252,22 @@ impl Job {
     /// When the block cannot be read, or there is no room for what it holds.
     pub(crate) async fn run(
         self,
-        frontend: &Frontend,
-        context: &QueryContext,
+        context: &RequestContext,
+        handle: &QueryHandle,
     ) -> Result<Done, Failure> {
         if let Some(rollup) = self.rollup.clone() {
-            let count = move |context: &QueryContext| self.count_rollup(&rollup, context);
-            return frontend.workers().run(context, count).await;
+            let count = move |handle: &QueryHandle| self.count_rollup(&rollup, handle);
+            return context.workers().run(handle, count).await;
         }
-        let opened = frontend.store().opened(&self.meta).await?;
+        let opened = context.store().opened(&self.meta).await?;
         let mut done = Done::nothing(&self.question);
         let groups = self.groups.start..self.groups.end.min(opened.groups());
         let job = Arc::new(self);
-        if let Some(listed) = job.known(frontend, &opened, context).await? {
+        if let Some(listed) = job.known(context, &opened, handle).await? {
             done.found = Found::List(listed);
             return Ok(done);
         }
-        if let Some(done) = job.aggregated(frontend, &opened, context).await? {
+        if let Some(done) = job.aggregated(context, &opened, handle).await? {
             return Ok(done);
         }
         let may = {
@@ -251,14 +275,14 @@ impl Job {
             move |opened: &Reader, group| job.may_hold_some(opened, group)
         };
         let cost = &mut done.cost;
-        let groups = groups_that_may(frontend, &opened, groups, context, cost, may).await?;
+        let groups = groups_that_may(context, &opened, groups, handle, cost, may).await?;
         let unpacked = || job.meta.size.saturating_mul(EXPANSION as u64);
         let bytes = job.meta.takt.memory.unwrap_or_else(unpacked) / opened.groups().max(1) as u64;
         let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
-        let ahead = context.read_ahead(groups.len().saturating_sub(1), bytes);
+        let ahead = handle.read_ahead(groups.len().saturating_sub(1), bytes);
         let each = groups
             .iter()
-            .map(|group| job.ask_group(frontend, &opened, *group, context).boxed());
+            .map(|group| job.ask_group(context, &opened, *group, handle).boxed());
         let mut each = in_order(each.collect(), 1 + ahead.len());
         while let Some(of_group) = each.try_next().await? {
             done.found.add(of_group.found);
@@ -268,13 +292,13 @@ impl Job {
         Ok(done)
     }
 
-    fn count_rollup(&self, encoded: &[u8], context: &QueryContext) -> Result<Done, Failure> {
+    fn count_rollup(&self, encoded: &[u8], handle: &QueryHandle) -> Result<Done, Failure> {
         let plans = self.question.on_rollups(&self.meta);
         let plans =
             plans.ok_or_else(|| Failure::Internal("the query cannot use a rollup".into()))?;
-        let (rollup, mut held) = (takt_block::rollup::decode(encoded)?, context.lease());
+        let (rollup, mut held) = (takt_block::rollup::decode(encoded)?, handle.lease());
         held.hold(rollup.memory())?;
-        let partials = with_scope(TimeRange::ALL, None, context, |scope| {
+        let partials = with_scope(TimeRange::ALL, None, handle, |scope| {
             let each = |plan| accumulate_rollup(&rollup, plan, scope);
             plans.iter().map(each).collect()
         })?;
@@ -293,27 +317,27 @@ impl Job {
     /// What a list has to say of a block without its columns, if that is all.
     async fn known(
         self: &Arc<Self>,
-        frontend: &Frontend,
+        context: &RequestContext,
         opened: &Arc<Reader>,
-        context: &QueryContext,
+        handle: &QueryHandle,
     ) -> Result<Option<Listed>, Failure> {
         let (job, opened) = (Arc::clone(self), Arc::clone(opened));
         let Question::List(_) = &*job.question else {
             return Ok(None);
         };
-        let look = move |_: &QueryContext| match (&*job.question, opened.index()) {
+        let look = move |_: &QueryHandle| match (&*job.question, opened.index()) {
             (Question::List(list), Some(index)) => list.known(&job.meta, index),
             _ => Ok(None),
         };
-        frontend.workers().run(context, look).await
+        context.workers().run(handle, look).await
     }
 
     /// What a block has counted beforehand, if that is all that is asked.
     async fn aggregated(
         self: &Arc<Self>,
-        frontend: &Frontend,
+        context: &RequestContext,
         opened: &Arc<Reader>,
-        context: &QueryContext,
+        handle: &QueryHandle,
     ) -> Result<Option<Done>, Failure> {
         /// As cells and as rows, they take up to so many times their bytes.
         const GROWTH: usize = 64;
@@ -322,15 +346,15 @@ impl Job {
             return Ok(None);
         }
         let (job, opened) = (Arc::clone(self), Arc::clone(opened));
-        let count = move |context: &QueryContext| {
+        let count = move |handle: &QueryHandle| {
             let Some((plans, index)) = job.question.on_aggregates(&job.meta).zip(opened.index())
             else {
                 return Ok(None);
             };
-            let (bytes, mut held) = (index.aggregates_size(), context.lease());
+            let (bytes, mut held) = (index.aggregates_size(), handle.lease());
             held.hold(bytes.saturating_mul(GROWTH))?;
             let (aggregates, ids) = (index.aggregates()?, index.trace_ids());
-            let partials = with_scope(TimeRange::ALL, None, context, |scope| {
+            let partials = with_scope(TimeRange::ALL, None, handle, |scope| {
                 let each = |plan| accumulate_aggregates(&aggregates, ids, plan, scope);
                 plans.iter().map(each).collect()
             })?;
@@ -343,7 +367,7 @@ impl Job {
             let found = Found::Metrics(partials);
             Ok(Some(Done { found, cost }))
         };
-        frontend.workers().run(context, count).await
+        context.workers().run(handle, count).await
     }
 
     fn may_hold_some(&self, opened: &Reader, group: usize) -> Result<bool, Failure> {
@@ -371,36 +395,34 @@ impl Job {
 
     async fn ask_group(
         self: &Arc<Self>,
-        frontend: &Frontend,
+        context: &RequestContext,
         opened: &Arc<Reader>,
         group: usize,
-        context: &QueryContext,
+        handle: &QueryHandle,
     ) -> Result<Done, Failure> {
         let mut cost = Cost {
             groups: 1,
             ..Cost::default()
         };
         cost.count(opened, group);
-        let (shows, mut held) = (self.question.columns(), context.lease());
+        let (shows, mut held) = (self.question.columns(), handle.lease());
         let (mut rows, mut parts) = (Rows::All, Vec::new());
         // Asking twice pays only where it may spare reading.
         if let Question::Search(search) = &*self.question
             && let decides = search.plan.predicate_columns()
             && decides != shows
-            && frontend
+            && context
                 .store()
                 .at_hand(opened, group, &shows)
                 .await
                 .is_none()
         {
             let all = (group, Rows::All);
-            let columns = load(
-                frontend, opened, all, &decides, context, &mut held, &mut cost,
-            )
-            .await?;
+            let columns =
+                load(context, opened, all, &decides, handle, &mut held, &mut cost).await?;
             let job = Arc::clone(self);
-            let decide = move |context: &QueryContext| job.decide(&columns, context);
-            let (best, named) = frontend.workers().run(context, decide).await?;
+            let decide = move |handle: &QueryHandle| job.decide(&columns, handle);
+            let (best, named) = context.workers().run(handle, decide).await?;
             if best.is_empty() {
                 return Ok(Done {
                     found: Found::Search(named),
@@ -413,21 +435,21 @@ impl Job {
         }
         let is_all = rows == Rows::All;
         let columns = load(
-            frontend,
+            context,
             opened,
             (group, rows),
             &shows,
-            context,
+            handle,
             &mut held,
             &mut cost,
         )
         .await?;
         let job = Arc::clone(self);
-        let show = move |context: &QueryContext| {
+        let show = move |handle: &QueryHandle| {
             let skip = if is_all { &job.skip[..] } else { &[] };
-            ask(&job.question, &columns, skip, context)
+            ask(&job.question, &columns, skip, handle)
         };
-        let mut found = frontend.workers().run(context, show).await?;
+        let mut found = context.workers().run(handle, show).await?;
         if let Found::Search(hits) = &mut found {
             hits.extend(parts);
         }
@@ -438,18 +460,18 @@ impl Job {
     fn decide(
         &self,
         columns: &SpanColumns,
-        context: &QueryContext,
+        handle: &QueryHandle,
     ) -> Result<(Vec<u32>, Vec<TraceHit>), Failure> {
         let Question::Search(search) = &*self.question else {
             return Ok(Default::default());
         };
         let skip = skipped(columns, &self.skip);
-        let best = with_scope(search.window, skip.as_ref(), context, |scope| {
+        let best = with_scope(search.window, skip.as_ref(), handle, |scope| {
             engine::best_traces(columns, &search.plan, scope, &search.options)
         })?;
         Ok((
             best,
-            matching_parts(&self.question, columns, skip.as_ref(), context)?,
+            matching_parts(&self.question, columns, skip.as_ref(), handle)?,
         ))
     }
 }
@@ -478,18 +500,18 @@ impl Cost {
 /// Those of a block's groups of which `may` holds. It looks through the values that the index has, which
 /// can be many, and a pattern takes its time for each.
 async fn groups_that_may(
-    frontend: &Frontend,
+    context: &RequestContext,
     opened: &Arc<Reader>,
     groups: Range<usize>,
-    context: &QueryContext,
+    handle: &QueryHandle,
     cost: &mut Cost,
     may: impl Fn(&Reader, usize) -> Result<bool, Failure> + Send + 'static,
 ) -> Result<Vec<usize>, Failure> {
     let (opened, all) = (Arc::clone(opened), groups.len());
-    let look = move |context: &QueryContext| {
+    let look = move |handle: &QueryHandle| {
         let mut found = Vec::new();
         for group in groups {
-            if !context.still() {
+            if !handle.still() {
                 return Err(Failure::Cancelled);
             }
             if may(&opened, group)? {
@@ -498,23 +520,23 @@ async fn groups_that_may(
         }
         Ok(found)
     };
-    let found = frontend.workers().run(context, look).await?;
+    let found = context.workers().run(handle, look).await?;
     cost.groups_skipped += (all - found.len()) as u64;
     Ok(found)
 }
 
 /// Columns of some rows of a group, with room for them taken first.
 pub(crate) async fn load(
-    frontend: &Frontend,
+    context: &RequestContext,
     opened: &Arc<Reader>,
     (group, rows): (usize, Rows),
     projection: &Projection,
-    context: &QueryContext,
+    handle: &QueryHandle,
     lease: &mut Lease,
     cost: &mut Cost,
 ) -> Result<Arc<SpanColumns>, Failure> {
     if rows == Rows::All
-        && let Some(columns) = frontend.store().at_hand(opened, group, projection).await
+        && let Some(columns) = context.store().at_hand(opened, group, projection).await
     {
         let bytes = columns.memory();
         lease.hold(bytes)?;
@@ -528,8 +550,8 @@ pub(crate) async fn load(
         .sum();
     let room = usize::try_from(fetched).unwrap_or(usize::MAX);
     lease.hold(room.saturating_mul(EXPANSION))?;
-    let worker = |decode| frontend.workers().spawn(context, decode);
-    let columns = frontend
+    let worker = |decode| context.workers().spawn(handle, decode);
+    let columns = context
         .store()
         .columns(opened, group, projection, rows, worker)
         .await?;

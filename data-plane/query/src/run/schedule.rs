@@ -16,13 +16,13 @@ use super::places::{Place, Places, Source};
 use super::splits::{Split, Splits, Wanted};
 use super::unindexed::{Coverage, Unindexed};
 use super::{gather, prefetch};
+use crate::context::RequestContext;
 use crate::failure::Failure;
-use crate::frontend::Frontend;
 use crate::question::Question;
 use crate::recent::Recent;
-use crate::stripes::TenantPartitions;
-use crate::trace_index::Number;
-use crate::work::QueryContext;
+use crate::stripes::{TenantPartitions, list_stripes};
+use crate::trace_index::{Number, build_trace_index};
+use crate::work::QueryHandle;
 
 /// Maximum number of blocks that are expanded together.
 const MAX_BATCH: usize = 256;
@@ -32,9 +32,9 @@ const MAX_BATCH_BYTES: u64 = 32 << 20;
 /// A query and its data sources, before planning.
 #[derive(Debug, Clone)]
 pub(super) struct Input {
-    pub(super) frontend: Frontend,
+    pub(super) context: RequestContext,
     pub(super) question: Arc<Question>,
-    pub(super) context: QueryContext,
+    pub(super) handle: QueryHandle,
     pub(super) tenants: Vec<TenantId>,
     pub(super) live: Vec<Recent>,
     /// All blocks of the tenants, the one with the newest end first.
@@ -110,7 +110,7 @@ impl Schedule {
         }
         let mut blocks = input.blocks.clone();
         blocks.retain(|meta| meta.overlaps(window));
-        let candidates = Candidates::find(&input.frontend, question, &blocks, &input.partitions);
+        let candidates = Candidates::find(&input.context, question, &blocks, &input.partitions);
         let candidates = candidates.await;
         // A trace can match outside the window and reach into it. Its stripes in the window must then be visited to find it.
         let is_partly_outside = |meta: &&Arc<Meta>| !meta.is_within(window);
@@ -152,7 +152,7 @@ impl Schedule {
     /// Finds the split traces that no partition lists.
     async fn compare_unindexed(&mut self) -> Result<(), Failure> {
         let input = Arc::clone(&self.input);
-        let (frontend, context) = (&input.frontend, &input.context);
+        let (context, handle) = (&input.context, &input.handle);
         let (window, wanted) = (input.question.window(), self.splits.wanted());
         let (listed, unlisted) = (input.blocks.iter().cloned()).partition(|it| self.is_listed(it));
         let unindexed = Unindexed {
@@ -163,7 +163,7 @@ impl Schedule {
             wanted,
             window,
         };
-        let chosen = Box::pin(unindexed.choose(frontend, context)).await;
+        let chosen = Box::pin(unindexed.choose(context, handle)).await;
         for stripe in &chosen.stripes {
             self.places.add(stripe);
         }
@@ -171,16 +171,16 @@ impl Schedule {
         let is_needed = |meta: &Arc<Meta>| !input.may_settle && meta.overlaps(window);
         let (needed, others): (Vec<_>, Vec<_>) = chosen.stripes.into_iter().partition(is_needed);
         let keys = Vec::from_iter(needed.iter().map(|meta| meta.stripe_key()));
-        let index = frontend.trace_index(&input.tenants, needed, others, window, context);
+        let index = build_trace_index(context, &input.tenants, needed, others, window, handle);
         let (index, is_complete) = index.await?;
         self.coverage = chosen.coverage.min(Coverage::all_if(is_complete));
         self.splits.use_index(index);
         let live = self.splits.of_live(input.live.clone(), &self.places);
-        let live = frontend.workers().run(context, move |_| Ok(live())).await?;
+        let live = context.workers().run(handle, move |_| Ok(live())).await?;
         let stored = match wanted {
             Wanted::All => Vec::new(),
             Wanted::Copied => {
-                gather::copied(frontend, &self.places, &self.splits, &keys, context).await?
+                gather::copied(context, &self.places, &self.splits, &keys, handle).await?
             }
         };
         self.splits.add(stored.into_iter().chain(live));
@@ -234,8 +234,7 @@ impl Schedule {
     pub(super) async fn expand(&mut self) {
         let blocks = self.next_batch();
         let input = Arc::clone(&self.input);
-        let (frontend, question, partitions) =
-            (&input.frontend, &input.question, &input.partitions);
+        let (context, question, partitions) = (&input.context, &input.question, &input.partitions);
         let has_rollup = |meta: &Arc<Meta>| {
             let indexed = partitions.of(meta);
             question.on_rollups(meta).is_some() && indexed.is_some_and(|it| it.1.rollup.is_some())
@@ -246,7 +245,7 @@ impl Schedule {
         } else {
             &[]
         };
-        let (store, wanted) = (frontend.store(), self.splits.wanted());
+        let (store, wanted) = (context.store(), self.splits.wanted());
         let (lists, mut rollups, _heads_are_cached) = futures::join!(
             Box::pin(prefetch::split_lists(
                 store,
@@ -256,7 +255,7 @@ impl Schedule {
                 wanted
             )),
             Box::pin(prefetch::block_rollups(store, &whole, partitions)),
-            Box::pin(frontend.stripes(&scanned, &|_| true)),
+            Box::pin(list_stripes(context.store(), &scanned, &|_| true)),
         );
         if !lists.unreadable.is_empty() {
             self.coverage = Coverage::Partial;
@@ -294,8 +293,8 @@ impl Schedule {
         }
         let mut blocks = Vec::from_iter(blocks.into_values());
         blocks.sort_unstable_by_key(|meta| meta.key());
-        let stripes = self.input.frontend.stripes(&blocks, &|_| true).await;
-        for stripe in stripes.or_skip(&self.input.context) {
+        let stripes = list_stripes(self.input.context.store(), &blocks, &|_| true).await;
+        for stripe in stripes.or_skip(&self.input.handle) {
             self.places.add(&stripe);
         }
         let splits = traces.into_iter().map(|(tenant, trace)| {
@@ -332,8 +331,8 @@ impl Schedule {
     async fn add_stripes(&mut self, blocks: &[Arc<Meta>]) {
         let input = Arc::clone(&self.input);
         let (question, window) = (&input.question, input.question.window());
-        let stripes = input.frontend.stripes(blocks, &|_| true).await;
-        let mut stripes = stripes.or_skip(&input.context);
+        let stripes = list_stripes(input.context.store(), blocks, &|_| true).await;
+        let mut stripes = stripes.or_skip(&input.handle);
         // The window can lie between the parts of a split trace, so the stripes outside it are visited too.
         stripes.retain(|meta| meta.overlaps(window) || self.splits.wanted() == Wanted::All);
         let places = Vec::from_iter(stripes.iter().map(|meta| self.places.add(meta)));
@@ -341,7 +340,7 @@ impl Schedule {
             question.on_rollups(meta).is_some() && !self.splits.has_any_at(**place)
         });
         let countable = Vec::from_iter(countable.map(|(meta, _)| Arc::clone(meta)));
-        let mut rollups = prefetch::stripe_rollups(input.frontend.store(), &countable).await;
+        let mut rollups = prefetch::stripe_rollups(input.context.store(), &countable).await;
         for (meta, place) in stripes.into_iter().zip(places) {
             let work = match rollups.remove(&meta.stripe_key()) {
                 Some(rollup) => {

@@ -11,11 +11,11 @@ use takt_block::partition::Compared;
 use takt_model::{TimeRange, UnixNano};
 
 use super::splits::Wanted;
-use crate::frontend::Frontend;
+use crate::context::RequestContext;
 use crate::recent::{self, Recent};
-use crate::stripes::TenantPartitions;
+use crate::stripes::{TenantPartitions, list_stripes};
 use crate::trace_index::around;
-use crate::work::QueryContext;
+use crate::work::QueryHandle;
 
 /// Spans that arrive within this time of each other are compared. OpenTelemetry's exporters retry for this long.
 const RETRY_MARGIN: Duration = Duration::from_mins(5);
@@ -59,15 +59,15 @@ impl Coverage {
 }
 
 impl Unindexed<'_> {
-    pub(super) async fn choose(mut self, frontend: &Frontend, context: &QueryContext) -> Chosen {
+    pub(super) async fn choose(mut self, context: &RequestContext, handle: &QueryHandle) -> Chosen {
         let window = self.window;
         if self.wanted == Wanted::Copied {
             // A copy starts when its original does, so both are in the window.
             self.unlisted.retain(|meta| meta.overlaps(window));
             self.listed.retain(|meta| meta.overlaps(window));
         }
-        let capacity = frontend.trace_indexes().capacity();
-        let mut chosen = self.unlisted_stripes(frontend, capacity, context).await;
+        let capacity = context.executor().shared().trace_indexes.capacity();
+        let mut chosen = self.unlisted_stripes(context, capacity, handle).await;
         let has_new = !self.live.is_empty() || !self.unlisted.is_empty();
         if self.listed.is_empty() || !has_new && self.uncompared().next().is_none() {
             return chosen;
@@ -76,8 +76,8 @@ impl Unindexed<'_> {
         let is_remote = |it: &Recent| matches!(it.place, recent::Place::There(_));
         let needs_all = self.wanted == Wanted::All || self.live.iter().any(is_remote);
         if needs_all && traces(&self.listed) <= room {
-            let all = frontend.stripes(&self.listed, &|_| true).await;
-            chosen.stripes.extend(all.or_skip(context));
+            let all = list_stripes(context.store(), &self.listed, &|_| true).await;
+            chosen.stripes.extend(all.or_skip(handle));
             return chosen;
         }
         let (nearby, times, retries) = (around(window), self.times(), self.arrivals(RETRY_MARGIN));
@@ -88,10 +88,9 @@ impl Unindexed<'_> {
         let overlaps = |meta: &Meta| times.iter().any(|it| meta.overlaps(*it));
         let is_near =
             |meta: &Meta| meta.overlaps(nearby) && (arrived_in(meta, &retries) || overlaps(meta));
-        let mut near = frontend
-            .stripes(&self.listed, &is_near)
+        let mut near = list_stripes(context.store(), &self.listed, &is_near)
             .await
-            .or_skip(context);
+            .or_skip(handle);
         if traces(&near) > room {
             let neighbours = self.arrivals(MIN_MARGIN);
             let is_left = |meta: &Arc<Meta>| !arrived_in(meta, &neighbours);
@@ -118,9 +117,9 @@ impl Unindexed<'_> {
     /// Reads the heads of striped blocks only as far as their traces fit in memory, the nearest first.
     async fn unlisted_stripes(
         &self,
-        frontend: &Frontend,
+        context: &RequestContext,
         capacity: u64,
-        context: &QueryContext,
+        handle: &QueryHandle,
     ) -> Chosen {
         let (mut striped, mut blocks): (Vec<_>, Vec<_>) =
             (self.unlisted.iter().cloned()).partition(|meta| meta.is_striped());
@@ -138,7 +137,9 @@ impl Unindexed<'_> {
         }));
         let is_wanted = |meta: &Meta| self.wanted == Wanted::All || meta.overlaps(window);
         Chosen {
-            stripes: frontend.stripes(&blocks, &is_wanted).await.or_skip(context),
+            stripes: list_stripes(context.store(), &blocks, &is_wanted)
+                .await
+                .or_skip(handle),
             coverage: Coverage::all_if(blocks.len() == count),
         }
     }

@@ -16,10 +16,8 @@ use takt_wire::takt::query::v1::{
     self as proto, list_question, run_request, run_response, tag_question, value,
 };
 
-use super::job::{Done, Found, Job};
-use crate::failure::Failure;
-use crate::frontend::{Cost, Frontend};
-use crate::params::Invalid;
+use super::job::{Cost, Done, Found, Job};
+use crate::failure::{Failure, Invalid};
 use crate::question::{self, Question};
 use crate::tags::{List, Of};
 use crate::trace_index::Number;
@@ -90,13 +88,13 @@ pub(crate) fn request_of(question: &Question, skip: &[Number]) -> proto::RunRequ
 }
 
 /// The job of a message.
-pub(crate) fn job(request: proto::RunRequest, frontend: &Frontend) -> Result<Job, Failure> {
+pub(crate) fn job(request: proto::RunRequest) -> Result<Job, Failure> {
     let part = request.part.as_ref().ok_or_else(|| missing("part"))?;
     let meta = Meta::from_json(&part.meta)
         .map_err(|error| Invalid::rule(format!("cannot read the block's metadata: {error}")))?;
     let first = part.first_group as usize;
     let groups = first..first.saturating_add(part.groups as usize);
-    let (question, skip) = question(request, frontend)?;
+    let (question, skip) = question(request)?;
     Ok(Job {
         question,
         meta: Arc::new(meta),
@@ -109,11 +107,10 @@ pub(crate) fn job(request: proto::RunRequest, frontend: &Frontend) -> Result<Job
 /// The question of a message, and the traces that are left out.
 pub(crate) fn question(
     request: proto::RunRequest,
-    frontend: &Frontend,
 ) -> Result<(Arc<Question>, Arc<Vec<Number>>), Failure> {
     let question = match request.question.ok_or_else(|| missing("question"))? {
-        run_request::Question::Search(search) => search_question(&search, frontend)?,
-        run_request::Question::Metrics(metrics) => metrics_question(&metrics, frontend)?,
+        run_request::Question::Search(search) => search_question(&search)?,
+        run_request::Question::Metrics(metrics) => metrics_question(&metrics)?,
         run_request::Question::Tags(tags) => tag_question(tags),
         run_request::Question::List(list) => list_question(list)?,
     };
@@ -130,11 +127,8 @@ fn missing(what: &str) -> Invalid {
     Invalid::rule(format!("the query job is missing its {what}"))
 }
 
-fn search_question(
-    search: &proto::SearchQuestion,
-    frontend: &Frontend,
-) -> Result<Question, Failure> {
-    let query = frontend.parse(&search.query)?;
+fn search_question(search: &proto::SearchQuestion) -> Result<Question, Failure> {
+    let (query, _) = question::parse(&search.query)?;
     let options = SearchOptions {
         limit: search.limit as usize,
         spans_per_set: search.spans_per_set as usize,
@@ -156,11 +150,8 @@ fn search_question(
     )?))
 }
 
-fn metrics_question(
-    metrics: &proto::MetricsQuestion,
-    frontend: &Frontend,
-) -> Result<Question, Failure> {
-    let query = frontend.parse(&metrics.query)?;
+fn metrics_question(metrics: &proto::MetricsQuestion) -> Result<Question, Failure> {
+    let (query, _) = question::parse(&metrics.query)?;
     let interval = Interval {
         start: metrics.start,
         end: metrics.end,

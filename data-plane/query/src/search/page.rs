@@ -3,11 +3,12 @@
 use std::fmt::Write as _;
 use std::hash::Hasher as _;
 
+use fnv::FnvHasher;
 use takt_model::TraceId;
 
-use crate::params::Invalid;
+use crate::failure::Invalid;
 use crate::request;
-use crate::request::search::What;
+use crate::request::What;
 
 /// The last trace of a page in the order of its query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,30 +60,18 @@ pub(crate) fn fingerprint(request: &request::Search) -> u64 {
         // Tags have no pages.
         What::Legacy(_) => "",
     };
-    let mut hasher = Fnv(0xcbf2_9ce4_8422_2325);
+    // FNV-1a, because a token must be valid in every process and version.
+    let mut hasher = FnvHasher::default();
     // With `since` the window has moved on by the next page.
     let window = request.window.range();
     hasher.write(format!("{what}\0{:?}", window.end.since(window.start)).as_bytes());
     hasher.finish()
 }
 
-/// FNV-1a, because a token must mean the same in every process and version.
-struct Fnv(u64);
-
-impl std::hash::Hasher for Fnv {
-    fn finish(&self) -> u64 {
-        self.0
-    }
-
-    fn write(&mut self, bytes: &[u8]) {
-        for byte in bytes {
-            self.0 = (self.0 ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use takt_model::{TimeRange, UnixNano};
+
     use super::*;
 
     #[test]
@@ -102,5 +91,21 @@ mod tests {
         for broken in ["", "zz", &token[1..], &token.replace('a', "ü")] {
             assert!(Page::parse(broken, 5).is_err(), "{broken}");
         }
+    }
+
+    #[test]
+    fn the_fingerprint_is_the_same_in_every_version() {
+        let window = TimeRange {
+            start: UnixNano::from_secs(100),
+            end: UnixNano::from_secs(160),
+        };
+        let request = request::Search {
+            what: What::TraceQl("{}".to_owned()),
+            window: request::Window::Between(window),
+            limit: 20,
+            spans_per_set: 3,
+            page: None,
+        };
+        assert_eq!(fingerprint(&request), 0xf0ab_7479_b25d_0e56);
     }
 }

@@ -141,7 +141,7 @@ pub(crate) fn metrics(progress: &Progress) -> SearchMetrics {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::frontend::Cost;
+    use crate::run::job::Cost;
 
     fn shown(whole: Option<TraceSummary>, left_pad: bool) -> TraceSearchMetadata {
         let id = TraceId::parse("bad").unwrap();

@@ -9,19 +9,19 @@ use takt_engine::TraceHit;
 use takt_model::{TimeRange, TraceId, UnixNano};
 use takt_trace::{Column, Projection, TraceSummary};
 
+use crate::context::RequestContext;
 use crate::failure::Failure;
-use crate::frontend::{Frontend, in_segment};
 use crate::recent::{Place, Recent};
 use crate::run::{Source, gather};
-use crate::work::{QueryContext, in_order};
+use crate::work::{QueryHandle, in_order};
 
 /// Completes `wholes` by the heads of `hits`, each of which lies in one of the places.
 pub(crate) async fn complete(
-    frontend: &Frontend,
+    context: &RequestContext,
     places: &[Source],
     hits: &[TraceHit],
     mut wholes: BTreeMap<TraceId, TraceSummary>,
-    context: &QueryContext,
+    handle: &QueryHandle,
 ) -> Result<BTreeMap<TraceId, TraceSummary>, Failure> {
     let lacks = |hit: &&TraceHit| !wholes.contains_key(&hit.trace);
     let hits: Vec<&TraceHit> = hits.iter().filter(lacks).collect();
@@ -41,30 +41,32 @@ pub(crate) async fn complete(
                 ..
             }) => {
                 let numbers = ids.iter().map(|id| TraceFilter::number(*id));
-                stored.push(remote.summarize(numbers.collect(), context).boxed());
+                stored.push(remote.summarize(numbers.collect(), handle).boxed());
             }
             Source::Live(Recent {
                 place: Place::Here(segment),
                 ..
             }) => {
                 let ids = Arc::clone(&ids);
-                let known = in_segment(frontend, segment, context, move |columns, _| {
-                    let ordinals = ids.iter().filter_map(|id| columns.traces.find(*id));
-                    Ok(ordinals
-                        .map(|trace| columns.summary(trace))
-                        .collect::<Vec<_>>())
-                });
+                let known = context
+                    .workers()
+                    .run_on_segment(segment, handle, move |columns, _| {
+                        let ordinals = ids.iter().filter_map(|id| columns.traces.find(*id));
+                        Ok(ordinals
+                            .map(|trace| columns.summary(trace))
+                            .collect::<Vec<_>>())
+                    });
                 merge(&mut wholes, known.await?);
             }
             Source::Block(meta) => {
                 if meta.overlaps(near) && ids.iter().any(|id| meta.may_hold(*id)) {
-                    let known = in_block(frontend, meta, Arc::clone(&ids), context);
-                    stored.push(context.on_block(meta.key(), known));
+                    let known = in_block(context, meta, Arc::clone(&ids), handle);
+                    stored.push(handle.on_block(meta.key(), known));
                 }
             }
         }
     }
-    let mut stored = in_order(stored, frontend.settings().concurrent_blocks);
+    let mut stored = in_order(stored, context.settings().concurrent_blocks);
     while let Some(known) = stored.try_next().await? {
         merge(&mut wholes, known);
     }
@@ -75,14 +77,14 @@ pub(crate) async fn complete(
 const ON_THE_SPOT: usize = 1_000;
 
 async fn in_block(
-    frontend: &Frontend,
+    context: &RequestContext,
     meta: &Arc<Meta>,
     ids: Arc<Vec<TraceId>>,
-    context: &QueryContext,
+    handle: &QueryHandle,
 ) -> Result<Vec<TraceSummary>, Failure> {
-    let opened = frontend.store().opened(meta).await?;
+    let opened = context.store().opened(meta).await?;
     let Some(has_heads) = opened.index().map(Opened::has_heads) else {
-        return from_spans(frontend, meta, &opened, &ids, context).await;
+        return from_spans(context, meta, &opened, &ids, handle).await;
     };
     let look = move |ids: &[TraceId]| -> Result<Vec<TraceSummary>, Failure> {
         let found = ids.iter().filter_map(|id| opened.find(*id));
@@ -92,17 +94,17 @@ async fn in_block(
     if has_heads && ids.len() <= ON_THE_SPOT {
         return look(&ids);
     }
-    let work = move |_: &QueryContext| look(&ids);
-    frontend.workers().run(context, work).await
+    let work = move |_: &QueryHandle| look(&ids);
+    context.workers().run(handle, work).await
 }
 
 /// Of a block without an index.
 async fn from_spans(
-    frontend: &Frontend,
+    context: &RequestContext,
     meta: &Arc<Meta>,
     opened: &Reader,
     ids: &[TraceId],
-    context: &QueryContext,
+    handle: &QueryHandle,
 ) -> Result<Vec<TraceSummary>, Failure> {
     let here = || ids.iter().filter(|id| opened.find(**id).is_some());
     let mut numbers: Vec<_> = here().map(|id| TraceFilter::number(*id)).collect();
@@ -116,7 +118,7 @@ async fn from_spans(
         Column::Name,
         Column::Start,
     ]);
-    let (parts, _) = gather::stored(frontend, meta, &numbers, &shown, context).await?;
+    let (parts, _) = gather::stored(context, meta, &numbers, &shown, handle).await?;
     let summary = |id: &TraceId| {
         parts
             .iter()

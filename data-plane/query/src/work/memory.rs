@@ -16,9 +16,9 @@ pub(crate) struct Memory {
     seat: Arc<Seat>,
 }
 
-/// What one piece of a query holds of all bounds; given back when dropped.
+/// A reservation in a query's memory, which is released on drop.
 #[derive(Debug)]
-pub(crate) struct Lease {
+pub struct Lease {
     /// `None` where the query's own bound does not count.
     own: Option<Reservation>,
     share: Share,
@@ -70,7 +70,7 @@ impl Lease {
     ///
     /// # Errors
     /// When the query, its tenant or all queries together would hold too much; then this lease is as before.
-    pub(crate) fn hold(&mut self, bytes: usize) -> Result<(), Failure> {
+    pub fn hold(&mut self, bytes: usize) -> Result<(), Failure> {
         let held = self.share.bytes();
         let Some(more) = bytes.checked_sub(held) else {
             if let Some(own) = &mut self.own {

@@ -1,0 +1,24 @@
+//! Builds the context of a request from what the gateway found out about its caller.
+
+use std::sync::Arc;
+
+use http::Extensions;
+use takt_cells::FromCell;
+use takt_policy::sight::Sight;
+use takt_query::{CellScope, Executor, RequestContext};
+
+/// Returns the context for a request with these extensions.
+pub(crate) fn request_context(executor: &Executor, extensions: &Extensions) -> RequestContext {
+    // The requests of MCP tools carry the context of the MCP call.
+    if let Some(context) = extensions.get::<RequestContext>() {
+        return context.clone();
+    }
+    let sight = extensions.get::<Arc<Sight>>().map(Arc::as_ref);
+    let cell_scope = match extensions.get::<FromCell>() {
+        Some(_) => CellScope::Local,
+        None => CellScope::All,
+    };
+    RequestContext::new(executor)
+        .with_caller(sight, extensions.get().copied())
+        .with_cell_scope(cell_scope)
+}

@@ -1,0 +1,102 @@
+//! The routes of Tempo's HTTP API.
+
+mod queries;
+mod sampling;
+mod status;
+mod traces;
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{MatchedPath, Request, State};
+use axum::middleware::{self, Next};
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::any;
+use http::StatusCode;
+use takt_query::Executor;
+use takt_sampling_ops::Restorer;
+use tower_http::compression::CompressionLayer;
+
+use crate::metrics::{Metrics, RequestLabels};
+use crate::{mcp, response};
+
+pub use status::{BuildInfo, Pages};
+
+/// The state that the handlers share.
+#[derive(Debug, Clone)]
+pub struct ApiState {
+    pub executor: Executor,
+    pub restorer: Restorer,
+    pub metrics: Metrics,
+    pub pages: Arc<Pages>,
+}
+
+/// Returns all routes. `extra` is served like the query routes: under the API prefix, with compression and request metrics.
+pub fn router(state: ApiState, extra: Router) -> Router {
+    let prefix = state
+        .executor
+        .settings()
+        .http_api_prefix
+        .trim_end_matches('/')
+        .to_owned();
+    let api = api()
+        .route("/api/mcp", any(mcp::serve))
+        .merge(extra.with_state::<ApiState>(()));
+    let routes = if prefix.is_empty() {
+        Router::new().merge(api)
+    } else {
+        Router::new().nest(&prefix, api)
+    };
+    let answered = routes
+        .route_layer(CompressionLayer::new().gzip(true).no_zstd())
+        .merge(status::router())
+        .route_layer(middleware::from_fn_with_state(state.clone(), observe));
+    answered
+        .fallback(any(|| async {
+            response::text(StatusCode::NOT_FOUND, "404 page not found\n")
+        }))
+        .with_state(state)
+}
+
+/// Returns only the status pages, for a process that serves no queries.
+pub fn pages_router(state: ApiState) -> Router {
+    let elsewhere = "404 page not found: no role of this process serves this path; send queries to a `query-frontend`\n";
+    status::router()
+        .route_layer(middleware::from_fn_with_state(state.clone(), observe))
+        .fallback(any(move || async move {
+            response::text(StatusCode::NOT_FOUND, elsewhere)
+        }))
+        .with_state(state)
+}
+
+/// Returns the query routes.
+pub(crate) fn api() -> Router<ApiState> {
+    queries::router()
+        .merge(sampling::router())
+        .merge(traces::router())
+}
+
+/// Counts and times every request by the route it took.
+async fn observe(
+    State(state): State<ApiState>,
+    route: MatchedPath,
+    request: Request,
+    next: Next,
+) -> Response {
+    let began = tokio::time::Instant::now();
+    let method = request.method().to_string();
+    let route = status::route_name(route.as_str());
+    let response = next.run(request).await.into_response();
+    let labels = RequestLabels {
+        method,
+        route,
+        status_code: response.status().as_u16(),
+        ws: "false",
+    };
+    state
+        .metrics
+        .requests
+        .get_or_create(&labels)
+        .observe(began.elapsed().as_secs_f64());
+    response
+}

@@ -1,0 +1,20 @@
+//! Tempo's query API over HTTP, streaming gRPC and MCP, with the sampling routes and the status pages.
+//!
+//! A handler identifies the tenants and the caller, parses the parameters ([`request`]), calls an operation of `takt-query` or
+//! `takt-sampling-ops`, and encodes the result. Start reading at [`router`].
+
+mod caller;
+mod http;
+mod json;
+mod mcp;
+mod metrics;
+mod params;
+pub mod request;
+mod response;
+mod streaming;
+mod tenancy;
+
+pub use self::http::{ApiState, BuildInfo, Pages, pages_router, router};
+pub use metrics::Metrics;
+pub use params::Params;
+pub use streaming::Streaming;

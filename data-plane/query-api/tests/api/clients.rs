@@ -1,0 +1,129 @@
+//! Requests in the forms that Jaeger's UI, Grafana and Tempo's Go client send.
+
+use futures::TryStreamExt as _;
+use serde_json::json;
+use takt_query::Settings;
+use takt_wire::tempopb::SearchRequest;
+
+use crate::fixture::{Fixture, Where, span};
+use crate::queries::escaped;
+use crate::results::trace_ids;
+use crate::shop;
+
+/// Returns the trace ids in the last message of a gRPC search.
+async fn streamed_ids(fixture: &Fixture, request: SearchRequest) -> Vec<String> {
+    let mut client = fixture.client(&fixture.executor).await;
+    let stream = client.search(request).await.unwrap().into_inner();
+    let mut messages: Vec<_> = stream.try_collect().await.unwrap();
+    let traces = messages.pop().unwrap().traces.into_iter();
+    traces.map(|trace| trace.trace_id).collect()
+}
+
+#[tokio::test]
+async fn zero_durations_and_a_zero_start_set_no_limit() {
+    let fixture = Fixture::open(Settings::default());
+    fixture.fill(&shop(), Where::Live).await;
+    let path = "/api/search?tags=service.name%3Dcart&minDuration=0s&maxDuration=0s&start=0&end=250";
+    assert_eq!(trace_ids(&fixture.get(path).await), ["2", "1"]);
+    let request = SearchRequest {
+        tags: [("service.name".to_owned(), "cart".to_owned())].into(),
+        end: 250,
+        ..SearchRequest::default()
+    };
+    assert_eq!(streamed_ids(&fixture, request).await, ["2", "1"]);
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn a_tag_value_over_grpc_may_have_any_characters() {
+    // A combining accent, a zero-width space, an escape character, a quote and a backslash.
+    let value = "cafe\u{301} \u{200b}\u{1b}\"\\";
+    let fixture = Fixture::open(Settings::default());
+    let spans = vec![
+        span("1", 1).at(100, 5).with("place", value),
+        span("2", 1).at(100, 5).with("place", "cafe"),
+    ];
+    fixture.fill(&[spans], Where::Live).await;
+    let request = SearchRequest {
+        tags: [("place".to_owned(), value.to_owned())].into(),
+        ..SearchRequest::default()
+    };
+    assert_eq!(streamed_ids(&fixture, request).await, ["1"]);
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn a_filter_lists_the_attribute_names_of_events_and_links() {
+    let failed = span("1", 1).at(100, 5).failed("timeout");
+    let failed = failed.event("exception").saying("exception.type", "Io");
+    let retried = span("2", 1).at(200, 5).event("retry").saying("attempt", 2);
+    let requests = [
+        vec![
+            failed.link("8", 1).with_link_attribute("cause", "job"),
+            retried.link("9", 1).with_link_attribute("batch", 7),
+        ],
+        vec![span("3", 1).at(300, 5)],
+    ];
+    for place in [Where::Live, Where::Blocks, Where::HalfAndHalf] {
+        let fixture = Fixture::open(Settings::default());
+        fixture.fill(&requests, place).await;
+        for (scope, query, names) in [
+            ("event", "{true}", &["attempt", "exception.type"][..]),
+            ("link", "{true}", &["batch", "cause"][..]),
+            ("event", "{status=error}", &["exception.type"][..]),
+            ("link", "{status=error}", &["cause"][..]),
+            (
+                "none",
+                "{status=error}",
+                &["cause", "exception.type", "service.name"][..],
+            ),
+        ] {
+            let path = format!("/api/search/tags?scope={scope}&q={}", escaped(query));
+            let found = fixture.get(&path).await.json();
+            assert_eq!(found["tagNames"], json!(names), "{place:?} {scope} {query}");
+        }
+        fixture.close().await;
+    }
+}
+
+#[tokio::test]
+async fn attribute_names_and_values_are_limited_to_the_time_range() {
+    for place in [Where::Live, Where::Blocks, Where::HalfAndHalf] {
+        let fixture = Fixture::open(Settings::default());
+        fixture.fill(&shop(), place).await;
+        let path = "/api/search/tags?scope=span&start=250&end=400";
+        let names = fixture.get(path).await.json();
+        assert_eq!(
+            names["tagNames"],
+            json!(["a/b", "http.status_code"]),
+            "{place:?}"
+        );
+        let path = "/api/search/tag/http.status_code/values?start=150&end=250";
+        let values = fixture.get(path).await.json();
+        assert_eq!(values["tagValues"], json!(["500"]), "{place:?}");
+        fixture.close().await;
+    }
+}
+
+#[tokio::test]
+async fn a_block_within_the_time_range_is_listed_from_its_index() {
+    let fixture = Fixture::open(Settings::default());
+    fixture.fill(&shop(), Where::Blocks).await;
+    for (start, query, reads_spans) in [
+        (50, "", false),
+        (50, "{true && true}", false),
+        (50, "{true && status=error}", true),
+        (150, "", true),
+    ] {
+        for list in ["tags", "tag/db.system/values"] {
+            let path = format!(
+                "/api/search/{list}?start={start}&end=400&q={}",
+                escaped(query)
+            );
+            let found = fixture.get(&path).await.json();
+            let has_read = !found["metrics"]["inspectedBytes"].is_null();
+            assert_eq!(has_read, reads_spans, "{list} {start} {query}: {found}");
+        }
+    }
+    fixture.close().await;
+}

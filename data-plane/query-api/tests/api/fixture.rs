@@ -1,0 +1,733 @@
+//! A whole read path in a temporary directory, and spans to put into it.
+
+mod maintenance;
+mod policies;
+mod process;
+mod random;
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::Body;
+use bytes::Bytes;
+use http::{HeaderMap, Request, Response};
+use http_body_util::BodyExt as _;
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use opentelemetry_proto::tonic::common::v1::{
+    AnyValue, ArrayValue, InstrumentationScope, KeyValue, any_value,
+};
+use opentelemetry_proto::tonic::resource::v1::Resource;
+use opentelemetry_proto::tonic::trace::v1::{self as otlp, ResourceSpans, ScopeSpans, Status};
+use parking_lot::Mutex;
+use prometheus_client::registry::Registry;
+use prost::Message as _;
+use serde_json::Value;
+use takt_block::{Meta, Spec};
+use takt_cells::Cells;
+use takt_follower::{Tenant, TenantState, View, ViewHandle};
+use takt_journal::{Intake as _, Journal, Log as _, Offset};
+use takt_kit::{Clock, SystemClock, Tasks};
+use takt_lane::{Lane, Lanes};
+use takt_live::{Live, Segment};
+use takt_meter::Meter;
+use takt_model::{BlockId, Limits, OverridesPatch, TenantId, TraceId};
+use takt_query::{Dropped, Executor, Parts, Settings};
+use takt_query_api::{ApiState, BuildInfo, Pages, Streaming};
+use takt_sampling_ops::Restorer;
+use takt_store::{Catalogue, Store};
+use takt_trace::SpanColumns;
+use takt_trace::decode::{DecodeLimits, Decoder};
+use takt_wire::tempopb::streaming_querier_client::StreamingQuerierClient;
+use tempfile::TempDir;
+use tonic::service::Routes;
+use tonic::transport::Channel;
+use tonic::transport::server::TcpIncoming;
+use tower::ServiceExt as _;
+
+pub(crate) use self::maintenance::{Maintenance, stripes_of};
+pub(crate) use self::process::{ObjectRead, Process};
+pub(crate) use self::random::Random;
+
+const WAIT: Duration = Duration::from_secs(10);
+/// So that the larger tests have blocks of several row groups.
+const GROUP_ROWS: u32 = 400;
+
+/// Where the spans of a test are when it asks.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Where {
+    Live,
+    Blocks,
+    /// All but the last request in a block.
+    HalfAndHalf,
+}
+
+/// One span, in a resource of its own.
+#[derive(Debug, Clone)]
+pub(crate) struct Span {
+    span: otlp::Span,
+    service: String,
+    library: String,
+}
+
+/// A span of a trace, both named by short numbers.
+pub(crate) fn span(trace: &str, id: u8) -> Span {
+    let span = otlp::Span {
+        trace_id: TraceId::parse(trace).unwrap().0.to_vec(),
+        span_id: vec![id; 8],
+        kind: 1,
+        ..otlp::Span::default()
+    };
+    Span {
+        span,
+        service: "none".into(),
+        library: String::new(),
+    }
+}
+
+impl Span {
+    pub(crate) fn under(mut self, parent: u8) -> Self {
+        self.span.parent_span_id = vec![parent; 8];
+        self
+    }
+
+    pub(crate) fn named(mut self, name: &str) -> Self {
+        self.span.name = name.into();
+        self
+    }
+
+    pub(crate) fn of(mut self, service: &str) -> Self {
+        self.service = service.into();
+        self
+    }
+
+    /// Which library made it.
+    pub(crate) fn by(mut self, library: &str) -> Self {
+        self.library = library.into();
+        self
+    }
+
+    pub(crate) fn event(mut self, name: &str) -> Self {
+        self.span.events.push(otlp::span::Event {
+            name: name.into(),
+            ..otlp::span::Event::default()
+        });
+        self
+    }
+
+    /// Says more of the last event.
+    pub(crate) fn saying(mut self, key: &str, value: impl Into<Attribute>) -> Self {
+        let event = self.span.events.last_mut().unwrap();
+        event.attributes.push(attribute(key, value.into()));
+        self
+    }
+
+    /// Names a span of another trace.
+    pub(crate) fn link(mut self, trace: &str, id: u8) -> Self {
+        self.span.links.push(otlp::span::Link {
+            trace_id: TraceId::parse(trace).unwrap().0.to_vec(),
+            span_id: vec![id; 8],
+            ..otlp::span::Link::default()
+        });
+        self
+    }
+
+    /// Adds an attribute to the last link.
+    pub(crate) fn with_link_attribute(mut self, key: &str, value: impl Into<Attribute>) -> Self {
+        let link = self.span.links.last_mut().unwrap();
+        link.attributes.push(attribute(key, value.into()));
+        self
+    }
+
+    pub(crate) fn state(mut self, trace_state: &str) -> Self {
+        self.span.trace_state = trace_state.into();
+        self
+    }
+
+    pub(crate) fn kind(mut self, kind: i32) -> Self {
+        self.span.kind = kind;
+        self
+    }
+
+    /// When it starts, in seconds since the epoch, and how long it takes.
+    pub(crate) fn at(mut self, second: u64, millis: u64) -> Self {
+        self.span.start_time_unix_nano = second * 1_000_000_000;
+        self.span.end_time_unix_nano = self.span.start_time_unix_nano + millis * 1_000_000;
+        self
+    }
+
+    /// When it ends, in seconds since the epoch.
+    pub(crate) fn until(mut self, second: u64) -> Self {
+        self.span.end_time_unix_nano = second * 1_000_000_000;
+        self
+    }
+
+    pub(crate) fn with(mut self, key: &str, value: impl Into<Attribute>) -> Self {
+        self.span.attributes.push(attribute(key, value.into()));
+        self
+    }
+
+    pub(crate) fn failed(mut self, message: &str) -> Self {
+        self.span.status = Some(Status {
+            code: 2,
+            message: message.into(),
+        });
+        self
+    }
+}
+
+pub(crate) struct Attribute(any_value::Value);
+
+impl From<&str> for Attribute {
+    fn from(text: &str) -> Self {
+        Self(any_value::Value::StringValue(text.into()))
+    }
+}
+
+impl From<i64> for Attribute {
+    fn from(number: i64) -> Self {
+        Self(any_value::Value::IntValue(number))
+    }
+}
+
+impl From<f64> for Attribute {
+    fn from(number: f64) -> Self {
+        Self(any_value::Value::DoubleValue(number))
+    }
+}
+
+impl From<bool> for Attribute {
+    fn from(flag: bool) -> Self {
+        Self(any_value::Value::BoolValue(flag))
+    }
+}
+
+impl From<Vec<&str>> for Attribute {
+    fn from(texts: Vec<&str>) -> Self {
+        list(texts.into_iter().map(Self::from))
+    }
+}
+
+/// Values that may be of several types.
+pub(crate) fn list(values: impl IntoIterator<Item = Attribute>) -> Attribute {
+    let value = |Attribute(value)| AnyValue { value: Some(value) };
+    let values = values.into_iter().map(value).collect();
+    Attribute(any_value::Value::ArrayValue(ArrayValue { values }))
+}
+
+fn attribute(key: &str, value: Attribute) -> KeyValue {
+    KeyValue {
+        key: key.into(),
+        value: Some(AnyValue {
+            value: Some(value.0),
+        }),
+        ..KeyValue::default()
+    }
+}
+
+fn encode(spans: &[Span]) -> Bytes {
+    let group = |span: &Span| ResourceSpans {
+        resource: Some(Resource {
+            attributes: vec![attribute("service.name", span.service.as_str().into())],
+            ..Resource::default()
+        }),
+        scope_spans: vec![ScopeSpans {
+            scope: Some(InstrumentationScope {
+                name: span.library.clone(),
+                ..InstrumentationScope::default()
+            }),
+            spans: vec![span.span.clone()],
+            ..ScopeSpans::default()
+        }],
+        ..ResourceSpans::default()
+    };
+    ExportTraceServiceRequest {
+        resource_spans: spans.iter().map(group).collect(),
+    }
+    .encode_to_vec()
+    .into()
+}
+
+/// An answer as it came.
+pub(crate) struct Asked {
+    pub(crate) status: u16,
+    pub(crate) content_type: Option<String>,
+    pub(crate) partial: Option<String>,
+    pub(crate) warning: Option<String>,
+    pub(crate) next_page: Option<String>,
+    pub(crate) headers: HeaderMap,
+    pub(crate) body: Bytes,
+}
+
+impl Asked {
+    pub(crate) fn new(status: u16, headers: HeaderMap, body: Bytes) -> Self {
+        let header = |name: &str| {
+            let value = headers.get(name)?;
+            Some(value.to_str().unwrap().to_owned())
+        };
+        Self {
+            status,
+            content_type: header("content-type"),
+            partial: header(takt_query::PARTIAL_HEADER),
+            warning: header(takt_query::WARNING_HEADER),
+            next_page: header(takt_query::NEXT_PAGE_HEADER),
+            headers,
+            body,
+        }
+    }
+
+    pub(crate) fn text(&self) -> String {
+        String::from_utf8_lossy(&self.body).into_owned()
+    }
+
+    pub(crate) fn json(&self) -> Value {
+        serde_json::from_slice(&self.body)
+            .unwrap_or_else(|_| panic!("{} is no JSON: {}", self.status, self.text()))
+    }
+}
+
+pub(crate) struct Fixture {
+    journal: Journal,
+    live: Live,
+    catalogue: Catalogue,
+    dropped: Dropped,
+    view: ViewHandle,
+    pub(crate) executor: Executor,
+    restorer: Restorer,
+    router: Router,
+    tasks: Tasks,
+    dir: TempDir,
+}
+
+impl Fixture {
+    pub(crate) fn open(settings: Settings) -> Self {
+        let fixture = Self::without_consumer(settings);
+        fixture.consume();
+        fixture
+    }
+
+    /// One whose store reads a block anew each time.
+    pub(crate) fn forgetful(settings: Settings) -> Self {
+        let fixture = Self::over(settings, 0);
+        fixture.consume();
+        fixture
+    }
+
+    pub(crate) fn consume(&self) {
+        let consumer = self.live.clone().run(self.tasks.clone());
+        self.tasks.spawn("live", consumer);
+    }
+
+    /// A fixture whose live store does not read the journal before it is told to.
+    pub(crate) fn without_consumer(settings: Settings) -> Self {
+        Self::over(settings, 128 << 20)
+    }
+
+    fn over(settings: Settings, store_cache_bytes: u64) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let registry = Arc::new(Mutex::new(Registry::default()));
+        let mut entered = registry.lock();
+        let view = ViewHandle::default();
+        let (journal, cuts) = Journal::open(
+            takt_journal::Settings::in_dir(&dir.path().join("journal")),
+            takt_journal::Metrics::register(&mut entered),
+        )
+        .unwrap();
+        let live_parts = takt_live::Parts {
+            log: Arc::new(journal.clone()),
+            view: view.clone(),
+            clock: Arc::new(SystemClock),
+            metrics: takt_live::Metrics::register(&mut entered),
+            meter: Some(Meter::open(
+                &dir.path().join("usage.json"),
+                journal.id(),
+                Offset(0),
+                &mut entered,
+            )),
+        };
+        let live = Live::new(takt_live::Settings::default(), live_parts);
+        live.begin(&cuts);
+        let dropped = Dropped {
+            catalogue: catalogue(dir.path().join("dropped"), store_cache_bytes),
+            rejections: takt_recent::Rejections::default(),
+        };
+        let catalogue = catalogue(dir.path().join("blocks"), store_cache_bytes);
+        let lanes: Lanes = Lane::unmanaged(live.clone(), Arc::new(journal.clone())).into();
+        let parts = Parts {
+            settings,
+            placement: Arc::new(lanes.clone()),
+            cells: Cells::alone(view.clone()),
+            catalogue: catalogue.clone(),
+            dropped: Some(dropped.clone()),
+            view: view.clone(),
+            clock: Arc::new(SystemClock),
+            metrics: takt_query::Metrics::register(&mut entered),
+        };
+        let executor = Executor::new(parts).unwrap();
+        let restorer = Restorer::new(&executor, lanes, &mut entered);
+        let state = ApiState {
+            executor: executor.clone(),
+            restorer: restorer.clone(),
+            metrics: takt_query_api::Metrics::register(&mut entered),
+            pages: Arc::new(pages(Arc::clone(&registry))),
+        };
+        drop(entered);
+        let router = takt_query_api::router(state, Router::new());
+        Self {
+            journal,
+            live,
+            catalogue,
+            dropped,
+            view,
+            executor,
+            restorer,
+            router,
+            tasks: Tasks::default(),
+            dir,
+        }
+    }
+
+    /// Another executor over the same spans.
+    pub(crate) fn another(&self, settings: Settings) -> Executor {
+        let lane = Lane::unmanaged(self.live.clone(), Arc::new(self.journal.clone()));
+        let parts = Parts {
+            settings,
+            placement: Arc::new(Lanes::from(lane)),
+            cells: Cells::alone(self.view.clone()),
+            catalogue: self.catalogue.clone(),
+            dropped: Some(self.dropped.clone()),
+            view: self.view.clone(),
+            clock: Arc::new(SystemClock),
+            metrics: takt_query::Metrics::register(&mut Registry::default()),
+        };
+        Executor::new(parts).unwrap()
+    }
+
+    /// What the ledger will be told that the only tenant used.
+    pub(crate) fn used(&self, dimension: &str) -> u64 {
+        self.live.meter().unwrap().save_in_file().unwrap();
+        let saved = std::fs::read(self.dir.path().join("usage.json")).unwrap();
+        let saved: Value = serde_json::from_slice(&saved).unwrap();
+        // At midnight there may be two.
+        let days = saved["next"][TenantId::SINGLE].as_object().unwrap();
+        let used = days.values().filter_map(|day| day[dimension].as_u64());
+        used.sum()
+    }
+
+    pub(crate) async fn close(self) {
+        self.tasks.stop();
+        assert!(self.tasks.drain(WAIT).await.is_empty());
+    }
+
+    /// Sends each group as one request and puts the spans where they are wanted.
+    pub(crate) async fn fill(&self, requests: &[Vec<Span>], place: Where) {
+        self.fill_for(TenantId::SINGLE, requests, place).await;
+    }
+
+    pub(crate) async fn fill_for(&self, tenant: &str, requests: &[Vec<Span>], place: Where) {
+        let early = match place {
+            Where::Live => 0,
+            Where::Blocks => requests.len(),
+            Where::HalfAndHalf => requests.len() - 1,
+        };
+        for request in &requests[..early] {
+            self.send(tenant, request).await;
+        }
+        if early > 0 {
+            self.store_live(tenant).await;
+        }
+        for request in &requests[early..] {
+            self.send(tenant, request).await;
+        }
+    }
+
+    /// Sends a request and waits until it can be found.
+    pub(crate) async fn send(&self, tenant: &str, spans: &[Span]) {
+        self.append(tenant, spans).await;
+        assert!(self.live.catch_up(WAIT).await);
+    }
+
+    pub(crate) async fn append(&self, tenant: &str, spans: &[Span]) {
+        self.journal
+            .append(
+                &TenantId::new(tenant).unwrap(),
+                SystemClock.now(),
+                encode(spans),
+            )
+            .await
+            .unwrap();
+    }
+
+    /// Closes what is live, as if it were being written to a block.
+    pub(crate) fn seal(&self, tenant: &str) -> Segment {
+        let tenant = TenantId::new(tenant).unwrap();
+        self.live.seal_all(&tenant);
+        self.live.segments(&tenant).pop().unwrap()
+    }
+
+    /// Writes what is live to a block.
+    pub(crate) async fn store_live(&self, tenant: &str) {
+        let segment = self.seal(tenant);
+        self.store_as(tenant, &segment, segment.block().unwrap())
+            .await;
+    }
+
+    /// Moves a sealed segment into a block with any id.
+    pub(crate) async fn store_as(&self, tenant: &str, segment: &Segment, block: BlockId) {
+        let (tenant, now) = (TenantId::new(tenant).unwrap(), SystemClock.now());
+        let spec = Spec {
+            arrived: Some(takt_model::TimeRange {
+                start: now,
+                end: now,
+            }),
+            ..Spec::new(block, tenant.clone())
+        };
+        let encoded = takt_block::write_groups(segment.columns(), &spec, GROUP_ROWS).unwrap();
+        self.catalogue.store().put_block(&encoded).await.unwrap();
+        self.catalogue.add(encoded.meta);
+        self.live.release(&tenant, segment.block().unwrap());
+    }
+
+    /// Gives a tenant a sampling policy. No sampler runs: tests put spans where one would have put them.
+    pub(crate) async fn sample(&self, tenant: &str) {
+        self.view.publish(View {
+            sampling: policies::half_of(tenant).await,
+            ..View::default()
+        });
+    }
+
+    /// Writes spans to a block of dropped traces.
+    pub(crate) async fn drop_spans(&self, tenant: &str, spans: &[Span]) {
+        store_block(&self.dropped.catalogue, tenant, spans).await;
+    }
+
+    /// Writes spans straight to a block, which is faster than sending them.
+    pub(crate) async fn store_spans(&self, tenant: &str, spans: &[Span]) {
+        store_block(&self.catalogue, tenant, spans).await;
+    }
+
+    /// Returns the file of one of the single tenant's objects.
+    pub(crate) fn object_path(&self, object: &str) -> PathBuf {
+        let blocks = self.dir.path().join("blocks");
+        blocks.join(TenantId::SINGLE).join(object)
+    }
+
+    /// Starts the task that restores the dropped parts of kept traces.
+    pub(crate) fn restore_split_traces(&self) {
+        let (restorer, tasks) = (self.restorer.clone(), self.tasks.clone());
+        let repair = takt_sampling_ops::repair_split_traces(restorer, Duration::ZERO, tasks);
+        self.tasks.spawn("repair", repair);
+    }
+
+    pub(crate) async fn metas(&self, tenant: &str) -> Vec<Arc<Meta>> {
+        let tenant = TenantId::new(tenant).unwrap();
+        let listed = self.catalogue.blocks(&tenant).await.unwrap();
+        listed.blocks.metas.to_vec()
+    }
+
+    /// Overwrites the first half of an object of the n-th block with nonsense, and reads the list of blocks anew.
+    pub(crate) fn damage(&self, block: usize, object: &str) {
+        self.damage_in("blocks", block, object);
+        self.catalogue.forget(&TenantId::single());
+    }
+
+    /// Damages an object of the first block of dropped traces.
+    pub(crate) fn damage_dropped(&self, object: &str) {
+        self.damage_in("dropped", 0, object);
+        self.dropped.catalogue.forget(&TenantId::single());
+    }
+
+    fn damage_in(&self, store: &str, block: usize, object: &str) {
+        let path = self.dir.path().join(store).join(TenantId::SINGLE);
+        let blocks = std::fs::read_dir(&path).unwrap();
+        let names = blocks.map(|entry| entry.unwrap().file_name().into_string().unwrap());
+        // Ids tell when blocks were cut.
+        let ids: BTreeSet<BlockId> = names.map(|name| name.parse().unwrap()).collect();
+        let block = *ids.iter().nth(block).unwrap();
+        let path = path.join(block.to_string()).join(object);
+        let mut bytes = std::fs::read(&path).unwrap();
+        let half = bytes.len() / 2;
+        bytes[..half].fill(0xff);
+        std::fs::write(&path, bytes).unwrap();
+    }
+
+    /// Serves a gRPC service until the fixture is closed, and says where.
+    pub(crate) async fn serve(&self, service: Routes) -> String {
+        serve(service, &self.tasks).await
+    }
+
+    /// A client of the streaming API of `executor`.
+    pub(crate) async fn client(&self, executor: &Executor) -> StreamingQuerierClient<Channel> {
+        let service = Streaming::new(executor.clone()).server();
+        let address = serve(Routes::new(service), &self.tasks).await;
+        StreamingQuerierClient::connect(address).await.unwrap()
+    }
+
+    /// Overrides one limit of the single tenant.
+    pub(crate) fn limit(&self, name: &str, value: &str) {
+        let mut patch = OverridesPatch::default();
+        patch.set(name, value).unwrap();
+        let limits = Arc::new(patch.over(&Limits::default()));
+        let tenants = [(
+            TenantId::single(),
+            Tenant {
+                state: TenantState::Active,
+                limits,
+                cell: String::new(),
+                block_format: takt_model::BlockFormat::Native,
+            },
+        )]
+        .into_iter()
+        .collect();
+        self.view.publish(View {
+            tenants,
+            ..View::default()
+        });
+    }
+
+    pub(crate) async fn get(&self, path: &str) -> Asked {
+        self.ask(path, &[]).await
+    }
+
+    pub(crate) async fn get_as(&self, tenant: &str, path: &str) -> Asked {
+        self.ask(path, &[("x-scope-orgid", tenant)]).await
+    }
+
+    pub(crate) async fn ask(&self, path: &str, headers: &[(&str, &str)]) -> Asked {
+        let request = headers
+            .iter()
+            .fold(Request::get(path), |request, (name, value)| {
+                request.header(*name, *value)
+            });
+        self.request(request.body(Body::empty()).unwrap()).await
+    }
+
+    pub(crate) async fn post(&self, path: &str, headers: &[(&str, &str)], body: &Value) -> Asked {
+        let request = headers
+            .iter()
+            .fold(Request::post(path), |request, (name, value)| {
+                request.header(*name, *value)
+            });
+        self.request(request.body(Body::from(body.to_string())).unwrap())
+            .await
+    }
+
+    /// An answer whose body is still to be taken.
+    pub(crate) async fn begin(&self, path: &str) -> Response<Body> {
+        let request = Request::get(path).body(Body::empty()).unwrap();
+        self.router.clone().oneshot(request).await.unwrap()
+    }
+
+    pub(crate) async fn post_form(&self, path: &str, form: impl Into<Body>) -> Asked {
+        let form_type = "application/x-www-form-urlencoded";
+        let request = Request::post(path).header("content-type", form_type);
+        self.request(request.body(form.into()).unwrap()).await
+    }
+
+    async fn request(&self, request: Request<Body>) -> Asked {
+        answer(self.router.clone(), request).await
+    }
+}
+
+async fn store_block(catalogue: &Catalogue, tenant: &str, spans: &[Span]) {
+    let (mut columns, max_attribute_bytes) = (SpanColumns::default(), 0);
+    let limits = DecodeLimits {
+        max_attribute_bytes,
+    };
+    let decoded = Decoder::default().append(&mut columns, &encode(spans), &limits);
+    decoded.unwrap();
+    let block = takt_kit::ids::block(&SystemClock);
+    let spec = Spec::new(block, TenantId::new(tenant).unwrap());
+    let encoded = takt_block::write(&columns, &spec).unwrap();
+    catalogue.store().put_block(&encoded).await.unwrap();
+    catalogue.add(encoded.meta);
+}
+
+/// Returns the HTTP API of an executor.
+pub(crate) fn pages_of(executor: &Executor) -> Router {
+    let registry = &mut Registry::default();
+    let state = ApiState {
+        executor: executor.clone(),
+        restorer: Restorer::new(executor, Lanes::default(), registry),
+        metrics: takt_query_api::Metrics::register(registry),
+        pages: Arc::new(pages(Arc::default())),
+    };
+    takt_query_api::router(state, Router::new())
+}
+
+/// Asks a frontend over HTTP.
+pub(crate) async fn ask_of(pages: &Router, path: &str) -> Asked {
+    let request = Request::get(path).body(Body::empty()).unwrap();
+    answer(pages.clone(), request).await
+}
+
+/// Requests a page for one tenant, or for several that are separated by `|`.
+pub(crate) async fn ask_as(pages: &Router, tenants: &str, path: &str) -> Asked {
+    let request = Request::get(path).header("x-scope-orgid", tenants);
+    answer(pages.clone(), request.body(Body::empty()).unwrap()).await
+}
+
+/// Requests a page in one format.
+pub(crate) async fn ask_accepting(pages: &Router, path: &str, format: &str) -> Asked {
+    let request = Request::get(path).header("accept", format);
+    answer(pages.clone(), request.body(Body::empty()).unwrap()).await
+}
+
+/// Posts JSON to a frontend over HTTP.
+pub(crate) async fn post_to(pages: &Router, path: &str, body: &Value) -> Asked {
+    let request = Request::post(path).header("content-type", "application/json");
+    let request = request.header("accept", "application/json, text/event-stream");
+    let request = request
+        .header("host", "takt.example")
+        .body(Body::from(body.to_string()));
+    answer(pages.clone(), request.unwrap()).await
+}
+
+async fn answer(router: Router, request: Request<Body>) -> Asked {
+    let response = router.oneshot(request).await.unwrap();
+    let (head, body) = response.into_parts();
+    let body = body.collect().await.unwrap().to_bytes();
+    Asked::new(head.status.as_u16(), head.headers, body)
+}
+
+/// Serves a gRPC service until `tasks` stop, and says where.
+pub(crate) async fn serve(service: Routes, tasks: &Tasks) -> String {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = format!("http://{}", listener.local_addr().unwrap());
+    let server = tonic::transport::Server::builder()
+        .add_routes(service)
+        .serve_with_incoming_shutdown(TcpIncoming::from(listener), tasks.stopped());
+    tasks.spawn("grpc", server);
+    address
+}
+
+fn pages(registry: Arc<Mutex<Registry>>) -> Pages {
+    Pages {
+        first_steps: "try <this>".to_owned(),
+        build: BuildInfo {
+            version: "1.2.3".into(),
+            ..BuildInfo::default()
+        },
+        ready: Box::new(|| Ok(String::new())),
+        metrics: Box::new(move || {
+            let mut text = String::new();
+            prometheus_client::encoding::text::encode(&mut text, &registry.lock()).unwrap();
+            text
+        }),
+        services: Box::new(|| "query-frontend: Running\n".into()),
+        config: Box::new(|| "target: all\n".into()),
+    }
+}
+
+fn catalogue(dir: PathBuf, cache_bytes: u64) -> Catalogue {
+    let settings = takt_store::Settings {
+        cache_bytes,
+        ..takt_store::Settings::local(dir)
+    };
+    let metrics = takt_store::Metrics::default();
+    let store = Store::open(&settings, metrics.clone()).unwrap();
+    let settings = takt_store::catalogue::Settings::default();
+    Catalogue::new(store, settings, Arc::new(SystemClock), metrics)
+}

@@ -1,0 +1,222 @@
+//! Queriers elsewhere: they find the same, and may be gone.
+
+use std::time::Duration;
+
+use takt_kit::Tasks;
+use takt_model::{TenantId, UnixNano};
+use takt_query::{Executor, QuerierService, RequestContext, Settings};
+use takt_query_api::{Params, request};
+use takt_wire::takt::query::v1 as proto;
+use tonic::service::Routes;
+
+use crate::fixture::{self, Fixture, Where, serve};
+use crate::queries::escaped;
+use crate::shop;
+
+/// The answer of a frontend, to be compared with another's.
+async fn answers(executor: &Executor) -> Vec<String> {
+    let (context, tenants) = (RequestContext::new(executor), [TenantId::single()]);
+    let (settings, now) = (executor.settings(), UnixNano::from_secs(1000));
+    let mut answers = Vec::new();
+    let long = vec![r#"name = "GET /cart""#; 500].join(" || ");
+    let by_tags = [
+        "tags=service.name%3Dgate",
+        "minDuration=100ms&maxDuration=2s",
+    ];
+    let in_traceql = [
+        "{ }",
+        r#"{ kind = server } >> { } | by(name) | select(resource.service.name)"#,
+        "{ status = error } | order by duration desc",
+        &format!("{{ {long} }}"),
+    ];
+    let in_traceql = in_traceql.map(|query| format!("spss=10&q={}", escaped(query)));
+    for question in by_tags.map(str::to_owned).into_iter().chain(in_traceql) {
+        let params = Params::parse(&question);
+        let asked = request::search::parse(&params, settings, now, Duration::ZERO).unwrap();
+        answers.push(format!(
+            "{:?}",
+            takt_query::search(&context, &tenants, &asked)
+                .await
+                .unwrap()
+                .message
+                .traces
+        ));
+    }
+    for query in [
+        "{ } | rate() by (name)",
+        "{ } | quantile_over_time(duration, .5, .9) by (resource.service.name)",
+        "({ status = error } | sum_over_time(duration)) / ({ } | max_over_time(duration))",
+        "{ } | avg_over_time(duration) | topk(1)",
+        "{ } | compare({ status = error })",
+        "{ } | min_over_time(duration) by (span.http.status_code) > 1ms",
+        "{ } | histogram_over_time(duration) with (exemplars=2)",
+        "{ } | count_over_time() with (sample=0.5)",
+        "{ } | sum_over_time(span.http.status_code) with (extrapolate=true)",
+    ] {
+        let params = Params::parse(&format!("start=60&end=360&step=60&q={}", escaped(query)));
+        let asked = request::metrics::range(&params, settings, now, Duration::ZERO).unwrap();
+        answers.push(format!(
+            "{:?}",
+            takt_query::query_range(&context, &tenants, asked)
+                .await
+                .unwrap()
+                .series
+        ));
+    }
+    for path in [
+        "/api/v2/search/tags?scope=span",
+        "/api/search/tags?start=150&end=1000",
+        "/api/v2/search/tags?q=%7Bstatus%3Derror%7D",
+        "/api/v2/search/tags?limit=1",
+        "/api/v2/search/tag/span.db.system/values",
+        "/api/v2/search/tag/name/values?q=%7Bstatus%3Derror%7D",
+        "/api/search/tag/service.name/values",
+    ] {
+        let listed = fixture::ask_of(&fixture::pages_of(executor), path)
+            .await
+            .json();
+        // What was read for it may be at hand here and not there.
+        let cleared = listed.as_object().unwrap().iter();
+        let cleared = cleared.filter(|(key, _)| *key != "metrics");
+        answers.push(format!("{:?}", cleared.collect::<Vec<_>>()));
+    }
+    answers
+}
+
+/// A querier over the spans of a fixture, at an address of its own until its tasks stop.
+async fn querier(fixture: &Fixture) -> (String, Tasks) {
+    let tasks = Tasks::default();
+    let service = QuerierService::new(fixture.executor.clone()).server();
+    let address = serve(Routes::new(service), &tasks).await;
+    (address, tasks)
+}
+
+async fn stop(tasks: Tasks) {
+    tasks.stop();
+    assert!(tasks.drain(Duration::from_secs(10)).await.is_empty());
+}
+
+#[tokio::test]
+async fn a_querier_elsewhere_finds_the_same() {
+    let fixture = Fixture::open(Settings::default());
+    fixture.fill(&shop(), Where::HalfAndHalf).await;
+    let (address, tasks) = querier(&fixture).await;
+    let away = fixture.another(Settings {
+        queriers: vec![address],
+        ..Settings::default()
+    });
+    assert_eq!(answers(&away).await, answers(&fixture.executor).await);
+    stop(tasks).await;
+
+    // Live spans are asked here, stored ones cannot be: that is said, and nothing is made up.
+    let params = Params::parse("q=%7B%7D&limit=7");
+    let now = UnixNano::from_secs(1000);
+    let asked = request::search::parse(&params, away.settings(), now, Duration::ZERO);
+    let context = RequestContext::new(&away);
+    let failure = takt_query::search(&context, &[TenantId::single()], &asked.unwrap())
+        .await
+        .unwrap_err();
+    assert_eq!(failure.status().as_u16(), 500);
+    assert!(failure.to_string().contains("querier"), "{failure}");
+    fixture.close().await;
+}
+
+/// Works for others, and says that each job took a minute.
+struct Slow(QuerierService);
+
+const MINUTE: u64 = 60_000_000_000;
+
+#[tonic::async_trait]
+impl proto::querier_service_server::QuerierService for Slow {
+    async fn run(
+        &self,
+        request: tonic::Request<proto::RunRequest>,
+    ) -> Result<tonic::Response<proto::RunResponse>, tonic::Status> {
+        let mut answer = self.0.run(request).await?;
+        let cost = answer.get_mut().cost.as_mut().unwrap();
+        assert!(cost.cpu_nanoseconds > 0);
+        cost.cpu_nanoseconds = MINUTE;
+        Ok(answer)
+    }
+}
+
+#[tokio::test]
+async fn time_on_processors_elsewhere_is_paid_by_who_asks() {
+    let fixture = Fixture::open(Settings::default());
+    fixture.fill(&shop(), Where::Blocks).await;
+    let (tasks, slow) = (
+        Tasks::default(),
+        Slow(QuerierService::new(fixture.executor.clone())),
+    );
+    let service = proto::querier_service_server::QuerierServiceServer::new(slow);
+    let away = fixture.another(Settings {
+        queriers: vec![serve(Routes::new(service), &tasks).await],
+        ..Settings::default()
+    });
+    answers(&away).await;
+    assert!(fixture.used("queried_cpu_nanoseconds") > MINUTE);
+    stop(tasks).await;
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn a_broken_block_is_left_out_elsewhere_too() {
+    let fixture = Fixture::open(Settings::default());
+    for request in shop() {
+        fixture.fill(&[request], Where::Blocks).await;
+    }
+    fixture.damage(1, "index");
+    let (address, tasks) = querier(&fixture).await;
+    let away = fixture.another(Settings {
+        queriers: vec![address],
+        ..Settings::default()
+    });
+    assert_eq!(answers(&away).await, answers(&fixture.executor).await);
+    stop(tasks).await;
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn what_runs_here_is_not_run_twice_however_long_it_takes() {
+    let fixture = Fixture::open(Settings {
+        hedge_jobs_at: Duration::from_nanos(1),
+        ..Settings::default()
+    });
+    fixture.fill(&shop(), Where::Blocks).await;
+    answers(&fixture.executor).await;
+    let metrics = fixture.get("/metrics").await.text();
+    assert!(
+        metrics.contains("takt_query_job_hedges_total 0"),
+        "{metrics}"
+    );
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn a_querier_that_is_gone_or_slow_is_gone_around() {
+    let fixture = Fixture::open(Settings::default());
+    fixture.fill(&shop(), Where::Blocks).await;
+    let (address, tasks) = querier(&fixture).await;
+    let gone = "http://127.0.0.1:1".to_owned();
+    let tried_again = fixture.another(Settings {
+        queriers: vec![gone, address.clone()],
+        ..Settings::default()
+    });
+    assert_eq!(
+        answers(&tried_again).await,
+        answers(&fixture.executor).await
+    );
+
+    // Takes connections and says nothing.
+    let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let hedged = fixture.another(Settings {
+        queriers: vec![format!("http://{}", silent.local_addr().unwrap()), address],
+        hedge_jobs_at: Duration::from_millis(20),
+        // Only the second attempt beside the first can help.
+        max_retries: 1,
+        ..Settings::default()
+    });
+    assert_eq!(answers(&hedged).await, answers(&fixture.executor).await);
+    stop(tasks).await;
+    fixture.close().await;
+}

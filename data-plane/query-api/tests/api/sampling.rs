@@ -1,0 +1,247 @@
+//! Results of queries that request a sample, and of tenants whose traces are sampled.
+
+use std::time::Duration;
+
+use serde_json::Value;
+use takt_model::TenantId;
+use takt_query::{QuerierService, Settings};
+use takt_wire::takt::query::v1::querier_service_client::QuerierServiceClient;
+use takt_wire::takt::query::v1::{self as proto, run_request, run_response};
+use tonic::service::Routes;
+
+use crate::essence;
+use crate::fixture::{Fixture, Span, Where, span, stripes_of};
+use crate::sight::escaped;
+
+/// Trace state of a span that policy 2 kept with a probability of one half.
+const KEPT: &str = "takt=at:5;th:8;p:2;v:1,ot=th:8";
+/// Trace state of a span that no policy kept.
+const DROPPED: &str = "takt=at:6;v:1";
+/// Trace state of a span that policy 3 dropped.
+const VETOED: &str = "takt=at:6;p:3;v:1";
+
+pub(crate) fn count_path(query: &str) -> String {
+    format!("/api/metrics/query?start=0&end=1000&q={}", escaped(query))
+}
+
+pub(crate) fn search_path(query: &str) -> String {
+    format!("/api/search?spss=10&q={}", escaped(query))
+}
+
+async fn count(fixture: &Fixture, query: &str) -> Value {
+    fixture.get(&count_path(query)).await.json()
+}
+
+fn is_partial(result: &Value) -> bool {
+    result["status"] == "PARTIAL"
+}
+
+/// A hundred traces of one span, three of which failed.
+fn few_errors() -> Vec<Span> {
+    let each = (1..=100).map(|trace| {
+        let span = span(&trace.to_string(), 1).at(100, 5);
+        match trace % 30 {
+            0 => span.failed("declined"),
+            _ => span,
+        }
+    });
+    each.collect()
+}
+
+#[tokio::test]
+async fn sample_true_is_exact() {
+    for place in [Where::Live, Where::Blocks] {
+        let fixture = Fixture::open(Settings::default());
+        fixture.fill(&[few_errors()], place).await;
+        for (filter, expected) in [("{ status = error }", 3.0), ("{ true }", 100.0)] {
+            let query = format!("{filter} | count_over_time() with (sample=true)");
+            let result = count(&fixture, &query).await;
+            assert_eq!(result["series"][0]["value"], expected, "{result}");
+            assert!(!is_partial(&result), "{result}");
+        }
+        fixture.close().await;
+    }
+}
+
+/// A frontend of an older version sends the hint on, and multiplies the counts by ten.
+#[tokio::test]
+async fn a_querier_still_samples_for_an_older_frontend() {
+    let fixture = Fixture::open(Settings::default());
+    fixture.fill(&[few_errors()], Where::Blocks).await;
+    let service = QuerierService::new(fixture.executor.clone()).server();
+    let address = fixture.serve(Routes::new(service)).await;
+    let request = proto::RunRequest {
+        part: Some(proto::Part {
+            meta: fixture.metas(TenantId::SINGLE).await[0].to_json(),
+            groups: 1,
+            ..proto::Part::default()
+        }),
+        question: Some(run_request::Question::Metrics(proto::MetricsQuestion {
+            query: "{ } | count_over_time() with (sample=true)".to_owned(),
+            end: 1_000_000_000_000,
+            step: 1_000_000_000_000,
+            max_groups: 10,
+            ..proto::MetricsQuestion::default()
+        })),
+    };
+    let mut client = QuerierServiceClient::connect(address).await.unwrap();
+    let response = client.run(request).await.unwrap().into_inner();
+    let Some(run_response::Found::Metrics(found)) = response.found else {
+        panic!("{response:?}");
+    };
+    let sampled = found.accumulated[0].sampling.unwrap().sampled;
+    assert!((3..20).contains(&sampled), "{sampled} of 100");
+    drop(client);
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn a_sample_is_reported_even_if_it_contains_every_trace() {
+    let fixture = Fixture::open(Settings::default());
+    let spans = vec![span("1", 1).at(100, 5)];
+    fixture.fill(&[spans], Where::Live).await;
+    let result = count(&fixture, "{ } | count_over_time() with (sample=0.999)").await;
+    assert!(
+        result["series"][0]["value"].as_f64() > Some(1.0),
+        "{result}"
+    );
+    let message = result["message"].to_string();
+    assert!(is_partial(&result), "{result}");
+    assert!(message.contains("requested sampling"), "{result}");
+    fixture.close().await;
+}
+
+/// Trace 1 is kept in part, trace 2 is dropped, and a drop policy removed a part of trace 3.
+async fn with_split_traces(kept: Where) -> Fixture {
+    let fixture = Fixture::forgetful(Settings::default());
+    fixture.sample(TenantId::SINGLE).await;
+    let root = |trace| span(trace, 1).named("root").of("red").at(100, 500);
+    let child = |trace| span(trace, 2).under(1).named("child").of("red").at(100, 5);
+    let dropped = [
+        root("1").state(DROPPED),
+        root("2").state(DROPPED),
+        root("3").state(VETOED),
+    ];
+    fixture.drop_spans(TenantId::SINGLE, &dropped).await;
+    let children = vec![child("1").state(KEPT), child("3").state(KEPT)];
+    fixture.fill(&[children], kept).await;
+    fixture
+}
+
+/// Returns results that depend on the dropped root of trace 1, after checking that they contain it.
+async fn whole_results(fixture: &Fixture) -> Vec<Value> {
+    let mut results = Vec::new();
+    for path in [
+        count_path("{ } | count_over_time()"),
+        search_path(r#"{ name = "root" }"#),
+        search_path(r#"{ name = "root" } > { name = "child" }"#),
+        "/api/v2/search/tag/name/values".to_owned(),
+    ] {
+        let response = fixture.get(&path).await;
+        assert_eq!((&response.partial, &response.warning), (&None, &None));
+        results.push(essence(&response)["body"].clone());
+    }
+    // Three spans with a weight of two.
+    assert_eq!(results[0]["series"][0]["value"], 6.0, "{}", results[0]);
+    assert!(!is_partial(&results[0]), "{}", results[0]);
+    for search in &results[1..3] {
+        let traces = search["traces"].as_array().unwrap();
+        assert_eq!(traces.len(), 1, "{search}");
+        assert_eq!(traces[0]["traceID"], "1");
+        assert_eq!(traces[0]["serviceStats"]["red"]["spanCount"], 2);
+    }
+    assert!(results[3].to_string().contains("root"), "{}", results[3]);
+    // The margin of error treats the parts of a trace in two blocks as two traces.
+    results[0]["message"].take();
+    results
+}
+
+#[tokio::test]
+async fn a_trace_that_was_sampled_in_two_parts_is_whole_before_and_after_it_is_restored() {
+    let fixture = with_split_traces(Where::Live).await;
+    let live = whole_results(&fixture).await;
+    fixture.store_live(TenantId::SINGLE).await;
+    assert_eq!(whole_results(&fixture).await, live);
+
+    fixture.restore_split_traces();
+    let restored = async {
+        while fixture.metas(TenantId::SINGLE).await.len() < 2 {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    let restored = tokio::time::timeout(Duration::from_secs(30), restored);
+    restored.await.unwrap();
+    assert_eq!(whole_results(&fixture).await, live);
+
+    // Nothing is left to restore, so no query reads the dropped block again.
+    fixture.damage_dropped("data.parquet");
+    assert_eq!(whole_results(&fixture).await, live);
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn a_result_is_partial_if_the_dropped_part_of_a_trace_cannot_be_read() {
+    let fixture = with_split_traces(Where::Blocks).await;
+    fixture.damage_dropped("data.parquet");
+    for _again in 0..2 {
+        let result = count(&fixture, "{ } | count_over_time()").await;
+        assert_eq!(result["series"][0]["value"], 4.0, "{result}");
+        assert!(is_partial(&result), "{result}");
+        let search = fixture.get(&search_path("{ }")).await;
+        assert!(search.partial.unwrap().contains("sampled in two parts"));
+    }
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn a_result_is_partial_if_too_many_traces_were_sampled_in_two_parts() {
+    const MAX_TRACES: u32 = 4096;
+    let fixture = Fixture::forgetful(Settings::default());
+    fixture.sample(TenantId::SINGLE).await;
+    let parts = |id: u8, state: &str| -> Vec<Span> {
+        let part = |trace: u32| span(&trace.to_string(), id).at(100, 5).state(state);
+        (1..=MAX_TRACES + 1).map(part).collect()
+    };
+    let (dropped, kept) = (parts(1, DROPPED), parts(2, KEPT));
+    fixture.drop_spans(TenantId::SINGLE, &dropped).await;
+    fixture.fill(&[kept], Where::Blocks).await;
+    let result = count(&fixture, "{ } | count_over_time()").await;
+    // One trace lacks its dropped span, and each span has a weight of two.
+    let expected = 2.0 * f64::from(2 * MAX_TRACES + 1);
+    assert_eq!(result["series"][0]["value"], expected, "{result}");
+    assert!(is_partial(&result), "{result}");
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn dropped_traces_that_cannot_be_listed_cause_only_a_warning() {
+    let fixture = with_split_traces(Where::Blocks).await;
+    fixture.damage_dropped("meta.json");
+    let search = fixture.get(&search_path("{ }")).await;
+    assert_eq!(search.partial, None);
+    assert!(search.warning.unwrap().contains("not all dropped traces"));
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn stripes_that_are_not_checked_for_dropped_parts_cause_a_warning() {
+    let fixture = with_split_traces(Where::Blocks).await;
+    let maintenance = fixture.maintenance(TenantId::SINGLE, stripes_of(1));
+    maintenance.merge_all_blocks().await;
+    assert_eq!(maintenance.blocks().await.metas[0].groups, 2);
+    let path = search_path("{ }");
+    let search = fixture.start_process(Settings::default()).get(&path).await;
+    assert_eq!((&search.partial, &search.warning), (&None, &None));
+
+    // The check always reads the filter of the newest stripe, and the second filter does not fit.
+    let process = fixture.start_process(Settings {
+        trace_index_bytes: 1,
+        ..Settings::default()
+    });
+    let search = process.get(&path).await;
+    assert_eq!(search.partial, None);
+    let warning = search.warning.unwrap();
+    let reason = "the newest traces exceed a quarter of `query.trace_index_bytes`";
+    assert!(warning.contains(reason), "{warning}");
+    fixture.close().await;
+}

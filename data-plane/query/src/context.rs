@@ -1,0 +1,208 @@
+//! The request context: who is asking, and which data the request reads.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use takt_journal::Topic;
+use takt_kit::Credential;
+use takt_model::TenantId;
+use takt_policy::sight::Sight;
+use takt_store::{Catalogue, Store};
+use takt_traceql::{Filter, Query, Static};
+
+use crate::executor::Executor;
+use crate::failure::Failure;
+use crate::hints::DROPPED;
+use crate::settings::Settings;
+use crate::sight::Seen;
+use crate::work::{Admitted, Memory, RunningQuery, Workers};
+
+/// The state of one request. Every operation of this crate takes it as its first argument.
+#[derive(Debug, Clone)]
+pub struct RequestContext {
+    executor: Executor,
+    /// The caller's label policy. `None` if the caller may see every span.
+    seen: Option<Arc<Seen>>,
+    /// Distinguishes the callers of one tenant, for fair sharing.
+    credential: Option<Credential>,
+    /// Maximum wait for the live store to read the spans that were acknowledged before the request.
+    journal_wait: Duration,
+    dataset: Dataset,
+    cell_scope: CellScope,
+}
+
+/// The traces that a request reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Dataset {
+    Kept,
+    /// The traces that sampling dropped.
+    Dropped,
+}
+
+/// The cells that a request reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CellScope {
+    /// Every cell that has spans of the tenants.
+    All,
+    /// This cell only. Applies to requests from another cell, and to dropped traces.
+    Local,
+}
+
+impl Dataset {
+    pub(crate) fn topic(self) -> Topic {
+        match self {
+            Self::Kept => Topic::SPANS,
+            Self::Dropped => Topic::DROPPED,
+        }
+    }
+}
+
+impl RequestContext {
+    /// Returns a context that reads all kept traces in all cells, without a label policy.
+    #[must_use]
+    pub fn new(executor: &Executor) -> Self {
+        Self {
+            executor: executor.clone(),
+            seen: None,
+            credential: None,
+            journal_wait: executor.settings().journal_wait,
+            dataset: Dataset::Kept,
+            cell_scope: CellScope::All,
+        }
+    }
+
+    /// Sets the caller's label policy and credential.
+    #[must_use]
+    pub fn with_caller(mut self, sight: Option<&Sight>, credential: Option<Credential>) -> Self {
+        self.seen = sight.map(|sight| Arc::new(Seen::new(sight)));
+        self.credential = credential;
+        self
+    }
+
+    #[must_use]
+    pub fn with_cell_scope(self, cell_scope: CellScope) -> Self {
+        Self { cell_scope, ..self }
+    }
+
+    /// Replaces the configured `journal_wait`.
+    #[must_use]
+    pub fn with_journal_wait(mut self, wait: Duration) -> Self {
+        self.journal_wait = wait;
+        self
+    }
+
+    /// Returns a context for the dropped traces of this cell. Returns `None` if they are not stored, or if this context reads them.
+    #[must_use]
+    pub fn dropped(&self) -> Option<Self> {
+        let is_stored = self.executor.shared().parts.dropped.is_some();
+        (is_stored && self.dataset == Dataset::Kept).then(|| Self {
+            dataset: Dataset::Dropped,
+            cell_scope: CellScope::Local,
+            ..self.clone()
+        })
+    }
+
+    /// Returns the context for the traces that `query` selects with its `dropped` hint.
+    pub(crate) fn for_query(&self, query: &Query) -> Self {
+        let wants_dropped = query.hint(DROPPED) == Some(&Static::Bool(true));
+        let dropped = self.dropped().filter(|_| wants_dropped);
+        dropped.unwrap_or_else(|| self.clone())
+    }
+
+    /// Returns a context without the label policy. The code that uses it must apply the policy in another way.
+    pub(crate) fn unrestricted(&self) -> Self {
+        Self {
+            seen: None,
+            ..self.clone()
+        }
+    }
+
+    #[must_use]
+    pub fn executor(&self) -> &Executor {
+        &self.executor
+    }
+
+    #[must_use]
+    pub fn settings(&self) -> &Settings {
+        self.executor.settings()
+    }
+
+    /// Returns the threads for CPU-intensive work.
+    #[must_use]
+    pub fn workers(&self) -> &Workers {
+        &self.executor.shared().workers
+    }
+
+    /// Returns the catalogue of the traces that this context reads.
+    #[must_use]
+    pub fn catalogue(&self) -> &Catalogue {
+        let parts = &self.executor.shared().parts;
+        match (self.dataset, &parts.dropped) {
+            (Dataset::Dropped, Some(dropped)) => &dropped.catalogue,
+            _ => &parts.catalogue,
+        }
+    }
+
+    /// Returns the store of the traces that this context reads.
+    #[must_use]
+    pub fn store(&self) -> &Store {
+        self.catalogue().store()
+    }
+
+    pub(crate) fn dataset(&self) -> Dataset {
+        self.dataset
+    }
+
+    pub(crate) fn cell_scope(&self) -> CellScope {
+        self.cell_scope
+    }
+
+    pub(crate) fn journal_wait(&self) -> Duration {
+        self.journal_wait
+    }
+
+    pub(crate) fn seen(&self) -> Option<&Seen> {
+        self.seen.as_deref()
+    }
+
+    /// Whether the caller may see every span of `tenants`.
+    #[must_use]
+    pub fn sees_all(&self, tenants: &[TenantId]) -> bool {
+        let is_whole = |seen: &Seen| tenants.iter().all(|tenant| seen.is_whole(tenant));
+        self.seen().is_none_or(is_whole)
+    }
+
+    /// Returns the label policy for `tenants` as a filter on single spans, if it can be written as one.
+    pub(crate) fn condition(&self, tenants: &[TenantId]) -> Option<Filter> {
+        self.seen()?.condition(tenants)
+    }
+
+    /// Counts a query of `tenant` as running until the result is dropped.
+    ///
+    /// # Errors
+    /// When the tenant or the caller already runs too many queries.
+    pub fn admit(&self, tenant: &TenantId) -> Result<Admitted, Failure> {
+        let admission = &self.executor.shared().admission;
+        admission.enter(tenant, self.credential)
+    }
+
+    /// Starts to account for a query's memory and CPU time. The memory counts toward the first tenant.
+    #[must_use]
+    pub fn begin(&self, tenants: &[TenantId]) -> RunningQuery {
+        let tenant = tenants.first().cloned().unwrap_or_else(TenantId::single);
+        RunningQuery::new(self.memory(tenant), self.executor.bill(tenants))
+    }
+
+    /// Like [`begin`](Self::begin), but for a part of a query that is billed elsewhere.
+    pub(crate) fn begin_part(&self, tenant: &TenantId) -> RunningQuery {
+        RunningQuery::new(self.memory(tenant.clone()), None)
+    }
+
+    fn memory(&self, tenant: TenantId) -> Memory {
+        let all = &self.executor.shared().memory;
+        let used = i64::try_from(all.used()).unwrap_or(i64::MAX);
+        self.executor.metrics().memory.set(used);
+        let max_bytes = self.settings().query_memory_bytes;
+        Memory::new(all, tenant, self.credential, max_bytes)
+    }
+}

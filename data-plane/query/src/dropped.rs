@@ -1,0 +1,130 @@
+//! Reads the traces that sampling dropped. `takt-sampling-ops` explains and restores them.
+
+pub(crate) mod overlap;
+pub(crate) mod pending;
+pub(crate) mod restore_reason;
+
+use std::collections::HashSet;
+
+use takt_model::{TenantId, TraceId};
+use takt_policy::trace_state::{Back, Told};
+use takt_trace::{Projection, SpanColumns, reorder};
+
+pub(crate) use pending::Settled;
+
+use crate::context::RequestContext;
+use crate::failure::Failure;
+use crate::request::{TraceById, Window};
+use crate::sources::list_sources;
+use crate::trace_by_id::read_fragments;
+
+/// The reason why a trace is partial if one part was kept and another dropped.
+pub const SPLIT: &str = "this trace was sampled in two parts and one part was dropped. Takt will restore the dropped part if it retains dropped traces and no drop policy matched that part";
+const REVIVING: &str = "sampling dropped this trace at first, but then a late span matched a policy that keeps it; its earlier spans are still being restored";
+/// The reason why a trace is partial if its dropped part was not stored.
+pub const GONE: &str = "the earlier spans of this trace were dropped and cannot be restored, because dropped traces are not retained (`sampling.dropped_retention`)";
+
+/// The spans of one trace, without duplicates.
+#[derive(Debug)]
+pub struct TraceSpans {
+    pub spans: Option<SpanColumns>,
+    /// Reasons why spans may be missing.
+    pub missing: Vec<String>,
+    /// Whether the sampler still has other spans of the trace.
+    pub is_held_back: bool,
+}
+
+impl TraceSpans {
+    /// Returns the spans if none can be missing.
+    ///
+    /// # Errors
+    /// When a source could not be read.
+    pub fn complete(self) -> Result<Option<SpanColumns>, Failure> {
+        match self.missing.is_empty() {
+            true => Ok(self.spans),
+            false => Err(Failure::Unreadable(self.missing.join("; "))),
+        }
+    }
+}
+
+/// Returns the reason why a kept trace is partial, if it has dropped spans that are not among `kept`.
+pub async fn dropped_part_notice(
+    context: &RequestContext,
+    tenant: &TenantId,
+    id: TraceId,
+    kept: &[&SpanColumns],
+) -> Option<String> {
+    let (view, dropped) = (context.executor().view(), context.dropped()?);
+    let is_revived = || {
+        let mut decisions = kept
+            .iter()
+            .filter_map(|part| Some(recorded_decisions(part, part.traces.find(id)?)))
+            .flatten();
+        decisions.any(|told| told.back == Some(Back::Revived))
+    };
+    // That stays true when the tenant's last policy has gone.
+    if view.limits(tenant).dropped_retention.is_zero() && is_revived() {
+        return Some(GONE.to_owned());
+    }
+    if !view.sampling.weighs(tenant) {
+        return None;
+    }
+    let spans = match Box::pin(read_trace(&dropped, tenant, id, &Projection::All)).await {
+        Ok(read) => read.spans?,
+        Err(error) => {
+            return Some(format!(
+                "cannot determine whether sampling dropped spans of this trace: {error}"
+            ));
+        }
+    };
+    // Zipkin's clients and servers share an id.
+    let known = kept
+        .iter()
+        .flat_map(|part| part.span_id.iter().zip(&part.kind));
+    let known: HashSet<_> = known.collect();
+    let mut dropped = spans.span_id.iter().zip(&spans.kind);
+    let lacks = dropped.any(|span| !known.contains(&span));
+    lacks.then(|| if is_revived() { REVIVING } else { SPLIT }.to_owned())
+}
+
+/// Reads a trace from the dataset of `context`, in this cell only.
+///
+/// # Errors
+/// When no block can be read, or the query runs out of memory.
+pub async fn read_trace(
+    context: &RequestContext,
+    tenant: &TenantId,
+    id: TraceId,
+    projection: &Projection,
+) -> Result<TraceSpans, Failure> {
+    let request = TraceById {
+        id,
+        window: Window::Everything,
+    };
+    let tenants = std::slice::from_ref(tenant);
+    let window = request.window.range();
+    let (sources, running) = list_sources(context, tenants, window, Some(id)).await?;
+    let (fragments, _) =
+        read_fragments(context, &request, &sources, projection, running.handle()).await?;
+    let parts = fragments.iter().filter_map(|part| {
+        let trace = part.columns.traces.find(id)?;
+        Some(reorder::select(&part.columns, &[trace]))
+    });
+    let spans = parts.reduce(|mut all, part| {
+        reorder::append(&mut all, &part);
+        all
+    });
+    Ok(TraceSpans {
+        missing: running.missing()?,
+        is_held_back: sources.trace.is_held_back,
+        spans: spans.map(reorder::each_once),
+    })
+}
+
+/// Returns the decision that the sampler recorded in each span of a trace.
+pub fn recorded_decisions(columns: &SpanColumns, trace: u32) -> impl Iterator<Item = Told> {
+    let codes = columns
+        .rows_of(trace)
+        .filter_map(|row| columns.trace_state.get(row));
+    codes.filter_map(|code| Told::of(columns.trace_states.text(code)))
+}

@@ -1,0 +1,239 @@
+//! The long-lived query service: the caches, workers and limits that all requests share.
+
+use std::sync::Arc;
+
+use takt_cells::Cells;
+use takt_follower::{View, ViewHandle};
+use takt_kit::{Clock, Shares};
+use takt_meter::{Dimension, Meter};
+use takt_model::{Limits, TenantId, UnixNano};
+use takt_peers::Peers;
+use takt_recent::{ReadPlacement, Rejections};
+use takt_store::Catalogue;
+
+use crate::bill::Bill;
+use crate::dropped::Settled;
+use crate::failure::{Failure, Invalid};
+use crate::metrics::Metrics;
+use crate::remote::Querier;
+use crate::run::Dispatch;
+use crate::settings::Settings;
+use crate::sight::SeenBlocks;
+use crate::slowest::SlowQuery;
+use crate::trace_index::TraceIndexes;
+use crate::work::{Admission, Workers};
+
+/// Concurrent trace lookups per worker for callers with a label policy. The number is low enough that each lookup ends long before
+/// [`not_found_after`](crate::settings::TraceById).
+const LOOKUPS_PER_WORKER: usize = 4;
+
+/// The dependencies of an [`Executor`].
+#[derive(Debug)]
+pub struct Parts {
+    pub settings: Settings,
+    /// Locates the spans that are not yet in blocks.
+    pub placement: Arc<dyn ReadPlacement>,
+    /// Lists the blocks of kept traces.
+    pub catalogue: Catalogue,
+    /// `None` if dropped traces are not stored.
+    pub dropped: Option<Dropped>,
+    pub cells: Cells,
+    pub view: ViewHandle,
+    pub clock: Arc<dyn Clock>,
+    pub metrics: Metrics,
+}
+
+/// The records of spans that were not kept.
+#[derive(Debug, Clone)]
+pub struct Dropped {
+    /// Lists the blocks of traces that sampling dropped.
+    pub catalogue: Catalogue,
+    /// The spans that the distributor rejected.
+    pub rejections: Rejections,
+}
+
+/// The query service of a process. Clones share all state. Each request uses it through a [`RequestContext`](crate::RequestContext).
+#[derive(Debug, Clone)]
+pub struct Executor(Arc<Shared>);
+
+#[derive(Debug)]
+pub(crate) struct Shared {
+    pub(crate) parts: Parts,
+    pub(crate) workers: Workers,
+    /// Limits the concurrent trace lookups of callers with a label policy.
+    pub(crate) lookups: Workers,
+    pub(crate) admission: Admission,
+    /// The memory budget of all queries.
+    pub(crate) memory: Shares,
+    pub(crate) dispatch: Dispatch,
+    pub(crate) trace_indexes: TraceIndexes,
+    pub(crate) seen_blocks: SeenBlocks,
+    pub(crate) settled: Settled,
+}
+
+impl Executor {
+    /// # Errors
+    /// When the address of a querier is invalid.
+    pub fn new(parts: Parts) -> Result<Self, String> {
+        let (settings, metrics) = (&parts.settings, &parts.metrics);
+        let (token, timeout) = (settings.querier_token.as_ref(), settings.querier_timeout);
+        let queriers = settings.queriers.iter();
+        let queriers = queriers
+            .map(|address| Querier::at(address, token, timeout))
+            .collect::<Result<_, _>>()?;
+        let reserved_bytes = match settings.multitenancy_enabled {
+            true => settings.memory_bytes / 4,
+            false => 0,
+        };
+        Ok(Self(Arc::new(Shared {
+            workers: Workers::new(settings.workers),
+            lookups: Workers::new(settings.workers * LOOKUPS_PER_WORKER),
+            admission: Admission::new(settings.max_outstanding_per_tenant, metrics.clone()),
+            memory: Shares::new(settings.memory_bytes, reserved_bytes),
+            dispatch: Dispatch::new(settings, queriers, metrics.clone()),
+            trace_indexes: TraceIndexes::new(settings.trace_index_bytes),
+            seen_blocks: SeenBlocks::new(settings.seen_bytes),
+            settled: Settled::default(),
+            parts,
+        })))
+    }
+
+    #[must_use]
+    pub fn settings(&self) -> &Settings {
+        &self.0.parts.settings
+    }
+
+    #[must_use]
+    pub fn clock(&self) -> &dyn Clock {
+        &*self.0.parts.clock
+    }
+
+    #[must_use]
+    pub fn now(&self) -> UnixNano {
+        self.clock().now()
+    }
+
+    /// Returns the current settings of all tenants.
+    #[must_use]
+    pub fn view(&self) -> Arc<View> {
+        self.0.parts.view.load()
+    }
+
+    #[must_use]
+    pub fn metrics(&self) -> &Metrics {
+        &self.0.parts.metrics
+    }
+
+    /// Returns the other processes of the cluster, or `None` for a single process.
+    #[must_use]
+    pub fn peers(&self) -> Option<&Peers> {
+        self.placement().peers()
+    }
+
+    pub(crate) fn shared(&self) -> &Shared {
+        &self.0
+    }
+
+    pub(crate) fn placement(&self) -> &dyn ReadPlacement {
+        &*self.0.parts.placement
+    }
+
+    pub(crate) fn cells(&self) -> &Cells {
+        &self.0.parts.cells
+    }
+
+    pub(crate) fn rejections(&self) -> Option<&Rejections> {
+        Some(&self.0.parts.dropped.as_ref()?.rejections)
+    }
+
+    /// Returns the slowest recent queries, the slowest first.
+    #[must_use]
+    pub fn slow_queries(&self) -> Vec<SlowQuery> {
+        self.metrics().slowest.list()
+    }
+
+    /// Returns the limits of a query over `tenants`: the strictest value of each limit.
+    #[must_use]
+    pub fn limits(&self, tenants: &[TenantId]) -> Limits {
+        let view = self.view();
+        let mut all = tenants.iter().map(|tenant| view.limits(tenant));
+        let mut strictest = all
+            .next()
+            .map_or_else(Limits::default, |first| (**first).clone());
+        for limits in all {
+            strictest.max_bytes_per_trace.0 = stricter(
+                strictest.max_bytes_per_trace.0,
+                limits.max_bytes_per_trace.0,
+            );
+            strictest.max_bytes_per_query.0 = stricter(
+                strictest.max_bytes_per_query.0,
+                limits.max_bytes_per_query.0,
+            );
+            strictest.max_metrics_duration =
+                stricter(strictest.max_metrics_duration, limits.max_metrics_duration);
+            strictest.max_search_duration =
+                stricter(strictest.max_search_duration, limits.max_search_duration);
+            strictest.max_bytes_per_tag_values_query = strictest
+                .max_bytes_per_tag_values_query
+                .min(limits.max_bytes_per_tag_values_query);
+            strictest.left_pad_trace_ids |= limits.left_pad_trace_ids;
+        }
+        strictest
+    }
+
+    /// Checks that all spans of `tenants` are in this cell. Each cell samples separately, so sampling results cover one cell only.
+    ///
+    /// # Errors
+    /// When a tenant has spans in another cell.
+    pub fn ensure_local(&self, tenants: &[TenantId]) -> Result<(), Failure> {
+        match self.cells().reads(tenants)?.elsewhere.first() {
+            Some((cell, _)) => Err(Invalid::rule(format!(
+                "the tenant has spans in cell `{}`, which does its own sampling; send the request to that cell",
+                cell.name()
+            ))
+            .into()),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the cost attribution of ingested bytes, in the Prometheus text format.
+    #[must_use]
+    pub fn usage_costs(&self) -> String {
+        let meter = self.meter();
+        meter.map_or_else(String::new, |meter| meter.costs(self.now()))
+    }
+
+    /// Records the bytes that a query has read.
+    pub(crate) fn inspected(&self, tenants: &[TenantId], bytes: u64) {
+        self.metrics().bytes_inspected.inc_by(bytes);
+        if let Some(bill) = self.bill(tenants) {
+            bill.add(Dimension::QueriedBytes, bytes);
+        }
+    }
+
+    /// Returns `None` if this process does not meter usage.
+    pub(crate) fn bill(&self, tenants: &[TenantId]) -> Option<Bill> {
+        let parts = &self.0.parts;
+        Some(Bill {
+            meter: self.meter()?,
+            view: parts.view.clone(),
+            clock: Arc::clone(&parts.clock),
+            tenants: tenants.to_vec(),
+        })
+    }
+
+    /// Returns this process's usage meter, if it has one.
+    #[must_use]
+    pub fn meter(&self) -> Option<Meter> {
+        self.placement().meter()
+    }
+}
+
+/// Returns the lower of two limits, where zero means no limit.
+fn stricter<T: Ord + Default>(a: T, b: T) -> T {
+    match (a == T::default(), b == T::default()) {
+        (true, _) => b,
+        (_, true) => a,
+        (false, false) => a.min(b),
+    }
+}

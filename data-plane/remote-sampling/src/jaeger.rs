@@ -1,0 +1,83 @@
+//! Jaeger's remote sampling protocol, over gRPC and HTTP.
+
+use axum::extract::{Query, State};
+use axum::response::Response;
+use http::HeaderMap;
+use serde_json::json;
+use takt_policy::head::Strategy;
+use takt_policy::sampling::Share;
+use takt_wire::jaeger::api_v2::sampling_manager_server::SamplingManager;
+use takt_wire::jaeger::api_v2::{
+    OperationSamplingStrategy, PerOperationSamplingStrategies, ProbabilisticSamplingStrategy,
+    RateLimitingSamplingStrategy, SamplingStrategyParameters, SamplingStrategyResponse,
+    SamplingStrategyType,
+};
+
+use crate::{Error, RemoteSampling};
+
+#[tonic::async_trait]
+impl SamplingManager for RemoteSampling {
+    async fn get_sampling_strategy(
+        &self,
+        request: tonic::Request<SamplingStrategyParameters>,
+    ) -> Result<tonic::Response<SamplingStrategyResponse>, tonic::Status> {
+        let policies = self.policies(request.metadata().as_ref());
+        let policies = policies.map_err(|it| tonic::Status::new(it.code.grpc(), it.message))?;
+        let strategy = policies.strategy(Some(&request.get_ref().service_name), self.clock.now());
+        Ok(tonic::Response::new(for_jaeger(strategy)))
+    }
+}
+
+pub(crate) async fn strategy(
+    State(sampling): State<RemoteSampling>,
+    Query(params): Query<Vec<(String, String)>>,
+    headers: HeaderMap,
+) -> Response {
+    sampling.respond(&headers, |policies| {
+        let service = params.iter().find(|(name, _)| name == "service");
+        let Some((_, service)) = service.filter(|(_, value)| !value.is_empty()) else {
+            let message = "the `service` parameter is required: add `?service=NAME`";
+            return Err(Error::invalid(message));
+        };
+        let strategy = policies.strategy(Some(service.as_str()), sampling.clock.now());
+        Ok(json!(for_jaeger(strategy)))
+    })
+}
+
+/// Converts a strategy. Jaeger's SDKs use one rate for all operations. It is set to the highest, because spans that an SDK drops are lost.
+fn for_jaeger(Strategy { rest, operations }: Strategy) -> SamplingStrategyResponse {
+    let rates = operations.values().map(|quota| quota.per_second);
+    let (share, per_second) = (rest.share, rates.fold(rest.per_second, u64::max));
+    // Older SDKs read it into 16 bits.
+    let per_second = i16::try_from(per_second).unwrap_or(i16::MAX);
+    if share == Share::NONE && per_second > 0 && operations.is_empty() {
+        return SamplingStrategyResponse {
+            strategy_type: SamplingStrategyType::RateLimiting.into(),
+            rate_limiting_sampling: Some(RateLimitingSamplingStrategy {
+                max_traces_per_second: per_second.into(),
+            }),
+            ..SamplingStrategyResponse::default()
+        };
+    }
+    let probabilistic = |share: Share| {
+        Some(ProbabilisticSamplingStrategy {
+            sampling_rate: share.of_one(),
+        })
+    };
+    let is_plain = per_second == 0 && operations.is_empty();
+    let operations = operations
+        .into_iter()
+        .map(|(operation, quota)| OperationSamplingStrategy {
+            operation,
+            probabilistic_sampling: probabilistic(quota.share),
+        });
+    SamplingStrategyResponse {
+        probabilistic_sampling: probabilistic(share),
+        operation_sampling: (!is_plain).then(|| PerOperationSamplingStrategies {
+            default_sampling_probability: share.of_one(),
+            default_lower_bound_traces_per_second: per_second.into(),
+            per_operation_strategies: operations.collect(),
+        }),
+        ..SamplingStrategyResponse::default()
+    }
+}

@@ -1,0 +1,138 @@
+//! Serves head sampling policies to SDKs, by the remote sampling protocols of Jaeger and X-Ray.
+//!
+//! The handlers read only the tenant's settings. They do not count as queries.
+
+mod jaeger;
+mod xray;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::{get, post};
+use axum::{Json, Router};
+use http::HeaderMap;
+use serde_json::Value;
+use takt_follower::{View, ViewHandle};
+use takt_kit::{Clock, Code};
+use takt_model::TenantId;
+use takt_policy::head::Head;
+use takt_wire::jaeger::api_v2::sampling_manager_server::SamplingManagerServer;
+
+const TENANT_HEADER: &str = "x-scope-orgid";
+
+/// The remote sampling service.
+#[derive(Debug, Clone)]
+pub struct RemoteSampling {
+    pub view: ViewHandle,
+    pub clock: Arc<dyn Clock>,
+    /// Whether a request must name its tenant.
+    pub multitenancy_enabled: bool,
+}
+
+#[derive(Debug)]
+struct Error {
+    code: Code,
+    message: String,
+}
+
+impl Error {
+    fn new(code: Code, message: impl Into<String>) -> Self {
+        let message = message.into();
+        Self { code, message }
+    }
+
+    fn invalid(message: impl Into<String>) -> Self {
+        Self::new(Code::Invalid, message)
+    }
+}
+
+impl RemoteSampling {
+    /// Returns the gRPC service `jaeger.api_v2.SamplingManager`.
+    #[must_use]
+    pub fn server(self) -> SamplingManagerServer<Self> {
+        SamplingManagerServer::new(self)
+    }
+
+    /// Returns the HTTP routes.
+    pub fn router(self) -> Router {
+        Router::new()
+            .route("/sampling", get(jaeger::strategy))
+            .route("/api/sampling", get(jaeger::strategy))
+            .route("/GetSamplingRules", post(xray::rules))
+            .route("/SamplingTargets", post(xray::targets))
+            .with_state(self)
+    }
+
+    /// Returns the head sampling policies of the request's tenant.
+    fn policies(&self, headers: &HeaderMap) -> Result<Arc<Head>, Error> {
+        let view = self.view.load();
+        let tenant = match self.multitenancy_enabled {
+            true => named_tenant(headers, &view)?,
+            false => TenantId::single(),
+        };
+        Ok(view.sampling.head(&tenant).cloned().unwrap_or_default())
+    }
+
+    /// Responds with the JSON that `render` makes of the tenant's policies, or with an error as plain text.
+    fn respond(
+        &self,
+        headers: &HeaderMap,
+        render: impl FnOnce(&Head) -> Result<Value, Error>,
+    ) -> Response {
+        match self.policies(headers).and_then(|head| render(&head)) {
+            Ok(document) => Json(document).into_response(),
+            Err(error) => (error.code.http(), error.message).into_response(),
+        }
+    }
+}
+
+/// Returns the tenant in `X-Scope-OrgID`. The header has the same syntax as for queries, but must name exactly one tenant.
+fn named_tenant(headers: &HeaderMap, view: &View) -> Result<TenantId, Error> {
+    let header = headers.get(TENANT_HEADER).and_then(|it| it.to_str().ok());
+    let names = header.unwrap_or_default().split('|');
+    let tenants = names.filter(|name| !name.is_empty()).map(TenantId::new);
+    let mut tenants = tenants
+        .collect::<Result<BTreeSet<_>, _>>()
+        .map_err(|error| Error::invalid(error.to_string()))?;
+    for tenant in &tenants {
+        let admitted = view.admit(tenant);
+        admitted.map_err(|reject| Error::new(reject.code, reject.message))?;
+    }
+    match tenants.pop_first() {
+        None => Err(Error::new(Code::Unauthenticated, "no org id")),
+        Some(tenant) if tenants.is_empty() => Ok(tenant),
+        Some(_) => Err(Error::invalid(
+            "this endpoint accepts only one tenant per request",
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use takt_follower::UnknownTenants;
+
+    use super::*;
+
+    fn tenant_of(header: &str, view: &View) -> Result<String, Code> {
+        let mut headers = HeaderMap::new();
+        headers.insert(TENANT_HEADER, header.parse().unwrap());
+        let tenant = named_tenant(&headers, view);
+        tenant.map(|it| it.to_string()).map_err(|error| error.code)
+    }
+
+    #[test]
+    fn a_request_must_name_exactly_one_admitted_tenant() {
+        let view = View::default();
+        assert_eq!(tenant_of("a", &view), Ok("a".to_owned()));
+        assert_eq!(tenant_of("a|a", &view), Ok("a".to_owned()));
+        assert_eq!(tenant_of("", &view), Err(Code::Unauthenticated));
+        assert_eq!(tenant_of("a|b", &view), Err(Code::Invalid));
+        assert_eq!(tenant_of("a/b", &view), Err(Code::Invalid));
+        let strict = View {
+            unknown: UnknownTenants::Refuse,
+            ..View::default()
+        };
+        assert_eq!(tenant_of("a", &strict), Err(Code::Denied));
+    }
+}

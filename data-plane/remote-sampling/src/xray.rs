@@ -1,0 +1,206 @@
+//! X-Ray's `GetSamplingRules` and `GetSamplingTargets`.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use axum::body::Bytes;
+use axum::extract::State;
+use axum::response::Response;
+use http::HeaderMap;
+use serde::Deserialize;
+use serde_json::json;
+use takt_policy::head::{Quota, Strategy};
+
+use crate::{Error, RemoteSampling};
+
+/// Name of the rule for all services that have no rule of their own.
+const DEFAULT_RULE: &str = "Default";
+/// Prefix of the names of a service's rules.
+const RULE_OF: &str = "service:";
+/// Separates the service from the operation in the name of a rule.
+const OF_OPERATION: &str = " operation:";
+/// Each rule needs its own priority, and this is the highest number that X-Ray allows.
+const MOST_RULES: usize = 10_000;
+/// Seconds between the polls of an SDK.
+const ASK_AGAIN: u64 = 10;
+/// Seconds for which an SDK may use a quota without a new response.
+const QUOTA_LASTS: u64 = 300;
+/// Maximum number of rules in one request.
+const MOST_TARGETS: usize = 1000;
+
+/// Returns one rule for each operation of a service, and one for its other spans. An SDK uses the first rule that matches.
+pub(crate) async fn rules(State(sampling): State<RemoteSampling>, headers: HeaderMap) -> Response {
+    sampling.respond(&headers, |head| {
+        let mut records = Vec::new();
+        for service in head.services().into_iter().map(Some).chain([None]) {
+            let strategy = head.strategy(service, sampling.clock.now());
+            let name =
+                service.map_or_else(|| DEFAULT_RULE.to_owned(), |it| format!("{RULE_OF}{it}"));
+            let routes = routes(&strategy)
+                .into_iter()
+                .map(|it| (format!("{name}{OF_OPERATION}{}", it.name), it));
+            let rest = Route {
+                name: String::new(),
+                method: "*",
+                path: "*".to_owned(),
+                quota: strategy.rest,
+            };
+            for (
+                name,
+                Route {
+                    method,
+                    path,
+                    quota,
+                    ..
+                },
+            ) in routes.chain([(name.clone(), rest)])
+            {
+                let priority = if name == DEFAULT_RULE {
+                    MOST_RULES
+                } else {
+                    records.len() + 1
+                };
+                records.push(json!({ "CreatedAt": 0, "ModifiedAt": 0, "SamplingRule": {
+                    "RuleName": name, "RuleARN": name, "Version": 1, "Priority": priority,
+                    "ServiceName": service.unwrap_or("*"), "HTTPMethod": method, "URLPath": path,
+                    "FixedRate": quota.share.of_one(), "ReservoirSize": reservoir(quota),
+                    "ServiceType": "*", "Host": "*", "ResourceARN": "*", "Attributes": {},
+                } }));
+            }
+            if records.len() > MOST_RULES {
+                return Err(Error::invalid(format!(
+                    "the SDK sampling policies expand to more than {MOST_RULES} X-Ray rules; add a service name to each policy that names an operation"
+                )));
+            }
+        }
+        Ok(json!({ "SamplingRuleRecords": records }))
+    })
+}
+
+/// X-Ray's SDKs know methods and paths, and no names of spans: `GET /cart/{id}` is `GET` and `/cart/*`.
+struct Route<'a> {
+    name: String,
+    method: &'a str,
+    path: String,
+    quota: Quota,
+}
+
+/// The deepest first. A `*` matches slashes too, so before those with one stands a route that takes all longer paths.
+fn routes(strategy: &Strategy) -> Vec<Route<'_>> {
+    let named = strategy.operations.iter().filter_map(|(name, quota)| {
+        let (method, route) = name.split_once(' ').unwrap_or(("*", name));
+        let is_method = method == "*" || method.bytes().all(|it| it.is_ascii_uppercase());
+        let parts = route.strip_prefix('/').filter(|_| is_method)?.split('/');
+        let is_variable = |part: &str| part.starts_with(':') || part.contains(['{', '<']);
+        let path = parts.flat_map(|part| ["/", if is_variable(part) { "*" } else { part }]);
+        Some(Route {
+            name: name.clone(),
+            method,
+            path: path.collect(),
+            quota: *quota,
+        })
+    });
+    let mut routes: Vec<_> = named.collect();
+    let count = |route: &Route<'_>, sign| route.path.matches(sign).count();
+    routes.sort_by_key(|route| (count(route, '*'), route.method == "*"));
+    let open = routes.iter().filter(|route| route.path.contains('*'));
+    let longer: BTreeSet<_> = open.map(|route| count(route, '/') + 1).collect();
+    routes.extend(longer.into_iter().map(|depth| Route {
+        name: format!("(others of {depth} parts or more)"),
+        method: "*",
+        path: "/*".repeat(depth),
+        quota: strategy.rest,
+    }));
+    routes.sort_by_key(|route| Reverse(count(route, '/')));
+    routes
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Report {
+    sampling_statistics_documents: Vec<Statistics>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Statistics {
+    rule_name: String,
+}
+
+pub(crate) async fn targets(
+    State(sampling): State<RemoteSampling>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Response {
+    sampling.respond(&headers, |head| {
+        let report = serde_json::from_slice::<Report>(&body);
+        let report = report.map_err(|error| {
+            Error::invalid(format!(
+                "the body is not a valid `GetSamplingTargets` request: {error}"
+            ))
+        })?;
+        let (asked, now) = (report.sampling_statistics_documents, sampling.clock.now());
+        if asked.len() > MOST_TARGETS {
+            return Err(Error::invalid(format!(
+                "a request can contain at most {MOST_TARGETS} rules"
+            )));
+        }
+        let mut strategies = BTreeMap::new();
+        let targets = asked.iter().map(|Statistics { rule_name }| {
+            let (service, operation) = rule_name.split_once(OF_OPERATION).unwrap_or((rule_name, ""));
+            let strategy = strategies.entry(service).or_insert_with(|| head.strategy(service.strip_prefix(RULE_OF), now));
+            let quota = *strategy.operations.get(operation).unwrap_or(&strategy.rest);
+            json!({
+                "RuleName": rule_name, "FixedRate": quota.share.of_one(), "Interval": ASK_AGAIN,
+                "ReservoirQuota": reservoir(quota), "ReservoirQuotaTTL": now.as_secs() + QUOTA_LASTS,
+            })
+        });
+        Ok(
+            json!({ "SamplingTargetDocuments": targets.collect::<Vec<_>>(), "LastRuleModification": 0, "UnprocessedStatistics": [] }),
+        )
+    })
+}
+
+fn reservoir(quota: Quota) -> i32 {
+    i32::try_from(quota.per_second).unwrap_or(i32::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use takt_policy::sampling::Share;
+
+    use super::*;
+
+    #[test]
+    fn of_routes_that_overlap_the_narrower_stands_first() {
+        let quota = Quota {
+            share: Share::NONE,
+            per_second: 1,
+        };
+        let names = [
+            "/cart/{id}",
+            "GET /cart/{id}",
+            "GET /cart/all",
+            "GET /cart",
+            "work",
+        ];
+        let strategy = Strategy {
+            rest: quota,
+            operations: names.map(|name| (name.to_owned(), quota)).into(),
+        };
+        let routes = routes(&strategy).into_iter();
+        let routes: Vec<_> = routes
+            .map(|it| format!("{} {}", it.method, it.path))
+            .collect();
+        assert_eq!(
+            routes,
+            [
+                "* /*/*/*",
+                "GET /cart/all",
+                "GET /cart/*",
+                "* /cart/*",
+                "GET /cart"
+            ]
+        );
+    }
+}

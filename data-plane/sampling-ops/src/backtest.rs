@@ -1,0 +1,412 @@
+//! Evaluates policy sets on past traces, both kept and dropped (ADR 71).
+//!
+//! Traces are read oldest first and decided along the way, so only a few minutes of them are in memory.
+
+mod slices;
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{FutureExt as _, TryStreamExt as _};
+use takt_block::Meta;
+use takt_live::Segment;
+use takt_model::{TenantId, TimeRange, TraceId, UnixNano};
+use takt_policy::trace_state::{self, Told};
+use takt_query::scan::{list_sources, list_stripes, recorded_decisions};
+use takt_query::work::{Lease, QueryHandle, in_order};
+use takt_query::{Executor, Failure, Invalid, RequestContext};
+use takt_sampling::{Backtest, Outcome, Policies};
+use takt_trace::{Projection, SpanColumns};
+use takt_wire::takt::admin::v1::TraceCounts;
+
+use slices::{Extent, Slice, slices};
+
+/// Number of spans that a backtest reads by default.
+pub const DEFAULT_BACKTEST_SPANS: u64 = 4_000_000;
+/// So long after its beginning a trace may have spans in blocks that are still to be read; less where more than so many bytes wait for that.
+const WAIT: Duration = Duration::from_mins(5);
+const SHORT_WAIT: Duration = Duration::from_secs(15);
+const WAITING_BYTES: usize = 32 << 20;
+/// Dropped traces outlast their retention by at least the time that a backtest takes to begin.
+const GRACE: Duration = Duration::from_mins(1);
+const OPENED_AT_ONCE: usize = 8;
+
+/// What is alike in traces that are counted together.
+#[derive(Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Class {
+    has_error: bool,
+    /// Service and name of the root.
+    pub(crate) kind: (String, String),
+    /// One for each set.
+    pub(crate) outcomes: Vec<Outcome>,
+    slice: usize,
+}
+
+#[derive(Debug, Default, Clone, Copy)]
+struct Sum {
+    traces: u64,
+    spans: u64,
+    bytes: u64,
+}
+
+/// The outcomes of all traces, counted by class.
+#[derive(Debug)]
+pub(crate) struct BacktestResult {
+    classes: HashMap<Class, Sum>,
+    /// For how many a trace of each slice stands.
+    weights: Vec<f64>,
+    /// Which part of the spans was looked at.
+    pub(crate) share: f64,
+    /// Traces that were left out: what was dropped beside them is gone.
+    pub(crate) stale: u64,
+}
+
+#[derive(Debug)]
+struct BacktestRun {
+    backtests: Vec<Backtest>,
+    slices: Vec<Slice>,
+    /// What was decided before then is here only if it was kept.
+    whole_since: UnixNano,
+    stale: u64,
+    waiting: HashMap<TraceId, (Class, Sum)>,
+    classes: HashMap<Class, Sum>,
+    /// What the two have beyond their tables.
+    heap: usize,
+}
+
+/// A live segment or a stripe, with the context that reads it.
+struct Piece<'a> {
+    extent: Extent,
+    place: &'a RequestContext,
+    spans: Spans<'a>,
+}
+
+enum Spans<'a> {
+    Live(&'a Segment),
+    Stored(&'a Meta),
+}
+
+/// Evaluates `sets` on the traces that started in `window`: on all of them, or on about `most_spans` spans in slices of the window.
+/// `tell` turns the result into a report, on a worker thread.
+///
+/// # Errors
+/// When some traces are not available in this cell, or a block cannot be read.
+pub(crate) async fn run_backtest<T: Send + 'static>(
+    context: &RequestContext,
+    tenant: &TenantId,
+    (window, most_spans): (TimeRange, u64),
+    sets: Vec<Arc<Policies>>,
+    tell: impl FnOnce(&BacktestResult) -> T + Send + 'static,
+) -> Result<T, Failure> {
+    let tenants = std::slice::from_ref(tenant);
+    context.executor().ensure_local(tenants)?;
+    let whole_since = complete_since(context.executor(), tenant)?;
+    let mut places = Vec::new();
+    for place in [Some(context.clone()), context.dropped()]
+        .into_iter()
+        .flatten()
+    {
+        let (sources, running) = list_sources(&place, tenants, window, None).await?;
+        let segments = sources.segments(&place, running.handle()).await?;
+        running.missing()?;
+        let is_in_window = |meta: &Meta| meta.overlaps(window);
+        let stripes = Box::pin(list_stripes(place.store(), &sources.blocks, &is_in_window)).await;
+        places.push((place, segments, stripes.or_fail()?, running));
+    }
+    let (mut pieces, mut stored) = (Vec::new(), Vec::new());
+    for (place, segments, blocks, _) in &places {
+        pieces.extend(segments.iter().filter_map(|it| Piece::live(place, it)));
+        stored.extend(blocks.iter().map(|meta| Piece::stored(place, meta).boxed()));
+    }
+    let stored: Vec<_> = in_order(stored, OPENED_AT_ONCE).try_collect().await?;
+    pieces.extend(stored.into_iter().flatten());
+    let slices = choose(&mut pieces, window, most_spans);
+    let reads = sets.iter().map(|set| set.reads());
+    let projection = reads.fold(Projection::only([]), Projection::union);
+    let mut run = BacktestRun {
+        backtests: sets.into_iter().map(Backtest::new).collect(),
+        slices,
+        whole_since,
+        stale: 0,
+        waiting: HashMap::new(),
+        classes: HashMap::new(),
+        heap: 0,
+    };
+    let handle = places[0].3.handle();
+    let mut held = handle.lease();
+    for piece in &pieces {
+        let before = piece.extent.times().start.minus(run.wait());
+        let decide = move |handle: &QueryHandle| run.decided(before, handle);
+        run = context.workers().run(handle, decide).await?;
+        run = piece.add(run, &projection, handle, &mut held).await?;
+    }
+    let end = move |handle: &QueryHandle| Ok(tell(&run.decided(UnixNano::MAX, handle)?.into()));
+    context.workers().run(handle, end).await
+}
+
+/// Returns the time since which all dropped traces are still stored.
+fn complete_since(executor: &Executor, tenant: &TenantId) -> Result<UnixNano, Invalid> {
+    let view = executor.view();
+    match view.limits(tenant).dropped_retention {
+        _ if view.sampling.of(tenant).is_none() => Ok(UnixNano::MIN),
+        Duration::ZERO => Err(Invalid::rule(
+            "a backtest needs all traces, but dropped traces are not retained; set `sampling.dropped_retention` above 0",
+        )),
+        retention => Ok(executor.now().minus(retention).minus(GRACE)),
+    }
+}
+
+/// The times that are looked at. Leaves the pieces that are needed for them, the oldest first.
+fn choose(pieces: &mut Vec<Piece<'_>>, window: TimeRange, most_spans: u64) -> Vec<Slice> {
+    pieces.sort_by_key(|piece| piece.extent.times().start);
+    let extents = pieces.iter().map(|piece| &piece.extent).collect();
+    let Some(slices) = slices(extents, window, most_spans) else {
+        return vec![Slice {
+            times: window,
+            stands_for: 0.0,
+        }];
+    };
+    pieces.retain(|piece| slices.iter().any(|it| piece.extent.overlaps(it.times)));
+    slices
+}
+
+impl<'a> Piece<'a> {
+    fn live(place: &'a RequestContext, segment: &'a Segment) -> Option<Self> {
+        let columns = segment.columns();
+        Some(Self {
+            extent: Extent::new(&columns.traces.start, columns.len() as u64)?,
+            place,
+            spans: Spans::Live(segment),
+        })
+    }
+
+    /// By its index: one span with a wrong clock stretches the times in its meta over years.
+    async fn stored(place: &'a RequestContext, meta: &'a Meta) -> Result<Option<Self>, Failure> {
+        let opened = place.store().opened(meta).await?;
+        let extent = Extent::new(opened.trace_starts(), opened.spans());
+        Ok(extent.map(|extent| Self {
+            extent,
+            place,
+            spans: Spans::Stored(meta),
+        }))
+    }
+
+    async fn add(
+        &self,
+        mut run: BacktestRun,
+        projection: &Projection,
+        handle: &QueryHandle,
+        held: &mut Lease,
+    ) -> Result<BacktestRun, Failure> {
+        let (store, workers) = (self.place.store(), self.place.workers());
+        let opened = match self.spans {
+            Spans::Stored(meta) => &store.opened(meta).await?,
+            Spans::Live(segment) => {
+                let add =
+                    |columns: &SpanColumns, handle: &QueryHandle| Ok(run.with(columns, handle));
+                let run = self
+                    .place
+                    .workers()
+                    .run_on_segment(segment, handle, add)
+                    .await?;
+                return held.hold(run.memory()).map(|()| run);
+            }
+        };
+        // Only an index tells the size of a trace without all its columns.
+        let projection = opened.index().map_or(&Projection::All, |_| projection);
+        for group in 0..opened.groups() {
+            let columns =
+                store.columns(opened, group, projection, takt_block::Rows::All, |decode| {
+                    workers.spawn(handle, decode)
+                });
+            let columns = columns.await?;
+            held.hold(run.memory() + columns.memory())?;
+            let add = move |handle: &QueryHandle| Ok(run.with(&columns, handle));
+            run = workers.run(handle, add).await?;
+        }
+        Ok(run)
+    }
+}
+
+impl BacktestResult {
+    /// In how many stretches of time traces were looked at.
+    pub(crate) fn slices(&self) -> usize {
+        self.weights.len()
+    }
+
+    /// Each class with the number of traces that it stands for.
+    pub(crate) fn classes(&self) -> impl Iterator<Item = (&Class, f64)> {
+        let weighed = |class: &Class, sum: &Sum| sum.traces as f64 * self.weights[class.slice];
+        self.classes
+            .iter()
+            .map(move |(class, sum)| (class, weighed(class, sum)))
+    }
+
+    /// How many traces of the whole time are so.
+    pub(crate) fn traces(&self, is: impl Fn(&Class) -> bool) -> u64 {
+        let traces = self.classes().filter(|(class, _)| is(class));
+        rounded(traces.map(|(_, traces)| traces).sum())
+    }
+
+    /// The same with more numbers. Patterns are those that were seen, as the first set tells them.
+    pub(crate) fn counts(&self, is: impl Fn(&Class) -> bool) -> TraceCounts {
+        let classes = || self.classes.iter().filter(|(class, _)| is(class));
+        let total = |of: fn(&Sum) -> u64| {
+            let each = classes().map(|(class, sum)| of(sum) as f64 * self.weights[class.slice]);
+            rounded(each.sum())
+        };
+        let patterns: HashSet<_> = classes().map(|(it, _)| it.outcomes[0].pattern).collect();
+        TraceCounts {
+            traces: total(|sum| sum.traces),
+            spans: total(|sum| sum.spans),
+            bytes: total(|sum| sum.bytes),
+            errors: self.traces(|class| class.has_error && is(class)),
+            patterns: patterns.len() as u64,
+        }
+    }
+}
+
+impl From<BacktestRun> for BacktestResult {
+    fn from(run: BacktestRun) -> Self {
+        let mut seen = vec![0.0; run.slices.len()];
+        for (class, sum) in &run.classes {
+            seen[class.slice] += sum.spans as f64;
+        }
+        // No slice stands for fewer spans than it has.
+        let each = run.slices.iter().zip(&seen);
+        let each: Vec<(f64, f64)> = each
+            .map(|(it, seen)| (it.stands_for.max(*seen), *seen))
+            .collect();
+        let all: f64 = each.iter().map(|(all, _)| all).sum();
+        // What is around one without traces is taken to be like all the rest.
+        let known: f64 = each.iter().filter(|it| it.1 > 0.0).map(|it| it.0).sum();
+        let weights = each.iter().map(|(own, seen)| own / seen * (all / known));
+        Self {
+            classes: run.classes,
+            weights: weights.collect(),
+            share: if all > 0.0 {
+                seen.iter().sum::<f64>() / all
+            } else {
+                1.0
+            },
+            stale: run.stale,
+        }
+    }
+}
+
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "an estimate of what is never negative"
+)]
+pub(crate) fn rounded(count: f64) -> u64 {
+    count.round() as u64
+}
+
+/// Without what a sampler has written into trace states.
+fn bytes_as_sent(columns: &SpanColumns, trace: u32) -> u64 {
+    let codes = columns
+        .rows_of(trace)
+        .filter_map(|row| columns.trace_state.get(row));
+    let written = codes.map(|code| {
+        let state = columns.trace_states.text(code);
+        let Some(told) = Told::of(state) else {
+            return 0;
+        };
+        let is_own = trace_state::threshold(state) == Some(told.threshold);
+        let own =
+            |member: &&str| member.starts_with("takt=") || is_own && member.starts_with("ot=th:");
+        state
+            .split(',')
+            .filter(own)
+            .map(|member| member.len() as u64 + 1)
+            .sum()
+    });
+    columns.traces.bytes[trace as usize].saturating_sub(written.sum())
+}
+
+impl Class {
+    fn heap(&self) -> usize {
+        let outcomes = self.outcomes.iter().map(Outcome::memory);
+        self.kind.0.len() + self.kind.1.len() + outcomes.sum::<usize>()
+    }
+}
+
+impl BacktestRun {
+    fn with(mut self, columns: &SpanColumns, handle: &QueryHandle) -> Self {
+        let mut within = Vec::new();
+        for (ordinal, start) in (0..).zip(columns.traces.start.iter().copied().map(UnixNano)) {
+            let Some(slice) = self.slices.iter().position(|it| it.times.contains(start)) else {
+                continue;
+            };
+            let told = recorded_decisions(columns, ordinal).next();
+            // What was brought back is among the dropped ones as well.
+            if told.is_some_and(|told| told.back.is_some()) {
+                continue;
+            }
+            let judged = told.map(|told| UnixNano::from_secs(told.at));
+            if judged.is_some_and(|at| at < self.whole_since) {
+                self.stale += 1;
+                continue;
+            }
+            // As it was judged: schedules and budgets go by when it came.
+            within.push((ordinal, judged.unwrap_or(start)));
+            let summary = columns.summary(ordinal);
+            let (class, sum) = self.waiting.entry(summary.id).or_default();
+            sum.spans += u64::from(columns.traces.spans[ordinal as usize]);
+            sum.bytes += bytes_as_sent(columns, ordinal);
+            class.slice = slice;
+            class.has_error |= summary.services.iter().any(|(_, _, errors)| *errors > 0);
+            if summary.root_start.is_some() {
+                self.heap -= class.heap();
+                class.kind = (summary.root_service, summary.root_name);
+                self.heap += class.heap();
+            }
+        }
+        for backtest in &mut self.backtests {
+            backtest.add(columns, &within, &|| handle.still());
+        }
+        self
+    }
+
+    fn memory(&self) -> usize {
+        let entries = self.waiting.capacity() + self.classes.capacity();
+        self.waiting_bytes() + entries * size_of::<(TraceId, Class, Sum)>() + self.heap
+    }
+
+    fn waiting_bytes(&self) -> usize {
+        self.backtests.iter().map(Backtest::memory).sum()
+    }
+
+    fn wait(&self) -> Duration {
+        match self.waiting_bytes() {
+            ..WAITING_BYTES => WAIT,
+            _ => SHORT_WAIT,
+        }
+    }
+
+    /// Decides about the traces that came before a time, and counts them.
+    fn decided(mut self, before: UnixNano, handle: &QueryHandle) -> Result<Self, Failure> {
+        let sets = self.backtests.len();
+        for (id, outcome) in self.backtests.iter_mut().flat_map(|it| it.decide(before)) {
+            if !handle.still() {
+                return Err(Failure::Cancelled);
+            }
+            let (class, _) = self.waiting.entry(id).or_default();
+            self.heap += outcome.memory();
+            class.outcomes.push(outcome);
+            if class.outcomes.len() == sets
+                && let Some((class, own)) = self.waiting.remove(&id)
+            {
+                let heap = class.heap();
+                let sum = self.classes.entry(class).or_default();
+                self.heap -= if sum.traces > 0 { heap } else { 0 };
+                sum.traces += 1;
+                sum.spans += own.spans;
+                sum.bytes += own.bytes;
+            }
+        }
+        Ok(self)
+    }
+}

@@ -1,0 +1,246 @@
+//! Finds the sampling decision for a trace, in samplers, in live spans, and beside the trace filters of blocks (ADR 70).
+
+use serde::Serialize;
+use takt_block::{Completeness, Decision, Verdict};
+use takt_model::{TenantId, TraceId};
+use takt_policy::sampling::{PolicyId, Threshold};
+use takt_policy::trace_state::Told;
+use takt_query::request::Window;
+use takt_query::scan::{GONE, HELD_BACK, Standing, list_sources, observe};
+use takt_query::{Executor, Failure, RequestContext};
+use takt_sampling::Policies;
+use takt_trace::SpanColumns;
+
+use crate::explain::explain;
+use crate::single_tenant;
+
+/// The sampling decision for a trace.
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Decided {
+    #[serde(rename = "traceID")]
+    trace_id: String,
+    pub(crate) outcome: Outcome,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    policy: Option<Named>,
+    /// Without its policy, which has a name here.
+    #[serde(flatten)]
+    verdict: Verdict,
+    /// Its root is there, and the parent of each span. The index does not know that of every trace that lies in several places.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    complete: Option<bool>,
+    /// It was due without its root, and such roots have come late before.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    waits_for_root: bool,
+    /// Spans of it were refused; their sender may have sent them again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    refused: Option<Refused>,
+    /// What could not be looked at.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) missing: Vec<String>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Outcome {
+    Kept,
+    Dropped,
+    Waiting,
+    Refused,
+    #[default]
+    Unknown,
+}
+
+#[derive(Debug, Serialize)]
+struct Refused {
+    at: u64,
+    reason: String,
+}
+
+/// A policy with its current name.
+#[derive(Debug, Serialize)]
+pub(crate) struct Named {
+    id: u32,
+    /// None if it is gone.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) name: Option<String>,
+}
+
+impl Named {
+    pub(crate) fn among(policies: Option<&Policies>, id: PolicyId) -> Self {
+        let name = policies.and_then(|all| all.name(id)).map(str::to_owned);
+        Self { id: id.0, name }
+    }
+}
+
+/// The decisions that the indexes of one dataset record for a trace.
+#[derive(Debug, Default)]
+struct Indexed {
+    /// Of each live segment and block that has some; none where only the spans can tell.
+    parts: Vec<Option<Decision>>,
+    missing: Vec<String>,
+}
+
+impl Indexed {
+    /// What all parts agree on, and whether they are the whole trace.
+    fn agreed(&self) -> Option<(Verdict, Option<bool>)> {
+        let parts: Vec<Decision> = self.parts.iter().copied().collect::<Option<_>>()?;
+        let first = parts.first()?;
+        let is_alike = parts.iter().all(|it| it.completeness == first.completeness);
+        let complete = match first.completeness {
+            Completeness::Complete => is_alike.then_some(true),
+            Completeness::LacksRoot => is_alike.then_some(false),
+            Completeness::LacksParents => (parts.len() == 1).then_some(false),
+        };
+        let agree = parts.iter().all(|it| it.verdict == first.verdict);
+        agree.then_some((first.verdict, complete))
+    }
+}
+
+/// Returns the decision for a trace. Reads spans only if the trace was sampled in parts or is in a block without an index.
+///
+/// # Errors
+/// As [`explain()`].
+pub async fn find_decision(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    id: TraceId,
+) -> Result<Decided, Failure> {
+    let (tenant, executor) = (single_tenant(context, tenants)?, context.executor());
+    let mut decided = recent_decision(executor, tenant, id).await;
+    let kept = indexed_decisions(context, tenant, id).await?;
+    let dropped = match context.dropped() {
+        Some(dropped) => indexed_decisions(&dropped, tenant, id).await?,
+        None => Indexed::default(),
+    };
+    let is_dropped = !dropped.parts.is_empty() || decided.outcome == Outcome::Dropped;
+    let (outcome, agreed) = match kept.parts.is_empty() {
+        true => (Outcome::Dropped, dropped.agreed()),
+        false => {
+            let is_whole = |(verdict, _): &(Verdict, _)| verdict.restored || !is_dropped;
+            (Outcome::Kept, kept.agreed().filter(is_whole))
+        }
+    };
+    match agreed {
+        Some((verdict, complete)) => {
+            set_verdict(executor, tenant, &mut decided, outcome, verdict, complete);
+            if verdict.revived && executor.limits(tenants).dropped_retention.is_zero() {
+                decided.missing.push(GONE.to_owned());
+            }
+        }
+        None if kept.parts.is_empty() && dropped.parts.is_empty() => {
+            mark_not_found(executor, tenants, &mut decided)?;
+        }
+        None => return Ok(Box::pin(explain(context, tenants, id)).await?.decided),
+    }
+    decided.missing.extend(kept.missing);
+    if outcome == Outcome::Dropped {
+        decided.missing.extend(dropped.missing);
+    }
+    Ok(decided)
+}
+
+/// Returns what samplers and distributors remember of a trace. Call it before reading spans, so that a trace that leaves a sampler
+/// in between is still found.
+pub(crate) async fn recent_decision(
+    executor: &Executor,
+    tenant: &TenantId,
+    id: TraceId,
+) -> Decided {
+    let observed = observe(executor, tenant, Some(id)).await;
+    let mut decided = Decided {
+        trace_id: id.to_string(),
+        refused: observed.refused.map(|(at, reason)| Refused { at, reason }),
+        waits_for_root: observed.waits_for_root,
+        missing: observed.missing,
+        ..Decided::default()
+    };
+    match observed.standing {
+        Some(Standing::Dropped {
+            by,
+            threshold,
+            version,
+        }) => {
+            let verdict = Verdict::of(&Told {
+                at: 0,
+                by: by.map(PolicyId),
+                threshold: Threshold::new(threshold).unwrap_or(Threshold::NEVER),
+                version,
+                is_late: false,
+                back: None,
+            });
+            set_verdict(
+                executor,
+                tenant,
+                &mut decided,
+                Outcome::Dropped,
+                verdict,
+                None,
+            );
+        }
+        Some(Standing::Waiting) => decided.outcome = Outcome::Waiting,
+        None => {}
+    }
+    decided
+}
+
+/// Replaces the outcome and verdict of `decided`, and looks up the name of the policy.
+pub(crate) fn set_verdict(
+    executor: &Executor,
+    tenant: &TenantId,
+    decided: &mut Decided,
+    outcome: Outcome,
+    mut verdict: Verdict,
+    complete: Option<bool>,
+) {
+    let view = executor.view();
+    let policies = view.sampling.of(tenant).map(AsRef::as_ref);
+    let policy = verdict.policy.take();
+    decided.policy = policy.map(|id| Named::among(policies, PolicyId(id)));
+    (decided.outcome, decided.verdict, decided.complete) = (outcome, verdict, complete);
+}
+
+/// Completes the decision for a trace of which no span was found.
+pub(crate) fn mark_not_found(
+    executor: &Executor,
+    tenants: &[TenantId],
+    decided: &mut Decided,
+) -> Result<(), Failure> {
+    if decided.outcome == Outcome::Unknown {
+        executor.ensure_local(tenants)?;
+        if decided.refused.is_some() {
+            decided.outcome = Outcome::Refused;
+        }
+    }
+    Ok(())
+}
+
+async fn indexed_decisions(
+    context: &RequestContext,
+    tenant: &TenantId,
+    id: TraceId,
+) -> Result<Indexed, Failure> {
+    let (tenants, always) = (std::slice::from_ref(tenant), Window::Everything.range());
+    let (sources, running) = list_sources(context, tenants, always, Some(id)).await?;
+    let mut parts = Vec::new();
+    for meta in &sources.blocks {
+        // Without its decisions, the trace itself is read.
+        let meta = context.store().with_filter(meta).await;
+        parts.push(meta.ok().and_then(|meta| meta.decision(id)));
+    }
+    for segment in &sources.segments(context, running.handle()).await? {
+        if let Some(trace) = segment.columns().traces.find(id) {
+            let decision = context.workers().run_on_segment(
+                segment,
+                running.handle(),
+                move |columns: &SpanColumns, _| Ok(Decision::of(columns, trace)),
+            );
+            parts.push(decision.await?);
+        }
+    }
+    let mut missing = running.missing()?;
+    if sources.trace.is_held_back && !parts.is_empty() {
+        missing.push(HELD_BACK.to_owned());
+    }
+    Ok(Indexed { parts, missing })
+}

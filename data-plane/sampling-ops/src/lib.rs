@@ -1,0 +1,42 @@
+//! Operations on the results of tail sampling: explain a decision, backtest and recommend policies, restore dropped traces, and
+//! repair partly kept ones.
+//!
+//! They read spans through `takt-query`. Only [`Restorer`] and [`repair_split_traces`] write.
+
+mod backtest;
+mod decision;
+mod explain;
+mod recommend;
+mod repair;
+mod restore;
+mod simulate;
+
+use takt_model::TenantId;
+use takt_query::{Failure, Invalid, RequestContext};
+
+pub use backtest::DEFAULT_BACKTEST_SPANS;
+pub use decision::{Decided, find_decision};
+pub use explain::{
+    DetectedAnomaly, Explained, explain, list_anomalies, observed_traffic, recent_rejections,
+};
+pub use recommend::recommend;
+pub use repair::repair_split_traces;
+pub use restore::{Restored, Restorer};
+pub use simulate::{Simulated, simulate};
+
+/// Returns the only tenant of a request. Sampling decides on whole traces, so the caller must see all of the tenant's spans.
+fn single_tenant<'a>(
+    context: &RequestContext,
+    tenants: &'a [TenantId],
+) -> Result<&'a TenantId, Failure> {
+    let [tenant] = tenants else {
+        return Err(Invalid::rule("this endpoint accepts only one tenant per request").into());
+    };
+    if !context.sees_all(tenants) {
+        return Err(Invalid::rule(
+            "viewing sampling results requires access to all of the tenant's spans",
+        )
+        .into());
+    }
+    Ok(tenant)
+}

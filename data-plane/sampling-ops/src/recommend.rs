@@ -1,0 +1,275 @@
+//! Recommends sampling policies. One backtest evaluates all candidates as shadow policies beside the tenant's own (ADR 54).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use takt_kit::{Code, Reject};
+use takt_model::{TenantId, TimeRange, UnixNano};
+use takt_policy::carried_out::has_a_say;
+use takt_policy::recommendation::{Recommendation, SLOW_MILLIS};
+use takt_policy::sampling::PolicyId;
+use takt_query::work::Deadline;
+use takt_query::{Executor, Failure, Invalid, RequestContext};
+use takt_sampling::Policies;
+use takt_wire::takt::admin::v1 as wire;
+use takt_wire::takt::control::log::v1::PolicySpec;
+use takt_wire::takt::control::log::v1::policy_rule::Rule;
+
+use crate::backtest::{BacktestResult, Class, DEFAULT_BACKTEST_SPANS, run_backtest};
+
+const DAY: Duration = Duration::from_hours(24);
+/// Fewer traces tell nothing.
+const LEAST_TRACES: u64 = 100;
+/// Slow is what one trace in so many is, at most.
+const SLOW_ONE_IN: u64 = 50;
+
+/// The policies of a tenant that have a say and, behind them, those that could be added.
+struct Candidates {
+    specs: Vec<PolicySpec>,
+    own: usize,
+    /// Of all its policies.
+    names: Vec<String>,
+}
+
+/// Recommends policies for the tenant of `set`, based on the traces of the last day.
+///
+/// # Errors
+/// When the backtest fails, or `set` uses an unsupported feature.
+pub async fn recommend(
+    executor: Executor,
+    set: wire::PolicySet,
+) -> Result<wire::ListRecommendationsResponse, tonic::Status> {
+    let context = &RequestContext::new(&executor);
+    let advice = Deadline::after(context.settings().api_timeout)
+        .within(recommendations(context, set))
+        .await;
+    advice.map_err(|failure| match failure {
+        // Clients of the admin API tell refusals by their reason.
+        Failure::Invalid(_) => {
+            Reject::new(Code::Invalid, "QUERY_INVALID", failure.to_string()).status()
+        }
+        other => other.to_grpc(),
+    })
+}
+
+async fn recommendations(
+    context: &RequestContext,
+    set: wire::PolicySet,
+) -> Result<wire::ListRecommendationsResponse, Failure> {
+    let tenant = TenantId::new(&set.tenant).map_err(|error| Invalid::rule(error.to_string()))?;
+    context.executor().view().admit(&tenant)?;
+    let _admitted = context.admit(&tenant)?;
+    let candidates = Arc::new(Candidates::beside(set));
+    let tried = Arc::clone(&candidates);
+    let tried =
+        takt_kit::blocking(move || Policies::for_backtest((1..).map(PolicyId).zip(&tried.specs)))
+            .await;
+    let tried = tried.map_err(|hindered| Invalid::rule(hindered.to_string()))?;
+    let retention = context.executor().view().limits(&tenant).dropped_retention;
+    let (end, since) = (
+        context.executor().now(),
+        if candidates.own > 0 {
+            DAY.min(retention)
+        } else {
+            DAY
+        },
+    );
+    let start = UnixNano::from_secs(end.as_secs().saturating_sub(since.as_secs()));
+    run_backtest(
+        context,
+        &tenant,
+        (TimeRange { start, end }, DEFAULT_BACKTEST_SPANS),
+        vec![Arc::new(tried)],
+        move |tried| candidates.advice(tried),
+    )
+    .await
+}
+
+impl Candidates {
+    fn beside(set: wire::PolicySet) -> Self {
+        let mut specs: Vec<_> = set
+            .policies
+            .into_iter()
+            .filter_map(|policy| policy.spec)
+            .collect();
+        let names = specs.iter().map(|spec| spec.name.clone()).collect();
+        specs.retain(has_a_say);
+        let mut this = Self {
+            own: specs.len(),
+            specs,
+            names,
+        };
+        for spec in SLOW_MILLIS
+            .into_iter()
+            .flat_map(Recommendation::all)
+            .flat_map(Recommendation::policies)
+        {
+            if this.shadow(&spec).is_none() {
+                this.specs.push(PolicySpec {
+                    shadow: true,
+                    ..spec
+                });
+            }
+        }
+        this
+    }
+
+    /// The one with the same rule.
+    fn shadow(&self, of: &PolicySpec) -> Option<PolicyId> {
+        let mut shadows = (1..).map(PolicyId).zip(&self.specs).skip(self.own);
+        shadows.find_map(|(id, spec)| (spec.rule == of.rule).then_some(id))
+    }
+
+    /// Tells of a trace whether a recommendation would keep or drop it.
+    fn concerns(&self, recommendation: Recommendation) -> impl Fn(&Class) -> bool + use<> {
+        let policies = recommendation.policies();
+        let shadows: Vec<_> = policies
+            .iter()
+            .filter_map(|spec| self.shadow(spec))
+            .collect();
+        move |trace| {
+            trace.outcomes[0]
+                .shadows
+                .iter()
+                .any(|id| shadows.contains(id))
+        }
+    }
+
+    fn advice(&self, tried: &BacktestResult) -> wire::ListRecommendationsResponse {
+        let seen = tried.counts(|_| true);
+        let is_rare = |millis: &u64| {
+            tried.traces(self.concerns(Recommendation::Slow(*millis))) * SLOW_ONE_IN <= seen.traces
+        };
+        let [.., slowest] = SLOW_MILLIS;
+        let all = Recommendation::all(SLOW_MILLIS.into_iter().find(is_rare).unwrap_or(slowest));
+        let kept = tried.counts(|class| class.outcomes[0].is_kept);
+        let hourly = tried.traces(self.concerns(Recommendation::Patterns));
+        let patterns = Recommendation::of_patterns(hourly, seen.traces);
+        let open = all
+            .into_iter()
+            .filter(|one| one.kind() != patterns.kind() || *one == patterns)
+            .filter(|one| seen.traces >= LEAST_TRACES && self.is_open(*one));
+        let recommendations = open.filter_map(|one| {
+            let forecast = self.forecast(one, tried);
+            Some(wire::Recommendation {
+                id: one.to_string(),
+                message: reason(one, tried, kept, forecast)?,
+                policies: one.policies(),
+                forecast: Some(forecast),
+                dismissed: false,
+            })
+        });
+        wire::ListRecommendationsResponse {
+            recommendations: recommendations.collect(),
+            seen: Some(seen),
+            kept: Some(kept),
+        }
+    }
+
+    /// Who has such a policy already, with a budget or other numbers, has thought about it.
+    fn is_open(&self, recommendation: Recommendation) -> bool {
+        let is_like = |one: &PolicySpec, other: &PolicySpec| match [one, other]
+            .map(|spec| spec.rule.as_ref()?.rule.as_ref())
+        {
+            [Some(Rule::Latency(_)), Some(Rule::Latency(_))]
+            | [Some(Rule::Anomaly(_)), Some(Rule::Anomaly(_))] => true,
+            [Some(Rule::Diversity(one)), Some(Rule::Diversity(other))] => {
+                (one.fingerprint, &one.attributes) == (other.fingerprint, &other.attributes)
+            }
+            [one, other] => one == other,
+        };
+        let is_there = |spec: &PolicySpec| {
+            self.names.contains(&spec.name)
+                || self.specs[..self.own].iter().any(|own| is_like(own, spec))
+        };
+        recommendation.suits(self.own > 0) && !recommendation.policies().iter().any(is_there)
+    }
+
+    fn forecast(
+        &self,
+        recommendation: Recommendation,
+        tried: &BacktestResult,
+    ) -> wire::TraceCounts {
+        let concerns = self.concerns(recommendation);
+        tried.counts(|class| {
+            let now = &class.outcomes[0];
+            match recommendation {
+                Recommendation::Start(_) => concerns(class),
+                Recommendation::HealthChecks => now.is_kept && !concerns(class),
+                _ => now.is_kept || concerns(class) && now.vetoed_by.is_none(),
+            }
+        })
+    }
+}
+
+/// Why it is worth it, if it is.
+fn reason(
+    recommendation: Recommendation,
+    tried: &BacktestResult,
+    now: wire::TraceCounts,
+    then: wire::TraceCounts,
+) -> Option<String> {
+    let differ = now.traces.abs_diff(then.traces);
+    let (count, reason) = match recommendation {
+        Recommendation::Start(millis) => (
+            differ,
+            format!(
+                "Start sampling: keep traces with errors, traces longer than {millis} ms, one trace an hour for each call pattern, and 10 % of the rest."
+            ),
+        ),
+        Recommendation::Errors => (
+            differ,
+            format!("Keep traces with an error: the current policies drop {differ} of them."),
+        ),
+        Recommendation::Debug => (
+            differ,
+            format!(
+                "Keep traces that the sender flagged for debugging: the current policies drop {differ} of them."
+            ),
+        ),
+        Recommendation::Slow(millis) => (
+            differ,
+            format!(
+                "Keep traces that take longer than {millis} ms: the current policies drop {differ} of them."
+            ),
+        ),
+        Recommendation::Share => {
+            let hopeless = tried.traces(|class| {
+                let now = &class.outcomes[0];
+                !now.had_a_chance && now.vetoed_by.is_none()
+            });
+            (
+                hopeless,
+                format!(
+                    "Keep 1 % of the remaining traces: {hopeless} traces have no chance of being kept by any policy. Metrics are estimated from kept traces, so they do not count these traces."
+                ),
+            )
+        }
+        Recommendation::Patterns | Recommendation::DailyPatterns => {
+            let lost = then.patterns - now.patterns;
+            let often = match recommendation {
+                Recommendation::Patterns => "an hour",
+                _ => "a day",
+            };
+            (
+                lost,
+                format!(
+                    "Keep one trace {often} for each call pattern: the current policies keep no trace for {lost} of these patterns."
+                ),
+            )
+        }
+        Recommendation::Anomalies => (
+            tried.traces(|class| !class.outcomes[0].is_kept),
+            "Keep more traces while an operation is slower, fails more often or makes fewer calls than usual."
+                .to_owned(),
+        ),
+        Recommendation::HealthChecks => (
+            differ,
+            format!("Drop successful health checks: the current policies keep {differ} of them."),
+        ),
+    };
+    (count > 0).then(|| match tried.slices() {
+        1 => reason,
+        _ => format!("{reason} The numbers are estimated from samples of the time range."),
+    })
+}

@@ -1,0 +1,206 @@
+//! Repairs partly kept traces (ADR 62).
+//!
+//! If the owner of a trace changes while its spans arrive, two samplers each decide on a part. If one part is kept, the dropped part
+//! is restored. The scan compares the trace filters of blocks, and reads no spans.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use takt_block::Meta;
+use takt_follower::Role;
+use takt_kit::Tasks;
+use takt_model::{BlockId, TenantId};
+use takt_peers::Seat;
+use takt_query::scan::{is_recent, list_stripes, load_filters, stripe_overlaps};
+use takt_query::{Failure, RequestContext};
+use tokio::time::Instant;
+
+use crate::restore::{Cause, Restorer, restore_traces};
+
+const TENANTS_AT_ONCE: usize = 4;
+/// After this time, the remaining blocks of a tenant wait for the next scan.
+const LONGEST_TURN: Duration = Duration::from_secs(60);
+/// Number of traces that are restored before the restore lock is released.
+const TRACES_AT_ONCE: usize = 500;
+
+/// The kept and dropped blocks of a tenant that have been compared.
+type Compared = BTreeSet<BlockId>;
+
+/// A block or stripe of kept or dropped traces.
+#[derive(Debug)]
+struct Listed {
+    meta: Arc<Meta>,
+    is_kept: bool,
+    is_new: bool,
+}
+
+/// Scans the tenants that this process owns at the interval `every`, until `tasks` stop.
+///
+/// # Errors
+/// Never. The next scan retries what failed.
+pub async fn repair_split_traces(
+    restorer: Restorer,
+    every: Duration,
+    tasks: Tasks,
+) -> Result<(), Infallible> {
+    let executor = restorer.context.executor();
+    let mut all = BTreeMap::<TenantId, Compared>::new();
+    loop {
+        let round = async {
+            tokio::time::sleep(every.max(Duration::from_secs(1))).await;
+            let view = executor.view();
+            let own = view.sampling.tenants().filter(|tenant| {
+                let key = tenant.as_str().as_bytes();
+                let owner = executor
+                    .peers()
+                    .map(|it| it.owner_of(Role::QueryFrontend, key));
+                view.admit(tenant).is_ok() && !matches!(owner, Some(Seat::At(..)))
+            });
+            let own = own.map(|tenant| {
+                let compared = all.remove(tenant).unwrap_or_default();
+                scan_or_warn(&restorer, tenant.clone(), compared)
+            });
+            let own = futures::stream::iter(own.collect::<Vec<_>>());
+            own.buffer_unordered(TENANTS_AT_ONCE).collect().await
+        };
+        all = tokio::select! {
+            () = tasks.stopped() => return Ok(()),
+            compared = round => compared,
+        };
+    }
+}
+
+async fn scan_or_warn(
+    restorer: &Restorer,
+    tenant: TenantId,
+    before: Compared,
+) -> (TenantId, Compared) {
+    let compared = scan_tenant(restorer, &tenant, &before)
+        .await
+        .unwrap_or_else(|error| {
+            tracing::warn!(%tenant, %error, "scan for partly kept traces failed; retrying");
+            before
+        });
+    (tenant, compared)
+}
+
+async fn scan_tenant(
+    restorer: &Restorer,
+    tenant: &TenantId,
+    before: &Compared,
+) -> Result<Compared, Failure> {
+    let context = &restorer.context;
+    let Some(dropped) = context.dropped() else {
+        return Ok(Compared::new());
+    };
+    let (now, mut blocks) = (context.executor().now(), Vec::new());
+    for (place, is_kept) in [(&dropped, false), (context, true)] {
+        let all = place.catalogue().refresh(tenant).await?;
+        let recent = all.metas.iter().filter(|meta| is_recent(meta, now));
+        blocks.extend(recent.map(|meta| Listed {
+            meta: Arc::clone(meta),
+            is_kept,
+            is_new: is_new(meta, before),
+        }));
+        if blocks.is_empty() {
+            return Ok(Compared::new());
+        }
+    }
+    let mut compared: Compared = blocks.iter().map(|it| it.meta.block).collect();
+    if !blocks.iter().any(|it| it.is_new) {
+        return Ok(compared);
+    }
+    let mut stripes = Vec::new();
+    for (place, is_kept) in [(&dropped, false), (context, true)] {
+        let side = Vec::from_iter(blocks.iter().filter(|it| it.is_kept == is_kept));
+        let metas = Vec::from_iter(side.iter().map(|it| Arc::clone(&it.meta)));
+        let new = side.iter().filter(|it| it.is_new).map(|it| it.meta.block);
+        let new: BTreeSet<BlockId> = new.collect();
+        let is_wanted = |meta: &Meta| is_recent(meta, now);
+        let found = list_stripes(place.store(), &metas, &is_wanted)
+            .await
+            .or_fail()?;
+        let found = load_filters(
+            place.store(),
+            found,
+            2 * context.settings().trace_index_bytes,
+        );
+        let (found, left_out) = found.await?;
+        if left_out.iter().any(|meta| new.contains(&meta.block)) {
+            tracing::warn!(%tenant, stripes = left_out.len(), "the scan for partly kept traces skipped the oldest stripes; increase `query.trace_index_bytes`");
+        }
+        stripes.extend(found.into_iter().map(|meta| Listed {
+            is_new: new.contains(&meta.block),
+            meta,
+            is_kept,
+        }));
+    }
+    let found = takt_kit::blocking(move || in_both(&stripes)).await;
+    let ends = Instant::now() + LONGEST_TURN;
+    for (meta, numbers) in found {
+        let is_done = match Instant::now() < ends {
+            true => repair_stripe(restorer, &dropped, &meta, &numbers).await,
+            false => Ok(false),
+        };
+        if !is_done.unwrap_or_else(|error| {
+            tracing::warn!(%tenant, block = %meta.block, %error, "cannot restore the dropped spans of partly kept traces; retrying");
+            false
+        }) {
+            compared.remove(&meta.block);
+        }
+    }
+    Ok(compared)
+}
+
+/// Restores some traces of a dropped stripe. Returns false if the restore lock is taken, because a redaction can hold it for long.
+async fn repair_stripe(
+    restorer: &Restorer,
+    dropped: &RequestContext,
+    meta: &Meta,
+    numbers: &[u64],
+) -> Result<bool, Failure> {
+    let context = &restorer.context;
+    let traces = dropped.store().opened(meta).await?.numbered(numbers);
+    for traces in traces.chunks(TRACES_AT_ONCE) {
+        let Ok(_lock) = restorer.lanes.restore_lock(&meta.tenant).try_lock_owned() else {
+            return Ok(false);
+        };
+        // Nothing is written for a tenant that is being deleted.
+        if context.executor().view().admit(&meta.tenant).is_ok() {
+            let traces = traces.iter().map(|(id, _)| (*id, Cause::Split));
+            let restored = restore_traces(context, &meta.tenant, traces.collect()).await?;
+            restorer.repaired.inc_by(restored.traces as u64);
+        }
+    }
+    Ok(true)
+}
+
+/// Merging blocks brings no new trace.
+fn is_new(meta: &Meta, compared: &Compared) -> bool {
+    let replaces = &meta.takt.replaces;
+    let is_merged = !replaces.is_empty() && replaces.iter().all(|it| compared.contains(it));
+    !is_merged && !compared.contains(&meta.block)
+}
+
+/// Dropped blocks, each with the sorted [numbers](takt_block::TraceFilter::number) of its traces that are in a kept one too, where one of
+/// the two is new.
+fn in_both(blocks: &[Listed]) -> Vec<(Arc<Meta>, Vec<u64>)> {
+    let (kept, dropped): (Vec<&Listed>, Vec<&Listed>) = blocks.iter().partition(|it| it.is_kept);
+    let metas = |side: &[&Listed]| Vec::from_iter(side.iter().map(|it| Arc::clone(&it.meta)));
+    let mut found = BTreeMap::<usize, Vec<u64>>::new();
+    for overlap in stripe_overlaps(metas(&kept), metas(&dropped)) {
+        let is_newly_kept = overlap.kept.iter().any(|at| kept[*at as usize].is_new);
+        for at in overlap.dropped.iter().map(|at| *at as usize) {
+            if is_newly_kept || dropped[at].is_new {
+                found.entry(at).or_default().push(overlap.trace);
+            }
+        }
+    }
+    let found = found.into_iter();
+    found
+        .map(|(at, numbers)| (Arc::clone(&dropped[at].meta), numbers))
+        .collect()
+}

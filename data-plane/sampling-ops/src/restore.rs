@@ -1,0 +1,284 @@
+//! Restores dropped traces by writing their spans to a new block of kept traces.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::registry::Registry;
+use serde::Serialize;
+use takt_block::{Meta, Spec};
+use takt_kit::Tasks;
+use takt_lane::Lanes;
+use takt_lane::sampler::SamplerHandle;
+use takt_meter::Dimension;
+use takt_model::{TenantId, TraceId};
+use takt_query::scan::{RestoreReason, read_trace};
+use takt_query::{Executor, Failure, RequestContext};
+use takt_sampling::{Decision, Timing};
+use takt_trace::{Projection, SpanColumns, reorder};
+
+use crate::single_tenant;
+
+/// The traces that late spans have kept within this time are restored to one block.
+const LATE_KEEP_INTERVAL: Duration = Duration::from_secs(5);
+const TENANTS_AT_ONCE: usize = 4;
+/// A block is written when its spans take this much memory.
+const BLOCK_BYTES: usize = 16 << 20;
+
+/// The number of restored traces and spans.
+#[derive(Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Restored {
+    pub(crate) traces: usize,
+    spans: usize,
+}
+
+/// The trigger of a restore.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Cause {
+    Asked,
+    Revived(Decision),
+    /// Another part of the trace was kept.
+    Split,
+}
+
+/// Restores dropped traces. This is the only part of the read path that writes blocks.
+#[derive(Debug, Clone)]
+pub struct Restorer {
+    /// The context of the background tasks.
+    pub(crate) context: RequestContext,
+    pub(crate) lanes: Lanes,
+    pub(crate) repaired: Counter,
+}
+
+impl Restorer {
+    /// `lanes` are the lanes of this process.
+    #[must_use]
+    pub fn new(executor: &Executor, lanes: Lanes, registry: &mut Registry) -> Self {
+        let repaired = Counter::default();
+        registry.register(
+            "takt_query_traces_mended",
+            "Partly kept traces that Takt made complete by restoring the spans that sampling had dropped",
+            repaired.clone(),
+        );
+        Self {
+            context: RequestContext::new(executor),
+            lanes,
+            repaired,
+        }
+    }
+
+    /// Restores traces at a user's request. Spans that are already kept are skipped.
+    ///
+    /// # Errors
+    /// When the caller has a label policy, or the store fails.
+    pub async fn restore(
+        &self,
+        context: &RequestContext,
+        tenants: &[TenantId],
+        ids: &[TraceId],
+    ) -> Result<Restored, Failure> {
+        let tenant = single_tenant(context, tenants)?;
+        let _lock = self.lanes.restore_lock(tenant).lock_owned().await;
+        let traces = BTreeSet::from_iter(ids).into_iter();
+        let traces = traces.map(|id| (*id, self.cause(tenant, *id))).collect();
+        let restored = Box::pin(restore_traces(context, tenant, traces)).await?;
+        for sampler in self.samplers() {
+            ids.iter().for_each(|id| sampler.restored(tenant, *id));
+        }
+        if restored.traces == 0 {
+            context.executor().ensure_local(tenants)?;
+        }
+        Ok(restored)
+    }
+
+    /// Restores the earlier spans of traces that were kept because of a late span, until `tasks` stop.
+    ///
+    /// # Errors
+    /// Never. The sampler remembers unfinished restores, and the next round retries them.
+    pub async fn restore_late_keeps(self, tasks: Tasks) -> Result<(), Infallible> {
+        loop {
+            let round = async {
+                tokio::time::sleep(LATE_KEEP_INTERVAL).await;
+                for sampler in self.samplers() {
+                    let restore = |(tenant, traces)| self.restore_for(&sampler, tenant, traces);
+                    let tenants = futures::stream::iter(sampler.reviving());
+                    tenants.for_each_concurrent(TENANTS_AT_ONCE, restore).await;
+                }
+            };
+            tokio::select! {
+                () = tasks.stopped() => return Ok(()),
+                () = round => {}
+            }
+        }
+    }
+
+    async fn restore_for(
+        &self,
+        sampler: &SamplerHandle,
+        tenant: TenantId,
+        traces: Vec<(TraceId, Decision)>,
+    ) {
+        // A redaction may hold the lock, and other tenants must not wait for it.
+        let Ok(_lock) = self.lanes.restore_lock(&tenant).try_lock_owned() else {
+            return;
+        };
+        let wanted: Vec<_> = traces
+            .iter()
+            .map(|(id, decision)| (*id, Cause::Revived(*decision)))
+            .collect();
+        // Nothing is written for a tenant that is being deleted.
+        let exists = self.context.executor().view().admit(&tenant).is_ok();
+        if exists && let Err(error) = restore_traces(&self.context, &tenant, wanted).await {
+            tracing::warn!(%tenant, %error, "cannot restore the earlier spans of traces that were kept because of a late span; retrying");
+        } else {
+            sampler.revived(&tenant, &traces);
+        }
+    }
+
+    /// Returns the cause of a requested restore. If a policy restores the trace anyway, its spans get the weight of the late span.
+    fn cause(&self, tenant: &TenantId, id: TraceId) -> Cause {
+        let samplers = self.samplers().into_iter();
+        let mut decisions = samplers.filter_map(|it| it.reader.status(tenant, id).1);
+        let revived = decisions.find(|it| it.timing == Timing::Reviving && !it.is_asked_for);
+        revived.map_or(Cause::Asked, Cause::Revived)
+    }
+
+    fn samplers(&self) -> Vec<SamplerHandle> {
+        let lanes = self.lanes.all();
+        let samplers = lanes.iter().filter_map(|it| it.sampler_handle().cloned());
+        samplers.collect()
+    }
+}
+
+/// Restores traces. The caller must hold the tenant's [`Lanes::restore_lock`].
+pub(crate) async fn restore_traces(
+    context: &RequestContext,
+    tenant: &TenantId,
+    traces: Vec<(TraceId, Cause)>,
+) -> Result<Restored, Failure> {
+    let running = context.begin(std::slice::from_ref(tenant));
+    let mut held = running.handle().lease();
+    let (mut restored, mut parts, mut bytes) = (Restored::default(), Vec::new(), 0);
+    for (id, cause) in traces {
+        let Some(spans) = spans_to_restore(context, tenant, id, cause).await? else {
+            continue;
+        };
+        restored.traces += 1;
+        restored.spans += spans.len();
+        bytes += spans.memory();
+        held.hold(2 * bytes)?;
+        parts.push(spans);
+        if bytes >= BLOCK_BYTES {
+            write_block(context, tenant, std::mem::take(&mut parts)).await?;
+            bytes = 0;
+        }
+    }
+    if !parts.is_empty() {
+        write_block(context, tenant, parts).await?;
+    }
+    Ok(restored)
+}
+
+/// Returns the dropped spans of a trace that are not among the kept ones, marked with the reason for the restore.
+async fn spans_to_restore(
+    context: &RequestContext,
+    tenant: &TenantId,
+    id: TraceId,
+    cause: Cause,
+) -> Result<Option<SpanColumns>, Failure> {
+    let Some(place) = context.dropped() else {
+        return Ok(None);
+    };
+    // In this order: a span that goes to both places is kept first.
+    let Some(dropped) = read_trace(&place, tenant, id, &Projection::All)
+        .await?
+        .complete()?
+    else {
+        return Ok(None);
+    };
+    let kept = read_trace(context, tenant, id, &Projection::All).await?;
+    let (why, kept) = match cause {
+        Cause::Asked => (RestoreReason::ASKED, kept.spans),
+        Cause::Revived(decision) => (RestoreReason::revived(&decision), kept.spans),
+        Cause::Split => {
+            let kept = kept.complete()?;
+            match kept
+                .as_ref()
+                .and_then(|kept| RestoreReason::split(kept, &dropped))
+            {
+                Some(why) => (why, kept),
+                None => return Ok(None),
+            }
+        }
+    };
+    Ok(why.restored(kept, dropped))
+}
+
+/// Writes a block, and withdraws it if another process has redacted its spans in the meantime. A redaction removes the dropped spans
+/// first, so either the redaction finds this block, or this function finds that the spans are gone.
+async fn write_block(
+    context: &RequestContext,
+    tenant: &TenantId,
+    parts: Vec<SpanColumns>,
+) -> Result<(), Failure> {
+    let bytes: u64 = parts.iter().flat_map(|part| &part.traces.bytes).sum();
+    let ids: Vec<_> = parts
+        .iter()
+        .flat_map(|part| &part.traces.id)
+        .copied()
+        .collect();
+    let block = takt_kit::ids::block(context.executor().clock());
+    let spec = Spec {
+        format: context.executor().view().block_format(tenant),
+        ..Spec::new(block, tenant.clone())
+    };
+    let encoded =
+        takt_kit::blocking(move || takt_block::write(&reorder::join(&parts), &spec)).await;
+    let encoded = encoded.map_err(|error| Failure::Internal(error.to_string()))?;
+    context.store().put_block(&encoded).await?;
+    if let Err(failure) = ensure_still_dropped(context, tenant, &ids).await {
+        // Others may have listed it. Of a tenant who is being purged nobody reads, and nothing is to be written.
+        if context.executor().view().admit(tenant).is_ok()
+            && let Err(error) = context.catalogue().withdraw(tenant, block).await
+        {
+            tracing::warn!(%tenant, %block, %error, "a restore of dropped traces was aborted, and the block that it wrote cannot be removed from the list of blocks");
+        }
+        context.store().delete_block(tenant, block).await?;
+        return Err(failure);
+    }
+    context.catalogue().announce_if_late(tenant, block).await?;
+    context.catalogue().add(encoded.meta);
+    let executor = context.executor();
+    if let Some(meter) = executor.meter().filter(|_| bytes > 0) {
+        let usage = (Dimension::KeptBytes, bytes);
+        meter.add(tenant, &executor.view(), executor.now(), usage);
+    }
+    Ok(())
+}
+
+async fn ensure_still_dropped(
+    context: &RequestContext,
+    tenant: &TenantId,
+    ids: &[TraceId],
+) -> Result<(), Failure> {
+    let Some(place) = context.dropped() else {
+        return Ok(());
+    };
+    let stored = place.catalogue().refresh(tenant).await?;
+    for id in ids {
+        let lists = |meta: &Meta| meta.takt.filter.is_some() && meta.may_hold(*id);
+        if !stored.metas.iter().any(|meta| lists(meta))
+            && read_trace(&place, tenant, *id, &Projection::All)
+                .await?
+                .spans
+                .is_none()
+        {
+            return Err(Failure::Unreadable(format!(
+                "trace {id} was deleted while it was being restored; repeat the request for the other traces"
+            )));
+        }
+    }
+    Ok(())
+}

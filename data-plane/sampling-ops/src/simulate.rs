@@ -1,0 +1,223 @@
+//! Reports what a proposed policy set would have kept.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use prost::Message as _;
+use serde::Serialize;
+use takt_model::{TenantId, TimeRange};
+use takt_policy::sampling::PolicyId;
+use takt_policy::size::{self, MAX_PATTERNS, MAX_POLICIES, MAX_SET_BYTES};
+use takt_query::{Failure, Invalid, RequestContext};
+use takt_sampling::{Outcome, Policies};
+use takt_wire::takt::admin::v1::{PolicySet, TraceCounts};
+use takt_wire::takt::control::log::v1::PolicyStage;
+
+use crate::backtest::{BacktestResult, rounded, run_backtest};
+use crate::single_tenant;
+
+/// So many kinds of traces are told of.
+const MOST_KINDS: usize = 100;
+/// One trace in so many may say that it was sampled longer ago than dropped ones stay: senders can write that, too.
+const STALE_ONE_IN: u64 = 100;
+
+#[derive(Debug, Clone, Copy, Default, Serialize)]
+struct Amount {
+    traces: u64,
+    spans: u64,
+    bytes: u64,
+}
+
+#[derive(Debug, Serialize)]
+struct Patterns {
+    seen: u64,
+    kept: u64,
+}
+
+#[derive(Debug, Serialize)]
+struct Part {
+    traces: u64,
+    kept: u64,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Kind {
+    root_service_name: String,
+    root_trace_name: String,
+    #[serde(flatten)]
+    part: Part,
+}
+
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct OfPolicy {
+    name: String,
+    /// It is for SDKs, and not tried.
+    is_head: bool,
+    /// It has a budget in money, and only the control plane knows what that buys.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_unpriced: bool,
+    /// Of a shadow: how many it would keep or drop.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    would: Option<u64>,
+    kept: u64,
+    /// Of those, what no other keeps.
+    alone: u64,
+    /// By its veto.
+    dropped: u64,
+}
+
+/// The report of a backtest. All numbers except the patterns are scaled up to all traces.
+#[derive(Debug, Serialize)]
+pub struct Simulated {
+    seen: Amount,
+    /// By the policies that were tried, and by those in force. Both begin with nothing learned.
+    kept: Amount,
+    now: Amount,
+    errors: Part,
+    /// The ways in which operations call each other.
+    patterns: Patterns,
+    /// The most frequent ones first.
+    kinds: Vec<Kind>,
+    policies: Vec<OfPolicy>,
+    /// Which part of the spans was looked at, and in how many stretches of time.
+    share: f64,
+    stretches: usize,
+}
+
+/// Backtests an encoded `PolicySet`. `within` is the time range, and the number of spans above which a sample is taken.
+///
+/// # Errors
+/// When a policy is not supported, the caller has a label policy, or a block cannot be read.
+pub async fn simulate(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    within: (TimeRange, u64),
+    set: Bytes,
+) -> Result<Simulated, Failure> {
+    let tenant = single_tenant(context, tenants)?;
+    let (tried, policies) = takt_kit::blocking(move || read(&set)).await?;
+    let view = context.executor().view();
+    let now = view.sampling.of(tenant).cloned().unwrap_or_default();
+    let tell = |tried: &BacktestResult| Simulated::of(tried, policies);
+    let simulated = run_backtest(context, tenant, within, vec![Arc::new(tried), now], tell);
+    Ok(simulated.await??)
+}
+
+/// The policies of an encoded set, and each with nothing counted yet. Those that are not there yet have no number, so their place is one.
+fn read(set: &[u8]) -> Result<(Policies, Vec<OfPolicy>), Invalid> {
+    let too_large = || {
+        Invalid::rule(format!(
+            "a policy set can have at most {MAX_POLICIES} policies, {MAX_PATTERNS} regular expressions and {MAX_SET_BYTES} bytes"
+        ))
+    };
+    // Beside what is written of a policy, it has a few numbers.
+    if set.len() > 2 * MAX_SET_BYTES {
+        return Err(too_large());
+    }
+    let set = PolicySet::decode(set).map_err(|error| {
+        Invalid::rule(format!(
+            "the body is not a valid `takt.admin.v1.PolicySet`: {error}"
+        ))
+    })?;
+    let specs = || {
+        set.policies
+            .iter()
+            .filter_map(|policy| policy.spec.as_ref())
+    };
+    let (patterns, bytes): (usize, usize) = (
+        specs().map(size::patterns).sum(),
+        specs().map(size::weight).sum(),
+    );
+    if specs().count() > MAX_POLICIES || patterns > MAX_PATTERNS || bytes > MAX_SET_BYTES {
+        return Err(too_large());
+    }
+    let policies = Policies::for_backtest((1..).map(PolicyId).zip(specs()));
+    let policies = policies.map_err(|hindered| Invalid::rule(hindered.to_string()))?;
+    let each = specs().map(|spec| OfPolicy {
+        name: spec.name.clone(),
+        is_head: spec.stage() == PolicyStage::Head,
+        is_unpriced: spec.max_amount_per_month.is_some() && spec.max_bytes_per_second.is_none(),
+        would: spec.shadow.then_some(0),
+        ..OfPolicy::default()
+    });
+    Ok((policies, each.collect()))
+}
+
+impl From<TraceCounts> for Amount {
+    fn from(counts: TraceCounts) -> Self {
+        Self {
+            traces: counts.traces,
+            spans: counts.spans,
+            bytes: counts.bytes,
+        }
+    }
+}
+
+impl Simulated {
+    fn of(tried: &BacktestResult, policies: Vec<OfPolicy>) -> Result<Self, Invalid> {
+        let kept_by = |set: usize| tried.counts(|class| class.outcomes[set].is_kept);
+        let (seen, kept) = (tried.counts(|_| true), kept_by(0));
+        if tried.stale * STALE_ONE_IN > rounded(seen.traces as f64 * tried.share) {
+            return Err(Invalid::rule(
+                "a backtest needs all traces, but the dropped traces from this time range have expired; choose a time range within `sampling.dropped_retention`",
+            ));
+        }
+        let policies = (1..).map(PolicyId).zip(policies).map(|(id, policy)| {
+            let count = |is: &dyn Fn(&Outcome) -> bool| tried.traces(|it| is(&it.outcomes[0]));
+            OfPolicy {
+                would: policy.would.map(|_| count(&|it| it.shadows.contains(&id))),
+                kept: count(&|it| it.is_kept && it.kept_by.contains(&id)),
+                alone: count(&|it| it.is_kept && it.kept_by == [id]),
+                dropped: count(&|it| it.vetoed_by == Some(id)),
+                ..policy
+            }
+        });
+        Ok(Self {
+            seen: seen.into(),
+            kept: kept.into(),
+            now: kept_by(1).into(),
+            errors: Part {
+                traces: seen.errors,
+                kept: kept.errors,
+            },
+            patterns: Patterns {
+                seen: seen.patterns,
+                kept: kept.patterns,
+            },
+            kinds: kinds(tried),
+            policies: policies.collect(),
+            share: tried.share,
+            stretches: tried.slices(),
+        })
+    }
+}
+
+/// The most frequent ones.
+fn kinds(tried: &BacktestResult) -> Vec<Kind> {
+    let mut kinds = BTreeMap::<_, (f64, f64)>::new();
+    for (class, traces) in tried.classes() {
+        let (all, kept) = kinds.entry(&class.kind).or_default();
+        *all += traces;
+        *kept += if class.outcomes[0].is_kept {
+            traces
+        } else {
+            0.0
+        };
+    }
+    let mut kinds = Vec::from_iter(kinds);
+    kinds.sort_by_key(|(_, (all, _))| Reverse(rounded(*all)));
+    let kinds = kinds.into_iter().take(MOST_KINDS);
+    let kinds = kinds.map(|((service, name), (all, kept))| Kind {
+        root_service_name: service.clone(),
+        root_trace_name: name.clone(),
+        part: Part {
+            traces: rounded(all),
+            kept: rounded(kept),
+        },
+    });
+    kinds.collect()
+}
