@@ -1,8 +1,9 @@
-//! The query string as Go's servers read it: first value of a name wins, pairs that do not decode are ignored.
+//! The parameters of a query string or form. If a name is repeated, its first value is used.
 
 use std::time::Duration;
 
 use chrono::DateTime;
+use percent_encoding::percent_decode_str;
 use takt_model::{UnixNano, parse_duration};
 use takt_query::Invalid;
 
@@ -14,17 +15,12 @@ impl Params {
     /// Reads `a=b&c=d`.
     #[must_use]
     pub fn parse(query: &str) -> Self {
-        let pairs = query
-            .split('&')
-            .filter(|pair| !pair.is_empty() && !pair.contains(';'));
-        Self(
-            pairs
-                .filter_map(|pair| {
-                    let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-                    Some((unescape(name, true)?, unescape(value, true)?))
-                })
-                .collect(),
-        )
+        let pairs = query.split('&').filter(|pair| !pair.is_empty());
+        let decoded = pairs.map(|pair| {
+            let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+            (decode(name), decode(value))
+        });
+        Self(decoded.collect())
     }
 
     /// The first value of `name`, if it is there and not empty.
@@ -129,22 +125,20 @@ fn parse_moment(text: &str) -> Option<UnixNano> {
     u64::try_from(nanos).ok().map(UnixNano)
 }
 
-/// Undoes percent encoding (and `+` for a space in query strings); `None` for a broken escape or text that is not UTF-8.
-pub(crate) fn unescape(text: &str, plus_is_space: bool) -> Option<String> {
-    let mut out = Vec::with_capacity(text.len());
-    let mut bytes = text.bytes();
-    while let Some(byte) = bytes.next() {
-        out.push(match byte {
-            b'%' => {
-                let digits = [bytes.next()?, bytes.next()?];
-                let digits = std::str::from_utf8(&digits).ok()?;
-                u8::from_str_radix(digits, 16).ok()?
-            }
-            b'+' if plus_is_space => b' ',
-            other => other,
-        });
+/// Decodes a name or value. Invalid UTF-8 becomes U+FFFD and a broken escape stays as it is, because ignoring a parameter would
+/// remove a filter from the query.
+fn decode(text: &str) -> String {
+    let text = text.replace('+', " ");
+    percent_decode_str(&text).decode_utf8_lossy().into_owned()
+}
+
+/// Decodes a part of a path. Returns `None` for a broken escape or invalid UTF-8.
+pub(crate) fn unescape(text: &str) -> Option<String> {
+    let is_escape = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    if !text.split('%').skip(1).all(is_escape) {
+        return None;
     }
-    String::from_utf8(out).ok()
+    Some(percent_decode_str(text).decode_utf8().ok()?.into_owned())
 }
 
 #[cfg(test)]
@@ -157,8 +151,16 @@ mod tests {
         assert_eq!(params.get("q"), Some(r#"{ .a = "x+y" }"#));
         assert_eq!(
             (params.get("empty"), params.get("bad"), params.get("flag")),
-            (None, None, None)
+            (None, Some("%zz"), None)
         );
+    }
+
+    #[test]
+    fn a_path_with_a_broken_escape_or_invalid_utf8_is_rejected() {
+        assert_eq!(unescape("a+b%2Fc").as_deref(), Some("a+b/c"));
+        for broken in ["%", "a%2", "%zz", "%FF"] {
+            assert_eq!(unescape(broken), None, "{broken}");
+        }
     }
 
     #[test]

@@ -374,7 +374,7 @@ fn tag_of(uri: &Uri) -> Option<Result<String, Invalid>> {
     } else {
         rest.strip_suffix("/values")?
     };
-    Some(unescape(tag, false).ok_or_else(|| {
+    Some(unescape(tag).ok_or_else(|| {
         Invalid::rule("please provide a valid tagName: it is not properly URL-escaped")
     }))
 }

@@ -127,3 +127,21 @@ async fn a_block_within_the_time_range_is_listed_from_its_index() {
     }
     fixture.close().await;
 }
+
+#[tokio::test]
+async fn a_badly_encoded_filter_still_applies() {
+    let fixture = Fixture::open(Settings::default());
+    fixture.fill(&shop(), Where::Live).await;
+    for filter in [
+        "q=%7Bname%3D%22caf%E9%22%7D",
+        "q=%7Bname%3D%22100%%22%7D",
+        "q=%7Bname%3D%22a;b%22%7D",
+        "tags=name%3Dcaf%E9",
+    ] {
+        let response = fixture.get(&format!("/api/search?{filter}")).await;
+        assert_eq!(response.status, 200, "{filter}");
+        assert!(trace_ids(&response).is_empty(), "{filter}");
+    }
+    assert_eq!(fixture.get("/api/search?q=%FF").await.status, 400);
+    fixture.close().await;
+}
