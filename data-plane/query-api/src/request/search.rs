@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use takt_model::UnixNano;
+use takt_model::{STATUSES, UnixNano};
 use takt_query::request::{Legacy, Search, What};
 use takt_query::{Invalid, Settings};
 
@@ -109,9 +109,22 @@ fn bare_tags(params: &Params) -> BTreeMap<String, String> {
         .collect()
 }
 
+/// Converts the value of `status.code` to lower case, and rejects values that are not a status.
+fn normalize_status(tags: &mut BTreeMap<String, String>) -> Result<(), Invalid> {
+    let Some(status) = tags.get_mut("status.code") else {
+        return Ok(());
+    };
+    if !STATUSES.iter().any(|it| it.eq_ignore_ascii_case(status)) {
+        let reason = format!("status.code must be `error`, `ok` or `unset`, not `{status:.64}`");
+        return Err(Invalid::parameter("tags", reason));
+    }
+    status.make_ascii_lowercase();
+    Ok(())
+}
+
 fn legacy(
     params: &Params,
-    tags: BTreeMap<String, String>,
+    mut tags: BTreeMap<String, String>,
     settings: &Settings,
 ) -> Result<Legacy, Invalid> {
     let (bytes, most) = (
@@ -129,6 +142,7 @@ fn legacy(
             ),
         ));
     }
+    normalize_status(&mut tags)?;
     let millis = |name| -> Result<Option<Duration>, Invalid> {
         let duration = params.duration(name)?;
         let whole = duration.map(|exact| u64::try_from(exact.as_millis()).unwrap_or(u64::MAX));

@@ -145,3 +145,14 @@ async fn a_badly_encoded_filter_still_applies() {
     assert_eq!(fixture.get("/api/search?q=%FF").await.status, 400);
     fixture.close().await;
 }
+
+#[tokio::test]
+async fn the_status_tag_ignores_case_and_rejects_other_values() {
+    let fixture = Fixture::open(Settings::default());
+    fixture.fill(&shop(), Where::Live).await;
+    let errors = fixture.get("/api/search?tags=status.code%3DERROR").await;
+    assert_eq!(trace_ids(&errors), ["2"]);
+    let unknown = fixture.get("/api/search?tags=status.code%3D500").await;
+    assert_eq!(unknown.status, 400);
+    fixture.close().await;
+}
