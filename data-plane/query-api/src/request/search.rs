@@ -143,13 +143,9 @@ fn legacy(
         ));
     }
     normalize_status(&mut tags)?;
-    let millis = |name| -> Result<Option<Duration>, Invalid> {
-        let duration = params.duration(name)?;
-        let whole = duration.map(|exact| u64::try_from(exact.as_millis()).unwrap_or(u64::MAX));
-        // Zero means no limit. Jaeger's UI sends it for a field that was left empty.
-        Ok(whole.filter(|whole| *whole > 0).map(Duration::from_millis))
-    };
-    let (min_duration, max_duration) = (millis("minDuration")?, millis("maxDuration")?);
+    // Zero means no limit. Jaeger's UI sends it for a field that was left empty.
+    let min_duration = params.duration("minDuration")?.filter(|it| !it.is_zero());
+    let max_duration = params.duration("maxDuration")?.filter(|it| !it.is_zero());
     if let (Some(min), Some(max)) = (min_duration, max_duration)
         && max < min
     {
@@ -329,15 +325,16 @@ mod tests {
     }
 
     #[test]
-    fn durations_count_in_whole_milliseconds() {
-        let What::Legacy(legacy) = parse("minDuration=1500us&maxDuration=1h").unwrap().what else {
+    fn durations_are_not_rounded() {
+        let What::Legacy(legacy) = parse("minDuration=250us&maxDuration=500us").unwrap().what
+        else {
             panic!("legacy")
         };
         assert_eq!(
             (legacy.min_duration, legacy.max_duration),
             (
-                Some(Duration::from_millis(1)),
-                Some(Duration::from_secs(3600))
+                Some(Duration::from_micros(250)),
+                Some(Duration::from_micros(500))
             )
         );
     }
@@ -347,7 +344,6 @@ mod tests {
         for (query, min_duration) in [
             ("minDuration=0s&maxDuration=0s", None),
             ("maxDuration=0", None),
-            ("maxDuration=500us", None),
             ("minDuration=&maxDuration=", None),
             (
                 "minDuration=2s&maxDuration=0s",

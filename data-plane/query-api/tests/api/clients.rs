@@ -156,3 +156,13 @@ async fn the_status_tag_ignores_case_and_rejects_other_values() {
     assert_eq!(unknown.status, 400);
     fixture.close().await;
 }
+
+#[tokio::test]
+async fn a_maximum_duration_below_a_millisecond_is_a_limit() {
+    let fixture = Fixture::open(Settings::default());
+    fixture.fill(&shop(), Where::Live).await;
+    let short = fixture.get("/api/search?maxDuration=500us").await;
+    assert_eq!(short.status, 200);
+    assert!(trace_ids(&short).is_empty());
+    fixture.close().await;
+}

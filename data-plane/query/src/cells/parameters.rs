@@ -37,17 +37,9 @@ impl Search {
             What::TraceQl(query) => parameters.push(("q", query.clone())),
             What::Legacy(legacy) => {
                 parameters.push(("tags", encode_tags(&legacy.tags)));
-                let millis = |duration: Duration| format!("{}ms", duration.as_millis());
-                parameters.extend(
-                    legacy
-                        .min_duration
-                        .map(|least| ("minDuration", millis(least))),
-                );
-                parameters.extend(
-                    legacy
-                        .max_duration
-                        .map(|most| ("maxDuration", millis(most))),
-                );
+                let nanos = |duration: Duration| format!("{}ns", duration.as_nanos());
+                parameters.extend(legacy.min_duration.map(|it| ("minDuration", nanos(it))));
+                parameters.extend(legacy.max_duration.map(|it| ("maxDuration", nanos(it))));
             }
         }
         parameters
