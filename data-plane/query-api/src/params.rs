@@ -74,7 +74,7 @@ impl Params {
             .map_err(|error| Invalid::parameter(name, error.to_string()))
     }
 
-    /// A moment: Unix seconds (whole or with a fraction), milliseconds or nanoseconds, or RFC 3339. Zero is "not given".
+    /// A moment: Unix seconds (whole or with a fraction), milliseconds, microseconds or nanoseconds, or RFC 3339. Zero is "not given".
     pub(crate) fn moment(&self, name: &'static str) -> Result<Option<UnixNano>, Invalid> {
         let Some(text) = self.get(name) else {
             return Ok(None);
@@ -83,7 +83,7 @@ impl Params {
             Invalid::parameter(
                 name,
                 format!(
-                    "`{text}` is not a Unix timestamp (seconds, milliseconds or nanoseconds) or an RFC 3339 time"
+                    "`{text}` is not a Unix timestamp (seconds, milliseconds, microseconds or nanoseconds) or an RFC 3339 time"
                 ),
             )
         })?;
@@ -105,14 +105,17 @@ impl FromIterator<(&'static str, String)> for Params {
 
 /// Whole numbers from here on are milliseconds, as JavaScript has them: as seconds they would lie beyond the year 5138.
 const FIRST_MILLISECONDS: u64 = 100_000_000_000;
-/// And from here on nanoseconds, for the same reason.
-pub(crate) const FIRST_NANOSECONDS: u64 = 100_000_000_000_000;
+/// Whole numbers from here on are microseconds, as Jaeger and Zipkin have them.
+const FIRST_MICROSECONDS: u64 = 1000 * FIRST_MILLISECONDS;
+/// Whole numbers from here on are nanoseconds.
+pub(crate) const FIRST_NANOSECONDS: u64 = 1000 * FIRST_MICROSECONDS;
 
 fn parse_moment(text: &str) -> Option<UnixNano> {
     if let Ok(number) = text.parse::<u64>() {
         return Some(match number {
             ..FIRST_MILLISECONDS => UnixNano::from_secs(number),
-            FIRST_MILLISECONDS..FIRST_NANOSECONDS => UnixNano(number * 1_000_000),
+            FIRST_MILLISECONDS..FIRST_MICROSECONDS => UnixNano(number.saturating_mul(1_000_000)),
+            FIRST_MICROSECONDS..FIRST_NANOSECONDS => UnixNano(number.saturating_mul(1000)),
             _ => UnixNano(number),
         });
     }
@@ -169,6 +172,7 @@ mod tests {
         for text in [
             "1700000000.5",
             "1700000000500",
+            "1700000000500000",
             "1700000000500000000",
             "2023-11-14T22:13:20.5Z",
             "2023-11-14T23:13:20.5%2B01:00",
@@ -187,7 +191,7 @@ mod tests {
                 .moment("start")
                 .unwrap_err()
                 .to_string(),
-            "invalid start: `soon` is not a Unix timestamp (seconds, milliseconds or nanoseconds) or an RFC 3339 time"
+            "invalid start: `soon` is not a Unix timestamp (seconds, milliseconds, microseconds or nanoseconds) or an RFC 3339 time"
         );
     }
 }
