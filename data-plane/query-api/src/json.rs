@@ -1,5 +1,4 @@
-//! Messages of Tempo's contract as JSON. For a number that is not finite, which JSON does not have, protobuf's
-//! JSON mapping has a text.
+//! Encodes Tempo's messages as JSON. Numbers that are not finite become strings, as protobuf's JSON mapping specifies.
 
 use std::io;
 use std::sync::LazyLock;

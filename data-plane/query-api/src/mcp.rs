@@ -1,8 +1,7 @@
 //! `/api/mcp`: the API as tools for language models, by the Model Context Protocol over streamable HTTP.
 //!
-//! A tool is a request to a path of this API in other words. It takes the same way through the same
-//! router, so that tenancy, limits, refusals and counting are the same. Nothing is kept between
-//! calls: every POST is answered by itself. `docs/adr/0013-mcp.md` tells why the protocol is a library's.
+//! Each tool call becomes a request to the query routes, so the same tenancy rules, limits and metrics apply. The server keeps no
+//! state between calls. See `docs/adr/0013-mcp.md`.
 
 mod documents;
 mod tools;

@@ -74,7 +74,7 @@ impl Params {
             .map_err(|error| Invalid::parameter(name, error.to_string()))
     }
 
-    /// A moment: Unix seconds (whole or with a fraction), milliseconds, microseconds or nanoseconds, or RFC 3339. Zero is "not given".
+    /// Reads a Unix time or an RFC 3339 time. Zero counts as absent.
     pub(crate) fn moment(&self, name: &'static str) -> Result<Option<UnixNano>, Invalid> {
         let Some(text) = self.get(name) else {
             return Ok(None);
@@ -103,7 +103,7 @@ impl FromIterator<(&'static str, String)> for Params {
     }
 }
 
-/// Whole numbers from here on are milliseconds, as JavaScript has them: as seconds they would lie beyond the year 5138.
+/// Whole numbers from here on are milliseconds, as JavaScript has them. As seconds they would be after the year 5138.
 const FIRST_MILLISECONDS: u64 = 100_000_000_000;
 /// Whole numbers from here on are microseconds, as Jaeger and Zipkin have them.
 const FIRST_MICROSECONDS: u64 = 1000 * FIRST_MILLISECONDS;

@@ -15,7 +15,7 @@ use takt_wire::tempopb::{PartialStatus, SearchTagValuesV2Response, TraceByIdResp
 
 use crate::json::{self, Named};
 
-/// The forms of an answer.
+/// The encoding of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Form {
     Json,
@@ -27,8 +27,7 @@ pub(crate) enum Form {
 }
 
 impl Form {
-    /// Which of them the header mentions, looked for in the order outline, protobuf, JSON, JSON for
-    /// language models; JSON if none.
+    /// Chooses by the `Accept` header, in the order outline, protobuf, JSON, JSON for language models. The default is JSON.
     pub(crate) fn accepted(headers: &HeaderMap) -> Self {
         let accepts = |wanted: &str| {
             headers
@@ -57,7 +56,7 @@ impl Form {
     }
 }
 
-/// An answer with all of its body, before it is on its way.
+/// A response with its encoded body.
 pub(crate) type Written = Response<Vec<u8>>;
 
 pub(crate) fn message<T: Named>(form: Form, answer: &Answer<T>) -> Result<Written, Failure> {
@@ -68,7 +67,7 @@ pub(crate) fn message<T: Named>(form: Form, answer: &Answer<T>) -> Result<Writte
     Ok(with_remarks(written, remarks(answer)))
 }
 
-/// What is to be said of an answer beside its message: headers over HTTP, trailers over gRPC.
+/// Returns the metadata of a result, to be sent as HTTP headers or gRPC trailers.
 pub(crate) fn remarks<T>(answer: &Answer<T>) -> HeaderMap {
     let mut remarks = HeaderMap::new();
     let said = [
@@ -89,7 +88,7 @@ pub(crate) fn remarks<T>(answer: &Answer<T>) -> HeaderMap {
     remarks
 }
 
-/// Text as a header may hold it: what is beyond ASCII becomes a question mark.
+/// Replaces the characters that a header cannot contain with question marks.
 fn printable(text: &str) -> String {
     let printable = |c: char| {
         if c == ' ' || c.is_ascii_graphic() {
@@ -115,7 +114,7 @@ pub(crate) fn tag_values(
     }
 }
 
-/// A message that is JSON whatever a client accepts.
+/// Encodes a message as JSON, regardless of the `Accept` header.
 pub(crate) fn document(message: &impl Named) -> Result<Written, Failure> {
     json::write(message).map(json).map_err(unwritable)
 }
@@ -151,7 +150,7 @@ pub(crate) fn trace_v1(form: Form, found: FoundTrace) -> Result<Written, Failure
     Ok(with_missing(typed(form, body), &found.missing))
 }
 
-/// Version 1 when no source has the trace: nothing, as from Tempo, unless it may be in what cannot be read.
+/// Returns the 404 response of version 1. Its body is empty, as in Tempo, unless some data could not be read.
 pub(crate) fn no_trace(missing: &[String]) -> Response {
     let mut body = String::new();
     if !missing.is_empty() {

@@ -1,9 +1,9 @@
-//! `tempopb.StreamingQuerier`: the same queries over gRPC, with what is found so far on the way.
+//! `tempopb.StreamingQuerier`: queries over gRPC, with intermediate results.
 //!
-//! - Every message brings progress. A diff brings what is new since the message before: traces to be
-//!   replaced by their id, samples of times that are complete, names. The last one brings everything.
-//! - A message that would be too large is split; progress is in every part.
-//! - What an answer lacks is in its message where that has a place for it, and else in the trailers.
+//! - Every message reports progress. An intermediate message has the traces or samples that are new since the previous one. The
+//!   last message has the complete result.
+//! - A message that would be too large is split, and each part reports the progress.
+//! - If a message has no field for the reasons why a result is partial, they are sent in the trailers.
 
 mod split;
 
@@ -114,7 +114,7 @@ impl Handler {
         Ok((call, found))
     }
 
-    /// An answer that comes as a whole.
+    /// Streams a result that has no intermediate messages.
     fn whole<T: Split>(&self, mut call: Call, answer: Answer<T>) -> Answered<T> {
         let packet = self.0.settings().max_grpc_streaming_packet_size;
         let messages = stream::iter(call.last(answer, packet).map_err(refused)?);
@@ -129,7 +129,7 @@ impl Handler {
 type Messages<T> = BoxStream<'static, Result<T, Status>>;
 type Answered<T> = Result<Response<Messages<T>>, Status>;
 
-/// A request that was let in.
+/// An admitted request.
 struct Call {
     tenants: Vec<TenantId>,
     /// The same as over HTTP.
@@ -159,7 +159,7 @@ impl Call {
     }
 }
 
-/// A query that can be looked at while it runs.
+/// A query with intermediate results.
 trait Steps: Send + 'static {
     type Message: Split;
 
@@ -225,7 +225,7 @@ impl Steps for Instantly {
     }
 }
 
-/// A query on its way to the client.
+/// A running query and the messages that are ready for its client.
 struct Stepping<R: Steps> {
     /// Nothing once the last step is done.
     run: Option<R>,
@@ -454,7 +454,7 @@ fn range_params(asked: &QueryRangeRequest) -> Params {
     ])
 }
 
-/// Zero is "not given".
+/// Formats a number as a parameter. Zero means that the parameter is absent.
 fn given(number: u32) -> String {
     if number == 0 {
         String::new()

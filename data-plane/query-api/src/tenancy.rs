@@ -1,4 +1,4 @@
-//! For whom a request asks.
+//! Identifies the tenants of a request.
 
 use http::HeaderMap;
 use takt_follower::View;

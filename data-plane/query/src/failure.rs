@@ -1,4 +1,4 @@
-//! Why a query has no answer, and the status and text a client of Tempo expects then.
+//! Query errors, and the HTTP and gRPC statuses that Tempo's clients expect for them.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What the read path counts, under Tempo's names where its dashboards ask for them (label `tenant` is bounded by [`TenantNames`]).
+//! The metrics of the executor, under Tempo's names where its dashboards use them. [`TenantNames`] limits the values of `tenant`.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -41,7 +41,7 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Makes the metrics and enters them into `registry`.
+    /// Creates the metrics and registers them.
     #[must_use]
     pub fn register(registry: &mut Registry) -> Self {
         let metrics = Self::default();

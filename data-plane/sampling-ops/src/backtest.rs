@@ -24,7 +24,8 @@ use slices::{Extent, Slice, slices};
 
 /// Number of spans that a backtest reads by default.
 pub const DEFAULT_BACKTEST_SPANS: u64 = 4_000_000;
-/// So long after its beginning a trace may have spans in blocks that are still to be read; less where more than so many bytes wait for that.
+/// Time after the start of a trace for which later blocks may have more of its spans. `SHORT_WAIT` applies instead while the
+/// undecided traces take more than `WAITING_BYTES`.
 const WAIT: Duration = Duration::from_mins(5);
 const SHORT_WAIT: Duration = Duration::from_secs(15);
 const WAITING_BYTES: usize = 32 << 20;
@@ -32,7 +33,7 @@ const WAITING_BYTES: usize = 32 << 20;
 const GRACE: Duration = Duration::from_mins(1);
 const OPENED_AT_ONCE: usize = 8;
 
-/// What is alike in traces that are counted together.
+/// The properties of traces that are counted together.
 #[derive(Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Class {
     has_error: bool,
@@ -54,7 +55,7 @@ struct Sum {
 #[derive(Debug)]
 pub(crate) struct BacktestResult {
     classes: HashMap<Class, Sum>,
-    /// For how many a trace of each slice stands.
+    /// For each slice, the number of traces that one of its traces represents.
     weights: Vec<f64>,
     /// Which part of the spans was looked at.
     pub(crate) share: f64,
@@ -157,7 +158,7 @@ fn complete_since(executor: &Executor, tenant: &TenantId) -> Result<UnixNano, In
     }
 }
 
-/// The times that are looked at. Leaves the pieces that are needed for them, the oldest first.
+/// Chooses the slices to read. Keeps only the pieces that they need, the oldest first.
 fn choose(pieces: &mut Vec<Piece<'_>>, window: TimeRange, most_spans: u64) -> Vec<Slice> {
     pieces.sort_by_key(|piece| piece.extent.times().start);
     let extents = pieces.iter().map(|piece| &piece.extent).collect();
@@ -230,7 +231,7 @@ impl<'a> Piece<'a> {
 }
 
 impl BacktestResult {
-    /// In how many stretches of time traces were looked at.
+    /// Returns the number of time slices that were read.
     pub(crate) fn slices(&self) -> usize {
         self.weights.len()
     }
@@ -243,13 +244,13 @@ impl BacktestResult {
             .map(move |(class, sum)| (class, weighed(class, sum)))
     }
 
-    /// How many traces of the whole time are so.
+    /// Estimates the number of traces in the whole time range for which `is` is true.
     pub(crate) fn traces(&self, is: impl Fn(&Class) -> bool) -> u64 {
         let traces = self.classes().filter(|(class, _)| is(class));
         rounded(traces.map(|(_, traces)| traces).sum())
     }
 
-    /// The same with more numbers. Patterns are those that were seen, as the first set tells them.
+    /// Like [`traces`](Self::traces), with spans, bytes and errors. The patterns are those that the first set saw, and are not scaled up.
     pub(crate) fn counts(&self, is: impl Fn(&Class) -> bool) -> TraceCounts {
         let classes = || self.classes.iter().filter(|(class, _)| is(class));
         let total = |of: fn(&Sum) -> u64| {
@@ -304,7 +305,7 @@ pub(crate) fn rounded(count: f64) -> u64 {
     count.round() as u64
 }
 
-/// Without what a sampler has written into trace states.
+/// Returns the size of a trace without what the sampler added to its trace states.
 fn bytes_as_sent(columns: &SpanColumns, trace: u32) -> u64 {
     let codes = columns
         .rows_of(trace)

@@ -18,12 +18,12 @@ use takt_wire::takt::control::log::v1::policy_rule::Rule;
 use crate::backtest::{BacktestResult, Class, DEFAULT_BACKTEST_SPANS, run_backtest};
 
 const DAY: Duration = Duration::from_hours(24);
-/// Fewer traces tell nothing.
+/// Minimum number of traces for a recommendation.
 const LEAST_TRACES: u64 = 100;
-/// Slow is what one trace in so many is, at most.
+/// A latency threshold is recommended only if at most one trace in this many exceeds it.
 const SLOW_ONE_IN: u64 = 50;
 
-/// The policies of a tenant that have a say and, behind them, those that could be added.
+/// The tenant's active policies, followed by the shadow policies that could be recommended.
 struct Candidates {
     specs: Vec<PolicySpec>,
     own: usize,
@@ -114,7 +114,7 @@ impl Candidates {
         this
     }
 
-    /// The one with the same rule.
+    /// Returns the shadow policy with the same rule.
     fn shadow(&self, of: &PolicySpec) -> Option<PolicyId> {
         let mut shadows = (1..).map(PolicyId).zip(&self.specs).skip(self.own);
         shadows.find_map(|(id, spec)| (spec.rule == of.rule).then_some(id))
@@ -166,7 +166,7 @@ impl Candidates {
         }
     }
 
-    /// Who has such a policy already, with a budget or other numbers, has thought about it.
+    /// Whether the recommendation suits the tenant, and the tenant has no similar policy yet.
     fn is_open(&self, recommendation: Recommendation) -> bool {
         let is_like = |one: &PolicySpec, other: &PolicySpec| match [one, other]
             .map(|spec| spec.rule.as_ref()?.rule.as_ref())
@@ -202,7 +202,7 @@ impl Candidates {
     }
 }
 
-/// Why it is worth it, if it is.
+/// Describes the benefit of a recommendation. Returns `None` if it would change nothing.
 fn reason(
     recommendation: Recommendation,
     tried: &BacktestResult,

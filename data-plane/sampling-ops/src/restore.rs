@@ -239,7 +239,7 @@ async fn write_block(
     let encoded = encoded.map_err(|error| Failure::Internal(error.to_string()))?;
     context.store().put_block(&encoded).await?;
     if let Err(failure) = ensure_still_dropped(context, tenant, &ids).await {
-        // Others may have listed it. Of a tenant who is being purged nobody reads, and nothing is to be written.
+        // Other processes may have listed the block. Nothing is written for a tenant that is being deleted.
         if context.executor().view().admit(tenant).is_ok()
             && let Err(error) = context.catalogue().withdraw(tenant, block).await
         {

@@ -18,9 +18,9 @@ use takt_wire::takt::control::log::v1::PolicyStage;
 use crate::backtest::{BacktestResult, rounded, run_backtest};
 use crate::single_tenant;
 
-/// So many kinds of traces are told of.
+/// Maximum number of root operations in a report.
 const MOST_KINDS: usize = 100;
-/// One trace in so many may say that it was sampled longer ago than dropped ones stay: senders can write that, too.
+/// One trace in this many may have a decision that is older than `dropped_retention`, because senders can write trace states too.
 const STALE_ONE_IN: u64 = 100;
 
 #[derive(Debug, Clone, Copy, Default, Serialize)]
@@ -107,7 +107,7 @@ pub async fn simulate(
     Ok(simulated.await??)
 }
 
-/// The policies of an encoded set, and each with nothing counted yet. Those that are not there yet have no number, so their place is one.
+/// Decodes a policy set, and returns an empty report entry for each policy. Policies are numbered by their position.
 fn read(set: &[u8]) -> Result<(Policies, Vec<OfPolicy>), Invalid> {
     let too_large = || {
         Invalid::rule(format!(

@@ -61,8 +61,7 @@ impl Op {
     }
 }
 
-/// A request as it came. Its parameters are those of its URL, then those of a form that is posted to it: queries can be
-/// longer than a URL.
+/// An incoming query. Its parameters are those of the URL, followed by those of a posted form.
 pub(super) struct Query {
     context: RequestContext,
     headers: HeaderMap,
@@ -122,7 +121,7 @@ async fn posted(form: Body, held: &mut Lease) -> Result<String, Failure> {
         .map_err(|_| Invalid::rule("the form in the request body is not valid UTF-8").into())
 }
 
-/// A request after tenancy and before its own rules.
+/// An admitted query with its tenants and parameters.
 pub(super) struct QueryRequest {
     pub(super) context: RequestContext,
     pub(super) tenants: Vec<TenantId>,
@@ -130,10 +129,10 @@ pub(super) struct QueryRequest {
     pub(super) form: Form,
 }
 
-/// An answer as large as this is written by a worker: here it would hold up other connections.
+/// A response of at least this size is encoded on a worker, so that it does not delay other connections.
 const LARGE: usize = 256 << 10;
 
-/// Bytes that an answer may take as text, for each of its message.
+/// Estimated size of an encoded response, as a multiple of its protobuf size.
 const TEXT: usize = 4;
 
 impl QueryRequest {
@@ -149,7 +148,7 @@ impl QueryRequest {
         self.context.executor().limits(&self.tenants)
     }
 
-    /// Writes an answer whose message has `size` bytes, and holds its memory until the client has it all.
+    /// Encodes a response whose message has `size` bytes. The query's memory stays reserved until the client has received it.
     pub(super) async fn write(
         &self,
         size: usize,
@@ -176,7 +175,7 @@ impl QueryRequest {
     }
 }
 
-/// The body of an answer on its way.
+/// A response body with its memory reservation.
 struct Sending {
     body: Vec<u8>,
     _held: Lease,
@@ -189,7 +188,7 @@ impl AsRef<[u8]> for Sending {
 }
 
 impl Query {
-    /// What every query endpoint does before and after its own work: tenancy, admission, time limit, counting.
+    /// Runs `work` with the steps that all query routes share: tenancy, admission, the timeout and metrics.
     pub(super) async fn answer<F>(self, op: Op, work: impl FnOnce(QueryRequest) -> F) -> Response
     where
         F: Future<Output = Result<Response, Failure>>,
@@ -241,7 +240,7 @@ struct Counted {
     executor: Executor,
     tenant: TenantId,
     op: Op,
-    /// Whether the server is to blame for a failure, once it is known.
+    /// False if the query failed with a server error. `None` until it ends.
     outcome: Option<bool>,
 }
 

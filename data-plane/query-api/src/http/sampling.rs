@@ -21,9 +21,9 @@ use super::queries::{Op, Query, QueryRequest};
 use crate::caller::request_context;
 use crate::{request, response};
 
-/// So many traces are asked about in one request.
+/// Maximum number of trace ids in one request.
 const MOST_IDS: usize = 1000;
-/// So many of them at once: in a cluster each waits for the other processes.
+/// Number of concurrent lookups. In a cluster, each waits for the other processes.
 const IDS_AT_ONCE: usize = 8;
 
 pub(super) fn router() -> Router<ApiState> {
@@ -100,7 +100,7 @@ async fn explain_many(query: Query) -> Response {
         .await
 }
 
-/// An answer for each of the `ids`, in their order.
+/// Responds with one result for each of the `ids`, in their order.
 async fn of_each<T: Serialize + Send, F: Future<Output = Result<T, Failure>> + Send>(
     asked: &QueryRequest,
     ask: impl Fn(TraceId) -> F,

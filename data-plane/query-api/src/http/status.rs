@@ -1,4 +1,4 @@
-//! What an operator looks at: readiness, metrics, versions, configuration, limits.
+//! The pages for operators: readiness, metrics, version, configuration and limits.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,7 +20,7 @@ use crate::response;
 
 type Text = Box<dyn Fn() -> String + Send + Sync>;
 
-/// What the binary tells of itself; asked anew with every request.
+/// The contents of the status pages, which the binary provides. The functions are called for every request.
 pub struct Pages {
     /// Where the process listens and what to try, for the page at `/`.
     pub first_steps: String,
@@ -43,7 +43,7 @@ impl fmt::Debug for Pages {
     }
 }
 
-/// `/api/status/buildinfo`; Grafana decides by `version` what it may ask.
+/// The response of `/api/status/buildinfo`. Grafana enables features according to `version`.
 #[derive(Debug, Clone, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BuildInfo {
@@ -135,7 +135,7 @@ pub(super) fn router() -> Router<ApiState> {
         )
 }
 
-/// For whoever opens the port: people in a browser want to see their traces.
+/// Redirects browsers to the console, and shows the first steps to other clients.
 async fn home(State(state): State<ApiState>, headers: HeaderMap) -> Response {
     let accepted = headers.get(ACCEPT).and_then(|value| value.to_str().ok());
     if accepted.is_some_and(|accepted| accepted.contains("text/html")) {

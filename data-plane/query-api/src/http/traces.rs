@@ -1,4 +1,4 @@
-//! Traces by id: whole, in part, and two compared.
+//! The routes that return a trace by its id, or compare two traces.
 
 use axum::Router;
 use axum::body::Bytes;

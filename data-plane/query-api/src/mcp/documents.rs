@@ -1,4 +1,4 @@
-//! What a language model reads before it asks.
+//! The documentation that the MCP server offers.
 
 use rmcp::model::Resource;
 

@@ -1,4 +1,4 @@
-//! The tools: their names and arguments, and the request each call stands for. Pure.
+//! The MCP tools: their names and arguments, and the HTTP request that each call becomes.
 
 use axum::body::Body;
 use axum::extract::Request;

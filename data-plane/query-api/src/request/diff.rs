@@ -1,4 +1,4 @@
-//! `/api/v2/traces/diff`: which two traces, and which document about them.
+//! The request body of `/api/v2/traces/diff`.
 
 use serde::Deserialize;
 use takt_model::{TimeRange, TraceId, UnixNano};

@@ -1,5 +1,5 @@
-//! `/api/metrics/query_range` and `/api/metrics/query`: every rule of their parameters, and how time is
-//! divided into intervals (Tempo's `engine_metrics.go` tells the same).
+//! The parameters of `/api/metrics/query_range` and `/api/metrics/query`. The default step is the same as in Tempo's
+//! `engine_metrics.go`.
 
 use std::time::Duration;
 

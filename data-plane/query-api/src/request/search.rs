@@ -1,4 +1,4 @@
-//! `/api/search`: every rule of its parameters.
+//! The parameters of `/api/search`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

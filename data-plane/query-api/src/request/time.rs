@@ -1,4 +1,4 @@
-//! `start`, `end` and `since`: which time a query is about.
+//! The parameters `start`, `end` and `since`.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! `/api/traces/{id}`: which trace, when, and which part of it.
+//! The parameters of `/api/traces/{id}` and `/api/v2/traces/{id}`.
 
 use takt_model::{TraceId, UnixNano};
 use takt_query::request::TraceById;

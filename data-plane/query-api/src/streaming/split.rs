@@ -1,4 +1,4 @@
-//! Answers in messages of a bounded size.
+//! Splits a response into messages of limited size.
 
 use prost::Message;
 use takt_wire::tempopb::{

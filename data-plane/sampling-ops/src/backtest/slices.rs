@@ -1,7 +1,7 @@
-//! Which parts of a time are looked at when all of it is too much (ADR 71).
+//! Chooses the slices of a time range that a backtest reads if the whole range has too many spans (ADR 71).
 //!
-//! Budgets need all traces of a second, and a block is read as a whole. So the sample is of stretches of time, spread as the spans are, and
-//! each stands for the spans that are nearest to it.
+//! Budgets need all traces of a second, and a block is read as a whole. The sample therefore consists of time slices, which are
+//! distributed like the spans. Each slice represents the spans that are nearest to it.
 
 use takt_model::{TimeRange, UnixNano};
 
