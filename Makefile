@@ -239,7 +239,7 @@ sim: ## simulates the control plane under faults for SEEDS seeds from FIRST; SEE
 	cargo build --locked --workspace --bin sim $(ALSO)
 	$(CARGO_TARGET_DIR)/debug/sim $(if $(SEED),--seed $(SEED) $(if $(TRACE),--trace $(TRACE)) $(if $(FLAW),--flaw $(FLAW)),--seeds $(SEEDS) $(if $(FIRST),--first $(FIRST)) $(if $(SIM_SECONDS),--within $(SIM_SECONDS)))
 
-sim-journal: ## simulates bucket journals under faults for SEEDS seeds from FIRST; FLAW=NAME disables one rule
+sim-journal: ## simulates clusters over a bucket and over Kafka under faults for SEEDS seeds from FIRST; FLAW=NAME disables one rule
 	cargo build --locked --workspace --bin sim-journal $(ALSO)
 	$(CARGO_TARGET_DIR)/debug/sim-journal --seeds $(SEEDS) $(if $(FIRST),--first $(FIRST)) $(if $(FLAW),--flaw $(FLAW))
 
