@@ -151,17 +151,17 @@ mod tests {
             takt_model::Limits::default(),
             crate::view::UnknownTenants::Accept,
         );
-        let mut waits = Vec::new();
-        for _ in 0..8 {
+        for limit in [0, 1, 2, 4, 8, 16, 32, 60].map(Duration::from_secs) {
             let failed = Instant::now();
             // Decisions keep coming.
             keeper.changed();
             assert!(matches!(keeper.next().await, Wanted::View));
-            waits.push(failed.elapsed().as_secs());
+            // Jitter shortens a delay by up to a quarter, and timers round up.
+            let expected = limit * 3 / 4..=limit + Duration::from_millis(1);
+            assert!(expected.contains(&failed.elapsed()), "{limit:?}");
             keeper.keep(&held, Some(UnixNano(1)));
             assert!(matches!(keeper.next().await, Wanted::Attention(_)));
         }
-        assert_eq!(waits, [0, 1, 2, 4, 8, 16, 32, 60]);
         std::fs::remove_file(&blocked).unwrap();
         assert!(matches!(keeper.next().await, Wanted::View));
         keeper.keep(&held, Some(UnixNano(1)));

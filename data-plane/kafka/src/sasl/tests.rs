@@ -179,12 +179,12 @@ async fn a_failed_refresh_keeps_the_token_and_is_reported_and_retried() {
     let tasks = Tasks::default();
     let tokens = Tokens::start(Scripted(Mutex::new(script.into())), &tasks);
     let context = Context::new(tokens.clone());
-    // The clock is paused. Refreshes are due after 0, 100, 101 and 103 seconds.
+    // The clock is paused. Refreshes are due after 0, 100, 100.75 to 101, and 102.25 to 103 seconds.
     for (millis, value, failure) in [
         (99_500, "first", None),
         (1_000, "first", Some("outage")),
-        (2_000, "first", Some("outage")),
-        (1_000, "second", None),
+        (1_500, "first", Some("outage")),
+        (1_500, "second", None),
     ] {
         sleep(Duration::from_millis(millis)).await;
         assert_eq!(tokens.0.lock().current.as_ref().unwrap().value, value);
