@@ -180,16 +180,21 @@ impl Kafka {
         );
         let admin = admin.map_err(|error| refused(&error))?;
         let options = AdminOptions::new().request_timeout(Some(LOOK_EVERY));
-        let grown = if has == 0 {
-            let longest = (settings.max_record_bytes + BATCH_MARGIN).to_string();
-            let replicas = TopicReplication::Fixed(DEFAULT_REPLICAS);
-            let new = NewTopic::new(&name, wanted.max(least).cast_signed(), replicas);
-            let new = new.set("max.message.bytes", &longest);
-            admin.create_topics([&new], &options).await
-        } else {
-            let new = NewPartitions::new(&name, wanted as usize);
-            admin.create_partitions([&new], &options).await
+        let grown = async {
+            if has == 0 {
+                let longest = (settings.max_record_bytes + BATCH_MARGIN).to_string();
+                let replicas = TopicReplication::Fixed(DEFAULT_REPLICAS);
+                let new = NewTopic::new(&name, wanted.max(least).cast_signed(), replicas);
+                let new = new.set("max.message.bytes", &longest);
+                admin.create_topics([&new], &options).await
+            } else {
+                let new = NewPartitions::new(&name, wanted as usize);
+                admin.create_partitions([&new], &options).await
+            }
         };
+        // This second timeout ends the wait even if librdkafka never reports a result.
+        let grown = tokio::time::timeout(2 * LOOK_EVERY, grown).await;
+        let grown = grown.map_err(|_| lacks("Kafka did not respond to the request"))?;
         match grown.map_err(|error| refused(&error))?.pop() {
             Some(Err((
                 _,

@@ -7,9 +7,13 @@ use rdkafka::admin::{AdminClient, AdminOptions, ResourceSpecifier};
 use rdkafka::consumer::Consumer as _;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use takt_journal::Topic;
+use tokio::time::timeout;
 
 use crate::client::{self, ANSWER_WITHIN, Client, Context};
 use crate::{Error, Kafka};
+
+/// How often to request the settings of a topic if no response arrives.
+const MAX_ATTEMPTS: usize = 3;
 
 /// The configuration of a topic, by the names of its settings.
 type TopicConfig = BTreeMap<String, String>;
@@ -37,8 +41,13 @@ impl Kafka {
                 "Kafka topic `{name}` has partitions with only one replica, so the loss of one broker loses acknowledged spans; use a replication factor of 3"
             );
         }
-        let config = self.topic_config(name).await?;
-        for risk in risks(&config, replicas, self.0.settings.max_record_bytes) {
+        let mut config = self.topic_config(name).await;
+        for _ in 1..MAX_ATTEMPTS {
+            if matches!(config, Err(Error::Silent)) {
+                config = self.topic_config(name).await;
+            }
+        }
+        for risk in risks(&config?, replicas, self.0.settings.max_record_bytes) {
             tracing::warn!("Kafka topic `{name}` has {risk}");
         }
         Ok(())
@@ -64,7 +73,10 @@ impl Kafka {
         )?;
         let options = AdminOptions::new().request_timeout(Some(ANSWER_WITHIN));
         let topic = ResourceSpecifier::Topic(name);
-        let described = admin.describe_configs([&topic], &options).await?;
+        // This second timeout ends the wait even if librdkafka never reports a result.
+        let described = admin.describe_configs([&topic], &options);
+        let described = timeout(2 * ANSWER_WITHIN, described).await;
+        let described = described.map_err(|_| Error::Silent)??;
         let entries = described.into_iter().flatten().flat_map(|it| it.entries);
         let config: TopicConfig = entries
             .filter_map(|entry| Some((entry.name, entry.value?)))
