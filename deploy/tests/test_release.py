@@ -295,3 +295,23 @@ class Image(Case):
             "checkout", eventually(lambda: curl(f"http://{address}:3200/api/traces/{TRACE}", through=through), server)
         )
         self.assertIn("<script", curl(f"http://{address}:3200/console/", through=through))
+
+
+class CargoInstall(unittest.TestCase):
+    def test_the_build_script_builds_the_console_in_a_fresh_checkout(self):
+        checkout, out, script = WORK / "checkout", WORK / "out", WORK / "build-script"
+        for part in ("web-admin", "sdk-clients/typescript"):
+            shutil.copytree(ROOT / part, checkout / part, ignore=shutil.ignore_patterns("node_modules", "dist"))
+        out.mkdir()
+        crate = checkout / "web-admin/embed"
+        environment = os.environ | {"CARGO_MANIFEST_DIR": str(crate), "OUT_DIR": str(out)}
+        run("rustc", "--edition=2024", crate / "build.rs", "-o", script, env=environment, cwd=ROOT)
+
+        def has_console(**variables: str) -> bool:
+            run(script, env=environment | variables)
+            (folder,) = re.findall(r'folder = "(.*?)"', (out / "files.rs").read_text())
+            return Path(folder, "index.html.gz").exists()
+
+        self.assertFalse(has_console(TAKT_NO_CONSOLE="1"))
+        self.assertFalse(has_console(PATH="/nonexistent"))
+        self.assertTrue(has_console())
