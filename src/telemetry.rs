@@ -63,6 +63,10 @@ pub(crate) fn start(settings: &Telemetry) -> Result<Running, TelemetryError> {
     tracing_subscriber::registry()
         .with(log(settings))
         .with(traces)
+        .with(any_layer_wants(
+            settings.log_level.targets(),
+            provider.is_some(),
+        ))
         .try_init()
         .map_err(TelemetryError::Installed)?;
     Ok(Running(provider))
@@ -133,6 +137,19 @@ fn provider(settings: &SelfTracing) -> Result<SdkTracerProvider, TelemetryError>
         .build())
 }
 
+/// Rejects everything that no layer wants, before the layers' own filters see it.
+///
+/// A layer's filter remembers a rejection until the next event on its thread. When a library only asks whether a level is
+/// enabled, as rdkafka does for each new client, that next event would be missing from the log.
+fn any_layer_wants<S: tracing::Subscriber>(
+    levels: tracing_subscriber::filter::Targets,
+    is_traced: bool,
+) -> impl Layer<S> {
+    filter_fn(move |it| {
+        levels.would_enable(it.target(), it.level()) || (is_traced && is_own_work(it))
+    })
+}
+
 /// Whether a span describes work of ours that begins and ends.
 fn is_own_work(metadata: &Metadata<'_>) -> bool {
     metadata.is_span()
@@ -163,6 +180,32 @@ mod tests {
         assert!(seen("search", "takt_query::search"));
         assert!(!seen("task", "takt_kit::tasks"));
         assert!(!seen("request", "h2::server"));
+    }
+
+    #[test]
+    fn an_event_is_logged_after_a_library_has_asked_for_a_disabled_level() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let levels: tracing_subscriber::filter::Targets = "warn,takt=info".parse().unwrap();
+        let lines = fmt::layer().with_writer(file.reopen().unwrap());
+        let subscriber = tracing_subscriber::registry()
+            .with(lines.with_filter(levels.clone()))
+            .with(any_layer_wants(levels, false));
+        let probe = Metadata::new(
+            "log record",
+            "librdkafka",
+            tracing::Level::INFO,
+            None,
+            None,
+            None,
+            tracing::field::FieldSet::new(&[], tracing::callsite::Identifier(&Nowhere)),
+            tracing::metadata::Kind::EVENT,
+        );
+        tracing::subscriber::with_default(subscriber, || {
+            assert!(!tracing::dispatcher::get_default(|it| it.enabled(&probe)));
+            tracing::warn!("the next event");
+        });
+        let log = std::fs::read_to_string(file.path()).unwrap();
+        assert!(log.contains("the next event"), "{log}");
     }
 
     struct Nowhere;
