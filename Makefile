@@ -108,6 +108,8 @@ verify: lint $(PYTHON) $(BENCH_PYTHON) $(NODE) $(SHELLCHECK) ## runs all checks 
 	cd tests/compat && $(TOOLS)/sdk-python/bin/python -m mypy --cache-dir $(TOOLS)/sdk-python/mypy-compat . ../chaos/guards
 	cd tests/bench-growth && $(TOOLS)/python/bin/ruff format --check --quiet --no-cache && $(TOOLS)/python/bin/ruff check --quiet --no-cache
 	cd tests/bench-growth && $(TOOLS)/sdk-python/bin/python -m mypy --cache-dir $(TOOLS)/bench-python/mypy --python-executable $(TOOLS)/bench-python/bin/python .
+	cd deploy/demo && $(TOOLS)/python/bin/ruff format --check --quiet --no-cache && $(TOOLS)/python/bin/ruff check --quiet --no-cache
+	cd deploy/demo && $(TOOLS)/sdk-python/bin/python -m mypy --cache-dir $(TOOLS)/sdk-python/mypy-demo .
 	$(TOOLS)/python/bin/python tests/chaos/guards/run.py
 	$(SHELLCHECK) --shell=bash docs/tests/accidents.sh
 	cargo fetch --quiet --locked
@@ -168,8 +170,10 @@ bench-blocks: ## measures lookups among 100,000 blocks of 1,000 tenants, with a 
 	cargo run --locked --profile quick --package takt-bench-blocks -- $(BENCH_ARGS)
 
 demo: SHOWN = $(if $(TOKEN),--header 'authorization: Bearer $(TOKEN)') $(if $(TENANT),--tenant '$(TENANT)')
-demo: ## sends sample traces to the server of `make run` and queries them; set OTLP= and API= for other addresses, TOKEN= and TENANT= for authentication
+demo: ## sends sample traces with an incident to the server of `make run`, and queries them; set OTLP= and API= for other addresses, TOKEN= and TENANT= for authentication
 	$(QUICK) send tests/golden/shop-3k/shop-3k.otlp.zst --now $(if $(OTLP),--endpoint $(OTLP)) $(SHOWN)
+	incident=$$(mktemp) && trap 'rm "$$incident"' EXIT && python3 deploy/demo/incident.py >"$$incident" && \
+		$(QUICK) send "$$incident" --now $(if $(OTLP),--endpoint $(OTLP)) $(SHOWN)
 	$(QUICK) query '{ status = error }' $(if $(API),--endpoint $(API)) $(SHOWN)
 
 cluster: ## runs three control plane voters on localhost, with their data in ./takt-cluster
