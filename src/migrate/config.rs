@@ -93,6 +93,8 @@ pub(super) fn translate(tempo: &Node, is_open: bool) -> Result<Translated> {
     for (from, to, spelling, names) in MOVES {
         draft.carry(tempo, (from, to), *spelling, names);
     }
+    // Tempo's default is lower than Takt's.
+    draft.add("overrides.defaults.ingestion.max_attribute_bytes", "2048");
     draft.log(tempo);
     ports::translate(tempo, &mut draft);
     storage::translate(tempo, &mut draft);

@@ -441,8 +441,8 @@ limits! {
     ingestion_span_rate = "ingestion.rate_limit_spans": Count as u64, per "second", default 0, zero Unbounded;
     /// Ingestion rate limit per credential in bytes per second, with a burst of ten times as many. Applies in addition to the tenant's rate limit. 0 means unlimited.
     credential_rate_limit = "ingestion.credential_rate_limit_bytes": Bytes as ByteSize, per "second", default ByteSize(0), zero Unbounded;
-    /// Maximum length of an attribute key or string value. Longer ones are truncated at a character boundary. 0 means unlimited.
-    max_attribute_bytes = "ingestion.max_attribute_bytes": Bytes as ByteSize, default ByteSize(2048), zero Unbounded;
+    /// Maximum length of an attribute key or string value. Longer ones are truncated at a character boundary, and listed in the attribute `takt.truncated_attributes`. 0 means unlimited.
+    max_attribute_bytes = "ingestion.max_attribute_bytes": Bytes as ByteSize, default ByteSize(256 << 10), zero Unbounded;
     /// Whether rate-limit errors include `RetryInfo`, which OpenTelemetry exporters need in order to retry.
     retry_info_enabled = "ingestion.retry_info_enabled": Flag as bool, default true, zero Allowed;
     /// Maximum number of live traces. At the limit, requests are rejected with a retry hint. 0 means unlimited.

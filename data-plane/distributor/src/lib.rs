@@ -7,6 +7,7 @@
 mod metrics;
 mod owner;
 mod service;
+mod truncated;
 mod verdict;
 
 use std::sync::Arc;
@@ -28,6 +29,7 @@ use tokio::time::Instant;
 
 use crate::metrics::DistributorMetrics;
 pub use crate::service::IngestService;
+use crate::truncated::Truncated;
 use crate::verdict::Verdict;
 
 /// The delay that a retryable error suggests to the client.
@@ -47,7 +49,7 @@ pub struct Accepted {
     pub accepted_spans: u64,
     /// Spans that were rejected permanently. A retry would not change that.
     pub rejected_spans: u64,
-    /// The reason for the rejected spans.
+    /// The reason for the rejected spans, and a warning if attributes were truncated.
     pub reason: Option<String>,
 }
 
@@ -67,6 +69,7 @@ struct Examined {
     verdict: Verdict,
     /// The request without the rejected spans.
     body: Bytes,
+    truncated: Truncated,
 }
 
 /// Validates requests, applies the tenant's limits, and routes the spans to their journals.
@@ -226,11 +229,17 @@ impl Distributor {
     /// Validates every span. A large request is scanned on a blocking thread.
     async fn examine(&self, tenant: &TenantId, request: Bytes) -> Result<Examined, Rejected> {
         let (live, room) = (self.live(), room(self.placement.max_request_bytes()));
+        let max_attribute_bytes = self
+            .view
+            .load()
+            .limits(tenant)
+            .max_attribute_bytes
+            .as_usize();
         if request.len() <= LONG_REQUEST_BYTES {
-            return examine(live.as_ref(), tenant, request, room);
+            return examine(live.as_ref(), tenant, request, room, max_attribute_bytes);
         }
         let tenant = tenant.clone();
-        let work = move || examine(live.as_ref(), &tenant, request, room);
+        let work = move || examine(live.as_ref(), &tenant, request, room, max_attribute_bytes);
         // The task fails only when the runtime shuts down.
         tokio::task::spawn_blocking(work).await.unwrap_or_else(|_| {
             let reject = journal_rejection(&AppendError::Closed);
@@ -293,6 +302,7 @@ impl Distributor {
             found,
             verdict,
             body,
+            truncated,
         } = examined;
         let (kept, body) = (body.len() as u64, billed_by_length(body));
         let route = Route {
@@ -314,7 +324,8 @@ impl Distributor {
             RouteError::Journal(error) => journal_rejection(&error),
         })?;
         let rejected_spans = found.spans.min(found.refused + partial.rejected_spans);
-        let reasons: Vec<String> = verdict.reason().into_iter().chain(partial.reason).collect();
+        let reasons = [verdict.reason(), partial.reason, truncated.warning()];
+        let reasons: Vec<String> = reasons.into_iter().flatten().collect();
         let accepted = Accepted {
             accepted_spans: found.spans - rejected_spans,
             rejected_spans,
@@ -324,6 +335,9 @@ impl Distributor {
         let counters = self.metrics.tenant(tenant);
         counters.received_bytes.inc_by(kept);
         counters.received_spans.inc_by(accepted.accepted_spans);
+        for (key, count) in &truncated.keys {
+            self.metrics.truncated(&counters, key, *count);
+        }
         for (reason, amount) in verdict.rejected(bytes.saturating_sub(kept)) {
             self.refused(tenant, reason, amount);
         }
@@ -375,6 +389,7 @@ fn examine(
     tenant: &TenantId,
     request: Bytes,
     room: usize,
+    max_attribute_bytes: usize,
 ) -> Result<Examined, Rejected> {
     let live = live.filter(|live| live.has_oversized(tenant));
     let is_oversized = |trace| live.is_some_and(|live| live.is_oversized(tenant, trace));
@@ -408,6 +423,7 @@ fn examine(
         _ => Bytes::from(found.reframe(&request)),
     };
     Ok(Examined {
+        truncated: Truncated::find(&body, max_attribute_bytes),
         found,
         verdict,
         body,

@@ -1,7 +1,9 @@
 //! The distributor's metrics. They have the names that Tempo's dashboards use.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -9,6 +11,8 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
 use takt_kit::TenantNames;
 use takt_model::TenantId;
+
+use crate::truncated::{MAX_KEYS, OTHER_KEYS};
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct Tenant {
@@ -21,6 +25,12 @@ struct TenantReason {
     tenant: String,
 }
 
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct TenantKey {
+    key: String,
+    tenant: String,
+}
+
 #[derive(Debug)]
 pub(crate) struct DistributorMetrics {
     pub(crate) push_duration: Histogram,
@@ -30,6 +40,7 @@ pub(crate) struct DistributorMetrics {
     received_spans: Family<Tenant, Counter>,
     rejected_spans: Family<TenantReason, Counter>,
     rejected_bytes: Family<TenantReason, Counter>,
+    truncated_attributes: Family<TenantKey, Counter>,
     tenants: TenantNames<Arc<TenantCounters>>,
 }
 
@@ -41,6 +52,8 @@ pub(crate) struct TenantCounters {
     pub(crate) received_spans: Counter,
     /// The tenant's label value.
     name: String,
+    /// The keys that have their own series of truncated attributes.
+    truncated_keys: Mutex<BTreeSet<String>>,
 }
 
 impl DistributorMetrics {
@@ -53,6 +66,7 @@ impl DistributorMetrics {
             received_spans: Family::default(),
             rejected_spans: Family::default(),
             rejected_bytes: Family::default(),
+            truncated_attributes: Family::default(),
             tenants: TenantNames::default(),
         };
         registry.register(
@@ -95,7 +109,26 @@ impl DistributorMetrics {
             "Bytes of spans rejected, by reason; a request rejected before decompression counts with its compressed size",
             metrics.rejected_bytes.clone(),
         );
+        registry.register(
+            "takt_distributor_truncated_attributes",
+            "Attributes that exceeded max_attribute_bytes, by key; after 20 keys of a tenant, further ones count as __other__",
+            metrics.truncated_attributes.clone(),
+        );
         metrics
+    }
+
+    pub(crate) fn truncated(&self, tenant: &TenantCounters, key: &str, count: u64) {
+        let mut known = tenant.truncated_keys.lock();
+        if known.len() < MAX_KEYS {
+            known.insert(key.to_owned());
+        }
+        let labels = TenantKey {
+            key: known.get(key).map_or(OTHER_KEYS, String::as_str).to_owned(),
+            tenant: tenant.name.clone(),
+        };
+        self.truncated_attributes
+            .get_or_create(&labels)
+            .inc_by(count);
     }
 
     pub(crate) fn tenant(&self, tenant: &TenantId) -> Arc<TenantCounters> {
@@ -108,6 +141,7 @@ impl DistributorMetrics {
                 received_bytes: self.received_bytes.get_or_create_owned(&tenant),
                 received_spans: self.received_spans.get_or_create_owned(&tenant),
                 name: name.to_owned(),
+                truncated_keys: Mutex::default(),
             })
         })
     }

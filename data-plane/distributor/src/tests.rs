@@ -569,3 +569,71 @@ async fn further_traces_are_refused_with_a_retry_hint_while_a_tenant_has_its_lim
     assert_eq!(refused.reject.retry_after, Some(RETRY_AFTER));
     assert_eq!(world.stored().len(), 1);
 }
+
+fn span_with(attributes: impl IntoIterator<Item = (String, usize)>) -> Span {
+    use opentelemetry_proto::tonic::common::v1::{AnyValue, any_value};
+
+    let attribute = |(key, bytes): (String, usize)| KeyValue {
+        key,
+        value: Some(AnyValue {
+            value: Some(any_value::Value::StringValue("x".repeat(bytes))),
+        }),
+        ..KeyValue::default()
+    };
+    Span {
+        attributes: attributes.into_iter().map(attribute).collect(),
+        ..span(&[1; 16], &[1; 8])
+    }
+}
+
+#[tokio::test]
+async fn values_over_256_kib_are_accepted_with_a_warning_and_counted_by_key() {
+    let world = world();
+    let push = async |bytes| {
+        let spans = vec![span_with([("gen_ai.prompt".to_owned(), bytes)])];
+        world.push(&request(spans, Vec::new())).await.unwrap()
+    };
+    assert_eq!(push(256 << 10).await.reason, None);
+    let accepted = push((256 << 10) + 1).await;
+    assert_eq!((accepted.accepted_spans, accepted.rejected_spans), (1, 0));
+    assert_eq!(
+        accepted.reason.unwrap(),
+        "1 attribute was truncated to 262144 bytes (`gen_ai.prompt`); send shorter values or raise `ingestion.max_attribute_bytes`"
+    );
+    let series = "takt_distributor_truncated_attributes_total{key=\"gen_ai.prompt\",tenant=\"single-tenant\"} 1";
+    assert!(world.metrics().contains(series), "{}", world.metrics());
+}
+
+#[tokio::test]
+async fn truncated_keys_create_a_limited_number_of_valid_series() {
+    let world = world();
+    world.limit(|limits| limits.max_attribute_bytes = ByteSize(16));
+    for round in 0..2 {
+        let spans = vec![span_with((0..30).map(|n| (format!("\"{round}\n{n}"), 17)))];
+        let accepted = world.push(&request(spans, Vec::new())).await.unwrap();
+        let warning = accepted.reason.unwrap();
+        assert!(
+            warning.starts_with("30 attributes were truncated to 16 bytes"),
+            "{warning}"
+        );
+        assert!(
+            warning.contains(&format!("`_{round}_4` and others")),
+            "{warning}"
+        );
+    }
+    let metrics = world.metrics();
+    assert_eq!(
+        metrics
+            .matches("takt_distributor_truncated_attributes_total{")
+            .count(),
+        21
+    );
+    assert!(
+        metrics.contains("{key=\"_0_19\",tenant=\"single-tenant\"} 1\n"),
+        "{metrics}"
+    );
+    assert!(
+        metrics.contains("{key=\"__other__\",tenant=\"single-tenant\"} 40\n"),
+        "{metrics}"
+    );
+}

@@ -144,7 +144,9 @@ impl Inlet {
         };
         match taken.await {
             Ok(accepted) => {
-                accepted.reason.inspect(|why| self.warn(why));
+                // Without rejected spans, the reason is a warning about truncated attributes, which have their own metric.
+                let reason = accepted.reason.filter(|_| accepted.rejected_spans > 0);
+                reason.inspect(|why| self.warn(why));
                 Ok(())
             }
             Err(refusal) => {

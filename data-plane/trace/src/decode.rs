@@ -208,6 +208,7 @@ impl Decoder {
                 _ => {}
             }
         }
+        self.texts.mark_truncated(&mut table.attrs, row);
         if !schema_url.is_empty() {
             let code = self.texts.code(&mut table.schema_urls, schema_url);
             table.schema_url.push(row, code);
@@ -245,6 +246,7 @@ impl Decoder {
                 _ => {}
             }
         }
+        self.texts.mark_truncated(&mut table.attrs, row);
         table.name.push(self.texts.code(&mut table.names, name));
         table
             .version
@@ -293,6 +295,7 @@ impl Decoder {
         if let (Some(seen), Some(digest)) = (&mut self.seen, digest) {
             seen.enter(digest);
         }
+        self.texts.mark_truncated(&mut columns.attrs, row);
         self.push(columns, row, resource, scope, &head, message.len());
         Ok(())
     }

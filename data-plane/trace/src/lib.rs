@@ -25,6 +25,7 @@ pub mod rollup;
 pub mod scan;
 pub mod split;
 pub mod stamp;
+pub mod truncation;
 pub mod walk;
 pub mod wire;
 

@@ -139,7 +139,7 @@ pub fn padded<const N: usize>(bytes: &[u8]) -> [u8; N] {
 }
 
 #[inline]
-fn repeated(message: &[u8], field: u32) -> impl Iterator<Item = &[u8]> {
+pub(crate) fn repeated(message: &[u8], field: u32) -> impl Iterator<Item = &[u8]> {
     let mut fields = Fields::new(message);
     std::iter::from_fn(move || {
         loop {

@@ -49,6 +49,16 @@ impl Type {
             Self::Other => &column.other.rows,
         }
     }
+
+    /// Returns the total length of the column's distinct values of this type, or 0 for types of a fixed size.
+    pub(crate) fn text_bytes(self, column: &KeyColumn) -> u64 {
+        let values = match self {
+            Self::String => &column.strings,
+            Self::Other => &column.others,
+            Self::Int | Self::Float | Self::Bool => return 0,
+        };
+        values.iter().map(|value| value.len() as u64).sum()
+    }
 }
 
 /// One attribute key of a scope.
@@ -176,6 +186,8 @@ fn take_key(input: &mut In<'_>) -> Result<Key, Error> {
 /// cost (some 600 bytes a row group) exceeds what it saves.
 const RARE_SHARE: u64 = 2_000;
 const RARE: u64 = 48;
+/// A rare key gets a column if its values are longer than this on average. Queries for other rare keys then skip them.
+const LONG_VALUE_BYTES: u64 = 1024;
 /// Most columns of one scope; keys beyond, the rarest, go to the overflow.
 const MOST_COLUMNS: usize = 512;
 
@@ -188,16 +200,22 @@ pub(crate) fn keys_of(table: &AttrTable, total: u64, weight: impl Fn(u32) -> u64
             types: types_of(column, &weight),
         })
         .collect();
-    choose_columns(&mut keys, total);
+    choose_columns(&mut keys, total, |key, kind| {
+        table
+            .column(key)
+            .map_or(0, |column| kind.text_bytes(column))
+    });
     keys
 }
 
-/// Moves the rare keys of a scope with `total` rows to the overflow column.
-pub(crate) fn choose_columns(keys: &mut [Key], total: u64) {
+/// Moves the rare keys of a scope with `total` rows to the overflow column. `bytes` returns the size of a key's values.
+pub(crate) fn choose_columns(keys: &mut [Key], total: u64, bytes: impl Fn(&str, Type) -> u64) {
     let threshold = RARE.max(total / RARE_SHARE).min(total.div_ceil(2));
-    for typed in keys.iter_mut().flat_map(|key| &mut key.types) {
-        if typed.count < threshold {
-            typed.place = Place::Overflow;
+    for key in keys.iter_mut() {
+        for typed in key.types.iter_mut().filter(|typed| typed.count < threshold) {
+            if bytes(&key.name, typed.kind) <= typed.count * LONG_VALUE_BYTES {
+                typed.place = Place::Overflow;
+            }
         }
     }
     let mut counts: Vec<u64> = keys

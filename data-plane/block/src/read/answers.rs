@@ -6,15 +6,30 @@ use zstd::bulk::Decompressor;
 
 use super::Opened;
 use crate::Error;
-use crate::index::catalogue::{Key, Scope};
+use crate::index::catalogue::{Key, Scope, Type};
 use crate::index::values::{Counted, Intrinsic, Values};
 use crate::index::{Section, aggregates};
+use crate::layout::What;
 
 impl Opened {
     /// The attribute keys of a scope with their types and counts.
     #[must_use]
     pub fn keys(&self, scope: Scope) -> &[Key] {
         self.catalogue.of(scope)
+    }
+
+    /// Returns the scope, key, type and uncompressed size of each attribute column that can hold long values.
+    pub(crate) fn attribute_columns(&self) -> impl Iterator<Item = (Scope, &str, Type, u64)> {
+        let leaves = self.layout.leaves.iter().enumerate();
+        leaves.filter_map(|(at, leaf)| {
+            let What::Attr(scope, key, kind @ (Type::String | Type::Other)) = leaf.what else {
+                return None;
+            };
+            let groups = self.parquet().row_groups().iter();
+            let sizes = groups.map(|group| group.column(at).uncompressed_size().unsigned_abs());
+            let bytes = sizes.fold(0, u64::saturating_add);
+            Some((scope, self.keys(scope)[key].name.as_str(), kind, bytes))
+        })
     }
 
     /// The distinct values of an attribute with counts, or nothing if there are too many for the index

@@ -18,6 +18,8 @@ pub struct KeyCounts {
     spans: u64,
     /// By [`Scope`], then by [`Type`].
     counts: [BTreeMap<String, [u64; 5]>; 5],
+    /// The size of the values, indexed like `counts`.
+    bytes: [BTreeMap<String, [u64; 5]>; 5],
 }
 
 impl KeyCounts {
@@ -27,6 +29,9 @@ impl KeyCounts {
         for scope in Scope::ALL {
             self.add(scope, block.keys(scope));
         }
+        for (scope, key, kind, bytes) in block.attribute_columns() {
+            self.add_bytes(scope, key, kind, bytes);
+        }
     }
 
     pub fn add_spans(&mut self, columns: &SpanColumns) {
@@ -35,6 +40,19 @@ impl KeyCounts {
         let catalogue = super::catalogue(columns, &rows);
         for scope in Scope::ALL {
             self.add(scope, catalogue.of(scope));
+            for (key, column) in super::table(columns, scope).iter() {
+                for kind in Type::ALL {
+                    self.add_bytes(scope, key, kind, kind.text_bytes(column));
+                }
+            }
+        }
+    }
+
+    fn add_bytes(&mut self, scope: Scope, key: &str, kind: Type, bytes: u64) {
+        if bytes > 0 && self.counts[scope as usize].contains_key(key) {
+            let sizes = self.bytes[scope as usize].entry(key.to_owned());
+            let size = &mut sizes.or_default()[kind as usize];
+            *size = size.saturating_add(bytes);
         }
     }
 
@@ -71,7 +89,10 @@ impl KeyCounts {
             Scope::Event | Scope::Link => counts.values().flatten().copied().max().unwrap_or(0),
         };
         let mut keys: Vec<Key> = counts.iter().map(key).collect();
-        choose_columns(&mut keys, total);
+        let bytes = &self.bytes[scope as usize];
+        choose_columns(&mut keys, total, |key, kind| {
+            bytes.get(key).map_or(0, |sizes| sizes[kind as usize])
+        });
         for key in &mut keys {
             key.types.retain(|typed| typed.place == Place::Column);
         }

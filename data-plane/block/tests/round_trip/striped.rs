@@ -141,3 +141,49 @@ fn empty_stripes_and_empty_blocks_are_rejected() {
     assert!(matches!(added, Err(Error::Empty)));
     assert!(matches!(writer.finish(), Err(Error::Empty)));
 }
+
+#[test]
+fn a_query_for_a_rare_attribute_does_not_read_long_values_of_another() {
+    use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
+    use opentelemetry_proto::tonic::trace::v1::Span;
+    use takt_trace::{Column, Projection};
+
+    use crate::spans::{of_service, pair};
+
+    // The digits of a sequence that compresses badly.
+    let numbers =
+        std::iter::successors(Some(1_u64), |n| Some(n.wrapping_mul(0x9e37_79b9_7f4a_7c15)));
+    let prompt = Vec::from_iter(numbers.take(5000).map(|n| n.to_string())).concat();
+    let span = |n: u8| Span {
+        trace_id: vec![n; 16],
+        span_id: vec![n; 8],
+        attributes: match n {
+            1 => vec![pair("prompt", Any::StringValue(prompt.clone()))],
+            2 => vec![pair("seldom", Any::StringValue("yes".into()))],
+            _ => Vec::new(),
+        },
+        ..Span::default()
+    };
+    let resource_spans = (1..=200).map(|n| of_service("agent", span(n))).collect();
+    let spans = decoded(&[ExportTraceServiceRequest { resource_spans }]);
+    let assert_separate = |block: &takt_block::Opened| {
+        let bytes = |key: &str| -> u64 {
+            let projection = Projection::only([Column::Attr(key.to_owned())]);
+            let ranges = block.ranges(0, &projection, None).unwrap();
+            ranges.iter().map(|range| range.end - range.start).sum()
+        };
+        assert!((1..200).contains(&bytes("seldom")), "{}", bytes("seldom"));
+        assert!(bytes("prompt") > 30_000, "{}", bytes("prompt"));
+    };
+    let block = opened(&write(&spans, &spec()).unwrap());
+    assert_separate(&block);
+
+    let (mut from_index, mut from_spans) = (KeyCounts::default(), KeyCounts::default());
+    from_index.add_block(&block);
+    from_spans.add_spans(&spans);
+    for keys in [from_index, from_spans] {
+        let stripes = read_stripes(&write_striped(std::slice::from_ref(&spans), &keys)).unwrap();
+        assert_separate(&stripes[0].opened);
+        assert_eq!(flat(&stripes[0].spans), flat(&spans));
+    }
+}

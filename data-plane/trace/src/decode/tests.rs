@@ -224,6 +224,80 @@ fn long_attributes_are_cut_at_a_character_boundary_and_counted() {
 }
 
 #[test]
+fn truncated_keys_are_listed_on_their_span_and_found_in_the_request() {
+    use crate::truncation::{TRUNCATED_ATTRIBUTES, find_long_attributes};
+
+    const LIMIT: usize = 16;
+    let long = |key: &str| vec![pair(key, text(&"x".repeat(LIMIT + 1)))];
+    let exact = vec![pair("exact", text(&"x".repeat(LIMIT)))];
+    let with_long_values = Span {
+        events: vec![
+            Event {
+                attributes: long("in.event"),
+                ..Event::default()
+            };
+            2
+        ],
+        links: vec![Link {
+            attributes: long("in.link"),
+            ..Link::default()
+        }],
+        ..span(1, 1, 0, 1, [long("prompt"), exact.clone()].concat())
+    };
+    let spans = vec![
+        with_long_values,
+        span(1, 2, 1, 1, exact),
+        span(1, 3, 1, 1, vec![pair("a.key.of.19.letters", text("v"))]),
+    ];
+    let request = request(&"s".repeat(LIMIT + 1), spans);
+    let (mut columns, max_attribute_bytes) = (SpanColumns::default(), LIMIT);
+    let limits = DecodeLimits {
+        max_attribute_bytes,
+    };
+    Decoder::default()
+        .append(&mut columns, &request, &limits)
+        .unwrap();
+
+    let listed = |attrs: &AttrTable, row| {
+        let ValueRef::Other(bytes) = attrs.get(row, TRUNCATED_ATTRIBUTES)? else {
+            panic!("the marker is an array");
+        };
+        AnyValue::decode(bytes).unwrap().value
+    };
+    let list = |keys: &[&str]| {
+        let item = |key: &&str| AnyValue {
+            value: Some(text(key)),
+        };
+        let values = keys.iter().map(item).collect();
+        Some(Any::ArrayValue(ArrayValue { values }))
+    };
+    assert_eq!(
+        listed(&columns.attrs, 0),
+        list(&["prompt", "in.event", "in.link"])
+    );
+    assert_eq!(listed(&columns.attrs, 1), None);
+    assert_eq!(listed(&columns.attrs, 2), list(&["a.key.of.19.lett"]));
+    assert_eq!(listed(&columns.resources.attrs, 0), list(&["service.name"]));
+
+    let mut found = Vec::new();
+    find_long_attributes(&request, LIMIT, |key| {
+        found.push(String::from_utf8(key.to_vec()).unwrap())
+    });
+    assert_eq!(
+        found,
+        [
+            "service.name",
+            "prompt",
+            "in.event",
+            "in.event",
+            "in.link",
+            "a.key.of.19.letters"
+        ]
+    );
+    find_long_attributes(&request, 0, |_| panic!("0 means unlimited"));
+}
+
+#[test]
 fn a_span_that_ends_before_it_starts_lasts_no_time() {
     let reversed = Span {
         end_time_unix_nano: 40,

@@ -7,6 +7,7 @@ use crate::check::{self, VALUE};
 use crate::cost::{Cost, KEY};
 use crate::decode::Appended;
 use crate::dict::Dict;
+use crate::truncation::TRUNCATED_ATTRIBUTES;
 use crate::wire::{
     Field, Fields, Malformed, first_and, plain_pair, plain_text, put_bytes, put_fixed64,
     put_message, put_number,
@@ -16,6 +17,9 @@ use crate::wire::{
 /// for. Behind them, bad bytes are left out.
 const REPAIRS_MOST: usize = 1 << 20;
 
+/// Maximum number of keys in one list of truncated attributes.
+const MAX_TRUNCATED_KEYS: usize = 32;
+
 /// The rules for texts, and what they changed.
 #[derive(Debug, Default)]
 pub(super) struct Texts {
@@ -24,10 +28,12 @@ pub(super) struct Texts {
     /// By key code: the key that came after it last time. Spans of one kind have their keys in one order,
     /// so this mostly spares looking a key up. It is a guess, checked each time, for whatever table.
     followers: Vec<u32>,
-    last_key: usize,
+    last_key: u32,
     repairs: usize,
     /// What the request may still take in columns beside its texts.
     room: usize,
+    /// The keys of the current span, resource or scope that were truncated, or whose values were.
+    truncated_keys: Vec<String>,
 }
 
 impl Texts {
@@ -36,6 +42,29 @@ impl Texts {
         self.counts = Appended::default();
         self.repairs = 0;
         self.room = room;
+        self.truncated_keys.clear();
+    }
+
+    fn note_truncated(&mut self, key: &str) {
+        let keys = &mut self.truncated_keys;
+        if keys.len() < MAX_TRUNCATED_KEYS && keys.iter().all(|known| known != key) {
+            keys.push(key.to_owned());
+        }
+    }
+
+    /// Lists the keys that were truncated since the last call in an attribute of `row`, if there are any.
+    pub(super) fn mark_truncated(&mut self, attrs: &mut AttrTable, row: u32) {
+        if self.truncated_keys.is_empty() {
+            return;
+        }
+        let mut list = Vec::new();
+        put_message(&mut list, 5, |items| {
+            for key in self.truncated_keys.drain(..) {
+                put_message(items, 1, |item| put_bytes(item, 1, key.as_bytes()));
+            }
+        });
+        let column = attrs.column_mut(TRUNCATED_ATTRIBUTES);
+        column.push(row, ValueRef::Other(&list));
     }
 
     /// Whether there is room for something that takes so much beside its texts; if not, it is left out.
@@ -48,7 +77,7 @@ impl Texts {
 
     /// The column of a key; `None` when it would be a new one and there is no room for it.
     fn column<'a>(&mut self, attrs: &'a mut AttrTable, key: &[u8]) -> Option<&'a mut KeyColumn> {
-        let guess = self.followers.get(self.last_key).copied();
+        let guess = self.followers.get(self.last_key as usize).copied();
         let known = guess.filter(|code| {
             (*code as usize) < attrs.columns.len() && self.fits(key) && attrs.keys.get(*code) == key
         });
@@ -56,7 +85,7 @@ impl Texts {
             Some(code) => code,
             None => self.look_up(attrs, key)?,
         };
-        self.last_key = code as usize;
+        self.last_key = code;
         attrs.columns.get_mut(code as usize)
     }
 
@@ -71,10 +100,11 @@ impl Texts {
         let new = KEY * (attrs.columns.len() - columns);
         self.room -= new;
         self.counts.new_keys_bytes += new;
-        if self.followers.len() <= self.last_key {
-            self.followers.resize(self.last_key + 1, 0);
+        let last_key = self.last_key as usize;
+        if self.followers.len() <= last_key {
+            self.followers.resize(last_key + 1, 0);
         }
-        self.followers[self.last_key] = code;
+        self.followers[last_key] = code;
         Some(code)
     }
 
@@ -148,6 +178,7 @@ pub(super) fn attribute(
         whole.reserve_exact(value.len());
         put_value(&mut whole, value, texts)?;
     }
+    let truncated_before = texts.counts.truncated_attributes;
     let Some(column) = texts.column(attrs, key) else {
         return Ok(());
     };
@@ -163,6 +194,9 @@ pub(super) fn attribute(
         Parsed::Other => column.push(row, ValueRef::Other(&whole)),
     };
     texts.counts.duplicate_attributes += usize::from(!fresh);
+    if texts.counts.truncated_attributes > truncated_before {
+        texts.note_truncated(attrs.keys.text(texts.last_key));
+    }
     Ok(())
 }
 
