@@ -48,8 +48,8 @@ pub(super) enum Command {
         product: Vec<String>,
         #[arg(long, default_value = "")]
         edition: String,
-        /// Licensed feature: `sampling`, `rules`, `oidc`, `lbac`, or a name for your own programs to check. Without this flag, the licence does not restrict features. Can be repeated.
-        #[arg(long)]
+        /// Licensed feature: `sampling`, `rules`, `oidc`, `lbac`, or a name for your own programs to check. Without this flag, the licence does not restrict features. Can be repeated, or separated by commas.
+        #[arg(long, value_delimiter = ',')]
         feature: Vec<String>,
         /// Licence limit, such as `tenants=50`, `nodes=5` or `ingest_gb_per_day=100`. Can be repeated.
         #[arg(long, value_parser = limit)]

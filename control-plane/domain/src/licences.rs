@@ -202,8 +202,8 @@ rejections! {
     #[error("the reason is {0} bytes long, but the limit is {MAX_REASON_BYTES}")]
     ReasonTooLong(usize) => Invalid.at("reason", "REASON_TOO_LONG"),
     #[error(
-        "all licences have expired, so tenants and sampling policies cannot be added; existing ones keep \
-         working. Add a licence, or remove the expired ones to use the open edition"
+        "all licences are expired or revoked, so tenants and sampling policies cannot be added; existing ones keep \
+         working. Add a licence, or remove them to use the open edition"
     )]
     Degraded => Conflict.because("LICENCE_DEGRADED"),
     #[error("your licences allow {limit} {what}, and you have {used}; add a licence")]
@@ -214,8 +214,8 @@ rejections! {
     )]
     FeatureMissing(Feature) => Conflict.because("LICENCE_LIMIT_PASSED"),
     #[error(
-        "all licences have expired, so {0} cannot be added or enabled; existing ones keep \
-         working. Add a licence, or remove the expired ones to use the open edition"
+        "all licences are expired or revoked, so {0} cannot be added or enabled; existing ones keep \
+         working. Add a licence, or remove them to use the open edition"
     )]
     FeatureExpired(Feature) => Conflict.because("LICENCE_DEGRADED"),
 }

@@ -183,8 +183,8 @@ fn errors_name_the_feature_and_the_remedy() {
     assert_eq!(expired.details().reason, "LICENCE_DEGRADED");
     assert_eq!(
         expired.to_string(),
-        "all licences have expired, so OIDC issuers (feature `oidc`) cannot be added or enabled; \
-         existing ones keep working. Add a licence, or remove the expired ones to use the open edition"
+        "all licences are expired or revoked, so OIDC issuers (feature `oidc`) cannot be added or enabled; \
+         existing ones keep working. Add a licence, or remove them to use the open edition"
     );
 }
 
