@@ -24,23 +24,62 @@ struct PolicyLabels {
     effect: &'static str,
 }
 
-/// Counters of the sampler.
-#[derive(Debug, Clone, Default)]
-pub struct Metrics {
-    received: Family<Tenant, Counter>,
-    kept: Family<Tenant, Counter>,
-    dropped: Family<Tenant, Counter>,
-    waiting: Family<Tenant, Gauge>,
-    unjudged: Family<Tenant, Counter>,
-    by_policy: Family<PolicyLabels, Counter>,
-    dropped_lost: Counter,
-    traces_waiting: Gauge,
-    waiting_bytes: Gauge,
-    remembered: Gauge,
-    reviving: Gauge,
-    not_revived: Counter,
-    held: Counter,
-    tenants: TenantNames<Arc<Counters>>,
+takt_kit::metrics! {
+    /// Counters of the sampler.
+    #[derive(Debug, Clone, Default)]
+    pub struct Metrics {
+        #[metric(
+            "takt_sampler_spans_received",
+            "Spans received by the sampler since startup, including spans that were still waiting for a decision at startup"
+        )]
+        received: Family<Tenant, Counter>,
+        #[metric("takt_sampler_spans_kept", "Spans of traces that were kept")]
+        kept: Family<Tenant, Counter>,
+        #[metric("takt_sampler_spans_dropped", "Spans of traces that were dropped")]
+        dropped: Family<Tenant, Counter>,
+        #[metric("takt_sampler_spans_waiting", "Spans waiting for a sampling decision")]
+        waiting: Family<Tenant, Gauge>,
+        #[metric(
+            "takt_sampler_policy_traces",
+            "Traces that a policy kept or dropped, including the simulated decisions of policies in shadow mode. If several policies keep a trace, it counts only for the policy with the highest sample rate"
+        )]
+        by_policy: Family<PolicyLabels, Counter>,
+        #[metric(
+            "takt_sampler_dropped_records_gone",
+            "Batches of dropped spans that cannot be restored because they could not be written to the journal"
+        )]
+        dropped_lost: Counter,
+        #[metric("takt_sampler_traces_waiting", "Traces waiting for a sampling decision")]
+        traces_waiting: Gauge,
+        #[metric(
+            "takt_sampler_waiting_bytes",
+            "Memory used by traces waiting for a sampling decision; at the memory limit, the sampler decides early for the tenant that uses the most memory"
+        )]
+        waiting_bytes: Gauge,
+        #[metric("takt_sampler_decisions_remembered", "Sampling decisions remembered so that they can be applied to late spans")]
+        remembered: Gauge,
+        #[metric(
+            "takt_sampler_traces_reviving",
+            "Traces waiting to be restored: sampling dropped them at first, but then a late span matched a policy that keeps them"
+        )]
+        reviving: Gauge,
+        #[metric(
+            "takt_sampler_traces_not_revived",
+            "Dropped traces that were not restored when a late span matched a keep policy, because too many of the tenant's traces were already being restored"
+        )]
+        not_revived: Counter,
+        #[metric(
+            "takt_sampler_traces_held",
+            "Traces whose sampling decision was delayed to wait for the root span, because root spans arrived late in similar traces"
+        )]
+        held: Counter,
+        #[metric(
+            "takt_sampler_spans_unjudged",
+            "Spans kept without evaluating sampling policies, because the tenant's policy conditions are too slow"
+        )]
+        unjudged: Family<Tenant, Counter>,
+        tenants: TenantNames<Arc<Counters>>,
+    }
 }
 
 /// The counters of one tenant.
@@ -57,59 +96,7 @@ impl Metrics {
     #[must_use]
     pub fn register(registry: &mut Registry) -> Self {
         let metrics = Self::default();
-        registry.register(
-            "takt_sampler_spans_received",
-            "Spans received by the sampler since startup, including spans that were still waiting for a decision at startup",
-            metrics.received.clone(),
-        );
-        registry.register(
-            "takt_sampler_spans_kept",
-            "Spans of traces that were kept",
-            metrics.kept.clone(),
-        );
-        registry.register(
-            "takt_sampler_spans_dropped",
-            "Spans of traces that were dropped",
-            metrics.dropped.clone(),
-        );
-        registry.register(
-            "takt_sampler_spans_waiting",
-            "Spans waiting for a sampling decision",
-            metrics.waiting.clone(),
-        );
-        registry.register(
-            "takt_sampler_policy_traces",
-            "Traces that a policy kept or dropped, including the simulated decisions of policies in shadow mode. If several policies keep a trace, it counts only for the policy with the highest sample rate",
-            metrics.by_policy.clone(),
-        );
-        registry.register(
-            "takt_sampler_dropped_records_gone",
-            "Batches of dropped spans that cannot be restored because they could not be written to the journal",
-            metrics.dropped_lost.clone(),
-        );
-        registry.register(
-            "takt_sampler_traces_waiting",
-            "Traces waiting for a sampling decision",
-            metrics.traces_waiting.clone(),
-        );
-        registry.register(
-            "takt_sampler_waiting_bytes",
-            "Memory used by traces waiting for a sampling decision; at the memory limit, the sampler decides early for the tenant that uses the most memory",
-            metrics.waiting_bytes.clone(),
-        );
-        registry.register(
-            "takt_sampler_decisions_remembered",
-            "Sampling decisions remembered so that they can be applied to late spans",
-            metrics.remembered.clone(),
-        );
-        registry.register("takt_sampler_traces_reviving", "Traces waiting to be restored: sampling dropped them at first, but then a late span matched a policy that keeps them", metrics.reviving.clone());
-        registry.register("takt_sampler_traces_not_revived", "Dropped traces that were not restored when a late span matched a keep policy, because too many of the tenant's traces were already being restored", metrics.not_revived.clone());
-        registry.register(
-            "takt_sampler_traces_held",
-            "Traces whose sampling decision was delayed to wait for the root span, because root spans arrived late in similar traces",
-            metrics.held.clone(),
-        );
-        registry.register("takt_sampler_spans_unjudged", "Spans kept without evaluating sampling policies, because the tenant's policy conditions are too slow", metrics.unjudged.clone());
+        metrics.register_fields(registry);
         metrics
     }
 

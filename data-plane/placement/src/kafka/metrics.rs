@@ -19,38 +19,34 @@ struct Labels {
     partition: u32,
 }
 
-#[derive(Debug, Clone, Default)]
-pub struct Metrics {
-    records: Family<Labels, Gauge>,
-    seconds: Family<Labels, Gauge<f64, AtomicU64>>,
-    pub(super) restarts: Counter,
-    pub(super) rescued: Counter,
+takt_kit::metrics! {
+    #[derive(Debug, Clone, Default)]
+    pub struct Metrics {
+        #[metric("tempo_ingest_group_partition_lag", "Records in a partition that this process has not read yet")]
+        records: Family<Labels, Gauge>,
+        #[metric(
+            "tempo_ingest_group_partition_lag_seconds",
+            "Consumer lag: the age of the last record read from a partition. Reported while unread records remain or Kafka is not responding"
+        )]
+        seconds: Family<Labels, Gauge<f64, AtomicU64>>,
+        #[metric(
+            "takt_kafka_lane_restarts",
+            "Times that reading a partition was restarted after a takeover by another process or a failure"
+        )]
+        pub(super) restarts: Counter,
+        #[metric(
+            "takt_kafka_rescued_spans",
+            "Spans that a live store wrote to blocks itself, because Kafka lost records before a block builder stored them"
+        )]
+        pub(super) rescued: Counter,
+    }
 }
 
 impl Metrics {
     #[must_use]
     pub fn register(registry: &mut Registry) -> Self {
         let metrics = Self::default();
-        registry.register(
-            "tempo_ingest_group_partition_lag",
-            "Records in a partition that this process has not read yet",
-            metrics.records.clone(),
-        );
-        registry.register(
-            "tempo_ingest_group_partition_lag_seconds",
-            "Consumer lag: the age of the last record read from a partition. Reported while unread records remain or Kafka is not responding",
-            metrics.seconds.clone(),
-        );
-        registry.register(
-            "takt_kafka_lane_restarts",
-            "Times that reading a partition was restarted after a takeover by another process or a failure",
-            metrics.restarts.clone(),
-        );
-        registry.register(
-            "takt_kafka_rescued_spans",
-            "Spans that a live store wrote to blocks itself, because Kafka lost records before a block builder stored them",
-            metrics.rescued.clone(),
-        );
+        metrics.register_fields(registry);
         metrics
     }
 
