@@ -30,7 +30,7 @@ use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt as _, PutMode, PutPayload};
 use parking_lot::Mutex;
 use takt_kit::Tasks;
-use takt_model::UnixNano;
+use takt_model::{UnixNano, named};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -104,26 +104,17 @@ pub struct Name {
     pub slot: u32,
 }
 
-/// What is done with a partition of Kafka by one process at a time, which keeps notes of it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Duty {
-    Build,
-    Sample,
-    Generate,
+named! {
+    /// What is done with a partition of Kafka by one process at a time, which keeps notes of it.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+    pub enum Duty {
+        Build => "build",
+        Sample => "sample",
+        Generate => "generate",
+    }
 }
 
 impl Duty {
-    pub const ALL: [Self; 3] = [Self::Build, Self::Sample, Self::Generate];
-
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Build => "build",
-            Self::Sample => "sample",
-            Self::Generate => "generate",
-        }
-    }
-
     #[must_use]
     pub fn lease(self, partition: u32) -> String {
         format!("{}/{partition}", self.name())

@@ -14,7 +14,6 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use takt_model::{BlockId, TenantId, TraceId};
-use uuid::Uuid;
 
 use crate::{Append, LogId, Offset, Origin};
 
@@ -220,28 +219,21 @@ enum Written {
     Stored(WrittenBlock),
     Dropped(WrittenBlock),
     Mark(u64),
-    Copied(WrittenOrigin),
+    Copied(Origin),
     Usage(Arc<str>),
     Seen(Seen),
     All {
         mark: u64,
         cuts: Vec<WrittenCut>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        copied: Option<WrittenOrigin>,
+        copied: Option<Origin>,
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        also_copied: Vec<WrittenOrigin>,
+        also_copied: Vec<Origin>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         usage: Option<Arc<str>>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         seen: Option<Seen>,
     },
-}
-
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct WrittenOrigin {
-    log: Uuid,
-    offset: u64,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -275,13 +267,13 @@ impl From<Note> for Written {
             Note::Stored(tenant, id) => Self::Stored(block(&tenant, id)),
             Note::Dropped(tenant, id) => Self::Dropped(block(&tenant, id)),
             Note::Mark(offset) => Self::Mark(offset.0),
-            Note::Copied(origin) => Self::Copied(origin.into()),
+            Note::Copied(origin) => Self::Copied(origin),
             Note::Usage(usage) => Self::Usage(usage),
             Note::Seen(seen) => Self::Seen(seen),
             Note::All(cuts) => {
                 let all = cuts.tenants.iter();
                 let all = all.flat_map(|(tenant, cuts)| cuts.iter().map(move |cut| (tenant, cut)));
-                let mut copied = cuts.copied.iter().copied().map(WrittenOrigin::from);
+                let mut copied = cuts.copied.iter().copied();
                 Self::All {
                     mark: cuts.mark.0,
                     cuts: all.map(|(tenant, cut)| written(tenant, cut)).collect(),
@@ -291,24 +283,6 @@ impl From<Note> for Written {
                     seen: cuts.seen,
                 }
             }
-        }
-    }
-}
-
-impl From<Origin> for WrittenOrigin {
-    fn from(Origin { log, offset }: Origin) -> Self {
-        Self {
-            log: log.0,
-            offset: offset.0,
-        }
-    }
-}
-
-impl From<WrittenOrigin> for Origin {
-    fn from(WrittenOrigin { log, offset }: WrittenOrigin) -> Self {
-        Self {
-            log: LogId(log),
-            offset: Offset(offset),
         }
     }
 }
@@ -335,7 +309,7 @@ impl TryFrom<Written> for Note {
             Written::Stored(of) => Self::Stored(tenant(&of.tenant)?, block(&of.block)?),
             Written::Dropped(of) => Self::Dropped(tenant(&of.tenant)?, block(&of.block)?),
             Written::Mark(offset) => Self::Mark(Offset(offset)),
-            Written::Copied(origin) => Self::Copied(origin.into()),
+            Written::Copied(origin) => Self::Copied(origin),
             Written::Usage(usage) => Self::Usage(usage),
             Written::Seen(seen) => Self::Seen(seen),
             Written::All {
@@ -354,11 +328,7 @@ impl TryFrom<Written> for Note {
                 Self::All(Cuts {
                     tenants,
                     mark: Offset(mark),
-                    copied: copied
-                        .into_iter()
-                        .chain(also_copied)
-                        .map(Origin::from)
-                        .collect(),
+                    copied: copied.into_iter().chain(also_copied).collect(),
                     usage,
                     seen,
                 })
@@ -394,6 +364,8 @@ fn block(text: &str) -> Result<BlockId, String> {
 
 #[cfg(test)]
 mod tests {
+    use uuid::Uuid;
+
     use super::*;
 
     fn trace(n: u8) -> TraceId {

@@ -22,12 +22,13 @@ mod writer;
 
 use std::fmt;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use takt_model::{TenantId, UnixNano};
 use tokio::sync::watch;
 use uuid::Uuid;
@@ -37,11 +38,13 @@ pub use local::{Fsync, Journal, Local, Settings};
 pub use metrics::Metrics;
 
 /// The number of a record; the first one of a log is 0, and none is given out twice.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
+)]
 pub struct Offset(pub u64);
 
 /// Which log it is, among all that ever were.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct LogId(pub Uuid);
 
 impl fmt::Display for LogId {
@@ -113,7 +116,8 @@ impl Append {
 }
 
 /// A record of another log. Whoever copies a log in its order finds in [`Cuts::copied`] where to go on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct Origin {
     pub log: LogId,
     pub offset: Offset,
@@ -163,6 +167,14 @@ pub enum OpenError {
     Newer(String),
     #[error("this journal is already closed; all of its spans are stored in blocks")]
     Ended,
+}
+
+/// Returns a function that adds `path` to an I/O error.
+fn io_error(path: &Path) -> impl Fn(io::Error) -> OpenError + Copy {
+    move |source| OpenError::Io {
+        path: path.to_owned(),
+        source,
+    }
 }
 
 /// Why something was not written. Nothing of it will be read, unless a bucket was [closed](Self::Closed) on while it was asked.

@@ -26,7 +26,7 @@ use crate::segment::{self, Segment};
 use crate::writer::{What, Writer};
 use crate::{
     Append, AppendError, Batch, Cuts, Intake, Log, LogId, Logs, Metrics, Note, Offset, OpenError,
-    ReadError, Taken, Topic, v1,
+    ReadError, Taken, Topic, io_error, v1,
 };
 
 /// The file in the directory of a log that its owner keeps locked.
@@ -179,10 +179,7 @@ impl Journal {
         metrics: Metrics,
         disk: Box<dyn Disk>,
     ) -> Result<(Self, Cuts), OpenError> {
-        let io = |source| OpenError::Io {
-            path: settings.dir.clone(),
-            source,
-        };
+        let io = io_error(&settings.dir);
         fs::create_dir_all(&settings.dir).map_err(io)?;
         let lock = lock(&settings.dir)?;
         let (mut segments, notes) = segments(&settings.dir, &metrics)?;
@@ -194,13 +191,13 @@ impl Journal {
             segments.push(Arc::new(first.map_err(io)?));
         }
         let oldest = segments.first().expect("one was made if need be");
-        if cuts.mark() < oldest.first() {
+        if cuts.mark() < oldest.first {
             metrics.lost.inc();
-            tracing::error!(dir = %settings.dir.display(), from = cuts.mark().0, to = oldest.first().0, "the oldest journal records are missing; any of their spans not yet stored in a block are lost");
-            cuts.apply(&Note::Mark(oldest.first()));
+            tracing::error!(dir = %settings.dir.display(), from = cuts.mark().0, to = oldest.first.0, "the oldest journal records are missing; any of their spans not yet stored in a block are lost");
+            cuts.apply(&Note::Mark(oldest.first));
         }
         let newest = segments.last().expect("one was made if need be");
-        let (log, end) = (newest.log(), newest.end());
+        let (log, end) = (newest.log, newest.end());
         let shared = Arc::new(Shared {
             segments: RwLock::new(segments),
             end: watch::Sender::new(end),
@@ -267,9 +264,9 @@ impl Journal {
     /// The last segment that begins before a record or with it, and where the next one begins.
     fn segment_of(&self, offset: Offset) -> Option<(Arc<Segment>, Option<Offset>)> {
         let segments = self.inner.shared.segments.read();
-        let after = segments.partition_point(|segment| segment.first() <= offset);
+        let after = segments.partition_point(|segment| segment.first <= offset);
         let segment = Arc::clone(segments.get(after.checked_sub(1)?)?);
-        Some((segment, segments.get(after).map(|after| after.first())))
+        Some((segment, segments.get(after).map(|after| after.first)))
     }
 
     fn delete_before(&self, mark: Offset) {
@@ -279,7 +276,7 @@ impl Journal {
             let gone = segments.remove(0);
             // A reader that holds it goes on reading; the space returns when it is done.
             if let Err(error) = gone.delete() {
-                tracing::warn!(path = %gone.path().display(), %error, "cannot delete a journal segment that is no longer needed");
+                tracing::warn!(path = %gone.path.display(), %error, "cannot delete a journal segment that is no longer needed");
             }
         }
         self.gauge(&segments);
@@ -305,12 +302,7 @@ impl Intake for Journal {
         if bytes > limit {
             return Err(AppendError::TooLarge { bytes, limit });
         }
-        let record = Append {
-            tenant: tenant.clone(),
-            received,
-            origin: None,
-            body,
-        };
+        let record = Append::of(tenant, received, body);
         self.append_all(vec![record]).await
     }
 
@@ -366,10 +358,7 @@ impl Log for Journal {
 
 pub(crate) fn lock(dir: &Path) -> Result<File, OpenError> {
     let path = dir.join(LOCK);
-    let file = File::create(&path).map_err(|source| OpenError::Io {
-        path: path.clone(),
-        source,
-    })?;
+    let file = File::create(&path).map_err(io_error(&path))?;
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(fs::TryLockError::WouldBlock) => Err(OpenError::InUse(dir.to_owned())),
@@ -395,10 +384,7 @@ pub(crate) fn files(dir: &Path) -> io::Result<Vec<PathBuf>> {
 
 /// The segments that are there, without a gap, and all notes in their order.
 fn segments(dir: &Path, metrics: &Metrics) -> Result<(Vec<Arc<Segment>>, Vec<Note>), OpenError> {
-    let paths = files(dir).map_err(|source| OpenError::Io {
-        path: dir.to_owned(),
-        source,
-    })?;
+    let paths = files(dir).map_err(io_error(dir))?;
     let mut segments: Vec<Arc<Segment>> = Vec::new();
     let mut notes = Vec::new();
     for (at, path) in paths.iter().enumerate() {
@@ -410,18 +396,17 @@ fn segments(dir: &Path, metrics: &Metrics) -> Result<(Vec<Arc<Segment>>, Vec<Not
             // It is gone, so another one may be the newest.
             return self::segments(dir, metrics);
         };
-        let expected = segments.last().map(|last| last.end());
-        let expected = expected.unwrap_or_else(|| segment.first());
-        if segment.first() < expected {
+        let expected = segments.last().map_or(segment.first, |last| last.end());
+        if segment.first < expected {
             return Err(OpenError::Mixed {
                 path: path.clone(),
                 expected: expected.0,
-                found: segment.first().0,
+                found: segment.first.0,
             });
         }
-        if segment.first() > expected {
+        if segment.first > expected {
             metrics.lost.inc();
-            tracing::error!(path = %path.display(), from = expected.0, to = segment.first().0, "records before this journal segment are missing; any of their spans not yet stored in a block are lost unless you restore the missing segment");
+            tracing::error!(path = %path.display(), from = expected.0, to = segment.first.0, "records before this journal segment are missing; any of their spans not yet stored in a block are lost unless you restore the missing segment");
         }
         segments.push(Arc::new(segment));
         notes.extend(noted);

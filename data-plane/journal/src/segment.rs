@@ -11,7 +11,7 @@ use parking_lot::RwLock;
 use uuid::Uuid;
 
 use crate::record::{self, Entry, FIXED, HEADER, MARK_BYTES, Mark};
-use crate::{Cuts, LogId, Metrics, Note, Offset, OpenError, ReadError, Record};
+use crate::{Cuts, LogId, Metrics, Note, Offset, OpenError, ReadError, Record, io_error};
 
 pub(crate) const EXTENSION: &str = "journal";
 /// Of files that cannot be read, or not all of them.
@@ -26,10 +26,10 @@ const STRIDE: u64 = 64 << 10;
 /// A file of records with consecutive offsets. Many may read while one writes behind [`Segment::end`].
 #[derive(Debug)]
 pub(crate) struct Segment {
-    path: PathBuf,
-    file: File,
-    first: Offset,
-    log: LogId,
+    pub(crate) path: PathBuf,
+    pub(crate) file: File,
+    pub(crate) first: Offset,
+    pub(crate) log: LogId,
     lost: Vec<Lost>,
     state: RwLock<State>,
 }
@@ -103,10 +103,7 @@ impl Segment {
         next: Option<Offset>,
         metrics: &Metrics,
     ) -> Result<Option<(Self, Vec<Note>)>, OpenError> {
-        let io = |source| OpenError::Io {
-            path: path.to_owned(),
-            source,
-        };
+        let io = io_error(path);
         let mut options = OpenOptions::new();
         let file = options.read(true).write(true).open(path).map_err(io)?;
         let length = file.metadata().map_err(io)?.len();
@@ -167,22 +164,6 @@ impl Segment {
             return std::fs::remove_file(&self.path);
         }
         takt_kit::file::rename(&self.path, &self.path.with_extension(DAMAGED))
-    }
-
-    pub(crate) fn path(&self) -> &Path {
-        &self.path
-    }
-
-    pub(crate) fn file(&self) -> &File {
-        &self.file
-    }
-
-    pub(crate) fn log(&self) -> LogId {
-        self.log
-    }
-
-    pub(crate) fn first(&self) -> Offset {
-        self.first
     }
 
     /// One past the last record that was acknowledged.

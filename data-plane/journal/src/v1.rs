@@ -21,7 +21,7 @@ use crate::local::{self, LOCK};
 use crate::segment::DAMAGED;
 use crate::{
     Append, Cut, Cuts, Fsync, Intake as _, Journal, Log as _, LogId, Metrics, Note, Offset,
-    OpenError, Origin, Settings,
+    OpenError, Origin, Settings, io_error,
 };
 
 /// The parts of an old journal that the import needs before it copies a record.
@@ -187,13 +187,6 @@ impl OldJournal {
             }
         }
         Ok(())
-    }
-}
-
-fn io_error(path: &Path) -> impl Fn(io::Error) -> OpenError {
-    move |source| OpenError::Io {
-        path: path.to_owned(),
-        source,
     }
 }
 

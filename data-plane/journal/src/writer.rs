@@ -179,16 +179,18 @@ enum Next {
 }
 
 impl Work {
+    fn newest(&self) -> Arc<Segment> {
+        let segments = self.shared.segments.read();
+        Arc::clone(segments.last().expect("a journal always has a segment"))
+    }
+
     /// Writers would wait for ever on a thread that is gone, so a panic refuses those it was writing for
     /// and no others.
     fn run(mut self) {
         while catch_unwind(AssertUnwindSafe(|| self.serve())).is_err() {
             self.metrics.failures.inc();
             tracing::error!("the journal writer panicked; continuing in a new segment");
-            let newest = self.shared.segments.read().last().cloned();
-            if let Some(newest) = newest {
-                self.take_back(&newest);
-            }
+            self.take_back(&self.newest());
         }
     }
 
@@ -197,7 +199,7 @@ impl Work {
             match self.next() {
                 Next::Group(items) => self.group(items),
                 Next::Part(done) => {
-                    let begun = self.next_segment().map(|segment| segment.first());
+                    let begun = self.next_segment().map(|segment| segment.first);
                     let _gone = done.send(begun.map_err(|error| refusal(&error)));
                 }
                 Next::Sync => self.sync_late(),
@@ -360,18 +362,18 @@ impl Work {
                     continue;
                 }
                 for bytes in [&self.buffer[..], &record.body] {
-                    self.disk.write(segment.file(), bytes, at)?;
+                    self.disk.write(&segment.file, bytes, at)?;
                     at += bytes.len() as u64;
                 }
                 self.buffer.clear();
             }
         }
         if !self.buffer.is_empty() {
-            self.disk.write(segment.file(), &self.buffer, at)?;
+            self.disk.write(&segment.file, &self.buffer, at)?;
         }
         // What a note says must be on disk before anybody acts on it.
         if self.settings.fsync == Fsync::Always || is_noted {
-            self.disk.sync(segment.file())?;
+            self.disk.sync(&segment.file)?;
             self.unsynced = None;
         } else {
             self.unsynced.get_or_insert_with(now);
@@ -381,12 +383,10 @@ impl Work {
 
     /// After a clean end, damage in the last write can be told from a torn one.
     fn mark_end(&mut self) {
-        let Some(newest) = self.shared.segments.read().last().cloned() else {
-            return;
-        };
+        let newest = self.newest();
         self.buffer.clear();
         let written = mark(&mut self.buffer, &newest, newest.bytes());
-        match self.disk.write(newest.file(), &self.buffer, newest.bytes()) {
+        match self.disk.write(&newest.file, &self.buffer, newest.bytes()) {
             Ok(()) => newest.extend(&[written]),
             Err(_) => self.take_back(&newest),
         }
@@ -396,8 +396,8 @@ impl Work {
     /// pages and report the next fsync as fine, so this file is not written to any more either way.
     fn take_back(&mut self, segment: &Segment) {
         self.broken = true;
-        if let Err(error) = segment.file().set_len(segment.bytes()) {
-            tracing::error!(%error, path = %segment.path().display(), "cannot remove a failed write from the journal segment");
+        if let Err(error) = segment.file.set_len(segment.bytes()) {
+            tracing::error!(%error, path = %segment.path.display(), "cannot remove a failed write from the journal segment");
         }
     }
 
@@ -415,7 +415,7 @@ impl Work {
             .settings
             .max_bytes
             .is_some_and(|most| held + wanted > most);
-        let free = self.disk.free(newest.file())?;
+        let free = self.disk.free(&newest.file)?;
         if is_full || free < self.settings.reserve_bytes.saturating_add(wanted) {
             return Err(io::ErrorKind::StorageFull.into());
         }
@@ -424,8 +424,7 @@ impl Work {
 
     /// The segment to write to, a new one if the newest is full or broken.
     fn segment(&mut self) -> io::Result<Arc<Segment>> {
-        let newest = self.shared.segments.read().last().cloned();
-        let newest = newest.expect("a journal always has a segment");
+        let newest = self.newest();
         if newest.bytes() < self.settings.segment_bytes && !self.broken {
             return Ok(newest);
         }
@@ -434,17 +433,16 @@ impl Work {
 
     /// Begins a new segment, unless the newest has no record: then its name is that of its successor.
     fn next_segment(&mut self) -> io::Result<Arc<Segment>> {
-        let newest = self.shared.segments.read().last().cloned();
-        let newest = newest.expect("a journal always has a segment");
-        let is_empty = newest.end() == newest.first();
+        let newest = self.newest();
+        let is_empty = newest.end() == newest.first;
         if is_empty && !self.broken {
             return Ok(newest);
         }
         if self.unsynced.is_some() && !is_empty {
-            self.disk.sync(newest.file())?;
+            self.disk.sync(&newest.file)?;
             self.unsynced = None;
         }
-        let (dir, log) = (&self.settings.dir, newest.log());
+        let (dir, log) = (&self.settings.dir, newest.log);
         let next = Arc::new(Segment::create(dir, log, newest.end(), &self.cuts)?);
         let mut segments = self.shared.segments.write();
         if is_empty {
@@ -461,8 +459,8 @@ impl Work {
         if self.unsynced.take().is_none() {
             return;
         }
-        let newest = self.shared.segments.read().last().cloned();
-        if let Some(Err(error)) = newest.map(|segment| self.disk.sync(segment.file())) {
+        let newest = self.newest();
+        if let Err(error) = self.disk.sync(&newest.file) {
             self.metrics.failures.inc();
             self.broken = true;
             tracing::error!(%error, "background sync of the journal failed; a machine crash may lose spans acknowledged since the last successful sync");
@@ -472,7 +470,7 @@ impl Work {
 
 fn mark(out: &mut Vec<u8>, segment: &Segment, synced: u64) -> Written {
     let mark = Mark {
-        log: segment.log(),
+        log: segment.log,
         at: segment.bytes(),
         synced,
         next: segment.end(),

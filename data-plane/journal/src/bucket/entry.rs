@@ -18,10 +18,11 @@ const BEFORE_HEAD: usize = MAGIC.len() + record::HEADER;
 const LEVEL: i32 = 1;
 
 /// What an entry is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
     /// Records, notes, or both.
+    #[default]
     Spans,
     /// Another process has the log from here on.
     Fence,
@@ -30,7 +31,9 @@ pub enum Kind {
 }
 
 /// All that the next owner has to know to go on behind an entry.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+///
+/// The default value precedes the first entry of a log.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
     pub kind: Kind,
     /// The node that wrote it.
@@ -55,23 +58,6 @@ pub struct Head {
 }
 
 impl Head {
-    /// What a log without entries goes on from.
-    pub(super) fn first() -> Self {
-        Self {
-            kind: Kind::Spans,
-            writer: String::new(),
-            id: Uuid::nil(),
-            first: 0,
-            records: 0,
-            bytes: 0,
-            mark: 0,
-            base: 0,
-            needed: 0,
-            fences: Vec::new(),
-            notes: 0,
-        }
-    }
-
     /// The head of the entry after this one, as long as that has neither records nor notes.
     pub(super) fn next(&self, kind: Kind, writer: &str) -> Self {
         Self {

@@ -122,7 +122,7 @@ impl Objects {
             }
             match (is_outdated, from) {
                 (true, _) => {}
-                (false, 0) => return Ok(last.map(|last| (last, Head::first()))),
+                (false, 0) => return Ok(last.map(|last| (last, Head::default()))),
                 (false, _) => from = 0,
             }
             numbers = self.numbers_from(from).await?;

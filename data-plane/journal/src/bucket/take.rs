@@ -35,7 +35,7 @@ pub(super) async fn fence(objects: &Objects, node: &str) -> Result<Left, OpenErr
         let (number, last) = match newest {
             Some((_, head)) if head.kind == Kind::End => return Err(OpenError::Ended),
             Some((last, head)) => (last + 1, head),
-            None => (0, Head::first()),
+            None => (0, Head::default()),
         };
         let mut head = last.next(Kind::Fence, node);
         head.fences.push(number);

@@ -20,23 +20,13 @@ const BASE_EVERY: u64 = 64;
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
 
 /// Where a log ends.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Tail {
     /// Of the next entry.
     pub(super) number: u64,
     /// Of the last one.
     pub(super) head: Head,
     pub(super) cuts: Cuts,
-}
-
-impl Default for Tail {
-    fn default() -> Self {
-        Self {
-            number: 0,
-            head: Head::first(),
-            cuts: Cuts::default(),
-        }
-    }
 }
 
 /// Writes until the log has ended or is another's, or `tasks` stop. `opened` is when a new one came to be.

@@ -9,10 +9,9 @@ use bytes::Bytes;
 use serde::Deserialize;
 use takt_model::{TenantId, TraceId};
 
-use super::io_error;
 use crate::record::{self, Entry, HEADER};
 use crate::segment::Segment;
-use crate::{Cut, Offset, OpenError, Record, local};
+use crate::{Cut, Offset, OpenError, Record, io_error, local};
 
 pub(super) const COMMITS: &str = "commits";
 pub(super) const CHECKPOINT: &str = "blocks.checkpoint";
