@@ -1,7 +1,5 @@
 //! Why a text is not a query Takt can run.
 
-use std::fmt;
-
 mod explain;
 
 /// Why a query is refused, in the words of Tempo where Tempo refuses it too.
@@ -28,19 +26,23 @@ pub enum ParseError {
     Unsupported(String),
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
-    Unexpected {
-        token: String,
-        expected: Expected,
-    },
+    #[error("syntax error: unexpected {token}{}", expecting(.expected))]
+    Unexpected { token: String, expected: Expected },
+    #[error("unknown identifier: {0}")]
     UnknownIdentifier(String),
     /// A literal that does not fit its type, or arithmetic that leaves it.
+    #[error("literal `{0}` is out of range")]
     OutOfRange(String),
+    #[error("division by zero")]
     DivisionByZero,
+    #[error("duration cannot be used in scalar arithmetic")]
     DurationInArithmetic,
+    #[error("duration cannot be used as a scalar operand in metric arithmetic")]
     DurationInMetrics,
     /// More than a query may have of something.
+    #[error("{0}")]
     TooMuch(&'static str),
 }
 
@@ -53,28 +55,12 @@ pub enum Expected {
     Any(&'static str),
 }
 
-impl fmt::Display for Problem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unexpected { token, expected } => {
-                write!(f, "syntax error: unexpected {token}")?;
-                match expected {
-                    Expected::Tokens(tokens) if tokens.len() <= 4 => {
-                        write!(f, ", expecting {}", tokens.join(" or "))
-                    }
-                    Expected::Tokens(_) | Expected::Any(_) => Ok(()),
-                }
-            }
-            Self::UnknownIdentifier(name) => write!(f, "unknown identifier: {name}"),
-            Self::OutOfRange(literal) => write!(f, "literal `{literal}` is out of range"),
-            Self::DivisionByZero => f.write_str("division by zero"),
-            Self::DurationInArithmetic => {
-                f.write_str("duration cannot be used in scalar arithmetic")
-            }
-            Self::DurationInMetrics => {
-                f.write_str("duration cannot be used as a scalar operand in metric arithmetic")
-            }
-            Self::TooMuch(what) => f.write_str(what),
+/// Lists the expected tokens at the end of a syntax error, if there are only a few.
+fn expecting(expected: &Expected) -> String {
+    match expected {
+        Expected::Tokens(tokens) if tokens.len() <= 4 => {
+            format!(", expecting {}", tokens.join(" or "))
         }
+        Expected::Tokens(_) | Expected::Any(_) => String::new(),
     }
 }

@@ -8,6 +8,7 @@ use crate::error::{ParseError, Problem};
 use crate::literal::{constant, integer, string};
 use crate::names::{intrinsic, is_keyword, scoped_intrinsics};
 use crate::parser::Parser;
+use crate::pipeline::scalar_op;
 use crate::static_math;
 use crate::token::{Lexeme, Token, lex};
 use crate::tree::{BinaryOp, Expr, Field, Intrinsic, Static, UnaryOp};
@@ -41,23 +42,11 @@ const NEG_POWER: u8 = 13;
 impl Infix {
     fn of(token: Token) -> Option<Self> {
         Some(match token {
-            Token::Add => Self::Binary(BinaryOp::Add),
-            Token::Sub => Self::Binary(BinaryOp::Sub),
-            Token::Mul => Self::Binary(BinaryOp::Mul),
-            Token::Div => Self::Binary(BinaryOp::Div),
-            Token::Mod => Self::Binary(BinaryOp::Mod),
-            Token::Pow => Self::Binary(BinaryOp::Pow),
-            Token::Eq => Self::Binary(BinaryOp::Eq),
-            Token::Ne => Self::Binary(BinaryOp::Ne),
-            Token::Lt => Self::Binary(BinaryOp::Lt),
-            Token::Le => Self::Binary(BinaryOp::Le),
-            Token::Gt => Self::Binary(BinaryOp::Gt),
-            Token::Ge => Self::Binary(BinaryOp::Ge),
             Token::And => Self::Binary(BinaryOp::And),
             Token::Or => Self::Binary(BinaryOp::Or),
             Token::Match => Self::Match { negated: false },
             Token::NotMatch => Self::Match { negated: true },
-            _ => return None,
+            other => Self::Binary(scalar_op(other)?),
         })
     }
 

@@ -135,36 +135,17 @@ pub(crate) fn nearest_of(
     known: impl Iterator<Item = &'static str>,
 ) -> Option<&'static str> {
     const LENGTHS: RangeInclusive<usize> = 3..=40;
-    let letters: Vec<char> = word.to_lowercase().chars().collect();
-    if !LENGTHS.contains(&letters.len()) {
+    let lower = word.to_lowercase();
+    let letters = lower.chars().count();
+    if !LENGTHS.contains(&letters) {
         return None;
     }
     known
         .filter(|name| *name != word)
-        .map(|name| (distance(&letters, &name.to_lowercase()), name))
-        .filter(|(wrong, name)| wrong * 3 <= name.len().max(letters.len()))
+        .map(|name| (strsim::osa_distance(&lower, &name.to_lowercase()), name))
+        .filter(|(wrong, name)| wrong * 3 <= name.len().max(letters))
         .min_by_key(|(wrong, _)| *wrong)
         .map(|(_, name)| name)
-}
-
-/// How many letters must be put in, left out, changed or swapped with their neighbour.
-fn distance(from: &[char], to: &str) -> usize {
-    let to: Vec<char> = to.chars().collect();
-    let mut rows = vec![(0..=to.len()).collect::<Vec<_>>()];
-    for i in 1..=from.len() {
-        let mut row = vec![i];
-        for j in 1..=to.len() {
-            let changed = rows[i - 1][j - 1] + usize::from(from[i - 1] != to[j - 1]);
-            let mut best = changed.min(rows[i - 1][j] + 1).min(row[j - 1] + 1);
-            let swapped = i > 1 && j > 1 && from[i - 1] == to[j - 2] && from[i - 2] == to[j - 1];
-            if swapped {
-                best = best.min(rows[i - 2][j - 2] + 1);
-            }
-            row.push(best);
-        }
-        rows.push(row);
-    }
-    rows[from.len()][to.len()]
 }
 
 #[cfg(test)]

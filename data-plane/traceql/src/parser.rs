@@ -13,6 +13,7 @@ const MAX_DEPTH: usize = 100;
 /// What may be given to make and use the regular expressions of one query, those that are refused included.
 const MAX_PATTERN_BYTES: usize = 64 << 20;
 
+#[derive(Default)]
 pub(crate) struct Parser<'a> {
     query: &'a str,
     lexemes: &'a [Lexeme<'a>],
@@ -29,12 +30,7 @@ impl<'a> Parser<'a> {
         Self {
             query,
             lexemes,
-            next: 0,
-            operators: 0,
-            depth: 0,
-            deepest: 0,
-            pattern_bytes: 0,
-            warnings: Warnings::default(),
+            ..Self::default()
         }
     }
 

@@ -1,6 +1,8 @@
 //! Chains of comparisons of one field become one question: `.a = 1 || .a = 2`, `.a != 1 && .a != 2`,
 //! `.a =~ "x" || .a =~ "y"`, `.a !~ "x" && .a !~ "y"`.
 
+use std::mem::discriminant;
+
 use super::{chain, names_children};
 use crate::Pattern;
 use crate::tree::{BinaryOp, Expr, Field, Filter, Scope, Static, What};
@@ -51,8 +53,11 @@ fn join(op: BinaryOp, operands: Vec<Expr>) -> Vec<Expr> {
                 continue;
             }
         };
+        let kind = discriminant(&question);
         let same = places.iter_mut().find_map(|place| match place {
-            Ok((known, earlier)) if *known == field => earlier.same_kind(&question),
+            Ok((known, earlier)) if *known == field && discriminant(earlier) == kind => {
+                Some(earlier)
+            }
             _ => None,
         });
         match same {
@@ -112,13 +117,6 @@ fn can_be_joined(negated: bool, field: &Field) -> bool {
 }
 
 impl Question {
-    fn same_kind(&mut self, other: &Self) -> Option<&mut Self> {
-        match (&*self, other) {
-            (Self::OneOf(_), Self::OneOf(_)) | (Self::Matches(_), Self::Matches(_)) => Some(self),
-            (Self::OneOf(_), Self::Matches(_)) | (Self::Matches(_), Self::OneOf(_)) => None,
-        }
-    }
-
     fn extend(&mut self, other: Self) {
         match (self, other) {
             (Self::OneOf(values), Self::OneOf(more)) => {
