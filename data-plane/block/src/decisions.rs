@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD_NO_PAD;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use takt_model::TraceId;
 use takt_policy::trace_state::{Back, Told};
 use takt_trace::SpanColumns;
@@ -104,10 +104,10 @@ impl Decision {
 
 /// For each entry of a block's [`TraceFilter`], in its order, the number of one of a few decisions.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
-#[serde(try_from = "Written", into = "Written")]
 pub struct Decisions {
     distinct: Arc<[Decision]>,
     /// Little-endian, of [`width`] bytes each; from 1 on, and 0 for a trace that has to be read.
+    #[serde(with = "base64_text")]
     codes: Arc<[u8]>,
 }
 
@@ -172,30 +172,17 @@ impl fmt::Debug for Decisions {
     }
 }
 
-#[derive(Serialize, Deserialize)]
-struct Written {
-    distinct: Vec<Decision>,
-    /// Base64.
-    codes: String,
-}
+/// Serialises bytes as a Base64 string without padding.
+mod base64_text {
+    use super::*;
 
-impl From<Decisions> for Written {
-    fn from(decisions: Decisions) -> Self {
-        Self {
-            distinct: decisions.distinct.to_vec(),
-            codes: BASE64_STANDARD_NO_PAD.encode(&decisions.codes),
-        }
+    pub(super) fn serialize<S: Serializer>(bytes: &[u8], to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_str(&BASE64_STANDARD_NO_PAD.encode(bytes))
     }
-}
 
-impl TryFrom<Written> for Decisions {
-    type Error = base64::DecodeError;
-
-    fn try_from(written: Written) -> Result<Self, Self::Error> {
-        Ok(Self {
-            distinct: written.distinct.into(),
-            codes: BASE64_STANDARD_NO_PAD.decode(written.codes)?.into(),
-        })
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Arc<[u8]>, D::Error> {
+        let bytes = BASE64_STANDARD_NO_PAD.decode(String::deserialize(from)?);
+        bytes.map(Arc::from).map_err(serde::de::Error::custom)
     }
 }
 

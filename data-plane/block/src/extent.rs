@@ -62,7 +62,8 @@ pub(crate) fn decompress(part: &'static str, stored: &[u8]) -> Result<Vec<u8>, E
         .ok_or_else(|| Error::index(part, "it cannot be decompressed"))
 }
 
-pub(crate) fn to_compressed_json(value: &impl Serialize) -> Vec<u8> {
+/// Serialises a value as JSON in a zstd frame with a checksum.
+pub fn to_compressed_json(value: &impl Serialize) -> Vec<u8> {
     compress(&serde_json::to_vec(value).expect("text and numbers serialise"))
 }
 

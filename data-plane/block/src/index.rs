@@ -166,14 +166,16 @@ impl Sealed {
     }
 
     pub(crate) fn has(&self, section: Section) -> bool {
-        let mut kinds = self.sections.iter().map(|stored| stored.kind);
-        kinds.any(|kind| kind == section as u32)
+        self.find(section).is_some()
+    }
+
+    fn find(&self, section: Section) -> Option<&Stored> {
+        self.sections.iter().find(|it| it.kind == section as u32)
     }
 
     /// Bytes of a section once it is unpacked.
     pub(crate) fn size(&self, section: Section) -> usize {
-        let mut stored = self.sections.iter();
-        let found = stored.find(|stored| stored.kind == section as u32);
+        let found = self.find(section);
         found.map_or(0, |stored| usize::try_from(stored.raw).unwrap_or(0))
     }
 
@@ -184,11 +186,7 @@ impl Sealed {
         zstd: &mut Decompressor<'_>,
     ) -> Result<Vec<u8>, Error> {
         let damaged = |why| Error::index(section.name(), why);
-        let stored = self
-            .sections
-            .iter()
-            .find(|stored| stored.kind == section as u32)
-            .ok_or_else(|| damaged("it is missing"))?;
+        let stored = self.find(section).ok_or_else(|| damaged("it is missing"))?;
         let size = usize::try_from(stored.raw)
             .ok()
             .filter(|size| *size <= most(stored.bytes.len()))

@@ -218,25 +218,12 @@ impl Layout {
             (Scope::Resource, "resource."),
             (Scope::Instrumentation, "scope."),
         ] {
-            attrs(
-                &mut leaves,
-                &mut names,
-                catalogue,
-                scope,
-                prefix,
-                has_overflow,
-            );
+            leaves.extend(attrs(&mut names, catalogue, scope, prefix, has_overflow));
         }
         for (scope, fixed) in [(Scope::Event, EVENT), (Scope::Link, LINK)] {
             let mut names = fixed_leaves(&mut leaves, scope, fixed);
-            attrs(
-                &mut leaves,
-                &mut names,
-                catalogue,
-                scope,
-                "attribute.",
-                has_overflow,
-            );
+            let attrs = attrs(&mut names, catalogue, scope, "attribute.", has_overflow);
+            leaves.extend(attrs);
         }
         Self { leaves }
     }
@@ -288,13 +275,13 @@ fn dictionary() -> DataType {
 }
 
 fn attrs(
-    leaves: &mut Vec<Leaf>,
     names: &mut BTreeSet<String>,
     catalogue: &Catalogue,
     scope: Scope,
     prefix: &str,
     mut has_overflow: bool,
-) {
+) -> Vec<Leaf> {
+    let mut leaves = Vec::new();
     // The overflow's name is taken first, so that no key of the same name can move it.
     let overflow = unique(names, format!("{prefix}overflow"));
     for (at, key) in catalogue.of(scope).iter().enumerate() {
@@ -323,6 +310,7 @@ fn attrs(
             nullable: true,
         });
     }
+    leaves
 }
 
 /// Adds the columns that every block has, and returns their names.

@@ -35,7 +35,7 @@ mod write;
 
 pub use decisions::{Completeness, Decision, Decisions, Verdict};
 pub use error::Error;
-pub use extent::Extent;
+pub use extent::{Extent, to_compressed_json};
 pub use filter::TraceFilter;
 pub use index::catalogue::{Key, Scope, Type, Typed};
 pub use index::values::{Counted, Intrinsic};

@@ -327,7 +327,6 @@ impl Meta {
                 spans: columns.len() as u64,
                 memory: Some(columns.memory() as u64),
                 index_size: index.len() as u64,
-                tail_size: 0,
                 crc: Some(crc32fast::hash(data)),
                 journal: spec.journal,
                 arrived: spec.arrived,
@@ -337,14 +336,10 @@ impl Meta {
                     .map(|(start, end)| TimeRange { start, end }),
                 strays,
                 replaces: spec.replaces.clone(),
-                is_part: false,
-                is_aggregated: false,
-                stored: None,
                 expires: spec.expires,
                 decisions: Decisions::of(columns, &filter),
                 filter: Some(filter),
-                is_filter_omitted: false,
-                stripe: None,
+                ..Native::default()
             },
         })
     }

@@ -59,9 +59,8 @@ impl<S: Source> Control<S> {
             payload: Some(log::JobPayload { kind: Some(kind) }),
             priority,
         };
-        let mut workers = self.workers();
-        let answer = workers.plan_job(request);
-        match self.replicas.heard(answer.await) {
+        let answer = self.workers().plan_job(request).await;
+        match self.replicas.heard(answer) {
             Ok(_) => Ok(()),
             Err(status)
                 if matches!(
@@ -83,9 +82,8 @@ impl<S: Source> Control<S> {
             count: 1,
             ttl_milliseconds: milliseconds(TTL),
         };
-        let mut workers = self.workers();
-        let answer = workers.lease_jobs(request);
-        Ok(self.replicas.heard(answer.await)?.jobs.pop())
+        let answer = self.workers().lease_jobs(request).await;
+        Ok(self.replicas.heard(answer)?.jobs.pop())
     }
 
     /// Keeps the lease.
@@ -106,9 +104,8 @@ impl<S: Source> Control<S> {
             total,
             ttl_milliseconds: milliseconds(TTL),
         };
-        let mut workers = self.workers();
-        let answer = workers.report_job(request);
-        self.replicas.heard(answer.await).map(drop)
+        let answer = self.workers().report_job(request).await;
+        self.replicas.heard(answer).map(drop)
     }
 
     pub(crate) async fn complete(
@@ -122,9 +119,8 @@ impl<S: Source> Control<S> {
             fence: job.fence,
             result: Some(result),
         };
-        let mut workers = self.workers();
-        let answer = workers.complete_job(request);
-        self.replicas.heard(answer.await).map(drop)
+        let answer = self.workers().complete_job(request).await;
+        self.replicas.heard(answer).map(drop)
     }
 
     pub(crate) async fn fail(
@@ -140,9 +136,8 @@ impl<S: Source> Control<S> {
             error: error.chars().take(1000).collect(),
             permanent,
         };
-        let mut workers = self.workers();
-        let answer = workers.fail_job(request);
-        self.replicas.heard(answer.await).map(drop)
+        let answer = self.workers().fail_job(request).await;
+        self.replicas.heard(answer).map(drop)
     }
 
     /// Tells the ledger what a tenant stored in an hour, unless another process did. False if it does not know the tenant.

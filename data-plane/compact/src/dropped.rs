@@ -130,10 +130,8 @@ impl Dropped {
         if gone.is_empty() || parts.confirmed_time().await?.is_none_or(|time| time < now) {
             return Ok(false);
         }
-        match self.catalogue.replace(tenant, None, gone).await {
-            Ok(()) | Err(CommitError::Gone(_)) => Ok(true),
-            Err(CommitError::Store(error)) => Err(error),
-        }
+        let removed = self.catalogue.replace(tenant, None, gone).await;
+        removed.or_else(CommitError::ignore_gone).map(|()| true)
     }
 }
 

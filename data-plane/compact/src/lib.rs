@@ -163,10 +163,7 @@ impl Parts {
             Err(CommitError::Gone(_)) => self.catalogue.purge(tenant, vec![block]).await,
             quarantined => quarantined,
         };
-        match removed {
-            Ok(()) | Err(CommitError::Gone(_)) => Ok(block),
-            Err(CommitError::Store(error)) => Err(error),
-        }
+        removed.or_else(CommitError::ignore_gone).map(|()| block)
     }
 }
 

@@ -398,10 +398,8 @@ impl<S: Source> Planner<S> {
         let Some(now) = self.parts.confirmed_time().await? else {
             return Ok(());
         };
-        match catalogue.purge(tenant, past_grace(now)).await {
-            Ok(()) | Err(CommitError::Gone(_)) => Ok(()),
-            Err(CommitError::Store(error)) => Err(error.into()),
-        }
+        let purged = catalogue.purge(tenant, past_grace(now)).await;
+        Ok(purged.or_else(CommitError::ignore_gone)?)
     }
 
     /// Notes the blocks of a tenant whose turn it is to be read.

@@ -85,10 +85,7 @@ pub async fn replace(
     let parts = stream::iter(in_order).map(read);
     let parts: Vec<SpanColumns> = parts.buffered(AT_ONCE).try_collect().await?;
     let removes: Vec<BlockId> = blocks.iter().map(|meta| meta.block).collect();
-    let mut done = Rewritten {
-        bytes_read: blocks.iter().map(|meta| stored(meta)).sum(),
-        ..Rewritten::default()
-    };
+    let mut done = Rewritten::reading(blocks);
     if parts.iter().all(SpanColumns::is_empty) {
         catalogue
             .commit(tenant, Vec::new(), removes, wanted.disposal)
@@ -132,10 +129,7 @@ pub async fn replace_in_parts(
 ) -> Result<Rewritten, RewriteError> {
     let store = catalogue.store().uncached();
     store.ensure_owns([meta])?;
-    let mut done = Rewritten {
-        bytes_read: stored(meta),
-        ..Rewritten::default()
-    };
+    let mut done = Rewritten::reading(std::slice::from_ref(meta));
     let (mut parts, mut adds) = (Vec::new(), Vec::new());
     let mut groups = store.groups(meta).await?;
     while let Some(group) = groups.next().await? {
@@ -168,6 +162,14 @@ pub async fn replace_in_parts(
 }
 
 impl Rewritten {
+    /// Counts the source blocks of a rewrite that has not written anything yet.
+    pub(crate) fn reading(sources: &[Arc<Meta>]) -> Self {
+        Self {
+            bytes_read: sources.iter().map(|meta| stored(meta)).sum(),
+            ..Self::default()
+        }
+    }
+
     pub(crate) fn add(&mut self, written: &Meta) {
         self.blocks.push(written.block);
         self.spans += written.takt.spans;

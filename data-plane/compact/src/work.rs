@@ -23,7 +23,7 @@ use uuid::Uuid;
 
 use crate::control::TTL;
 use crate::plan::cost;
-use crate::rewrite::{RewriteError, Rewritten, Wanted, replace, replace_in_parts};
+use crate::rewrite::{RewriteError, Wanted, replace, replace_in_parts};
 use crate::{Choose, Control, Job, Parts, Settings};
 
 /// The kinds of jobs that it takes.
@@ -307,13 +307,8 @@ impl<S: Source> Worker<S> {
         choose: Option<Choose>,
         result: &mut log::JobResult,
     ) -> Result<(), RewriteError> {
-        let Parts {
-            catalogue,
-            clock,
-            metrics,
-            ..
-        } = &self.parts;
         let (job, chosen) = (self.job(tenant), choose.clone());
+        let (catalogue, clock) = (job.catalogue, job.clock);
         let apply = move |spans: SpanColumns| match &chosen {
             Some(choose) => choose(spans),
             None => spans,
@@ -326,7 +321,7 @@ impl<S: Source> Worker<S> {
             [large] if large.is_foreign() || large.is_striped() && !is_striped => {
                 let within = (wanted, self.settings.memory_bytes);
                 Box::pin(replace_in_parts(
-                    (catalogue, &**clock),
+                    (catalogue, clock),
                     large,
                     within,
                     apply,
@@ -335,7 +330,7 @@ impl<S: Source> Worker<S> {
                 .await
             }
             _ if is_striped => Box::pin(job.replace_striped(metas, wanted, choose)).await,
-            _ => Box::pin(replace(catalogue, &**clock, tenant, metas, wanted, apply)).await,
+            _ => Box::pin(replace(catalogue, clock, tenant, metas, wanted, apply)).await,
         };
         let done = match done {
             Err(RewriteError::Store(error)) => {
@@ -345,18 +340,11 @@ impl<S: Source> Worker<S> {
             }
             done => done?,
         };
-        metrics.rewritten(&done);
-        let Rewritten {
-            blocks,
-            bytes_read,
-            bytes_written,
-            ..
-        } = done;
-        result
-            .blocks
-            .extend(blocks.iter().map(|block| block.0.as_bytes().to_vec()));
-        result.bytes_read += bytes_read;
-        result.bytes_written += bytes_written;
+        self.parts.metrics.rewritten(&done);
+        let blocks = done.blocks.iter().map(|block| block.0.as_bytes().to_vec());
+        result.blocks.extend(blocks);
+        result.bytes_read += done.bytes_read;
+        result.bytes_written += done.bytes_written;
         Ok(())
     }
 

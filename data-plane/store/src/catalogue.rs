@@ -33,7 +33,6 @@ pub use self::partitions::{Indexing, Partitions};
 pub(crate) use self::stored::{Change, Index, NoIndex};
 pub use self::tenant::{Blocks, Unreadable};
 
-use self::change::Precondition;
 use self::tenant::Entry;
 use crate::listing::Names;
 use crate::tempo::COMPACTED;
@@ -298,15 +297,7 @@ impl Catalogue {
         if adds.is_empty() {
             return Ok(());
         }
-        let change = Change {
-            at: now,
-            adds,
-            ..Change::default()
-        };
-        match self.make(tenant, change, Precondition::default()).await {
-            Ok(()) | Err(CommitError::Gone(_)) => Ok(()),
-            Err(CommitError::Store(error)) => Err(error),
-        }
+        self.announce(tenant, now, adds).await
     }
 
     /// Whether [`tidy`](Self::tidy) has something to do, as far as is known without asking.

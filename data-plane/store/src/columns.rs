@@ -9,6 +9,7 @@ use takt_block::{Fetched, ReadPlan, Reader, Rows};
 use takt_trace::{Projection, SpanColumns};
 use tokio::task::JoinError;
 
+use crate::stripes::damaged;
 use crate::{Decode, Decoded, Error, Store};
 
 impl Store {
@@ -34,9 +35,10 @@ impl Store {
                 Some((opened.meta().stripe_key(), group, rows.clone(), set.clone()))
             }
         };
-        // The future is allocated only on a cache miss.
+        // The futures are allocated only on a cache miss.
         let read = async move {
-            Box::pin(self.read_missing(opened, group, projection, rows, worker)).await
+            let plan = Box::pin(self.plan(opened, group, projection, &rows)).await;
+            Box::pin(self.read_planned(opened, group, plan, rows, worker)).await
         };
         match key {
             Some(key) => self.caches.columns(key, read).await,
@@ -65,21 +67,17 @@ impl Store {
         }
     }
 
-    /// Reads the columns that no cache entry has, and copies the others. Only whole row groups of native blocks reuse columns.
-    async fn read_missing<F>(
+    /// Decides which columns to copy from cache entries and which to read. Only whole row groups of native blocks reuse columns.
+    async fn plan(
         &self,
-        opened: &Arc<Reader>,
+        opened: &Reader,
         group: usize,
         projection: &Projection,
-        rows: Rows,
-        worker: impl FnOnce(Decode) -> F,
-    ) -> Result<Arc<SpanColumns>, Error>
-    where
-        F: Future<Output = Result<Decoded, JoinError>>,
-    {
+        rows: &Rows,
+    ) -> ReadPlan {
         let mut plan = ReadPlan::new(projection);
         if let Projection::Only(set) = projection
-            && rows == Rows::All
+            && *rows == Rows::All
             && opened.index().is_some()
         {
             let stripe = opened.meta().stripe_key();
@@ -94,7 +92,7 @@ impl Store {
                 }
             }
         }
-        self.read_planned(opened, group, plan, rows, worker).await
+        plan
     }
 
     /// Fetches and decodes the plan's missing columns, without the column cache.
@@ -110,11 +108,8 @@ impl Store {
         F: Future<Output = Result<Decoded, JoinError>>,
     {
         let meta = opened.meta();
-        let block = meta.block;
-        let broken = |source| Error::Block { block, source };
-        let ranges = opened
-            .ranges(group, plan.missing(), &rows)
-            .map_err(broken)?;
+        let ranges = opened.ranges(group, plan.missing(), &rows);
+        let ranges = ranges.map_err(damaged(meta))?;
         let bytes = self.data(meta, ranges.clone()).await?;
         let fetched = Fetched::new(&ranges, bytes);
         let opened = Arc::clone(opened);
@@ -125,6 +120,6 @@ impl Store {
             }
             Ok(columns)
         }));
-        decoded.await?.map(Arc::new).map_err(broken)
+        decoded.await?.map(Arc::new).map_err(damaged(meta))
     }
 }

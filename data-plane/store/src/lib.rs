@@ -428,7 +428,7 @@ impl Store {
     /// When the store refuses; deleting again goes on.
     pub async fn delete_tenant(&self, tenant: &TenantId) -> Result<(), Error> {
         self.ensure_owner()?;
-        let dir = self.prefix.clone().join(tenant.as_str());
+        let dir = self.tenant(tenant);
         let list = || async {
             let listed = self.objects.list(Some(&dir));
             listed.map_ok(|object| object.location).try_collect().await
@@ -452,9 +452,7 @@ impl Store {
         let Some(files) = &self.files else {
             return Ok(Vec::new());
         };
-        let path = files
-            .path
-            .join(self.prefix.clone().join(tenant.as_str()).as_ref());
+        let path = files.path.join(self.tenant(tenant).as_ref());
         let swept = path.clone();
         let swept = takt_kit::blocking(move || open::sweep_staged(&swept, age)).await;
         let remaining = swept.map_err(|source| Error::Directory { path, source })?;
@@ -492,11 +490,7 @@ impl Store {
     }
 
     fn path(&self, tenant: &TenantId, block: BlockId, object: &str) -> Path {
-        self.prefix
-            .clone()
-            .join(tenant.as_str())
-            .join(block.to_string())
-            .join(object)
+        self.tenant(tenant).join(block.to_string()).join(object)
     }
 }
 

@@ -62,9 +62,7 @@ pub(crate) fn put(groups: &[Group]) -> Vec<u8> {
 pub(crate) fn take(bytes: &[u8]) -> Result<Vec<Group>, Error> {
     let mut input = In::new("groups", bytes);
     let count = input.count(6)?;
-    let groups = (0..count)
-        .map(|_| take_group(&mut input))
-        .collect::<Result<_, _>>()?;
+    let groups = input.many(count, take_group)?;
     input.end()?;
     Ok(groups)
 }
@@ -82,19 +80,14 @@ fn take_group(input: &mut In<'_>) -> Result<Group, Error> {
 
 fn take_pages(input: &mut In<'_>) -> Result<Vec<Vec<Seal>>, Error> {
     let columns = input.count(1)?;
-    (0..columns)
-        .map(|_| {
-            let pages = input.count(5)?;
-            let values = input.raw(pages)?;
-            values
-                .iter()
-                .map(|values| {
-                    Ok(Seal {
-                        crc: u32::from_le_bytes(input.array()?),
-                        values: *values != 0,
-                    })
-                })
-                .collect()
-        })
-        .collect()
+    input.many(columns, |input| {
+        let pages = input.count(5)?;
+        let seals = input.raw(pages)?.iter().map(|values| {
+            Ok(Seal {
+                crc: u32::from_le_bytes(input.array()?),
+                values: *values != 0,
+            })
+        });
+        seals.collect()
+    })
 }

@@ -140,9 +140,7 @@ fn put_attrs(out: &mut Out, table: &AttrTable) {
 
 fn take_attrs(input: &mut In<'_>, rows: usize) -> Result<AttrTable, Error> {
     let keys = take_dict(input)?;
-    let columns = (0..keys.len())
-        .map(|_| take_column(input, rows))
-        .collect::<Result<_, _>>()?;
+    let columns = input.many(keys.len(), |input| take_column(input, rows))?;
     Ok(AttrTable { keys, columns })
 }
 

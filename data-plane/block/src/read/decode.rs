@@ -64,7 +64,7 @@ impl Opened {
             group,
             each,
             bytes,
-            unpacker: Unpacker::new(),
+            unpacker: Unpacker::default(),
         };
         let mut stored_parents = Vec::new();
         let target = Target {

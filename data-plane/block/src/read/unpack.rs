@@ -46,13 +46,10 @@ const ALWAYS: usize = 256 << 20;
 const RATIO: usize = 1_000;
 
 /// Unpacks the pages of one read.
+#[derive(Default)]
 pub(crate) struct Unpacker(Option<Decompressor<'static>>);
 
 impl Unpacker {
-    pub(crate) fn new() -> Self {
-        Self(None)
-    }
-
     /// The page with plain content, or nothing if it is not what it says.
     pub(crate) fn unpack(&mut self, page: Bytes, packed: bool) -> Option<Bytes> {
         let (raw, stored) = sizes(&page)?;

@@ -9,7 +9,7 @@ use takt_store::{BlockUpload, Disposal};
 use takt_trace::{SpanColumns, reorder};
 
 use crate::index::{Builder, Digest, Replacement};
-use crate::rewrite::{RewriteError, Rewritten, Wanted, spec, stored, union};
+use crate::rewrite::{RewriteError, Rewritten, Wanted, spec, union};
 use crate::{Job, Sizes};
 
 pub(super) struct Output<'a> {
@@ -183,10 +183,7 @@ impl<'a> Output<'a> {
     }
 
     pub(super) async fn commit(mut self) -> Result<Rewritten, RewriteError> {
-        let mut done = Rewritten {
-            bytes_read: self.sources.iter().map(|meta| stored(meta)).sum(),
-            ..Rewritten::default()
-        };
+        let mut done = Rewritten::reading(self.sources);
         self.staged.iter().for_each(|meta| done.add(meta));
         let replacement = Replacement {
             staged: self.staged,

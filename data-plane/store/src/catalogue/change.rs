@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use takt_block::{Encoded, Meta, Spec};
-use takt_model::{BlockId, TenantId};
+use takt_model::{BlockId, TenantId, UnixNano};
 
 use super::tenant::MARGIN;
 use super::{Blocks, Catalogue, Change, Indexing, Partitions, cut};
@@ -17,6 +17,19 @@ pub enum CommitError {
     Gone(BlockId),
     #[error(transparent)]
     Store(#[from] Error),
+}
+
+impl CommitError {
+    /// Treats a block that another operation has already replaced or deleted as success.
+    ///
+    /// # Errors
+    /// Any error of the store.
+    pub fn ignore_gone(self) -> Result<(), Error> {
+        match self {
+            Self::Gone(_) => Ok(()),
+            Self::Store(error) => Err(error),
+        }
+    }
 }
 
 /// What happens to the blocks that a commit removes.
@@ -76,15 +89,23 @@ impl Catalogue {
         let StoredMeta::Block(meta) = store.meta(tenant, block).await? else {
             return Ok(());
         };
+        self.announce(tenant, now, vec![Meta::clone(&meta)]).await
+    }
+
+    /// Records a change that adds blocks which are already stored.
+    pub(super) async fn announce(
+        &self,
+        tenant: &TenantId,
+        at: UnixNano,
+        adds: Vec<Meta>,
+    ) -> Result<(), Error> {
         let change = Change {
-            at: now,
-            adds: vec![Meta::clone(&meta)],
+            at,
+            adds,
             ..Change::default()
         };
-        match self.make(tenant, change, Precondition::default()).await {
-            Ok(()) | Err(CommitError::Gone(_)) => Ok(()),
-            Err(CommitError::Store(error)) => Err(error),
-        }
+        let made = self.make(tenant, change, Precondition::default()).await;
+        made.or_else(CommitError::ignore_gone)
     }
 
     /// Puts a block, or nothing, in the place of others: for every reader at once, or not at all.
@@ -117,10 +138,8 @@ impl Catalogue {
             ..Change::default()
         };
         let precondition = Precondition::active(vec![block]);
-        match self.make(tenant, change, precondition).await {
-            Ok(()) | Err(CommitError::Gone(_)) => Ok(()),
-            Err(CommitError::Store(error)) => Err(error),
-        }
+        let made = self.make(tenant, change, precondition).await;
+        made.or_else(CommitError::ignore_gone)
     }
 
     /// Stores a block that replaces others. It counts once it is [committed](Self::commit).

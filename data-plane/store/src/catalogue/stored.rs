@@ -113,13 +113,8 @@ impl Index {
             expired: self.expired.iter().map(ToString::to_string).collect(),
             partitions: self.partitions.clone(),
         };
-        let text = serde_json::to_vec(&written).expect("text and numbers serialise");
-        let compressed = zstd::bulk::Compressor::new(LEVEL).and_then(|mut zstd| {
-            // A flipped bit is not to change what counts.
-            zstd.include_checksum(true)?;
-            zstd.compress(&text)
-        });
-        compressed.expect("memory is a place to write to")
+        // The frame has a checksum, so a flipped bit cannot change which blocks are active.
+        takt_block::to_compressed_json(&written)
     }
 
     pub(crate) fn from_bytes(bytes: &[u8]) -> Result<Self, NoIndex> {
@@ -147,7 +142,6 @@ impl Index {
 }
 
 const VERSION: u32 = 1;
-const LEVEL: i32 = 3;
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -4,32 +4,21 @@ use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
 use aws_lc_rs::digest::{Context, Digest, SHA256};
 use bytes::Bytes;
 use takt_block::Meta;
+use takt_model::named;
 
 /// Bytes that a sealed value is longer by: the tag and the nonce.
 pub(super) const OVERHEAD: usize = 16 + NONCE_LEN;
 
-/// What is kept of a block.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Role {
-    /// Its object `index`.
-    Index,
-    /// The end of its Parquet file.
-    Footer,
-    /// What a question found in it.
-    Jobs,
-}
-
-impl Role {
-    pub const ALL: [Self; 3] = [Self::Index, Self::Footer, Self::Jobs];
-
-    /// Tempo's.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Index => "trace-id-index",
-            Self::Footer => "parquet-footer",
-            Self::Jobs => "frontend-search",
-        }
+named! {
+    /// The kind of cached data about a block. The names are those of Tempo's cache roles.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum Role {
+        /// Its object `index`.
+        Index => "trace-id-index",
+        /// The end of its Parquet file.
+        Footer => "parquet-footer",
+        /// What a question found in it.
+        Jobs => "frontend-search",
     }
 }
 

@@ -4,28 +4,33 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
+use takt_model::named;
 
 use super::Role;
 
-#[derive(Debug, Clone, Copy)]
-pub(super) enum Read {
-    Hit,
-    Miss,
-    /// Not what was put there.
-    Invalid,
-    /// Or late.
-    Failed,
-    /// Not asked, since it does not answer.
-    Away,
+named! {
+    #[derive(Debug, Clone, Copy)]
+    pub(super) enum Read {
+        Hit => "hit",
+        Miss => "miss",
+        /// Not what was put there.
+        Invalid => "invalid",
+        /// Or late.
+        Failed => "failed",
+        /// Not asked, since it does not answer.
+        Away => "away",
+    }
 }
 
-#[derive(Debug, Clone, Copy)]
-pub(super) enum Write {
-    Stored,
-    TooLarge,
-    /// Too much waits, or the cache is away.
-    Dropped,
-    Failed,
+named! {
+    #[derive(Debug, Clone, Copy)]
+    pub(super) enum Write {
+        Stored => "stored",
+        TooLarge => "too_large",
+        /// Too much waits, or the cache is away.
+        Dropped => "dropped",
+        Failed => "failed",
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -54,25 +59,12 @@ impl Metrics {
     }
 
     pub(super) fn read(&self, role: Role, outcome: Read) {
-        let outcome = match outcome {
-            Read::Hit => "hit",
-            Read::Miss => "miss",
-            Read::Invalid => "invalid",
-            Read::Failed => "failed",
-            Read::Away => "away",
-        };
-        let role = role.name();
+        let (role, outcome) = (role.name(), outcome.name());
         self.reads.get_or_create(&Labels { role, outcome }).inc();
     }
 
     pub(super) fn wrote(&self, role: Role, outcome: Write) {
-        let outcome = match outcome {
-            Write::Stored => "stored",
-            Write::TooLarge => "too_large",
-            Write::Dropped => "dropped",
-            Write::Failed => "failed",
-        };
-        let role = role.name();
+        let (role, outcome) = (role.name(), outcome.name());
         self.writes.get_or_create(&Labels { role, outcome }).inc();
     }
 }
