@@ -12,7 +12,7 @@ pub mod jaeger;
 mod request;
 mod zipkin;
 
-use takt_model::UnixNano;
+use takt_model::{UnixNano, named};
 use takt_trace::wire::{Field, Fields, Malformed};
 
 pub use request::{Request, attribute, from_json, text};
@@ -24,46 +24,31 @@ const MAX_JSON_SPAN: usize = 2 << 20;
 /// One byte can be such a span, and each takes its time before it is refused.
 const MAX_WITHOUT_IDS: usize = 1000;
 
-/// What a request or a message is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Format {
-    /// A `jaeger.api_v2.PostSpansRequest`.
-    JaegerProto,
-    /// A `Batch` in Thrift's binary protocol.
-    JaegerThrift,
-    /// The agent's call `emitBatch`, in Thrift's compact protocol.
-    JaegerCompactCall,
-    /// The same in its binary one.
-    JaegerBinaryCall,
-    /// One `jaeger.api_v2.Span` with its process, as Jaeger writes them into Kafka.
-    JaegerSpanProto,
-    /// The same in the JSON of protobuf.
-    JaegerSpanJson,
-    /// Zipkin's v2: an array of spans.
-    ZipkinJson,
-    /// A `zipkin.proto3.ListOfSpans`.
-    ZipkinProto,
-    ZipkinV1Json,
-    /// A list of v1 spans in Thrift's binary protocol.
-    ZipkinV1Thrift,
-}
-
-impl Format {
-    /// For people.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::JaegerProto => "a Jaeger `PostSpansRequest`",
-            Self::JaegerThrift => "a Jaeger `Batch` in binary Thrift",
-            Self::JaegerCompactCall => "a Jaeger `emitBatch` call in compact Thrift",
-            Self::JaegerBinaryCall => "a Jaeger `emitBatch` call in binary Thrift",
-            Self::JaegerSpanProto => "a Jaeger span in protobuf",
-            Self::JaegerSpanJson => "a Jaeger span in JSON",
-            Self::ZipkinJson => "a JSON array of Zipkin v2 spans",
-            Self::ZipkinProto => "a Zipkin `ListOfSpans` in protobuf",
-            Self::ZipkinV1Json => "a JSON array of Zipkin v1 spans",
-            Self::ZipkinV1Thrift => "a Thrift list of Zipkin v1 spans",
-        }
+named! {
+    /// What a request or a message is.
+    ///
+    /// The names appear in error messages.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub enum Format {
+        /// A `jaeger.api_v2.PostSpansRequest`.
+        JaegerProto => "a Jaeger `PostSpansRequest`",
+        /// A `Batch` in Thrift's binary protocol.
+        JaegerThrift => "a Jaeger `Batch` in binary Thrift",
+        /// The agent's call `emitBatch`, in Thrift's compact protocol.
+        JaegerCompactCall => "a Jaeger `emitBatch` call in compact Thrift",
+        /// The same in its binary one.
+        JaegerBinaryCall => "a Jaeger `emitBatch` call in binary Thrift",
+        /// One `jaeger.api_v2.Span` with its process, as Jaeger writes them into Kafka.
+        JaegerSpanProto => "a Jaeger span in protobuf",
+        /// The same in the JSON of protobuf.
+        JaegerSpanJson => "a Jaeger span in JSON",
+        /// Zipkin's v2: an array of spans.
+        ZipkinJson => "a JSON array of Zipkin v2 spans",
+        /// A `zipkin.proto3.ListOfSpans`.
+        ZipkinProto => "a Zipkin `ListOfSpans` in protobuf",
+        ZipkinV1Json => "a JSON array of Zipkin v1 spans",
+        /// A list of v1 spans in Thrift's binary protocol.
+        ZipkinV1Thrift => "a Thrift list of Zipkin v1 spans",
     }
 }
 

@@ -23,18 +23,7 @@ impl Segment {
         }
     }
 
-    pub(crate) fn sealed(columns: SpanColumns, block: BlockId) -> Self {
-        let piece = Piece {
-            columns,
-            ..Piece::default()
-        };
-        Self {
-            piece: Arc::new(piece),
-            block: Some(block),
-        }
-    }
-
-    /// Spans that are no tenant's as they are: what a caller sees of them.
+    /// Wraps spans that no longer change: sealed spans, or the part of a segment that a caller may see.
     #[must_use]
     pub fn of(columns: SpanColumns) -> Self {
         let piece = Piece {

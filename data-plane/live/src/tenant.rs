@@ -343,7 +343,7 @@ impl TenantLive {
         let (from, to) = (state.cut_to, state.appended_to);
         state.cut_to = to;
         let sealed = Sealed {
-            segment: Segment::sealed(sealed, block),
+            segment: Segment::of(sealed).bound_for(Some(block)),
             cut: Cut {
                 block,
                 from,

@@ -123,7 +123,7 @@ pub async fn find_decision(
     };
     match agreed {
         Some((verdict, complete)) => {
-            set_verdict(executor, tenant, &mut decided, outcome, verdict, complete);
+            decided.set_verdict(executor, tenant, outcome, verdict, complete);
             if verdict.revived && executor.limits(tenants).dropped_retention.is_zero() {
                 decided.missing.push(GONE.to_owned());
             }
@@ -169,14 +169,7 @@ pub(crate) async fn recent_decision(
                 is_late: false,
                 back: None,
             });
-            set_verdict(
-                executor,
-                tenant,
-                &mut decided,
-                Outcome::Dropped,
-                verdict,
-                None,
-            );
+            decided.set_verdict(executor, tenant, Outcome::Dropped, verdict, None);
         }
         Some(Standing::Waiting) => decided.outcome = Outcome::Waiting,
         None => {}
@@ -184,20 +177,22 @@ pub(crate) async fn recent_decision(
     decided
 }
 
-/// Replaces the outcome and verdict of `decided`, and looks up the name of the policy.
-pub(crate) fn set_verdict(
-    executor: &Executor,
-    tenant: &TenantId,
-    decided: &mut Decided,
-    outcome: Outcome,
-    mut verdict: Verdict,
-    complete: Option<bool>,
-) {
-    let view = executor.view();
-    let policies = view.sampling.of(tenant).map(AsRef::as_ref);
-    let policy = verdict.policy.take();
-    decided.policy = policy.map(|id| Named::among(policies, PolicyId(id)));
-    (decided.outcome, decided.verdict, decided.complete) = (outcome, verdict, complete);
+impl Decided {
+    /// Replaces the outcome and verdict, and looks up the name of the policy.
+    pub(crate) fn set_verdict(
+        &mut self,
+        executor: &Executor,
+        tenant: &TenantId,
+        outcome: Outcome,
+        mut verdict: Verdict,
+        complete: Option<bool>,
+    ) {
+        let view = executor.view();
+        let policies = view.sampling.of(tenant).map(AsRef::as_ref);
+        let policy = verdict.policy.take();
+        self.policy = policy.map(|id| Named::among(policies, PolicyId(id)));
+        (self.outcome, self.verdict, self.complete) = (outcome, verdict, complete);
+    }
 }
 
 /// Completes the decision for a trace of which no span was found.

@@ -14,7 +14,7 @@ use takt_query::{Executor, Failure, RequestContext};
 use takt_sampling::{Anomaly, Policies};
 use takt_trace::{Projection, SpanColumns};
 
-use crate::decision::{Decided, Named, Outcome, mark_not_found, recent_decision, set_verdict};
+use crate::decision::{Decided, Named, Outcome, mark_not_found, recent_decision};
 use crate::single_tenant;
 
 /// The decision for a trace, with details from its spans.
@@ -131,14 +131,9 @@ fn add_span_details(
     let first = recorded_decisions(spans, 0).min_by_key(|told| told.at);
     let verdict = first.as_ref().map(Verdict::of).unwrap_or_default();
     let complete = Completeness::of(spans, 0) == Completeness::Complete;
-    set_verdict(
-        executor,
-        tenant,
-        &mut explained.decided,
-        outcome,
-        verdict,
-        Some(complete),
-    );
+    explained
+        .decided
+        .set_verdict(executor, tenant, outcome, verdict, Some(complete));
     explained.trace = Some(outline(spans));
     explained.decided_at = first.map(|told| told.at);
     if outcome == Outcome::Dropped {

@@ -128,18 +128,12 @@ impl Policies {
                 Err(why) => return Err(Hindered { policy: name, why }),
             }
         }
-        let Reader {
-            probes,
-            slots,
-            watches_operations,
-            ..
-        } = reader;
         Ok(Self {
             version: 0,
             policies,
-            probes,
-            slots,
-            watches_operations,
+            probes: reader.probes,
+            slots: reader.slots,
+            watches_operations: reader.watches_operations,
         })
     }
 
