@@ -226,9 +226,8 @@ impl<'a> Server<'a> {
         let credentials = nodes::credentials(&settings.control.nodes)?;
         let problems = takt_kit::Problems::register(&mut registry);
         let (stages, clock): (_, Arc<dyn Clock>) = (Stages::default(), clock);
-        let purge =
-            allocator::purge_near_limit(settings.server.max_memory.0, stages.control.clone());
-        stages.control.spawn("allocator", purge);
+        let purge = allocator::purge_near_limit(settings.server.max_memory.0);
+        stages.control.spawn_until_stopped("allocator", purge);
         let stores = store::Stores::open(settings, &clock, &problems, &stages.api, &mut registry)?;
         Ok(Self {
             settings,
@@ -450,7 +449,7 @@ impl<'a> Server<'a> {
             &mut self.registry,
         )?;
         let tasks = &self.stages.api;
-        tasks.spawn("issuer_keys", gateway.clone().fetch_keys(tasks.clone()));
+        tasks.spawn_until_stopped("issuer_keys", gateway.clone().fetch_keys());
         Ok(gateway)
     }
 

@@ -1,9 +1,6 @@
 //! Returns freed memory to the operating system when the process is close to `server.max_memory` (ADR 90).
 
-use std::convert::Infallible;
 use std::time::Duration;
-
-use takt_kit::Tasks;
 
 use crate::config::resident_bytes;
 
@@ -21,14 +18,11 @@ unsafe extern "C" {
 
 /// Purges the allocator's unused pages while the process uses more than three quarters of `max_memory`. Does nothing on systems
 /// without `/proc`.
-pub(super) async fn purge_near_limit(max_memory: u64, tasks: Tasks) -> Result<(), Infallible> {
+pub(super) async fn purge_near_limit(max_memory: u64) {
     loop {
         if resident_bytes().is_some_and(|resident| resident > max_memory / 4 * 3) {
             takt_kit::blocking(|| mi_collect(true)).await;
         }
-        tokio::select! {
-            () = tasks.stopped() => return Ok(()),
-            () = tokio::time::sleep(CHECK_PERIOD) => {}
-        }
+        tokio::time::sleep(CHECK_PERIOD).await;
     }
 }

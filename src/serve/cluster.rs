@@ -1,6 +1,5 @@
 //! What a process is besides when it is one of many (`docs/scaling.md`).
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -210,18 +209,12 @@ impl Server<'_> {
         let first_view = &stages.pipeline.first_view;
         first_view.spawn(build, "keeper", Arc::clone(cluster).run(build.clone()));
         let (own, problems) = (membership.clone(), self.problems.clone());
-        let introduce = async move {
-            own.introduce().await;
-            own.report_isolation(&problems).await;
-        };
-        let stopped = stages.receive.stopped();
-        stages.receive.spawn("introduction", async move {
-            tokio::select! {
-                () = stopped => {}
-                () = introduce => {}
-            }
-            Ok::<_, Infallible>(())
-        });
+        stages
+            .receive
+            .spawn_until_stopped("introduction", async move {
+                own.introduce().await;
+                own.report_isolation(&problems).await;
+            });
         membership
     }
 }

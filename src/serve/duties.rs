@@ -79,14 +79,9 @@ impl Server<'_> {
     }
 
     fn run_alone(&self, duty: &'static str, work: &Action<Infallible>, elected: &Gauge) {
-        let (work, stopped) = (work(), self.stages.receive.stopped());
+        let (work, tasks) = (work(), &self.stages.receive);
         elected.set(1);
-        self.stages.receive.spawn(duty, async move {
-            tokio::select! {
-                () = stopped => Ok(()),
-                never = work => Err(never),
-            }
-        });
+        tasks.spawn_until_stopped(duty, async move { match work.await {} });
     }
 
     /// Returns the route at which other candidates read this process's claim.

@@ -10,7 +10,6 @@ use axum::extract::Request;
 use axum::middleware::{Next, from_fn};
 use axum::response::Response;
 use axum::{Extension, Router};
-use http::header::CONTENT_TYPE;
 use parking_lot::Mutex;
 use prometheus_client::registry::Registry;
 use takt_cells::{FROM_CELL, FromCell};
@@ -291,12 +290,12 @@ pub(super) fn router(
         if request.headers().contains_key(FROM_CELL) {
             request.extensions_mut().insert(FromCell);
         }
-        let router = if is_grpc(&request) {
+        let router = if takt_gateway::is_grpc(request.headers()) {
             grpc.clone()
         } else {
             http.clone()
         };
-        async move { answer(router, request).await }
+        router.oneshot(request)
     }))
 }
 
@@ -331,20 +330,6 @@ async fn in_force(admin: Admin, request: Request, next: Next) -> Response {
         }
     }
     response
-}
-
-fn is_grpc(request: &Request) -> bool {
-    request
-        .headers()
-        .get(CONTENT_TYPE)
-        .is_some_and(|content| content.as_bytes().starts_with(b"application/grpc"))
-}
-
-async fn answer(router: Router, request: Request) -> Response {
-    match router.oneshot(request).await {
-        Ok(response) => response,
-        Err(never) => match never {},
-    }
 }
 
 /// Serves the same on a port until `tasks` stop.

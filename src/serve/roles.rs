@@ -1,6 +1,5 @@
 //! What a process is over Kafka, where each has roles of its own (`docs/kafka.md`).
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -11,7 +10,6 @@ use takt_follower::{Following, View};
 use takt_journal::bucket::Bucket;
 use takt_journal::{LogId, Offset, Topic};
 use takt_kafka::{Kafka, Tokens};
-use takt_kit::Tasks;
 use takt_lane::FirstView;
 use takt_meter::Meter;
 use takt_peers::{Journals, Losses, Partitions};
@@ -88,8 +86,8 @@ impl Server<'_> {
         };
         let stages = &self.stages;
         if let Nodes::Here(router) = control.replicas.clone() {
-            let ring = found_ring(router, control.following.clone(), stages.receive.clone());
-            stages.receive.spawn("ring", ring);
+            let ring = found_ring(router, control.following.clone());
+            stages.receive.spawn_until_stopped("ring", ring);
         }
         let (first_view, tasks) = (&stages.pipeline.first_view, &stages.pipeline.build);
         let cluster = KafkaCluster::start(settings, parts, first_view, tasks);
@@ -189,36 +187,29 @@ impl Server<'_> {
 }
 
 /// Makes the ring of partitions, unless somebody has: one for each live store of a zone.
-async fn found_ring(control: Router, following: Following, tasks: Tasks) -> Result<(), Infallible> {
-    let found = async move {
-        let mut client = RingServiceClient::new(control);
-        while following
-            .view()
-            .load()
-            .rows
-            .get(Resource::Ring, "", "ingest")
-            .is_none()
-        {
-            let change = Change {
-                if_match: Some(0),
-                ..Change::default()
-            };
-            let request = UpdateRingRequest {
-                change: Some(change),
-                ring: RingPurpose::Ingest.into(),
-                spec: None,
-            };
-            if let Err(status) = client.update_ring(request).await {
-                tracing::debug!(%status, "could not create the ingest ring yet; retrying");
-            }
-            sleep(LOOK_EVERY).await;
+async fn found_ring(control: Router, following: Following) {
+    let mut client = RingServiceClient::new(control);
+    while following
+        .view()
+        .load()
+        .rows
+        .get(Resource::Ring, "", "ingest")
+        .is_none()
+    {
+        let change = Change {
+            if_match: Some(0),
+            ..Change::default()
+        };
+        let request = UpdateRingRequest {
+            change: Some(change),
+            ring: RingPurpose::Ingest.into(),
+            spec: None,
+        };
+        if let Err(status) = client.update_ring(request).await {
+            tracing::debug!(%status, "could not create the ingest ring yet; retrying");
         }
-    };
-    tokio::select! {
-        () = tasks.stopped() => {}
-        () = found => {}
+        sleep(LOOK_EVERY).await;
     }
-    Ok(())
 }
 
 impl Roles {

@@ -56,13 +56,7 @@ impl Server<'_> {
         }
         if let Some(peers) = peers {
             let copying = copy_from_active(board.clone(), peers, storage.view.clone());
-            let stopped = self.stages.api.stopped();
-            self.stages.api.spawn("ruler_copy", async move {
-                tokio::select! {
-                    () = stopped => Ok(()),
-                    never = copying => Err(never),
-                }
-            });
+            self.stages.api.spawn_until_stopped("ruler_copy", copying);
             let (board, clock) = (board.clone(), Arc::clone(&self.clock));
             let state = move |Query(known): Query<Version>| {
                 let (board, now) = (board.clone(), clock.now());
@@ -127,7 +121,7 @@ async fn copy_newest(board: &Board, peers: &Peers) {
 }
 
 /// Keeps the board up to date while another process is the ruler.
-async fn copy_from_active(board: Board, peers: Peers, view: ViewHandle) -> Infallible {
+async fn copy_from_active(board: Board, peers: Peers, view: ViewHandle) {
     let mut source: Option<Peer> = None;
     loop {
         if view.load().holder_of(DUTY).is_some() {

@@ -110,6 +110,13 @@ impl Reject {
     }
 }
 
+/// Returns the delay in a response's `Retry-After` header, if it is given in seconds.
+#[must_use]
+pub fn retry_after(headers: &http::HeaderMap) -> Option<Duration> {
+    let seconds = headers.get(http::header::RETRY_AFTER)?.to_str().ok()?;
+    seconds.parse().ok().map(Duration::from_secs)
+}
+
 /// The last of an error's sources: what went wrong, without what it was done for.
 #[must_use]
 pub fn cause(error: &dyn std::error::Error) -> String {

@@ -25,7 +25,7 @@ pub use backoff::Backoff;
 pub use blocking::{blocking, spawn_blocking};
 pub use budget::{Budget, Exhausted, Reservation};
 pub use clock::{Clock, ManualClock, SystemClock};
-pub use code::{Code, Reject, cause};
+pub use code::{Code, Reject, cause, retry_after};
 pub use erased::Erased;
 pub use problems::{Problem, Problems};
 pub use shares::{Credential, Share, Shares};

@@ -1,6 +1,7 @@
 //! The only spawner: named tasks that stop together.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::fmt::Display;
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
@@ -17,21 +18,11 @@ use tracing::{Instrument as _, error_span};
 ///
 /// A task that fails or panics is logged once and stops its group: nothing goes on without it. What serves
 /// one client runs in a child of its own, which ends alone.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Tasks {
     tracker: TaskTracker,
     token: CancellationToken,
     running: Arc<Mutex<BTreeMap<&'static str, usize>>>,
-}
-
-impl Default for Tasks {
-    fn default() -> Self {
-        Self {
-            tracker: TaskTracker::new(),
-            token: CancellationToken::new(),
-            running: Arc::default(),
-        }
-    }
 }
 
 impl Tasks {
@@ -68,6 +59,22 @@ impl Tasks {
         };
         self.tracker
             .spawn(work.instrument(error_span!("task", name)));
+    }
+
+    /// Runs a task that needs no cleanup in this group, and drops it when the group stops.
+    pub fn spawn_until_stopped(
+        &self,
+        name: &'static str,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) {
+        let stopped = self.stopped();
+        self.spawn(name, async move {
+            tokio::select! {
+                () = stopped => {}
+                () = task => {}
+            }
+            Ok::<_, Infallible>(())
+        });
     }
 
     /// Asks every task of this group to end.

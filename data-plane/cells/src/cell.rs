@@ -4,17 +4,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, RETRY_AFTER};
+use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
 use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
 use prost::Message as _;
 use reqwest::redirect::Policy;
 use reqwest::{Client, RequestBuilder};
-use takt_kit::rate::{Rate, RateLimiter};
+use takt_kit::rate::Throttle;
 use takt_kit::{Budget, Code, Reject, Tasks};
 use takt_model::TenantId;
-use tokio::time::Instant;
 use tonic_types::pb::Status;
 
 use crate::metrics::{CellLabel, Metrics};
@@ -27,31 +27,27 @@ const PROTOBUF: HeaderValue = HeaderValue::from_static("application/x-protobuf")
 const CONNECT_WITHIN: Duration = Duration::from_secs(2);
 /// What requests that wait for one cell may hold: less than receivers may have in flight, so that others have room.
 const UNDER_WAY_BYTES: usize = 64 << 20;
-/// How often the log says that a cell does not answer, in seconds.
-const TOLD_EVERY: u64 = 60;
+/// How often the log says that a cell does not answer.
+const WARN_EVERY: Duration = Duration::from_secs(60);
 /// Longest answer to a request with spans.
 const MAX_ANSWER: usize = 1 << 20;
 
 /// Another cell.
 #[derive(Debug)]
 pub struct Cell {
-    line: Line,
+    line: Arc<Line>,
     under_way: Budget,
     mirror: Mirror,
 }
 
-/// How it is reached. Clones are the same line.
-#[derive(Debug, Clone)]
-pub(crate) struct Line(Arc<Reached>);
-
+/// The HTTP client for one cell.
 #[derive(Debug)]
-struct Reached {
+pub(crate) struct Line {
     name: String,
     client: Client,
     address: Address,
     metrics: Metrics,
-    /// Whether it was said lately that it does not answer.
-    told: RateLimiter<()>,
+    warnings: Throttle,
 }
 
 impl Cell {
@@ -64,21 +60,15 @@ impl Cell {
         let client = Client::builder()
             .redirect(Policy::none())
             .connect_timeout(CONNECT_WITHIN);
-        let line = Line(Arc::new(Reached {
+        let line = Arc::new(Line {
             name,
             client: client.timeout(address.timeout).build()?,
             address,
             metrics: metrics.clone(),
-            told: RateLimiter::default(),
-        }));
-        let (mirror, sending) = Mirror::new(line.clone());
-        let stopped = tasks.stopped();
-        tasks.spawn("mirror", async {
-            tokio::select! {
-                () = stopped => Ok(()),
-                ended = sending => ended,
-            }
+            warnings: Throttle::every(WARN_EVERY),
         });
+        let (mirror, sending) = Mirror::new(Arc::clone(&line));
+        tasks.spawn_until_stopped("mirror", sending);
         Ok(Self {
             line,
             under_way: Budget::new(UNDER_WAY_BYTES),
@@ -88,13 +78,13 @@ impl Cell {
 
     #[must_use]
     pub fn name(&self) -> &str {
-        &self.line.0.name
+        &self.line.name
     }
 
     /// How long it may take to answer.
     #[must_use]
     pub fn timeout(&self) -> Duration {
-        self.line.0.address.timeout
+        self.line.address.timeout
     }
 
     /// Forwards an encoded `ExportTraceServiceRequest`, and returns the cell's report of rejected spans.
@@ -121,10 +111,8 @@ impl Cell {
         parameters: &[(&'static str, String)],
         accept: &'static str,
     ) -> Result<Response<reqwest::Body>, Reject> {
-        let Reached {
-            client, address, ..
-        } = &*self.line.0;
-        let request = client.get(format!("{}{path}", address.query));
+        let url = format!("{}{path}", self.line.address.query);
+        let request = self.line.client.get(url);
         let request = request.query(parameters).header(ACCEPT, accept);
         Ok(self.line.send(tenants, request).await?.into())
     }
@@ -143,16 +131,13 @@ impl Line {
         tenant: &TenantId,
         request: Bytes,
     ) -> Result<PartialSuccess, Reject> {
-        let Reached {
-            client, address, ..
-        } = &*self.0;
-        let sent = client.post(format!("{}/v1/traces", address.otlp));
+        let sent = self.client.post(format!("{}/v1/traces", self.address.otlp));
         let sent = sent.header(CONTENT_TYPE, PROTOBUF).body(request);
         let answer: Response<reqwest::Body> =
             self.send(std::slice::from_ref(tenant), sent).await?.into();
         let (head, body) = answer.into_parts();
         let hold = |_| Ok::<_, std::convert::Infallible>(());
-        let body = takt_http::read_body(body, MAX_ANSWER, address.timeout, hold).await;
+        let body = takt_http::read_body(body, MAX_ANSWER, self.address.timeout, hold).await;
         let body = body.map_err(|why| {
             self.unanswered(&format!("the cell's response was interrupted: {why:?}"))
         })?;
@@ -174,7 +159,7 @@ impl Line {
         let mut request = request
             .header(TENANT, tenants.join("|"))
             .header(FROM_CELL, "1");
-        if let Some(shown) = &self.0.address.authorization {
+        if let Some(shown) = &self.address.authorization {
             request = request.header(AUTHORIZATION, shown);
         }
         let sent = request.send().await;
@@ -198,23 +183,17 @@ impl Line {
             }
             _ => return self.unanswered(&text),
         };
-        let wait = headers.get(RETRY_AFTER).and_then(|wait| wait.to_str().ok());
-        let wait = wait.and_then(|seconds| seconds.parse().ok());
         Reject {
-            retry_after: wait.map(Duration::from_secs),
+            retry_after: takt_kit::retry_after(headers),
             ..Reject::new(code, CELL_REFUSED, text)
         }
     }
 
     /// No answer, or one that is none.
     fn unanswered(&self, why: &str) -> Reject {
-        let Reached { name, metrics, .. } = &*self.0;
-        self.of(&metrics.unanswered).inc();
-        let told = self
-            .0
-            .told
-            .take(&(), TOLD_EVERY, 0, Rate::new(1, TOLD_EVERY), Instant::now());
-        if told.is_ok() {
+        let name = &self.name;
+        self.of(&self.metrics.unanswered).inc();
+        if self.warnings.passes() {
             tracing::warn!(
                 cell = name,
                 why,
@@ -226,18 +205,15 @@ impl Line {
     }
 
     pub(crate) fn mirrored(&self) -> Counter {
-        self.of(&self.0.metrics.mirrored)
+        self.of(&self.metrics.mirrored)
     }
 
     pub(crate) fn dropped(&self) -> Counter {
-        self.of(&self.0.metrics.dropped)
+        self.of(&self.metrics.dropped)
     }
 
-    fn of(
-        &self,
-        family: &prometheus_client::metrics::family::Family<CellLabel, Counter>,
-    ) -> Counter {
-        let cell = self.0.name.clone();
+    fn of(&self, family: &Family<CellLabel, Counter>) -> Counter {
+        let cell = self.name.clone();
         family.get_or_create(&CellLabel { cell }).clone()
     }
 }

@@ -1,6 +1,6 @@
 //! Copies of what was taken in, for a second cell.
 
-use std::convert::Infallible;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::StreamExt as _;
@@ -32,29 +32,26 @@ struct Copy {
 pub(crate) struct Mirror {
     copies: mpsc::Sender<Copy>,
     room: Budget,
-    line: Line,
+    line: Arc<Line>,
 }
 
 impl Mirror {
     /// The queue, and what sends what is in it, for as long as it is polled.
-    pub(crate) fn new(line: Line) -> (Self, impl Future<Output = Result<(), Infallible>> + Send) {
+    pub(crate) fn new(line: Arc<Line>) -> (Self, impl Future<Output = ()> + Send) {
         let (copies, waiting) = mpsc::channel(WAITING);
         let mirror = Self {
             copies,
             room: Budget::new(WAITING_BYTES),
-            line: line.clone(),
+            line: Arc::clone(&line),
         };
         let waiting = stream::unfold(waiting, |mut waiting| async move {
             Some((waiting.recv().await?, waiting))
         });
         let sending = waiting.for_each_concurrent(UNDER_WAY, move |copy| {
-            let line = line.clone();
+            let line = Arc::clone(&line);
             async move { copy.send(&line).await }
         });
-        (mirror, async {
-            sending.await;
-            Ok(())
-        })
+        (mirror, sending)
     }
 
     pub(crate) fn take(&self, tenant: &TenantId, share: f64, request: &Bytes) {

@@ -14,7 +14,6 @@ mod refusals;
 pub mod routes;
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::hash::RandomState;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +25,7 @@ use prometheus_client::registry::Registry;
 use takt_follower::{AccessPolicy, ViewHandle};
 use takt_http::{CertificateRule, Peer};
 use takt_kit::rate::RateLimiter;
-use takt_kit::{Clock, Code, Credential, Reject, Tasks};
+use takt_kit::{Clock, Code, Credential, Reject};
 use takt_model::TenantId;
 use takt_oidc::{KEYS_UNAVAILABLE, Keys, Vouched};
 use takt_policy::credentials::{FROM_CELL, PROXY_ASSERTION};
@@ -36,7 +35,7 @@ use takt_policy::stamp::Stamp;
 
 use caller::{Caller, Stranger, Who};
 use forward::Forward;
-pub use pages::pass;
+pub use pages::{is_grpc, pass};
 use refusals::Refusals;
 
 /// The header that names the tenant, or several with `|` between.
@@ -157,21 +156,12 @@ impl Gateway {
         self.0.settings.auth != Auth::Off
     }
 
-    /// Fetches the keys of issuers before somebody has to wait for them, until `tasks` stop.
-    ///
-    /// # Errors
-    /// Never; the type is what [`Tasks::spawn`] takes.
-    pub async fn fetch_keys(self, tasks: Tasks) -> Result<(), Infallible> {
+    /// Keeps the keys of issuers fresh, so that no request waits for them. Never returns.
+    pub async fn fetch_keys(self) {
         loop {
-            let prepare = async {
-                let urls = self.0.view.load().access.key_urls();
-                self.0.keys.prepare(&urls).await;
-                tokio::time::sleep(KEYS_EVERY).await;
-            };
-            tokio::select! {
-                () = tasks.stopped() => return Ok(()),
-                () = prepare => {}
-            }
+            let urls = self.0.view.load().access.key_urls();
+            self.0.keys.prepare(&urls).await;
+            tokio::time::sleep(KEYS_EVERY).await;
         }
     }
 

@@ -93,7 +93,9 @@ async fn while_allowed(
     response.map(|body| Body::new(Lasting::new(body, trailers)))
 }
 
-fn is_grpc(headers: &HeaderMap) -> bool {
+/// Returns whether a request's content type is gRPC.
+#[must_use]
+pub fn is_grpc(headers: &HeaderMap) -> bool {
     let content = headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes);
     content.is_some_and(|content| content.starts_with(b"application/grpc"))
 }

@@ -1,7 +1,6 @@
 //! Writing: for each partition one batch at a time, with all that has come meanwhile.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -168,13 +167,8 @@ impl Kafka {
         };
         let (queue, waiting) = mpsc::channel(producer.room.limit() / LEAST_BYTES + 1);
         let (kafka, sender) = (self.clone(), sender.clone());
-        self.0.tasks.spawn("kafka_producer", async move {
-            tokio::select! {
-                () = kafka.0.tasks.stopped() => {}
-                () = kafka.write(&sender, (topic, partition), waiting) => {}
-            }
-            Ok::<_, Infallible>(())
-        });
+        let writing = async move { kafka.write(&sender, (topic, partition), waiting).await };
+        self.0.tasks.spawn_until_stopped("kafka_producer", writing);
         queues.insert((topic, partition), queue.clone());
         Ok(queue)
     }

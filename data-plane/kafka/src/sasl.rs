@@ -7,7 +7,6 @@ mod oauth;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::fmt;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -92,13 +91,9 @@ impl Tokens {
     /// Fetches tokens from `source` until `tasks` stop.
     fn start(source: impl TokenSource, tasks: &Tasks) -> Self {
         let tokens = Self::default();
-        let (shared, stopped) = (tokens.clone(), tasks.stopped());
-        tasks.spawn("kafka_token", async move {
-            tokio::select! {
-                () = stopped => {}
-                () = shared.keep_refreshing(&source) => {}
-            }
-            Ok::<_, Infallible>(())
+        let shared = tokens.clone();
+        tasks.spawn_until_stopped("kafka_token", async move {
+            shared.keep_refreshing(&source).await;
         });
         tokens
     }

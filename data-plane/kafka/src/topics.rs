@@ -158,6 +158,11 @@ impl Kafka {
         Ok(())
     }
 
+    fn admin(&self) -> KafkaResult<Client<AdminClient<Context>>> {
+        let config = client::common(&self.0.settings.connection);
+        Client::new(&config, &self.0.context)
+    }
+
     /// Several may do this at once.
     async fn grow(&self, topic: Topic, wanted: u32) -> Result<(), String> {
         let (settings, name, has) = (&self.0.settings, self.name(topic), self.partitions(topic));
@@ -174,11 +179,7 @@ impl Kafka {
                 "Kafka rejected the request to create them: {error}"
             ))
         };
-        let admin = Client::<AdminClient<Context>>::new(
-            &client::common(&settings.connection),
-            &self.0.context,
-        );
-        let admin = admin.map_err(|error| refused(&error))?;
+        let admin = self.admin().map_err(|error| refused(&error))?;
         let options = AdminOptions::new().request_timeout(Some(LOOK_EVERY));
         let grown = async {
             if has == 0 {

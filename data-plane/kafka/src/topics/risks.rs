@@ -1,15 +1,14 @@
 //! Warnings about topic settings with which Kafka can lose or reject spans.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 
-use rdkafka::admin::{AdminClient, AdminOptions, ResourceSpecifier};
+use rdkafka::admin::{AdminOptions, ResourceSpecifier};
 use rdkafka::consumer::Consumer as _;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use takt_journal::Topic;
 use tokio::time::timeout;
 
-use crate::client::{self, ANSWER_WITHIN, Client, Context};
+use crate::client::ANSWER_WITHIN;
 use crate::{Error, Kafka};
 
 /// How often to request the settings of a topic if no response arrives.
@@ -22,15 +21,10 @@ impl Kafka {
     /// Logs a warning for each risky setting of a topic. Runs in the background, because some brokers never respond to the request.
     pub(super) fn warn_about_risks(&self, topic: Topic) {
         let (kafka, name) = (self.clone(), self.name(topic));
-        self.0.tasks.spawn("kafka_topic_check", async move {
-            let checked = tokio::select! {
-                () = kafka.0.tasks.stopped() => Ok(()),
-                checked = kafka.check_settings(&name) => checked,
-            };
-            if let Err(error) = checked {
+        self.0.tasks.spawn_until_stopped("kafka_topic_check", async move {
+            if let Err(error) = kafka.check_settings(&name).await {
                 tracing::warn!(%error, "cannot check the settings of Kafka topic `{name}`; grant `DescribeConfigs` on the topic, or check its `cleanup.policy` and `min.insync.replicas` yourself");
             }
-            Ok::<_, Infallible>(())
         });
     }
 
@@ -67,10 +61,7 @@ impl Kafka {
     }
 
     async fn topic_config(&self, name: &str) -> Result<TopicConfig, Error> {
-        let admin = Client::<AdminClient<Context>>::new(
-            &client::common(&self.0.settings.connection),
-            &self.0.context,
-        )?;
+        let admin = self.admin()?;
         let options = AdminOptions::new().request_timeout(Some(ANSWER_WITHIN));
         let topic = ResourceSpecifier::Topic(name);
         // This second timeout ends the wait even if librdkafka never reports a result.
