@@ -17,9 +17,10 @@ mod value;
 #[cfg(test)]
 mod tests;
 
-use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
+
+use anyhow::Context as _;
 
 pub(crate) use machine::{host, resident_bytes};
 pub(crate) use problem::Problems;
@@ -34,19 +35,6 @@ use fields::{Entry, Fields, Notes};
 pub(crate) struct Config {
     pub(crate) settings: Settings,
     entries: Vec<Entry>,
-}
-
-/// Why there is no configuration.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum ConfigError {
-    #[error("cannot read the configuration file `{path}`")]
-    Unreadable {
-        path: PathBuf,
-        #[source]
-        source: io::Error,
-    },
-    #[error(transparent)]
-    Problems(#[from] Problems),
 }
 
 /// What the outside may add to a file: variables it names, and the size of the machine.
@@ -65,7 +53,7 @@ pub(crate) struct Surroundings<'a> {
 ///
 /// # Errors
 /// When the file cannot be read, or has problems; then all of them.
-pub(crate) fn load(path: Option<&Path>, target: Option<Target>) -> Result<Config, ConfigError> {
+pub(crate) fn load(path: Option<&Path>, target: Option<Target>) -> anyhow::Result<Config> {
     let surroundings = Surroundings {
         variable: &machine::variable,
         memory_bytes: machine::memory_bytes(),
@@ -76,10 +64,8 @@ pub(crate) fn load(path: Option<&Path>, target: Option<Target>) -> Result<Config
     let Some(path) = path else {
         return Ok(parse("(no file)", "", &surroundings)?);
     };
-    let text = encoding::read(path).map_err(|source| ConfigError::Unreadable {
-        path: path.to_owned(),
-        source,
-    })?;
+    let text = encoding::read(path)
+        .with_context(|| format!("cannot read the configuration file `{}`", path.display()))?;
     Ok(parse(&path.display().to_string(), &text, &surroundings)?)
 }
 
@@ -103,9 +89,7 @@ pub(crate) fn problems(
 fn parse(name: &str, text: &str, surroundings: &Surroundings<'_>) -> Result<Config, Problems> {
     let report = |problems| Problems::new(name, text, problems);
     let root = yaml::parse_configuration(text).map_err(|error| report(vec![error.into()]))?;
-    let mut notes = Notes::new(surroundings);
-    let settings = Fields::root(&root, &mut notes, Settings::read);
-    let (entries, problems) = notes.close();
+    let (settings, Notes { entries, problems }) = Fields::root(&root, surroundings, Settings::read);
     if problems.is_empty() {
         Ok(Config { settings, entries })
     } else {

@@ -116,7 +116,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
         match config::load(file.config.as_deref(), file.target) {
             Ok(config) => here(&config.settings, connection, &mut report).await?,
             Err(error) => {
-                let seen = format!("{:#}", anyhow::Error::from(error));
+                let seen = format!("{error:#}");
                 let advice = "fix the configuration file; docs/configuration.md lists every field";
                 report.tell("config", [Finding::problem(seen, advice)])?;
             }

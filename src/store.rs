@@ -125,11 +125,9 @@ fn print_status(settings: &Settings, status: &StoreStatus, id: Option<&str>) {
     let backup = status
         .backup_revision
         .map(|it| format!("includes revision {it}"));
+    let store = config::storage_path(&settings.storage.backend);
     let rows = [
-        (
-            "Store",
-            Some(settings.storage.backend.path().display().to_string()),
-        ),
+        ("Store", Some(store.display().to_string())),
         ("Owner", status.owner.clone()),
         ("This installation", id.map(str::to_owned)),
         ("Last heartbeat", heartbeat),

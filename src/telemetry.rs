@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use anyhow::{Context as _, Result, bail};
 use opentelemetry::trace::TracerProvider as _;
 use opentelemetry_otlp::{WithExportConfig as _, WithTonicConfig as _};
 use opentelemetry_sdk::Resource;
@@ -23,27 +24,6 @@ use crate::config::{LogFormat, SelfTracing, Telemetry};
 /// How long the last own spans may take to leave at the end.
 const FLUSH_BUDGET: Duration = Duration::from_secs(3);
 
-/// Why telemetry cannot start.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum TelemetryError {
-    #[error(
-        "cannot set up the export of Takt's own traces to `{endpoint}` (`telemetry.self_tracing.endpoint`)"
-    )]
-    Exporter {
-        endpoint: String,
-        #[source]
-        source: opentelemetry_otlp::ExporterBuildError,
-    },
-    #[error("tenant `{0}` (`telemetry.self_tracing.tenant`) is not a valid gRPC header value")]
-    Tenant(String),
-    #[error(
-        "`telemetry.self_tracing.token` contains characters that are not allowed in a gRPC header"
-    )]
-    Token,
-    #[error("cannot start logging: another logger is already installed")]
-    Installed(#[source] tracing_subscriber::util::TryInitError),
-}
-
 /// Telemetry that runs; [`Running::flush`] it last.
 #[derive(Debug)]
 #[must_use = "own spans are lost unless it is flushed at the end"]
@@ -53,7 +33,7 @@ pub(crate) struct Running(Option<SdkTracerProvider>);
 ///
 /// # Errors
 /// When the exporter cannot be made, or a logger is installed already.
-pub(crate) fn start(settings: &Telemetry) -> Result<Running, TelemetryError> {
+pub(crate) fn start(settings: &Telemetry) -> Result<Running> {
     let provider = settings.self_tracing.as_ref().map(provider).transpose()?;
     let traces = provider.as_ref().map(|provider| {
         tracing_opentelemetry::layer()
@@ -68,7 +48,7 @@ pub(crate) fn start(settings: &Telemetry) -> Result<Running, TelemetryError> {
             provider.is_some(),
         ))
         .try_init()
-        .map_err(TelemetryError::Installed)?;
+        .context("cannot start logging: another logger is already installed")?;
     Ok(Running(provider))
 }
 
@@ -109,14 +89,22 @@ fn log(settings: &Telemetry) -> Box<dyn Layer<Registry> + Send + Sync> {
     }
 }
 
-fn provider(settings: &SelfTracing) -> Result<SdkTracerProvider, TelemetryError> {
+fn provider(settings: &SelfTracing) -> Result<SdkTracerProvider> {
     let tenant = settings.tenant.to_string();
-    let header = MetadataValue::try_from(&tenant).map_err(|_| TelemetryError::Tenant(tenant))?;
+    let Ok(header) = MetadataValue::try_from(&tenant) else {
+        bail!(
+            "tenant `{tenant}` (`telemetry.self_tracing.tenant`) is not a valid gRPC header value"
+        );
+    };
     let mut headers = MetadataMap::new();
     headers.insert("x-scope-orgid", header);
     if let Some(token) = &settings.token {
         let bearer = format!("Bearer {}", token.reveal());
-        let mut bearer = MetadataValue::try_from(bearer).map_err(|_| TelemetryError::Token)?;
+        let Ok(mut bearer) = MetadataValue::try_from(bearer) else {
+            bail!(
+                "`telemetry.self_tracing.token` contains characters that are not allowed in a gRPC header"
+            );
+        };
         bearer.set_sensitive(true);
         headers.insert("authorization", bearer);
     }
@@ -125,9 +113,9 @@ fn provider(settings: &SelfTracing) -> Result<SdkTracerProvider, TelemetryError>
         .with_endpoint(&settings.endpoint)
         .with_metadata(headers)
         .build()
-        .map_err(|source| TelemetryError::Exporter {
-            endpoint: settings.endpoint.clone(),
-            source,
+        .with_context(|| {
+            let endpoint = &settings.endpoint;
+            format!("cannot set up the export of Takt's own traces to `{endpoint}` (`telemetry.self_tracing.endpoint`)")
         })?;
     let sampler = Sampler::ParentBased(Box::new(Sampler::TraceIdRatioBased(settings.sample_ratio)));
     Ok(SdkTracerProvider::builder()

@@ -12,10 +12,10 @@ use crate::input::yaml::{Kind, Node, Pair, Place};
 const EXAMPLE: &str = "NAME";
 
 /// What the walk has seen: every field that exists, and everything that is wrong.
-pub(super) struct Notes<'a> {
-    surroundings: &'a Surroundings<'a>,
-    entries: Vec<Entry>,
-    problems: Vec<Problem>,
+#[derive(Default)]
+pub(super) struct Notes {
+    pub(super) entries: Vec<Entry>,
+    pub(super) problems: Vec<Problem>,
 }
 
 /// One section or field of the definition, in its order.
@@ -32,65 +32,71 @@ pub(super) struct Entry {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Field {
     pub(super) unit: &'static str,
-    pub(super) default: Default,
+    pub(super) default: FieldDefault,
     /// The value in force, `<secret>` for a secret; `None` when an optional field was left out.
     pub(super) value: Option<String>,
 }
 
 /// What holds when a field is left out.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Default {
+pub(super) enum FieldDefault {
     Value(String),
     /// Depends on something else, or is the absence of a value.
     Words(&'static str),
 }
 
-impl<'a> Notes<'a> {
-    pub(super) fn new(surroundings: &'a Surroundings<'a>) -> Self {
-        Self {
-            surroundings,
-            entries: Vec::new(),
-            problems: Vec::new(),
-        }
-    }
-
-    pub(super) fn close(self) -> (Vec<Entry>, Vec<Problem>) {
-        (self.entries, self.problems)
-    }
-}
-
 /// One section while it is read. Every field not asked for by its end is unknown.
-pub(super) struct Fields<'t, 'n, 'a> {
-    notes: &'n mut Notes<'a>,
-    path: Vec<&'t str>,
+pub(super) struct Fields<'a> {
+    surroundings: &'a Surroundings<'a>,
+    /// Notes on the whole file. They move to a nested section while that is read.
+    notes: Notes,
+    path: Vec<&'a str>,
     place: Place,
-    pairs: &'t [Pair],
-    known: Vec<&'t str>,
+    pairs: &'a [Pair],
+    known: Vec<&'a str>,
     is_written: bool,
 }
 
-impl<'t, 'n, 'a> Fields<'t, 'n, 'a> {
+impl<'a> Fields<'a> {
     /// Reads the whole file by `read`.
     pub(super) fn root<T>(
-        node: &'t Node,
-        notes: &'n mut Notes<'a>,
-        read: impl FnOnce(&mut Fields<'t, '_, 'a>) -> T,
-    ) -> T {
-        Fields::enter(notes, Vec::new(), Some(node), node.place, read)
+        node: &'a Node,
+        surroundings: &'a Surroundings<'a>,
+        read: impl FnOnce(&mut Self) -> T,
+    ) -> (T, Notes) {
+        let root = Self {
+            surroundings,
+            notes: Notes::default(),
+            path: Vec::new(),
+            place: node.place,
+            pairs: &[],
+            known: Vec::new(),
+            is_written: true,
+        };
+        root.walk(Some(node), read)
     }
 
     /// Reads the section `name` by `read`; a missing section is an empty one.
     pub(super) fn section<T>(
         &mut self,
-        name: &'t str,
+        name: &'a str,
         doc: &'static str,
-        read: impl FnOnce(&mut Fields<'t, '_, 'a>) -> T,
+        read: impl FnOnce(&mut Self) -> T,
     ) -> T {
         let pair = self.find(name);
-        let path = self.path_of(name);
         self.entry(name, doc, None);
-        let place = pair.map_or(self.place, |pair| pair.key_place);
-        Fields::enter(self.notes, path, pair.map(|pair| &pair.value), place, read)
+        let section = Self {
+            surroundings: self.surroundings,
+            notes: std::mem::take(&mut self.notes),
+            path: self.path_of(name),
+            place: pair.map_or(self.place, |pair| pair.key_place),
+            pairs: &[],
+            known: Vec::new(),
+            is_written: pair.is_some(),
+        };
+        let (value, notes) = section.walk(pair.map(|pair| &pair.value), read);
+        self.notes = notes;
+        value
     }
 
     /// The section `name`, which holds sections of one kind under names of the file's choice; `doc` is of one of them.
@@ -98,7 +104,7 @@ impl<'t, 'n, 'a> Fields<'t, 'n, 'a> {
         &mut self,
         name: &'static str,
         doc: &'static str,
-        read: impl Fn(&str, &mut Fields<'t, '_, 'a>) -> T,
+        read: impl Fn(&str, &mut Self) -> T,
     ) -> BTreeMap<String, T> {
         self.section(name, "", |fields| {
             let mut found = BTreeMap::new();
@@ -127,7 +133,21 @@ impl<'t, 'n, 'a> Fields<'t, 'n, 'a> {
         self.overruled(name, default, doc, None)
     }
 
-    /// The same, unless the command line has `given` another value.
+    /// Reads a count, size or duration that must not be zero.
+    pub(super) fn positive<T: Value + Default + PartialEq>(
+        &mut self,
+        name: &'static str,
+        default: &'static str,
+        doc: &'static str,
+    ) -> T {
+        let value: T = self.value(name, default, doc);
+        if value == T::default() {
+            self.refuse(name, "must be greater than zero");
+        }
+        value
+    }
+
+    /// Like [`Self::value`], unless the command line has `given` another value.
     pub(super) fn overruled<T: Value>(
         &mut self,
         name: &'static str,
@@ -138,7 +158,7 @@ impl<'t, 'n, 'a> Fields<'t, 'n, 'a> {
         let fallback = T::parse(default).expect("a default is a legal value of its field");
         let written = self.read(name);
         let value = given.or(written).unwrap_or(fallback);
-        let default = Default::Value(default.to_owned());
+        let default = FieldDefault::Value(default.to_owned());
         self.note(name, doc, default, Some(&value));
         value
     }
@@ -152,7 +172,7 @@ impl<'t, 'n, 'a> Fields<'t, 'n, 'a> {
         doc: &'static str,
     ) -> T {
         let value = self.read(name).unwrap_or(fallback);
-        self.note(name, doc, Default::Words(words), Some(&value));
+        self.note(name, doc, FieldDefault::Words(words), Some(&value));
         value
     }
 
@@ -164,7 +184,7 @@ impl<'t, 'n, 'a> Fields<'t, 'n, 'a> {
         doc: &'static str,
     ) -> Option<T> {
         let value = self.read(name);
-        self.note(name, doc, Default::Words(absent), value.as_ref());
+        self.note(name, doc, FieldDefault::Words(absent), value.as_ref());
         value
     }
 
@@ -185,7 +205,7 @@ impl<'t, 'n, 'a> Fields<'t, 'n, 'a> {
         let text = written.unwrap_or_else(|| default.to_owned());
         let field = Field {
             unit,
-            default: Default::Value(default.to_owned()),
+            default: FieldDefault::Value(default.to_owned()),
             value: Some(text.clone()),
         };
         self.entry(name, doc, Some(field));
@@ -228,36 +248,23 @@ impl<'t, 'n, 'a> Fields<'t, 'n, 'a> {
     }
 
     pub(super) fn surroundings(&self) -> &'a Surroundings<'a> {
-        self.notes.surroundings
+        self.surroundings
     }
 
-    fn enter<T>(
-        notes: &'n mut Notes<'a>,
-        path: Vec<&'t str>,
-        node: Option<&'t Node>,
-        place: Place,
-        read: impl FnOnce(&mut Fields<'t, '_, 'a>) -> T,
-    ) -> T {
-        let mut fields = Fields {
-            notes,
-            path,
-            place,
-            pairs: &[],
-            known: Vec::new(),
-            is_written: node.is_some(),
-        };
+    /// Reads this section from its `node`, and returns the value with the notes.
+    fn walk<T>(mut self, node: Option<&'a Node>, read: impl FnOnce(&mut Self) -> T) -> (T, Notes) {
         match node.map(|node| (&node.kind, node.place)) {
             None | Some((Kind::Empty, _)) => {}
-            Some((Kind::Map(pairs), _)) => fields.pairs = pairs,
-            Some((Kind::Text(_) | Kind::List(_), found)) => fields.complain(
+            Some((Kind::Map(pairs), _)) => self.pairs = pairs,
+            Some((Kind::Text(_) | Kind::List(_), found)) => self.complain(
                 found,
-                fields.path.join("."),
+                self.path.join("."),
                 "expected a section, with its fields indented on the following lines",
             ),
         }
-        let value = read(&mut fields);
-        fields.unknown();
-        value
+        let value = read(&mut self);
+        self.unknown();
+        (value, self.notes)
     }
 
     fn read<T: Value>(&mut self, name: &'static str) -> Option<T> {
@@ -277,7 +284,7 @@ impl<'t, 'n, 'a> Fields<'t, 'n, 'a> {
             self.complain(pair.value.place, self.path_of(name).join("."), message);
             return None;
         };
-        let read = expand(&text, self.notes.surroundings.variable).and_then(|text| T::parse(&text));
+        let read = expand(&text, self.surroundings.variable).and_then(|text| T::parse(&text));
         match read {
             Ok(value) => Some(value),
             Err(message) => {
@@ -291,7 +298,7 @@ impl<'t, 'n, 'a> Fields<'t, 'n, 'a> {
         &mut self,
         name: &'static str,
         doc: &'static str,
-        default: Default,
+        default: FieldDefault,
         value: Option<&T>,
     ) {
         let field = Field {
@@ -302,7 +309,7 @@ impl<'t, 'n, 'a> Fields<'t, 'n, 'a> {
         self.entry(name, doc, Some(field));
     }
 
-    fn entry(&mut self, name: &'t str, doc: &'static str, field: Option<Field>) {
+    fn entry(&mut self, name: &'a str, doc: &'static str, field: Option<Field>) {
         let path = self.path_of(name).into_iter().map(str::to_owned);
         self.notes.entries.push(Entry {
             path: path.collect(),
@@ -312,7 +319,7 @@ impl<'t, 'n, 'a> Fields<'t, 'n, 'a> {
         });
     }
 
-    fn find(&mut self, name: &'t str) -> Option<&'t Pair> {
+    fn find(&mut self, name: &'a str) -> Option<&'a Pair> {
         self.known.push(name);
         self.pairs.iter().find(|pair| pair.key == name)
     }
@@ -350,7 +357,7 @@ impl<'t, 'n, 'a> Fields<'t, 'n, 'a> {
         }
     }
 
-    fn path_of(&self, name: &'t str) -> Vec<&'t str> {
+    fn path_of(&self, name: &'a str) -> Vec<&'a str> {
         let mut path = self.path.clone();
         path.push(name);
         path

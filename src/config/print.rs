@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 #[cfg(test)]
-use super::fields::Default;
+use super::fields::FieldDefault;
 use super::fields::{Entry, Field};
 
 /// A file that would bring the settings about. A secret is named but not shown.
@@ -83,8 +83,8 @@ pub(super) fn reference(entries: &[Entry]) -> String {
 #[cfg(test)]
 fn default_words(field: &Field) -> String {
     match &field.default {
-        Default::Value(text) if text.is_empty() => "empty".to_owned(),
-        Default::Value(text) => format!("`{text}`"),
-        Default::Words(words) => (*words).to_owned(),
+        FieldDefault::Value(text) if text.is_empty() => "empty".to_owned(),
+        FieldDefault::Value(text) => format!("`{text}`"),
+        FieldDefault::Words(words) => (*words).to_owned(),
     }
 }

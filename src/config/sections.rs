@@ -37,7 +37,8 @@ pub(crate) use cors::Cors;
 pub(crate) use ingest::Ingest;
 pub(crate) use receivers::Receivers;
 pub(crate) use server::{ClientAuth, Multitenancy, Server, Tls, reachable};
-pub(crate) use storage::{Backend, Storage};
+pub(crate) use storage::{Storage, storage_path};
+pub(crate) use takt_store::Backend;
 pub(crate) use target::{Role, Target};
 pub(crate) use telemetry::{LogFormat, SelfTracing, Telemetry};
 
@@ -76,7 +77,7 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Self {
+    pub(super) fn read(fields: &mut Fields<'_>) -> Self {
         let data: PathBuf = fields.value(
             "data_dir",
             "./takt-data",

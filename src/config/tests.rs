@@ -1,7 +1,7 @@
 use expect_test::{expect, expect_file};
 use takt_model::ByteSize;
 
-use super::fields::{Entry, Fields, Notes};
+use super::fields::{Entry, Fields};
 use super::*;
 
 fn surroundings(variable: &dyn Fn(&str) -> Option<String>) -> Surroundings<'_> {
@@ -126,10 +126,10 @@ fn a_cache_is_of_one_kind_and_a_role_of_one_cache() {
 
 fn definition() -> Vec<Entry> {
     let surroundings = surroundings(&|_| None);
-    let mut notes = Notes::new(&surroundings);
     let empty = yaml::parse_configuration("").unwrap();
-    Fields::root(&empty, &mut notes, Settings::read);
-    notes.close().0
+    Fields::root(&empty, &surroundings, Settings::read)
+        .1
+        .entries
 }
 
 #[test]

@@ -31,6 +31,10 @@ impl Secret {
     pub(crate) fn reveal(&self) -> &str {
         &self.0
     }
+
+    pub(super) fn into_inner(self) -> String {
+        self.0
+    }
 }
 
 impl fmt::Debug for Secret {
@@ -226,7 +230,7 @@ impl Value for TenantId {
 
 /// One of a few words: the variants with how they are written.
 macro_rules! words {
-    ($type:ty, $unit:literal: $($variant:path = $word:literal),+) => {
+    ($type:ty, $unit:literal: $($variant:expr => $word:literal),+) => {
         impl $crate::config::value::Value for $type {
             const UNIT: &'static str = $unit;
             fn parse(text: &str) -> Result<Self, String> {
@@ -236,7 +240,8 @@ macro_rules! words {
                 }
             }
             fn print(&self) -> String {
-                match self { $($variant => $word.to_owned(),)+ }
+                let found = [$(($variant, $word)),+].into_iter().find(|(value, _)| value == self);
+                found.expect("only parsed values are printed").1.to_owned()
             }
         }
     };

@@ -11,7 +11,7 @@ use takt_store::{ConditionalWrites, CredentialsError, DataProtection};
 use tokio::time::Instant;
 
 use super::{Finding, clock};
-use crate::config::{Backend, Settings};
+use crate::config::{Backend, Settings, storage_path};
 use crate::serve::wire;
 
 const ANSWERS_WITHIN: Duration = Duration::from_secs(5);
@@ -78,7 +78,7 @@ fn storage_class(settings: &Settings) -> Option<Finding> {
 async fn deleted_objects(settings: &Settings) -> Vec<Finding> {
     let backend = &settings.storage.backend;
     let bucket_of = |backend: &Backend| {
-        let path = backend.path().display().to_string();
+        let path = storage_path(backend).display().to_string();
         path.split('/').next().unwrap_or_default().to_owned()
     };
     // If the journals are in the bucket of the blocks, their entry replaces the first.

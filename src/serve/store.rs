@@ -1,6 +1,5 @@
 //! The object store of this process, and the check that the process owns it.
 
-use std::convert::Infallible;
 use std::path::{PathBuf, absolute};
 use std::sync::Arc;
 use std::time::Duration;
@@ -98,14 +97,7 @@ impl Stores {
             installation.start(control, tasks).await;
             if self.is_bucket {
                 let test = test_conditional_writes(self.kept.clone(), self.problems.clone());
-                let stopped = tasks.stopped();
-                tasks.spawn("conditional_writes", async move {
-                    tokio::select! {
-                        () = test => {}
-                        () = stopped => {}
-                    }
-                    Ok::<_, Infallible>(())
-                });
+                tasks.spawn_until_stopped("conditional_writes", test);
             }
         }
     }
@@ -178,7 +170,7 @@ pub(crate) fn installation_settings(settings: &Settings) -> Result<installation:
 fn path_of(backend: &Backend) -> std::io::Result<PathBuf> {
     match backend {
         Backend::Local { path } => absolute(path),
-        bucket => Ok(bucket.path()),
+        bucket => Ok(config::storage_path(bucket)),
     }
 }
 

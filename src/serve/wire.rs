@@ -7,12 +7,12 @@ use takt_journal::bucket;
 use takt_lane::{LaneSettings, builder};
 use takt_log::Dial;
 use takt_model::UnixNano;
-use takt_store::{Azure, Backend, Gcs, S3, catalogue};
+use takt_store::catalogue;
 use takt_wire::takt::control::v1::{Heartbeat, NodeRole};
 use tonic::transport::Channel;
 
 use super::cors;
-use crate::config::{self, Cluster, Role, Secret, Settings};
+use crate::config::{Cluster, Role, Settings};
 
 /// What the live store decodes in one go: large enough to share the work of a batch, small enough
 /// to be found within milliseconds.
@@ -119,7 +119,7 @@ pub(super) fn replicas(addresses: &[String], dial: &dyn Dial) -> Result<Vec<Chan
 pub(crate) fn store(settings: &Settings) -> takt_store::Settings {
     let storage = &settings.storage;
     takt_store::Settings {
-        backend: backend(&storage.backend),
+        backend: storage.backend.clone(),
         environment: storage.environment.clone(),
         ca_file: storage.tls_ca_path.clone(),
         cache_bytes: storage.cache_bytes.0,
@@ -134,7 +134,7 @@ pub(crate) fn store(settings: &Settings) -> takt_store::Settings {
 /// The journal tries again by itself, and sooner than a client that backs off.
 pub(crate) fn journal_store(settings: &Settings, cluster: &Cluster) -> takt_store::Settings {
     takt_store::Settings {
-        backend: backend(&cluster.backend(&settings.storage.backend)),
+        backend: cluster.backend(&settings.storage.backend),
         deadline: JOURNAL_DEADLINE,
         ..store(settings)
     }
@@ -156,42 +156,6 @@ pub(super) fn catalogue(settings: &Settings) -> catalogue::Settings {
         poll: settings.storage.blocklist_poll,
         cache_bytes: settings.server.max_memory.0 / CATALOGUE_SHARE,
     }
-}
-
-fn backend(backend: &config::Backend) -> Backend {
-    match backend {
-        config::Backend::Local { path } => Backend::Local { path: path.clone() },
-        config::Backend::S3(s3) => Backend::S3(S3 {
-            bucket: s3.bucket.clone(),
-            prefix: s3.prefix.clone(),
-            endpoint: s3.endpoint.clone(),
-            region: s3.region.clone(),
-            access_key: text(s3.access_key.as_ref()),
-            secret_key: text(s3.secret_key.as_ref()),
-            session_token: text(s3.session_token.as_ref()),
-            insecure: s3.insecure,
-            forcepathstyle: s3.forcepathstyle,
-            sse: s3.sse.clone(),
-        }),
-        config::Backend::Gcs(gcs) => Backend::Gcs(Gcs {
-            bucket_name: gcs.bucket_name.clone(),
-            prefix: gcs.prefix.clone(),
-            endpoint: gcs.endpoint.clone(),
-            service_account_file: gcs.service_account_file.clone(),
-        }),
-        config::Backend::Azure(azure) => Backend::Azure(Azure {
-            container_name: azure.container_name.clone(),
-            storage_account_name: azure.storage_account_name.clone(),
-            storage_account_key: text(azure.storage_account_key.as_ref()),
-            user_assigned_id: azure.user_assigned_id.clone(),
-            prefix: azure.prefix.clone(),
-            endpoint: azure.endpoint.clone(),
-        }),
-    }
-}
-
-fn text(secret: Option<&Secret>) -> Option<String> {
-    secret.map(|secret| secret.reveal().to_owned())
 }
 
 pub(super) fn pipeline(settings: &Settings) -> takt_lane::Settings {

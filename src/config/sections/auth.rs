@@ -11,10 +11,10 @@ use crate::config::certificates::Certificates;
 use crate::config::fields::Fields;
 use crate::config::value::words;
 
-words!(Auth, "`off` or `required`": Auth::Off = "off", Auth::Required = "required");
+words!(Auth, "`off` or `required`": Auth::Off => "off", Auth::Required => "required");
 
 /// A company's own service that knows callers.
-fn forward(fields: &mut Fields<'_, '_, '_>) -> Option<forward::Settings> {
+fn forward(fields: &mut Fields<'_>) -> Option<forward::Settings> {
     fields.section("forward_auth", "An external authentication service for callers whose credentials Takt does not recognize. It works like nginx's `auth_request` and Traefik's `ForwardAuth`.", |fields| {
         let url: Option<String> = fields.optional("url", "none: disabled", "URL of the service. It receives the caller's `Authorization` and `Cookie` headers and must return 200 for a known caller, or 401 or 403 otherwise. On any other response, Takt rejects the request with a retry hint.");
         let header: String = fields.value("policies_header", "x-takt-policies", "Response header in which the service lists the caller's access policies, separated by commas.");
@@ -48,7 +48,7 @@ pub(super) struct Callers {
 }
 
 impl Callers {
-    pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Self {
+    pub(super) fn read(fields: &mut Fields<'_>) -> Self {
         let auth = fields.value(
             "auth",
             "off",
@@ -84,7 +84,7 @@ impl Callers {
     /// Refuses what opens a port to other machines and was said once.
     pub(super) fn check(
         &self,
-        fields: &mut Fields<'_, '_, '_>,
+        fields: &mut Fields<'_>,
         server: &Server,
         receivers: &Receivers,
         control: &Control,

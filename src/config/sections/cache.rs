@@ -11,7 +11,7 @@ use takt_store::shared::{Credentials, Redis, Role, Servers, Settings, Topology};
 use crate::config::Secret;
 use crate::config::fields::Fields;
 
-pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Vec<Settings> {
+pub(super) fn read(fields: &mut Fields<'_>) -> Vec<Settings> {
     let doc = "Shared Redis or memcached caches behind each process's in-memory caches. They reduce object store reads when a process's own caches are cold. See docs/caches.md.";
     fields.section("cache", doc, |fields| {
         let caches = fields.named_sections("caches", "Settings of one cache. The key is a name of your choice.", cache);
@@ -33,21 +33,15 @@ pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Vec<Settings> {
 }
 
 /// Nothing if it lacks something, which is a problem of the file.
-fn cache(name: &str, fields: &mut Fields<'_, '_, '_>) -> Option<Settings> {
+fn cache(name: &str, fields: &mut Fields<'_>) -> Option<Settings> {
     let roles = roles(fields);
-    let timeout: Duration = fields.value("timeout", "100ms", "Timeout for a read, after which it counts as a miss. A cache that stops responding within this time is bypassed until it recovers.");
+    let timeout: Duration = fields.positive("timeout", "100ms", "Timeout for a read, after which it counts as a miss. A cache that stops responding within this time is bypassed until it recovers.");
     let ttl: Duration = fields.value(
         "ttl",
         "24h",
         "How long an item stays in the cache, unless the server evicts it earlier.",
     );
-    let max_item_size: ByteSize = fields.value("max_item_size", "1000KiB", "Maximum size of a cached item. Memcached rejects items above its `-I` limit, by default 1 MiB including the key.");
-    if timeout.is_zero() {
-        fields.refuse("timeout", "must be greater than zero");
-    }
-    if max_item_size.0 == 0 {
-        fields.refuse("max_item_size", "must be greater than zero");
-    }
+    let max_item_size: ByteSize = fields.positive("max_item_size", "1000KiB", "Maximum size of a cached item. Memcached rejects items above its `-I` limit, by default 1 MiB including the key.");
     if ttl < Duration::from_secs(1) {
         fields.refuse(
             "ttl",
@@ -75,7 +69,7 @@ fn cache(name: &str, fields: &mut Fields<'_, '_, '_>) -> Option<Settings> {
     })
 }
 
-fn roles(fields: &mut Fields<'_, '_, '_>) -> BTreeSet<Role> {
+fn roles(fields: &mut Fields<'_>) -> BTreeSet<Role> {
     let all = Role::ALL.map(|role| role.name().to_owned()).to_vec();
     let names = fields.value_or("roles", all, "all three", "What this cache stores: `trace-id-index` (block indexes), `parquet-footer` (Parquet footers) and `frontend-search` (per-block results of searches and metrics queries).");
     if names.is_empty() {
@@ -91,13 +85,13 @@ fn roles(fields: &mut Fields<'_, '_, '_>) -> BTreeSet<Role> {
     roles
 }
 
-fn memcached(fields: &mut Fields<'_, '_, '_>) -> Option<Vec<String>> {
+fn memcached(fields: &mut Fields<'_>) -> Option<Vec<String>> {
     fields.section("memcached", "Memcached 1.6 or later, without TLS.", |fields| {
         addresses(fields, "addresses", "`host:port` of each server. Every IP address that a name resolves to counts as a server, which suits a headless service. Names are resolved every minute.")
     })
 }
 
-fn redis(fields: &mut Fields<'_, '_, '_>) -> Option<Redis> {
+fn redis(fields: &mut Fields<'_>) -> Option<Redis> {
     fields.section("redis", "Redis or a compatible server.", |fields| {
         let endpoints = addresses(
             fields,
@@ -171,7 +165,7 @@ fn redis(fields: &mut Fields<'_, '_, '_>) -> Option<Redis> {
 }
 
 /// Whether it is used, and the PEM of whom to trust.
-fn tls(fields: &mut Fields<'_, '_, '_>) -> (bool, Option<Vec<u8>>) {
+fn tls(fields: &mut Fields<'_>) -> (bool, Option<Vec<u8>>) {
     let tls: bool = fields.value(
         "tls_enabled",
         "false",
@@ -196,7 +190,7 @@ fn tls(fields: &mut Fields<'_, '_, '_>) -> (bool, Option<Vec<u8>>) {
 }
 
 fn credentials(
-    fields: &mut Fields<'_, '_, '_>,
+    fields: &mut Fields<'_>,
     names: [&'static str; 2],
     docs: [&'static str; 2],
 ) -> Credentials {
@@ -205,12 +199,12 @@ fn credentials(
     if username.is_some() && password.is_none() {
         fields.refuse(names[0], format!("requires `{}`", names[1]));
     }
-    let password = password.map(|it| it.reveal().to_owned());
+    let password = password.map(Secret::into_inner);
     Credentials { username, password }
 }
 
 fn addresses(
-    fields: &mut Fields<'_, '_, '_>,
+    fields: &mut Fields<'_>,
     name: &'static str,
     doc: &'static str,
 ) -> Option<Vec<String>> {

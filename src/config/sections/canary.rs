@@ -27,7 +27,7 @@ pub(crate) struct Canary {
 
 /// `None` when this process runs none.
 pub(super) fn read(
-    fields: &mut Fields<'_, '_, '_>,
+    fields: &mut Fields<'_>,
     server: &Server,
     receivers: &Receivers,
     target: &Target,
@@ -63,12 +63,7 @@ pub(super) fn read(
 
 impl Canary {
     /// Refuses one that would fail in every round.
-    pub(super) fn check(
-        &self,
-        fields: &mut Fields<'_, '_, '_>,
-        auth: Auth,
-        multitenancy: &Multitenancy,
-    ) {
+    pub(super) fn check(&self, fields: &mut Fields<'_>, auth: Auth, multitenancy: &Multitenancy) {
         if self.stranger.is_some() && !multitenancy.enabled {
             fields.refuse(
                 "canary.stranger",

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use takt_reconcile::generation::BEACON_EVERY;
 
-use super::{Backend, Ingest, Role, Target};
+use super::{Backend, Ingest, Role, Target, storage_path};
 use crate::config::fields::Fields;
 use crate::config::value::words;
 
@@ -26,7 +26,7 @@ pub(crate) enum Ack {
     Disk,
 }
 
-words!(Ack, "`bucket` or `disk`": Ack::Bucket = "bucket", Ack::Disk = "disk");
+words!(Ack, "`bucket` or `disk`": Ack::Bucket => "bucket", Ack::Disk => "disk");
 
 /// With whom a process has to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,7 +42,7 @@ pub(super) enum Company {
 
 impl Company {
     pub(super) fn of(
-        fields: &mut Fields<'_, '_, '_>,
+        fields: &mut Fields<'_>,
         target: &Target,
         cluster: Option<&Cluster>,
         ingest: &Ingest,
@@ -71,7 +71,7 @@ impl Company {
 
 impl Cluster {
     /// Nothing for a process that is alone.
-    pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Option<Self> {
+    pub(super) fn read(fields: &mut Fields<'_>) -> Option<Self> {
         fields.section("cluster", "Runs several processes as a cluster behind any load balancer. They share this configuration file and depend only on the object store in `storage`. See docs/scaling.md.", |fields| {
             let enabled: bool = fields.value("enabled", "false", "Whether this process is part of a cluster. Its journal is then in the bucket, or in Kafka if `ingest.kafka` is set. Processes discover each other through the bucket and connect at `control.listen_address`.");
             let cluster = Self {
@@ -79,12 +79,9 @@ impl Cluster {
                 prefix: fields.value("prefix", "takt-cluster", "Key prefix for journals and the control plane backup. It must be outside the prefix of the blocks, because Takt treats every directory under that prefix as a tenant."),
                 ack: fields.value("ack", "bucket", "When spans are acknowledged. `bucket`: once they are in the bucket, which takes up to `interval` plus one request; losing a machine loses no spans. `disk`: once they are in `journal.dir`, even while the bucket is unavailable; losing the disk loses spans not yet uploaded. `disk` suits SDKs that export without a collector."),
                 interval: fields.value("interval", "250ms", "Minimum time between two journal writes to the bucket. With half the interval, spans are acknowledged sooner, but Takt makes twice as many billable write requests."),
-                max_lanes: fields.value("max_lanes", "4", "When another process stops or is lost, this process can take over its journal and write the spans to blocks. This is the maximum number of such journals at the same time. Together, these journals can use an additional `ingest.max_live_bytes` of memory."),
+                max_lanes: fields.positive("max_lanes", "4", "When another process stops or is lost, this process can take over its journal and write the spans to blocks. This is the maximum number of such journals at the same time. Together, these journals can use an additional `ingest.max_live_bytes` of memory."),
                 restore_after: fields.value("restore_after", "2m", "How long to wait before restoring the control plane from its backup in the bucket. Takt restores the backup only if the control plane is down and all its voting nodes have lost their data."),
             };
-            if cluster.max_lanes == 0 {
-                fields.refuse("max_lanes", "must be greater than zero");
-            }
             if cluster.interval > Duration::from_secs(2) {
                 fields.refuse("interval", "must be 2 s or less, because exporters time out if acknowledgements take too long");
             }
@@ -121,11 +118,11 @@ impl Cluster {
     }
 
     /// Tempo takes every name below its prefix for a tenant, and may delete what one without blocks holds.
-    pub(super) fn check(&self, fields: &mut Fields<'_, '_, '_>, blocks: &Backend, data: &Path) {
+    pub(super) fn check(&self, fields: &mut Fields<'_>, blocks: &Backend, data: &Path) {
         if matches!(blocks, Backend::Local { path } if *path == data.join("blocks")) {
             fields.refuse("cluster", "requires storage that all its processes share, but blocks are in the local `data_dir`; configure a bucket in `storage`, or set `storage.local.path` to a shared directory");
         }
-        let (journals, blocks) = (self.backend(blocks).path(), blocks.path());
+        let (journals, blocks) = (storage_path(&self.backend(blocks)), storage_path(blocks));
         if journals.starts_with(&blocks) || blocks.starts_with(&journals) {
             let (journals, blocks) = (journals.display(), blocks.display());
             fields.refuse("cluster", format!("the journal location `{journals}` and the block location `{blocks}` must not overlap; set a `prefix` for the blocks in `storage`, or set a separate `cluster.bucket`"));

@@ -14,7 +14,7 @@ const IDLE: u32 = 12;
 const BLOCK_SPANS: RangeInclusive<u64> = 1000..=1_000_000_000;
 
 /// `None` where this process leaves blocks as they are.
-pub(super) fn read(fields: &mut Fields<'_, '_, '_>, server: &Server) -> Option<Settings> {
+pub(super) fn read(fields: &mut Fields<'_>, server: &Server) -> Option<Settings> {
     fields.section("compaction", "Compaction, retention and verification of stored blocks.", |fields| {
         let enabled: bool = fields.value(
             "enabled",
@@ -32,7 +32,7 @@ pub(super) fn read(fields: &mut Fields<'_, '_, '_>, server: &Server) -> Option<S
             "8000000",
             "Takt merges native blocks until they have at least this many spans. Larger blocks keep a tenant's list of blocks short; smaller blocks make a redaction rewrite less data.",
         );
-        let busy: Duration = fields.value(
+        let busy: Duration = fields.positive(
             "cycle",
             "5m",
             "How often Takt checks a tenant's blocks for merging and expiry. If a tenant's blocks do not change, the interval is 12 times longer (one hour by default).",
@@ -52,9 +52,6 @@ pub(super) fn read(fields: &mut Fields<'_, '_, '_>, server: &Server) -> Option<S
             "14d",
             "Takt reads every block once in this period to detect corruption, at up to 32 MiB per second. 0 disables the check.",
         );
-        if busy.is_zero() {
-            fields.refuse("cycle", "must be greater than zero");
-        }
         if !BLOCK_SPANS.contains(&block_spans) {
             let (min, max) = BLOCK_SPANS.into_inner();
             fields.refuse("block_spans", format!("must be between {min} and {max}"));

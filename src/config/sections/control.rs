@@ -45,7 +45,7 @@ impl Given for Public {
 }
 
 /// Whose licences are believed.
-fn trust(fields: &mut Fields<'_, '_, '_>) -> Trust {
+fn trust(fields: &mut Fields<'_>) -> Trust {
     let built_in = Trust::default();
     let product = fields.value(
         "product",
@@ -119,7 +119,7 @@ pub(crate) struct Auth {
 }
 
 impl Control {
-    pub(super) fn read(fields: &mut Fields<'_, '_, '_>, data: &Path, company: Company) -> Self {
+    pub(super) fn read(fields: &mut Fields<'_>, data: &Path, company: Company) -> Self {
         let is_cluster = company != Company::Alone;
         fields.section("control", "The control plane, which stores tenants, overrides and the history of changes.", |fields| {
             let dir = fields.value_or("dir", data.join("control"), "`control` in `data_dir`", "Directory for the control log (the control plane's record of changes), and for this process's local copy of tenants, limits and policies.");
@@ -154,13 +154,13 @@ impl Control {
             let log = takt_log::Settings {
                 dir: dir.clone(),
                 node: NodeId(fields.value_or("node_id", number.into(), "`1`; in a cluster, derived from `node`", "Numeric ID of this node among the voters. It must never change.")),
-                queue: fields.value("queue", "256", "Maximum number of queued change requests. Further requests are rejected with a retry hint."),
-                timeout: fields.value("timeout", "5s", "Timeout for a change to be committed and written to disk."),
-                snapshot_every: fields.value("snapshot_every", "1000", "Minimum number of log entries between two snapshots. Takt also waits until the total size of the new entries reaches the size of the control plane's state, so a large state gets fewer snapshots."),
+                queue: fields.positive("queue", "256", "Maximum number of queued change requests. Further requests are rejected with a retry hint."),
+                timeout: fields.positive("timeout", "5s", "Timeout for a change to be committed and written to disk."),
+                snapshot_every: fields.positive("snapshot_every", "1000", "Minimum number of log entries between two snapshots. Takt also waits until the total size of the new entries reaches the size of the control plane's state, so a large state gets fewer snapshots."),
                 history_keep: fields.value("history_keep", "100000", "Number of recent control log events to keep, for the history and for processes that reconnect."),
                 audit_keep: fields.value("audit_keep", "400d", "How long user actions and billing events stay in the audit log (`takt ctl audit`). Routine reports from nodes, such as usage and job status, do not shorten this time; `history_keep` limits those reports."),
                 audit_bytes: fields.value("audit_bytes", "1GiB", "Disk space for audit events that are no longer among the most recent `history_keep` events. When this space is full, the oldest events are removed first."),
-                election_timeout: fields.value("election_timeout", "300ms", "How long voters wait without a leader before they start an election. A single voter waits this long at startup."),
+                election_timeout: fields.positive("election_timeout", "300ms", "How long voters wait without a leader before they start an election. A single voter waits this long at startup."),
                 lease_reads: fields.value("lease_reads", "false", "Whether the control plane leader skips contacting the other voters for consistent reads, for a short time after a majority has confirmed it as leader. This is faster, but correct only if the clocks of all voters run at about the same rate."),
                 digest_every: fields.value("digest_every", "10000", "Number of control log events after which the control plane's voters compare their state. A voter stops if its state differs from that of all other voters. 0 disables the check."),
                 elastic: is_cluster,
@@ -175,16 +175,6 @@ impl Control {
             if log.node.0 == 0 {
                 fields.refuse("node_id", "must be greater than zero");
             }
-            for (name, zero) in [
-                ("queue", log.queue == 0),
-                ("snapshot_every", log.snapshot_every == 0),
-                ("timeout", log.timeout.is_zero()),
-                ("election_timeout", log.election_timeout.is_zero()),
-            ] {
-                if zero {
-                    fields.refuse(name, "must be greater than zero");
-                }
-            }
             let cluster_name = fields.value("cluster_name", takt_server::CLUSTER_NAME, "Cluster name of this installation in the admin API v3. In that API, tenants and access policies can refer to a cluster by name. If your scripts already use a cluster name, set it here.");
             let nodes = Nodes { listen, tls: Tls::read(fields) };
             let reconciler = takt_reconcile::Settings { waits: waits(fields), ..takt_reconcile::Settings::default() };
@@ -197,7 +187,7 @@ impl Control {
 
 /// What a process of a cluster needs, and what is of no use to it.
 fn in_cluster(
-    fields: &mut Fields<'_, '_, '_>,
+    fields: &mut Fields<'_>,
     listen: Option<SocketAddr>,
     node: Option<&str>,
     join: &[String],
@@ -220,11 +210,7 @@ const NO_USE: &str =
     "has no effect in a cluster, where processes discover each other through the bucket; remove it";
 
 /// None for a process that has the control plane itself.
-fn addresses(
-    fields: &mut Fields<'_, '_, '_>,
-    company: Company,
-    listen: Option<SocketAddr>,
-) -> Vec<String> {
+fn addresses(fields: &mut Fields<'_>, company: Company, listen: Option<SocketAddr>) -> Vec<String> {
     let addresses: Option<Vec<String>> = fields.optional("addresses", "none: the control plane is in this process", "Addresses of a remote control plane: the `control.listen_address` of its nodes, such as `control-1:9096,control-2:9096`. Connections use `control.tls`. Unreachable nodes are skipped; if all are unreachable, this process keeps using the tenants, limits and policies that it last received. With Kafka, only processes without the `control-plane` role use this setting.");
     let addresses = addresses.unwrap_or_default();
     let problem = match (company, addresses.is_empty()) {
@@ -243,7 +229,7 @@ fn addresses(
 }
 
 /// Nothing if nobody is told.
-fn budgets(fields: &mut Fields<'_, '_, '_>) -> Option<budgets::Settings> {
+fn budgets(fields: &mut Fields<'_>) -> Option<budgets::Settings> {
     fields.section("budgets", "Notifications for when a month's usage exceeds the `budget.*` overrides. See docs/billing.md.", |fields| {
         let webhook: Option<String> = fields.optional("webhook", "none: no notifications", "URL that receives a JSON POST each time actual or forecast usage crosses a threshold in `shares`.");
         let shares: Vec<String> = fields.value("shares", "80, 100", "Notification thresholds, as percentages of the budget.");
@@ -259,7 +245,7 @@ fn budgets(fields: &mut Fields<'_, '_, '_>) -> Option<budgets::Settings> {
     })
 }
 
-fn waits(fields: &mut Fields<'_, '_, '_>) -> Waits {
+fn waits(fields: &mut Fields<'_>) -> Waits {
     fields.section("waits", "Timeouts for nodes and retention of job records. Takt uses the values of the current control plane leader. Any voter can become the leader, so use the same values on all voters.", |fields| {
         let lost_after: Duration = fields.value("lost_after", "30s", "Time without a heartbeat after which a node counts as lost. The control plane then reassigns the node's partitions and ends its leases and jobs. A node that cannot reach the control plane stops this work by itself after two thirds of this time. The clocks of the machines do not need to be synchronized.");
         if lost_after < LOST_AFTER_MIN {
@@ -277,9 +263,9 @@ fn waits(fields: &mut Fields<'_, '_, '_>) -> Waits {
 }
 
 impl Tls {
-    fn read(fields: &mut Fields<'_, '_, '_>) -> Option<Self> {
+    fn read(fields: &mut Fields<'_>) -> Option<Self> {
         fields.section("tls", "Mutual TLS between control plane nodes. Set all three files or none.", |fields| {
-            let file = |fields: &mut Fields<'_, '_, '_>, name, doc| fields.optional::<PathBuf>(name, "none", doc);
+            let file = |fields: &mut Fields<'_>, name, doc| fields.optional::<PathBuf>(name, "none", doc);
             let certificate = file(fields, "cert_file", "PEM file with this node's certificate. It must be valid for the name or address that other nodes use to reach it.");
             let key = file(fields, "key_file", "PEM file with this node's private key.");
             let authority = file(fields, "ca_file", "PEM file with the CA that verifies node certificates.");
@@ -300,27 +286,8 @@ impl Tls {
     }
 }
 
-/// What those may do who show nothing.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Anonymous {
-    Nothing,
-    View,
-    Operate,
-    Administer,
-}
-
-words!(Anonymous, "`none`, `viewer`, `operator` or `admin`": Anonymous::Nothing = "none", Anonymous::View = "viewer", Anonymous::Operate = "operator", Anonymous::Administer = "admin");
-
-impl Anonymous {
-    fn role(self) -> Option<Role> {
-        match self {
-            Self::Nothing => None,
-            Self::View => Some(Role::Viewer),
-            Self::Operate => Some(Role::Operator),
-            Self::Administer => Some(Role::Admin),
-        }
-    }
-}
+// The role of callers without credentials.
+words!(Option<Role>, "`none`, `viewer`, `operator` or `admin`": None => "none", Some(Role::Viewer) => "viewer", Some(Role::Operator) => "operator", Some(Role::Admin) => "admin");
 
 impl Given for Role {
     const UNIT: &'static str = "NAME=ROLE, …";
@@ -343,13 +310,13 @@ impl Given for Role {
 }
 
 impl Auth {
-    fn read(fields: &mut Fields<'_, '_, '_>, dir: &Path) -> Self {
+    fn read(fields: &mut Fields<'_>, dir: &Path) -> Self {
         fields.section("auth", "Authentication for the control plane. Access policies, tokens and OIDC issuers are stored in the control log, not in this file.", |fields| {
-            let anonymous: Anonymous = fields.value("anonymous", "none", "Role of callers that present no token or certificate. Requests from a browser get this role only if they come from a page that this server serves.");
+            let anonymous = fields.value("anonymous", "none", "Role of callers that present no token or certificate. Requests from a browser get this role only if they come from a page that this server serves.");
             let certificates: Certificates<Role> = fields.value("certificates", "", "Maps verified TLS client certificates to control plane roles, by URI, DNS name or `CN=…`. A trailing `*` is a wildcard, and the first match wins.");
             Self {
                 admin_token_file: fields.value_or("admin_token_file", dir.join("admin.token"), "`admin.token` in `control.dir`", "File with the initial admin token. Anyone who can read it has admin access. Takt creates it at first startup if it is missing, and `takt ctl` finds it automatically in `./takt-data`."),
-                anonymous: anonymous.role(),
+                anonymous,
                 certificates: certificates.0,
                 sign_in: sign_in::read(fields),
             }

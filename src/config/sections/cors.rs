@@ -16,7 +16,7 @@ pub(crate) struct Cors {
 
 impl Cors {
     /// `None` when no origin is allowed, as by default.
-    pub(super) fn read(fields: &mut Fields<'_, '_, '_>, doc: &'static str) -> Option<Self> {
+    pub(super) fn read(fields: &mut Fields<'_>, doc: &'static str) -> Option<Self> {
         fields.section("cors", doc, |fields| {
             let allowed_origins: Vec<String> = fields.value_or("allowed_origins", Vec::new(), "none", "Allowed origins, such as `https://shop.example.com` or `https://*.example.com`. `*` allows every origin. If you use `*` in `server.cors`, browsers send no cookies or client certificates.");
             let allowed_headers = headers(fields, "allowed_headers", "Request headers that pages may set, such as `Authorization` and `X-Scope-OrgID`. `Accept`, `Accept-Language`, `Content-Language` and `Content-Type` are always allowed. `*` allows all headers.");
@@ -41,11 +41,7 @@ impl Cors {
     }
 }
 
-fn headers(
-    fields: &mut Fields<'_, '_, '_>,
-    name: &'static str,
-    doc: &'static str,
-) -> Vec<HeaderName> {
+fn headers(fields: &mut Fields<'_>, name: &'static str, doc: &'static str) -> Vec<HeaderName> {
     let texts: Vec<String> = fields.value_or(name, Vec::new(), "none", doc);
     let mut headers = Vec::new();
     for text in &texts {

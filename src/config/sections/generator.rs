@@ -42,7 +42,7 @@ pub(crate) struct Generator {
 }
 
 pub(super) fn read(
-    fields: &mut Fields<'_, '_, '_>,
+    fields: &mut Fields<'_>,
     server: &Server,
     of_builders: Option<&str>,
 ) -> Generator {
@@ -73,7 +73,7 @@ pub(super) fn read(
     })
 }
 
-fn registry(fields: &mut Fields<'_, '_, '_>) -> Settings {
+fn registry(fields: &mut Fields<'_>) -> Settings {
     let settings = Settings {
         collection_interval: fields.value("collection_interval", "15s", "How often the metrics generator produces samples and saves its progress."),
         stale_duration: fields.value("stale_duration", "15m", "How long a series can go without a matching span before it is removed."),
@@ -114,7 +114,7 @@ fn registry(fields: &mut Fields<'_, '_, '_>) -> Settings {
     settings
 }
 
-fn external_labels(fields: &mut Fields<'_, '_, '_>) -> BTreeMap<String, String> {
+fn external_labels(fields: &mut Fields<'_>) -> BTreeMap<String, String> {
     let text = fields.text(
         "external_labels",
         "{}",
@@ -130,7 +130,7 @@ fn external_labels(fields: &mut Fields<'_, '_, '_>) -> BTreeMap<String, String> 
     })
 }
 
-fn endpoint(name: &str, fields: &mut Fields<'_, '_, '_>) -> Option<(Endpoint, Option<PathBuf>)> {
+fn endpoint(name: &str, fields: &mut Fields<'_>) -> Option<(Endpoint, Option<PathBuf>)> {
     let url = fields.optional(
         "url",
         "none; required",
@@ -158,14 +158,11 @@ fn endpoint(name: &str, fields: &mut Fields<'_, '_, '_>) -> Option<(Endpoint, Op
         "the system's CA certificates",
         "PEM file with the CA that verifies the destination's certificate.",
     );
-    let timeout: Duration = fields.value(
+    let timeout: Duration = fields.positive(
         "remote_timeout",
         "30s",
         "Timeout for one request. A request that times out is retried.",
     );
-    if timeout.is_zero() {
-        fields.refuse("remote_timeout", "must be greater than zero");
-    }
     if url.is_none() {
         fields.refuse(
             "url",

@@ -21,7 +21,7 @@ pub(crate) struct Ingest {
 }
 
 impl Ingest {
-    pub(super) fn read(fields: &mut Fields<'_, '_, '_>, server: &Server, is_cluster: bool) -> Self {
+    pub(super) fn read(fields: &mut Fields<'_>, server: &Server, is_cluster: bool) -> Self {
         fields.section("ingest", "Controls when recent spans are flushed to a block.", |fields| {
             let uses_kafka = fields.has("kafka.address");
             let ingest = Self {
@@ -36,7 +36,7 @@ impl Ingest {
                     "5s",
                     "A trace that received spans within this time waits for the next block, so that it is not split across blocks.",
                 ),
-                max_block_spans: fields.value(
+                max_block_spans: fields.positive(
                     "max_block_spans",
                     "100000",
                     "A block is flushed when it reaches this many spans. This limits the memory used by the live store and for writing a block.",
@@ -64,9 +64,6 @@ impl Ingest {
                 ),
                 kafka: super::kafka::read(fields, server),
             };
-            if ingest.max_block_spans == 0 {
-                fields.refuse("max_block_spans", "must be greater than zero");
-            }
             if ingest.trace_idle > ingest.max_block_age {
                 fields.refuse(
                     "trace_idle",

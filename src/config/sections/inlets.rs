@@ -20,20 +20,9 @@ use crate::config::value::words;
 
 const CLIENTS: &str = "PEM file with the CA that verifies client certificates. `certificates` maps them to access policies.";
 
-words!(Encoding, "`otlp_proto`, `otlp_json`, `jaeger_proto`, `jaeger_json`, `zipkin_proto`, `zipkin_json` or `zipkin_thrift`":
-    Encoding::OtlpProto = "otlp_proto", Encoding::OtlpJson = "otlp_json", Encoding::JaegerProto = "jaeger_proto", Encoding::JaegerJson = "jaeger_json",
-    Encoding::ZipkinProto = "zipkin_proto", Encoding::ZipkinJson = "zipkin_json", Encoding::ZipkinThrift = "zipkin_thrift");
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Encoding {
-    OtlpProto,
-    OtlpJson,
-    JaegerProto,
-    JaegerJson,
-    ZipkinProto,
-    ZipkinJson,
-    ZipkinThrift,
-}
+words!(Form, "`otlp_proto`, `otlp_json`, `jaeger_proto`, `jaeger_json`, `zipkin_proto`, `zipkin_json` or `zipkin_thrift`":
+    Form::Protobuf => "otlp_proto", Form::Json => "otlp_json", Form::Other(Format::JaegerSpanProto) => "jaeger_proto", Form::Other(Format::JaegerSpanJson) => "jaeger_json",
+    Form::Other(Format::ZipkinProto) => "zipkin_proto", Form::Other(Format::ZipkinJson) => "zipkin_json", Form::Other(Format::ZipkinV1Thrift) => "zipkin_thrift");
 
 /// The receivers of Jaeger's and Zipkin's clients, and of a topic.
 #[derive(Debug, Clone, Default)]
@@ -67,7 +56,7 @@ pub(super) struct Asked {
 }
 
 impl Inlets {
-    pub(super) fn read(fields: &mut Fields<'_, '_, '_>, asked: Asked) -> Self {
+    pub(super) fn read(fields: &mut Fields<'_>, asked: Asked) -> Self {
         let mut inlets = Self::default();
         fields.section("jaeger", "Receivers for Jaeger clients and agents; see docs/receivers.md. The limits in `receivers.otlp` apply here too.", |fields| inlets.jaeger(fields, asked));
         fields.section("zipkin", "Receiver for Zipkin clients, at `/api/v2/spans` and `/api/v1/spans`.", |fields| {
@@ -84,7 +73,7 @@ impl Inlets {
         inlets
     }
 
-    fn jaeger(&mut self, fields: &mut Fields<'_, '_, '_>, asked: Asked) {
+    fn jaeger(&mut self, fields: &mut Fields<'_>, asked: Asked) {
         self.agent = sender(fields);
         for (name, transport, doc) in [
             (
@@ -125,7 +114,7 @@ impl Inlets {
 }
 
 /// In Tempo an empty section turns a receiver on.
-fn endpoint(fields: &mut Fields<'_, '_, '_>, doc: &'static str) -> Option<SocketAddr> {
+fn endpoint(fields: &mut Fields<'_>, doc: &'static str) -> Option<SocketAddr> {
     if fields.is_bare() {
         fields.refuse(
             "endpoint",
@@ -135,26 +124,18 @@ fn endpoint(fields: &mut Fields<'_, '_, '_>, doc: &'static str) -> Option<Socket
     fields.optional("endpoint", "off", doc)
 }
 
-fn topic(fields: &mut Fields<'_, '_, '_>, asked: Asked) -> Option<Topic> {
+fn topic(fields: &mut Fields<'_>, asked: Asked) -> Option<Topic> {
     let brokers: Option<Vec<String>> = fields.optional(
         "brokers",
         "off",
         "Bootstrap brokers, such as `kafka-1:9092,kafka-2:9092`.",
     );
     let name = fields.value("topic", "otlp_spans", "Topic to read spans from.");
-    let form = match fields.value(
+    let form = fields.value(
         "encoding",
         "otlp_proto",
         "Message encoding. The names are those of the OpenTelemetry Collector.",
-    ) {
-        Encoding::OtlpProto => Form::Protobuf,
-        Encoding::OtlpJson => Form::Json,
-        Encoding::JaegerProto => Form::Other(Format::JaegerSpanProto),
-        Encoding::JaegerJson => Form::Other(Format::JaegerSpanJson),
-        Encoding::ZipkinProto => Form::Other(Format::ZipkinProto),
-        Encoding::ZipkinJson => Form::Other(Format::ZipkinJson),
-        Encoding::ZipkinThrift => Form::Other(Format::ZipkinV1Thrift),
-    };
+    );
     let group = fields.value(
         "group_id",
         "takt-receiver",
@@ -182,7 +163,7 @@ fn topic(fields: &mut Fields<'_, '_, '_>, asked: Asked) -> Option<Topic> {
 }
 
 /// The headers of those who cannot send any.
-fn sender(fields: &mut Fields<'_, '_, '_>) -> HeaderMap {
+fn sender(fields: &mut Fields<'_>) -> HeaderMap {
     let tenant: Option<TenantId> = fields.optional(
         "tenant",
         "none",
@@ -195,7 +176,7 @@ fn sender(fields: &mut Fields<'_, '_, '_>) -> HeaderMap {
     tenant.into_iter().chain(authorization).collect()
 }
 
-fn check_sender(fields: &mut Fields<'_, '_, '_>, headers: &HeaderMap, asked: Asked) {
+fn check_sender(fields: &mut Fields<'_>, headers: &HeaderMap, asked: Asked) {
     if asked.credentials && !headers.contains_key(AUTHORIZATION) {
         fields.refuse("authorization", "is required when `auth` is `required`, because this receiver's spans carry no credentials; set it to `Bearer TOKEN`, using a token with the `traces:write` scope");
     } else if asked.tenant && !asked.credentials && !headers.contains_key("x-scope-orgid") {
@@ -209,7 +190,7 @@ fn check_sender(fields: &mut Fields<'_, '_, '_>, headers: &HeaderMap, asked: Ask
 /// Each with the file of its authorities, which are not read yet.
 pub(crate) type Forwarders = BTreeMap<String, (Destination, Option<PathBuf>)>;
 
-pub(super) fn forwarders(fields: &mut Fields<'_, '_, '_>) -> Forwarders {
+pub(super) fn forwarders(fields: &mut Fields<'_>) -> Forwarders {
     let doc = "An external OTLP endpoint, under a name of your choice. It receives copies of the spans of tenants whose `forwarders` override lists that name. See docs/receivers.md.";
     let all = fields.named_sections("forwarders", doc, |_, fields| {
         let endpoint: Option<Url> = fields.optional("endpoint", "none; required", "URL of the endpoint, such as `http://collector:4317` or `https://…`.");
@@ -237,7 +218,7 @@ pub(super) fn forwarders(fields: &mut Fields<'_, '_, '_>) -> Forwarders {
 }
 
 fn selector(
-    fields: &mut Fields<'_, '_, '_>,
+    fields: &mut Fields<'_>,
     (name, doc): (&'static str, &'static str),
     read: fn(&str) -> Result<Selector, String>,
 ) -> Option<Arc<Selector>> {
@@ -249,7 +230,7 @@ fn selector(
 }
 
 pub(super) fn check(
-    fields: &mut Fields<'_, '_, '_>,
+    fields: &mut Fields<'_>,
     forwarders: &Forwarders,
     overrides: &takt_model::Limits,
 ) {

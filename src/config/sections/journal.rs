@@ -17,10 +17,10 @@ enum When {
     Never,
 }
 
-words!(When, "`always`, `interval` or `never`": When::Always = "always", When::Interval = "interval", When::Never = "never");
+words!(When, "`always`, `interval` or `never`": When::Always => "always", When::Interval => "interval", When::Never => "never");
 
 /// `largest` is the largest request that can come in; the journal takes every one of them.
-pub(super) fn read(fields: &mut Fields<'_, '_, '_>, data: &Path, largest: ByteSize) -> Settings {
+pub(super) fn read(fields: &mut Fields<'_>, data: &Path, largest: ByteSize) -> Settings {
     fields.section("journal", "The write-ahead journal. Takt writes spans here before it acknowledges them.", |fields| {
         let dir = fields.value_or("dir", data.join("journal"), "`journal` in `data_dir`", "Directory for the journal's segment files.");
         let segment_bytes: ByteSize = fields.value(

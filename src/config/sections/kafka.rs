@@ -25,7 +25,7 @@ enum Mechanism {
     MskIam,
 }
 
-words!(Mechanism, "`PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512`, `OAUTHBEARER` or `AWS_MSK_IAM`": Mechanism::Plain = "PLAIN", Mechanism::Scram256 = "SCRAM-SHA-256", Mechanism::Scram512 = "SCRAM-SHA-512", Mechanism::OAuthBearer = "OAUTHBEARER", Mechanism::MskIam = "AWS_MSK_IAM");
+words!(Mechanism, "`PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512`, `OAUTHBEARER` or `AWS_MSK_IAM`": Mechanism::Plain => "PLAIN", Mechanism::Scram256 => "SCRAM-SHA-256", Mechanism::Scram512 => "SCRAM-SHA-512", Mechanism::OAuthBearer => "OAUTHBEARER", Mechanism::MskIam => "AWS_MSK_IAM");
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Compression {
@@ -36,10 +36,10 @@ enum Compression {
     Zstd,
 }
 
-words!(Compression, "`none`, `gzip`, `snappy`, `lz4` or `zstd`": Compression::None = "none", Compression::Gzip = "gzip", Compression::Snappy = "snappy", Compression::Lz4 = "lz4", Compression::Zstd = "zstd");
+words!(Compression, "`none`, `gzip`, `snappy`, `lz4` or `zstd`": Compression::None => "none", Compression::Gzip => "gzip", Compression::Snappy => "snappy", Compression::Lz4 => "lz4", Compression::Zstd => "zstd");
 
 /// Nothing where the journal is elsewhere. The rack is the process's zone, which is not known here.
-pub(super) fn read(fields: &mut Fields<'_, '_, '_>, server: &Server) -> Option<Settings> {
+pub(super) fn read(fields: &mut Fields<'_>, server: &Server) -> Option<Settings> {
     fields.section("kafka", "Uses Kafka as the cluster's journal, which lets roles run in separate processes. See docs/kafka.md.", |fields| {
         let brokers: Option<Vec<String>> = fields.optional("address", "none: the journal is on disk or in the bucket", "Bootstrap brokers, such as `kafka-1:9092,kafka-2:9092`.");
         let topic: String = fields.value("topic", "takt-ingest", "Topic for the spans of all tenants. It can be Tempo's topic. Spans waiting for a sampling decision use a second topic, with the suffix `-arrivals`.");
@@ -79,7 +79,7 @@ pub(super) fn read(fields: &mut Fields<'_, '_, '_>, server: &Server) -> Option<S
     })
 }
 
-pub(super) fn client_id(fields: &mut Fields<'_, '_, '_>) -> String {
+pub(super) fn client_id(fields: &mut Fields<'_>) -> String {
     fields.value(
         "client_id",
         "takt",
@@ -89,7 +89,7 @@ pub(super) fn client_id(fields: &mut Fields<'_, '_, '_>) -> String {
 
 /// With the fields of SASL and TLS. Nothing where the `field` of the brokers is left out.
 pub(super) fn connection(
-    fields: &mut Fields<'_, '_, '_>,
+    fields: &mut Fields<'_>,
     (field, brokers): (&'static str, Option<Vec<String>>),
     client_id: String,
 ) -> Option<Connection> {
@@ -113,7 +113,7 @@ pub(super) fn connection(
     })
 }
 
-fn sasl(fields: &mut Fields<'_, '_, '_>, brokers: &[String]) -> Option<Sasl> {
+fn sasl(fields: &mut Fields<'_>, brokers: &[String]) -> Option<Sasl> {
     let mechanism: Mechanism = fields.value(
         "sasl_mechanism",
         "PLAIN",
@@ -129,7 +129,7 @@ fn sasl(fields: &mut Fields<'_, '_, '_>, brokers: &[String]) -> Option<Sasl> {
 }
 
 /// Rejects each of these fields that is set, because `mechanism` would ignore it.
-fn reject_unused(fields: &mut Fields<'_, '_, '_>, names: &[&'static str], mechanism: Mechanism) {
+fn reject_unused(fields: &mut Fields<'_>, names: &[&'static str], mechanism: Mechanism) {
     for name in names.iter().copied() {
         if fields.has(name) {
             let mechanism = mechanism.print();
@@ -138,7 +138,7 @@ fn reject_unused(fields: &mut Fields<'_, '_, '_>, names: &[&'static str], mechan
     }
 }
 
-fn password(fields: &mut Fields<'_, '_, '_>, mechanism: Mechanism) -> Option<Sasl> {
+fn password(fields: &mut Fields<'_>, mechanism: Mechanism) -> Option<Sasl> {
     let username: Option<String> =
         fields.optional("sasl_username", "none: no SASL", "SASL user name.");
     let password: Option<Secret> = fields.optional(
@@ -157,11 +157,11 @@ fn password(fields: &mut Fields<'_, '_, '_>, mechanism: Mechanism) -> Option<Sas
     Some(Sasl::Password {
         mechanism: mechanism.print(),
         username: username?,
-        password: password?.reveal().to_owned(),
+        password: password?.into_inner(),
     })
 }
 
-fn oauth(fields: &mut Fields<'_, '_, '_>, mechanism: Mechanism) -> Option<Sasl> {
+fn oauth(fields: &mut Fields<'_>, mechanism: Mechanism) -> Option<Sasl> {
     const URL: &str = "sasl_oauthbearer_token_url";
     const ID: &str = "sasl_oauthbearer_client_id";
     const SECRET: &str = "sasl_oauthbearer_client_secret";
@@ -210,7 +210,7 @@ fn oauth(fields: &mut Fields<'_, '_, '_>, mechanism: Mechanism) -> Option<Sasl> 
     Some(Sasl::OAuth(OAuthClient {
         token_url: url?.to_string(),
         id: id?,
-        secret: secret?.reveal().to_owned(),
+        secret: secret?.into_inner(),
         scope,
         extensions: extensions?,
     }))
@@ -227,11 +227,7 @@ fn parse_extensions(json: &str) -> Option<BTreeMap<String, String>> {
     is_valid.then_some(extensions)
 }
 
-fn msk_iam(
-    fields: &mut Fields<'_, '_, '_>,
-    mechanism: Mechanism,
-    brokers: &[String],
-) -> Option<Sasl> {
+fn msk_iam(fields: &mut Fields<'_>, mechanism: Mechanism, brokers: &[String]) -> Option<Sasl> {
     const REGION: &str = "sasl_msk_iam_region";
     let region: Option<String> = fields.optional(
         REGION,
@@ -260,7 +256,7 @@ fn msk_region(broker: &str) -> Option<&str> {
     (rest.ends_with(".kafka") || rest.ends_with(".kafka-serverless")).then_some(region)
 }
 
-fn tls(fields: &mut Fields<'_, '_, '_>) -> Option<Tls> {
+fn tls(fields: &mut Fields<'_>) -> Option<Tls> {
     let enabled: bool = fields.value(
         "tls_enabled",
         "false",

@@ -5,16 +5,12 @@ use std::time::Duration;
 use crate::config::fields::Fields;
 
 /// How often it is reported.
-pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Duration {
+pub(super) fn read(fields: &mut Fields<'_>) -> Duration {
     fields.section("metering", "How this process reports each tenant's usage to the control plane for billing.", |fields| {
-        let every: Duration = fields.value(
+        fields.positive(
             "report_every",
             "1h",
             "How often usage is reported. Each report is stored in the control log and uses at most 1 kB per tenant per hour of usage.",
-        );
-        if every.is_zero() {
-            fields.refuse("report_every", "must be greater than zero");
-        }
-        every
+        )
     })
 }

@@ -22,7 +22,7 @@ impl Value for BlockFormat {
 }
 
 /// Returns the default limits and the default block format.
-pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> (Limits, BlockFormat) {
+pub(super) fn read(fields: &mut Fields<'_>) -> (Limits, BlockFormat) {
     let doc = "Default limits for all tenants. Set per-tenant overrides at runtime with `takt ctl overrides`; a tenant uses these defaults for every field that it does not override.";
     fields.section("overrides", doc, |fields| {
         fields.section(
@@ -51,7 +51,7 @@ pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> (Limits, BlockFormat) {
 fn read_under(
     known: &[(&'static str, Field)],
     defaults: &[(&str, String)],
-    fields: &mut Fields<'_, '_, '_>,
+    fields: &mut Fields<'_>,
     patch: &mut OverridesPatch,
 ) {
     let section = |(name, _): &(&'static str, Field)| name.split_once('.').map(|(first, _)| first);

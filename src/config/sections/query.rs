@@ -8,7 +8,7 @@ use super::{Multitenancy, Server};
 use crate::config::{self, fields::Fields};
 
 pub(super) fn read(
-    fields: &mut Fields<'_, '_, '_>,
+    fields: &mut Fields<'_>,
     server: &Server,
     multitenancy: &Multitenancy,
 ) -> Settings {
@@ -92,7 +92,7 @@ pub(super) fn read(
 }
 
 /// Shown to queriers.
-fn querier_token(fields: &mut Fields<'_, '_, '_>) -> Option<Secret> {
+fn querier_token(fields: &mut Fields<'_>) -> Option<Secret> {
     let token: Option<config::Secret> = fields.optional(
         "querier_token",
         "none",
@@ -107,7 +107,7 @@ fn querier_token(fields: &mut Fields<'_, '_, '_>) -> Option<Secret> {
     querier_token
 }
 
-fn queriers(fields: &mut Fields<'_, '_, '_>) -> Vec<String> {
+fn queriers(fields: &mut Fields<'_>) -> Vec<String> {
     let given: Option<Vec<String>> = fields.optional("queriers", "none", "Other processes that run query jobs on stored blocks, such as `http://querier-1:9095,http://querier-2:9095`. If the list is empty, this process runs the jobs.");
     let given = given.unwrap_or_default();
     let is_url = |address: &&String| {
@@ -124,7 +124,7 @@ fn queriers(fields: &mut Fields<'_, '_, '_>) -> Vec<String> {
     given
 }
 
-fn metrics(fields: &mut Fields<'_, '_, '_>) -> MetricsSettings {
+fn metrics(fields: &mut Fields<'_>) -> MetricsSettings {
     fields.section("metrics", "Limits on the results of metrics queries.", |fields| {
         MetricsSettings {
             max_exemplars: fields.value(
@@ -151,7 +151,7 @@ fn metrics(fields: &mut Fields<'_, '_, '_>) -> MetricsSettings {
     })
 }
 
-fn search(fields: &mut Fields<'_, '_, '_>) -> SearchSettings {
+fn search(fields: &mut Fields<'_>) -> SearchSettings {
     fields.section("search", "Limits on search results.", |fields| {
         let search = SearchSettings {
             default_result_limit: fields.value(
@@ -198,7 +198,7 @@ fn search(fields: &mut Fields<'_, '_, '_>) -> SearchSettings {
     })
 }
 
-fn trace_by_id(fields: &mut Fields<'_, '_, '_>) -> TraceByIdSettings {
+fn trace_by_id(fields: &mut Fields<'_>) -> TraceByIdSettings {
     fields.section(
         "trace_by_id",
         "Settings for fetching a trace by ID.",
@@ -223,7 +223,7 @@ fn trace_by_id(fields: &mut Fields<'_, '_, '_>) -> TraceByIdSettings {
 }
 
 /// `fields` are those of the whole file.
-pub(super) fn check(fields: &mut Fields<'_, '_, '_>, query: &Settings, auth: takt_gateway::Auth) {
+pub(super) fn check(fields: &mut Fields<'_>, query: &Settings, auth: takt_gateway::Auth) {
     if auth == takt_gateway::Auth::Required
         && !query.queriers.is_empty()
         && query.querier_token.is_none()

@@ -38,7 +38,7 @@ impl Receivers {
             .chain(others.map(|(transport, field, at)| (*transport, field.as_str(), *at)))
     }
 
-    pub(super) fn read(fields: &mut Fields<'_, '_, '_>, asked: Asked) -> Self {
+    pub(super) fn read(fields: &mut Fields<'_>, asked: Asked) -> Self {
         fields.section("receivers", "The endpoints that receive spans.", |fields| {
             let otlp = fields.section("otlp", "The OpenTelemetry protocol.", |fields| {
                 let max_request_bytes = fields.value(
@@ -78,7 +78,7 @@ impl Receivers {
     }
 }
 
-fn endpoint(fields: &mut Fields<'_, '_, '_>, default: &'static str) -> SocketAddr {
+fn endpoint(fields: &mut Fields<'_>, default: &'static str) -> SocketAddr {
     fields.value(
         "endpoint",
         default,
@@ -86,7 +86,7 @@ fn endpoint(fields: &mut Fields<'_, '_, '_>, default: &'static str) -> SocketAdd
     )
 }
 
-fn traces_path(fields: &mut Fields<'_, '_, '_>) -> String {
+fn traces_path(fields: &mut Fields<'_>) -> String {
     let doc = "URL path that accepts spans. OTLP exporters add `/v1/traces` to their endpoint automatically, so a different path must also be set in the exporters.";
     let path: String = fields.value("traces_url_path", "/v1/traces", doc);
     // As the Collector takes it.
@@ -97,7 +97,7 @@ fn traces_path(fields: &mut Fields<'_, '_, '_>) -> String {
     path
 }
 
-fn sender_keys(fields: &mut Fields<'_, '_, '_>) -> SenderKeys {
+fn sender_keys(fields: &mut Fields<'_>) -> SenderKeys {
     let doc = "Resource attributes that Takt adds to identify the sender. They replace existing attributes with the same name and count towards billed usage.";
     let keys = fields.section("stamp", doc, |fields| SenderKeys {
         user_agent: fields.optional("user_agent", "none", "Name of the attribute that receives the `User-Agent` header, such as `sender.user_agent`."),

@@ -6,7 +6,7 @@ use takt_cells::{Address, Settings};
 use crate::config::Secret;
 use crate::config::fields::Fields;
 
-pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Settings {
+pub(super) fn read(fields: &mut Fields<'_>) -> Settings {
     let doc = "Routes tenants to several cells behind one gateway. A cell is another Takt or Tempo installation. Tenants are assigned to cells at runtime; see docs/routing.md.";
     fields.section("routing", doc, |fields| {
         let name = fields.optional("name", "none: tenants without a cell are stored here", "Name of this cell, when several cells share one control plane.");
@@ -22,7 +22,7 @@ pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Settings {
 }
 
 /// Nothing if it lacks something, which is a problem of the file.
-fn address(_name: &str, fields: &mut Fields<'_, '_, '_>) -> Option<Address> {
+fn address(_name: &str, fields: &mut Fields<'_>) -> Option<Address> {
     let otlp: Option<String> = fields.optional(
         "otlp_endpoint",
         "none; required",
@@ -61,11 +61,7 @@ fn address(_name: &str, fields: &mut Fields<'_, '_, '_>) -> Option<Address> {
     })
 }
 
-pub(super) fn check(
-    fields: &mut Fields<'_, '_, '_>,
-    routing: &Settings,
-    overrides: &takt_model::Limits,
-) {
+pub(super) fn check(fields: &mut Fields<'_>, routing: &Settings, overrides: &takt_model::Limits) {
     for cell in [&overrides.read_also, &overrides.mirror_cell] {
         if !cell.is_empty() && cell != "here" && !routing.names().any(|known| known == *cell) {
             let unknown = format!("refers to the cell `{cell}`, which is not in `routing.cells`");

@@ -17,7 +17,7 @@ const ALERTMANAGER: &str = "alertmanager";
 
 /// `None` when rules are not evaluated here.
 pub(super) fn read(
-    fields: &mut Fields<'_, '_, '_>,
+    fields: &mut Fields<'_>,
     server: &Server,
     multitenancy: &Multitenancy,
 ) -> Option<Settings> {
@@ -57,7 +57,7 @@ pub(super) fn read(
 }
 
 /// Returns the entries of `alertmanagers`, by the name of their delivery queue.
-fn named_alertmanagers(fields: &mut Fields<'_, '_, '_>) -> BTreeMap<String, Endpoint> {
+fn named_alertmanagers(fields: &mut Fields<'_>) -> BTreeMap<String, Endpoint> {
     let doc = "An Alertmanager, under a name of your choice. Takt sends every alert to each Alertmanager in this section, and to `alertmanager_url` if that is set.";
     let all = fields.named_sections("alertmanagers", doc, |_, fields| {
         let doc = "URL of the Alertmanager. Takt appends `/api/v2/alerts`.";
@@ -89,7 +89,7 @@ fn own_url(server: &Server, host: Option<&str>) -> Url {
 }
 
 fn endpoint(
-    fields: &mut Fields<'_, '_, '_>,
+    fields: &mut Fields<'_>,
     url: &'static str,
     authorization: &'static str,
     absent: &'static str,
@@ -103,10 +103,7 @@ fn endpoint(
     })
 }
 
-pub(super) fn authorization(
-    fields: &mut Fields<'_, '_, '_>,
-    name: &'static str,
-) -> Option<HeaderValue> {
+pub(super) fn authorization(fields: &mut Fields<'_>, name: &'static str) -> Option<HeaderValue> {
     let doc = "Full value of the `Authorization` header, such as `Bearer ${TOKEN}`.";
     let secret: Secret = fields.optional(name, "none", doc)?;
     let Ok(mut header) = HeaderValue::from_str(secret.reveal()) else {

@@ -40,7 +40,7 @@ pub(crate) enum ClientAuth {
     Required,
 }
 
-words!(ClientAuth, "`optional` or `required`": ClientAuth::Optional = "optional", ClientAuth::Required = "required");
+words!(ClientAuth, "`optional` or `required`": ClientAuth::Optional => "optional", ClientAuth::Required => "required");
 
 const GIB: u64 = 1 << 30;
 const LEAST_MEMORY: ByteSize = ByteSize::mib(256);
@@ -51,7 +51,7 @@ impl Server {
         ByteSize(self.max_memory.0 / parts)
     }
 
-    pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Self {
+    pub(super) fn read(fields: &mut Fields<'_>) -> Self {
         fields.section("server", "Listen addresses, memory limit and shutdown of the process.", |fields| {
             let half = fields.surroundings().memory_bytes.map_or(GIB, |all| all / 2);
             let mut server = Self {
@@ -105,7 +105,7 @@ impl Server {
 impl Tls {
     /// `about` is what is encrypted, `clients` what their certificates are for.
     pub(super) fn read(
-        fields: &mut Fields<'_, '_, '_>,
+        fields: &mut Fields<'_>,
         about: &'static str,
         clients: &'static str,
     ) -> Option<Self> {
@@ -130,7 +130,7 @@ impl Tls {
     }
 }
 
-words!(UnknownTenants, "`accept` or `refuse`": UnknownTenants::Accept = "accept", UnknownTenants::Refuse = "refuse");
+words!(UnknownTenants, "`accept` or `refuse`": UnknownTenants::Accept => "accept", UnknownTenants::Refuse => "refuse");
 
 #[derive(Debug, Clone)]
 pub(crate) struct Multitenancy {
@@ -139,7 +139,7 @@ pub(crate) struct Multitenancy {
 }
 
 impl Multitenancy {
-    pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Self {
+    pub(super) fn read(fields: &mut Fields<'_>) -> Self {
         fields.section("multitenancy", "How Takt determines the tenant of a request.", |fields| Self {
             enabled: fields.value(
                 "enabled",

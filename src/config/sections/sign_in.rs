@@ -25,7 +25,7 @@ impl Given for ClientId {
 }
 
 /// Returns the clients of both settings, by the name of their issuer.
-pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> BTreeMap<String, SignInClient> {
+pub(super) fn read(fields: &mut Fields<'_>) -> BTreeMap<String, SignInClient> {
     let public: Certificates<ClientId> = fields.value("sign_in", "", "Single sign-on for the console. Maps the name of each OIDC issuer (see `takt ctl oidc-issuer list`) to the console's public client ID at that issuer. The redirect URI is `/console/signed-in` on this server. For a client that needs a secret or other scopes, use `sign_in_clients` instead.");
     let doc = "The console's OAuth client at one OIDC issuer. The key is the issuer's name. See docs/access.md.";
     let mut clients = fields.named_sections("sign_in_clients", doc, |_, fields| client(fields));
@@ -44,7 +44,7 @@ pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> BTreeMap<String, SignInCl
     clients
 }
 
-fn client(fields: &mut Fields<'_, '_, '_>) -> SignInClient {
+fn client(fields: &mut Fields<'_>) -> SignInClient {
     let id: Option<String> = fields.optional(
         "client_id",
         "none; required",
@@ -78,7 +78,7 @@ fn client(fields: &mut Fields<'_, '_, '_>) -> SignInClient {
     }
     SignInClient {
         id: id.unwrap_or_default(),
-        secret: secret.map(|secret| secret.reveal().to_owned()),
+        secret: secret.map(Secret::into_inner),
         scope,
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use takt_kit::Problem;
 use takt_model::ByteSize;
-use takt_store::{DiskCacheSettings, Encryption, Environment};
+use takt_store::{Azure, Backend, DiskCacheSettings, Encryption, Environment, Gcs, S3};
 
 use super::Server;
 use crate::config::Secret;
@@ -28,47 +28,6 @@ pub(crate) struct Storage {
     pub(crate) unused_section: Option<Problem>,
 }
 
-/// The one place blocks are in, with what it takes to get there.
-#[derive(Debug, Clone)]
-pub(crate) enum Backend {
-    Local { path: PathBuf },
-    S3(S3),
-    Gcs(Gcs),
-    Azure(Azure),
-}
-
-#[derive(Debug, Clone)]
-pub(crate) struct S3 {
-    pub(crate) bucket: String,
-    pub(crate) prefix: Option<String>,
-    pub(crate) endpoint: Option<String>,
-    pub(crate) region: Option<String>,
-    pub(crate) access_key: Option<Secret>,
-    pub(crate) secret_key: Option<Secret>,
-    pub(crate) session_token: Option<Secret>,
-    pub(crate) insecure: bool,
-    pub(crate) forcepathstyle: bool,
-    pub(crate) sse: Option<Encryption>,
-}
-
-#[derive(Debug, Clone)]
-pub(crate) struct Gcs {
-    pub(crate) bucket_name: String,
-    pub(crate) prefix: Option<String>,
-    pub(crate) endpoint: Option<String>,
-    pub(crate) service_account_file: Option<PathBuf>,
-}
-
-#[derive(Debug, Clone)]
-pub(crate) struct Azure {
-    pub(crate) container_name: String,
-    pub(crate) storage_account_name: String,
-    pub(crate) storage_account_key: Option<Secret>,
-    pub(crate) user_assigned_id: Option<String>,
-    pub(crate) prefix: Option<String>,
-    pub(crate) endpoint: Option<String>,
-}
-
 #[derive(Clone, Copy, PartialEq)]
 enum Kind {
     Local,
@@ -77,32 +36,30 @@ enum Kind {
     Azure,
 }
 
-words!(Kind, "`local`, `s3`, `gcs` or `azure`": Kind::Local = "local", Kind::S3 = "s3", Kind::Gcs = "gcs", Kind::Azure = "azure");
+words!(Kind, "`local`, `s3`, `gcs` or `azure`": Kind::Local => "local", Kind::S3 => "s3", Kind::Gcs => "gcs", Kind::Azure => "azure");
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 enum SseType {
     S3,
     Kms,
 }
 
-words!(SseType, "`SSE-S3` or `SSE-KMS`": SseType::S3 = "SSE-S3", SseType::Kms = "SSE-KMS");
+words!(SseType, "`SSE-S3` or `SSE-KMS`": SseType::S3 => "SSE-S3", SseType::Kms => "SSE-KMS");
 
-impl Backend {
-    /// Returns the directory, or the bucket followed by the prefix.
-    pub(crate) fn path(&self) -> PathBuf {
-        let (bucket, prefix) = match self {
-            Self::Local { path } => return path.clone(),
-            Self::S3(s3) => (&s3.bucket, &s3.prefix),
-            Self::Gcs(gcs) => (&gcs.bucket_name, &gcs.prefix),
-            Self::Azure(azure) => (&azure.container_name, &azure.prefix),
-        };
-        let prefix = prefix.as_deref().unwrap_or_default();
-        PathBuf::from(format!("{bucket}/{prefix}"))
-    }
+/// Returns the directory, or the bucket followed by the prefix.
+pub(crate) fn storage_path(backend: &Backend) -> PathBuf {
+    let (bucket, prefix) = match backend {
+        Backend::Local { path } => return path.clone(),
+        Backend::S3(s3) => (&s3.bucket, &s3.prefix),
+        Backend::Gcs(gcs) => (&gcs.bucket_name, &gcs.prefix),
+        Backend::Azure(azure) => (&azure.container_name, &azure.prefix),
+    };
+    let prefix = prefix.as_deref().unwrap_or_default();
+    PathBuf::from(format!("{bucket}/{prefix}"))
 }
 
 impl Storage {
-    pub(super) fn read(fields: &mut Fields<'_, '_, '_>, server: &Server, data: &Path) -> Self {
+    pub(super) fn read(fields: &mut Fields<'_>, server: &Server, data: &Path) -> Self {
         fields.section("storage", "Where blocks are stored.", |fields| {
             let kind: Kind =
                 fields.value("backend", "local", "Storage backend. Only the section with this name is used.");
@@ -173,7 +130,7 @@ impl Storage {
     }
 
     /// Nobody is to lose years of traces to a default. `fields` are those of the whole file.
-    pub(super) fn check(&self, fields: &mut Fields<'_, '_, '_>) {
+    pub(super) fn check(&self, fields: &mut Fields<'_>) {
         const RETENTION: &str = "overrides.defaults.compaction.block_retention";
         if self.adopt_tempo_blocks && !fields.has(RETENTION) {
             let message = format!(
@@ -185,7 +142,7 @@ impl Storage {
 }
 
 /// Returns a warning about the first section that names a bucket.
-fn unused_section(fields: &Fields<'_, '_, '_>) -> Option<Problem> {
+fn unused_section(fields: &Fields<'_>) -> Option<Problem> {
     let buckets = ["s3.bucket", "gcs.bucket_name", "azure.container_name"];
     let (section, _) = buckets
         .iter()
@@ -199,11 +156,7 @@ fn unused_section(fields: &Fields<'_, '_, '_>) -> Option<Problem> {
     ))
 }
 
-fn disk_cache(
-    fields: &mut Fields<'_, '_, '_>,
-    server: &Server,
-    data: &Path,
-) -> Option<DiskCacheSettings> {
+fn disk_cache(fields: &mut Fields<'_>, server: &Server, data: &Path) -> Option<DiskCacheSettings> {
     let ByteSize(bytes) = fields.value(
         "disk_cache_bytes",
         "0B",
@@ -222,7 +175,7 @@ fn disk_cache(
     })
 }
 
-fn local(fields: &mut Fields<'_, '_, '_>, data: &Path) -> PathBuf {
+fn local(fields: &mut Fields<'_>, data: &Path) -> PathBuf {
     fields.section("local", "A directory on the local file system.", |fields| {
         fields.value_or(
             "path",
@@ -233,7 +186,7 @@ fn local(fields: &mut Fields<'_, '_, '_>, data: &Path) -> PathBuf {
     })
 }
 
-fn s3(fields: &mut Fields<'_, '_, '_>, used: bool) -> S3 {
+fn s3(fields: &mut Fields<'_>, used: bool) -> S3 {
     fields.section("s3", "Amazon S3 or an S3-compatible store.", |fields| { let s3 = S3 {
         bucket: required(fields, "bucket", used, "Name of an existing bucket."),
         prefix: prefix(fields),
@@ -247,9 +200,9 @@ fn s3(fields: &mut Fields<'_, '_, '_>, used: bool) -> S3 {
             "access_key",
             "the identity in the environment, or the instance's role",
             "Access key ID for static credentials. Requires `secret_key`. For IAM roles, see docs/object-storage.md.",
-        ),
-        secret_key: fields.optional("secret_key", "none", "Secret access key for static credentials."),
-        session_token: fields.optional("session_token", "none", "Session token for temporary credentials."),
+        ).map(Secret::into_inner),
+        secret_key: fields.optional("secret_key", "none", "Secret access key for static credentials.").map(Secret::into_inner),
+        session_token: fields.optional("session_token", "none", "Session token for temporary credentials.").map(Secret::into_inner),
         insecure: fields.value(
             "insecure",
             "false",
@@ -264,9 +217,9 @@ fn s3(fields: &mut Fields<'_, '_, '_>, used: bool) -> S3 {
     };
         for (name, value) in [
             ("region", s3.region.as_deref()),
-            ("access_key", s3.access_key.as_ref().map(Secret::reveal)),
-            ("secret_key", s3.secret_key.as_ref().map(Secret::reveal)),
-            ("session_token", s3.session_token.as_ref().map(Secret::reveal)),
+            ("access_key", s3.access_key.as_deref()),
+            ("secret_key", s3.secret_key.as_deref()),
+            ("session_token", s3.session_token.as_deref()),
         ] {
             if used && value.is_some_and(|it| it.contains(char::is_control)) {
                 fields.refuse(name, "must not contain a line break or another control character; if the value comes from a file or a Secret, remove its final line break");
@@ -276,7 +229,7 @@ fn s3(fields: &mut Fields<'_, '_, '_>, used: bool) -> S3 {
     })
 }
 
-fn sse(fields: &mut Fields<'_, '_, '_>) -> Option<Encryption> {
+fn sse(fields: &mut Fields<'_>) -> Option<Encryption> {
     fields.section("sse", "Server-side encryption.", |fields| {
         let kind: Option<SseType> = fields.optional(
             "type",
@@ -304,7 +257,7 @@ fn sse(fields: &mut Fields<'_, '_, '_>) -> Option<Encryption> {
     })
 }
 
-fn gcs(fields: &mut Fields<'_, '_, '_>, used: bool) -> Gcs {
+fn gcs(fields: &mut Fields<'_>, used: bool) -> Gcs {
     fields.section("gcs", "Google Cloud Storage.", |fields| Gcs {
         bucket_name: required(fields, "bucket_name", used, "Name of an existing bucket."),
         prefix: prefix(fields),
@@ -321,7 +274,7 @@ fn gcs(fields: &mut Fields<'_, '_, '_>, used: bool) -> Gcs {
     })
 }
 
-fn azure(fields: &mut Fields<'_, '_, '_>, used: bool) -> Azure {
+fn azure(fields: &mut Fields<'_>, used: bool) -> Azure {
     fields.section("azure", "Azure Blob Storage.", |fields| Azure {
         container_name: required(
             fields,
@@ -339,7 +292,7 @@ fn azure(fields: &mut Fields<'_, '_, '_>, used: bool) -> Azure {
             "storage_account_key",
             "the identity in the environment, or the machine's managed identity",
             "Access key of the storage account. For workload identity, see docs/object-storage.md.",
-        ),
+        ).map(Secret::into_inner),
         user_assigned_id: fields.optional(
             "user_assigned_id",
             "none",
@@ -354,7 +307,7 @@ fn azure(fields: &mut Fields<'_, '_, '_>, used: bool) -> Azure {
     })
 }
 
-fn prefix(fields: &mut Fields<'_, '_, '_>) -> Option<String> {
+fn prefix(fields: &mut Fields<'_>) -> Option<String> {
     fields.optional(
         "prefix",
         "none",
@@ -363,12 +316,7 @@ fn prefix(fields: &mut Fields<'_, '_, '_>) -> Option<String> {
 }
 
 /// Reads the name of a bucket or an account, which the selected backend requires.
-fn required(
-    fields: &mut Fields<'_, '_, '_>,
-    name: &'static str,
-    used: bool,
-    doc: &'static str,
-) -> String {
+fn required(fields: &mut Fields<'_>, name: &'static str, used: bool, doc: &'static str) -> String {
     let value: Option<String> = fields.optional(name, "none; required", doc);
     if used && value.is_none() {
         fields.refuse(name, "is required for the selected `storage.backend`");
@@ -442,7 +390,7 @@ mod tests {
             "storage: { backend: s3, tls_ca_path: ca.pem, s3: { bucket: b, sse: { type: SSE-KMS, kms_key_id: k } } }",
         );
         assert_eq!(settings.ca_file, Some(PathBuf::from("ca.pem")));
-        let takt_store::Backend::S3(s3) = settings.backend else {
+        let Backend::S3(s3) = settings.backend else {
             panic!("the backend is s3");
         };
         let key_id = "k".to_owned();

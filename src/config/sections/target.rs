@@ -47,7 +47,7 @@ const PAIRS: [(&str, [Role; 2]); 3] = [
 pub(crate) struct Target(BTreeSet<Role>);
 
 impl Target {
-    pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Self {
+    pub(super) fn read(fields: &mut Fields<'_>) -> Self {
         let given = fields.surroundings().target.clone();
         fields.overruled("target", "all", "Roles that this process runs, such as `live-store, block-builder`. The `--target` flag overrides it. Running roles in separate processes requires `ingest.kafka`; see docs/kafka.md.", given)
     }

@@ -46,7 +46,7 @@ pub(crate) enum LogFormat {
     Json,
 }
 
-words!(LogFormat, "`text` or `json`": LogFormat::Text = "text", LogFormat::Json = "json");
+words!(LogFormat, "`text` or `json`": LogFormat::Text => "text", LogFormat::Json => "json");
 
 /// Where Takt sends the traces of its own work.
 #[derive(Debug, Clone)]
@@ -58,7 +58,7 @@ pub(crate) struct SelfTracing {
 }
 
 impl Telemetry {
-    pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Self {
+    pub(super) fn read(fields: &mut Fields<'_>) -> Self {
         fields.section("telemetry", "Takt's own logs and traces.", |fields| {
             let (log_level, log_format) = fields.section("log", "Logging to standard error.", |fields| {
                 (
