@@ -32,6 +32,7 @@ use std::io::Write as _;
 use anyhow::{Context as _, Result, bail};
 use clap::{Arg, ArgMatches, Command, FromArgMatches, Subcommand as _, value_parser};
 use clap_complete::Shell;
+use futures::TryStreamExt as _;
 use prost_reflect::DynamicMessage;
 use tonic_types::StatusExt as _;
 
@@ -177,16 +178,10 @@ async fn answer(args: Args, tell: &mut dyn FnMut(&str) -> Result<()>) -> Result<
         apply::run(&schema, &client, inner, tell).await
     } else if noun == "rules" {
         let command = rules::Command::from_arg_matches(inner)?;
-        match command.run(client).await {
-            Ok(text) => tell(&text),
-            Err(error) => Err(error),
-        }
+        command.run(client).await.and_then(|text| tell(&text))
     } else if noun == "focus" {
         let command = focus::Command::from_arg_matches(inner)?;
-        match command.run(client).await {
-            Ok(text) => tell(&text),
-            Err(error) => Err(error),
-        }
+        command.run(client).await.and_then(|text| tell(&text))
     } else {
         let (verb, matches) = inner
             .subcommand()
@@ -196,10 +191,9 @@ async fn answer(args: Args, tell: &mut dyn FnMut(&str) -> Result<()>) -> Result<
             .and_then(|noun| Some((noun, noun.verb(verb)?)));
         let (noun, verb) = found.with_context(|| format!("unknown command `{noun} {verb}`"))?;
         if (noun.name.as_str(), verb.name.as_str()) == (backup::NOUN, backup::BACKUP) {
-            match backup::backup(&client, verb, matches).await {
-                Ok(text) => tell(&text),
-                Err(error) => Err(error),
-            }
+            backup::backup(&client, verb, matches)
+                .await
+                .and_then(|text| tell(&text))
         } else {
             carry_out(&schema, &client, (noun, verb), matches, tell).await
         }
@@ -231,7 +225,7 @@ async fn carry_out(
     if verb.method.is_server_streaming() {
         let mut stream = client.stream(verb, request).await?;
         let mut rows = show::Rows::default();
-        while let Some(message) = stream.message().await? {
+        while let Some(message) = stream.try_next().await? {
             tell(&rows.show(&message, output)?)?;
         }
         return Ok(());

@@ -6,6 +6,7 @@
 
 mod block;
 mod canary;
+mod codec;
 mod config;
 mod ctl;
 mod doctor;

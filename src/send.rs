@@ -15,15 +15,16 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context as _;
+use clap::builder::TypedValueParser as _;
 use indicatif::{ProgressBar, ProgressStyle};
 
 pub(crate) use client::trusting;
 pub(crate) use read::Format;
-pub(crate) use replay::{Replay, replay};
+use replay::replay;
 
 /// Replays trace files: OTLP protobuf frames, OTLP JSON, Jaeger, Zipkin, Tracetest, F5 JSON lines, Nezha CSV.
 /// Also reads the traces that Takt, Tempo and Grafana export. Files may be compressed with gzip or zstd.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 pub(crate) struct Args {
     /// Files to replay, in this order.
     #[arg(required = true, value_name = "FILE")]
@@ -65,8 +66,9 @@ pub(crate) struct Args {
     #[arg(long)]
     now: bool,
     /// Seconds to keep retrying a request. If no request succeeds in that time, the command stops.
-    #[arg(long, default_value_t = 60, value_name = "SECONDS")]
-    retry_for: u64,
+    #[arg(long, default_value = "60", value_name = "SECONDS")]
+    #[arg(value_parser = clap::value_parser!(u64).map(Duration::from_secs))]
+    retry_for: Duration,
 }
 
 /// Runs the command.
@@ -74,8 +76,8 @@ pub(crate) struct Args {
 /// # Errors
 /// When a file cannot be read, the endpoint makes no sense, or any span was not delivered.
 pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
-    let (asked, bar) = (args.into_replay()?, progress());
-    let summary = replay(asked, {
+    let bar = progress();
+    let summary = replay(args, {
         let bar = bar.clone();
         move |spans| bar.inc(spans)
     })
@@ -87,26 +89,14 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
 }
 
 impl Args {
-    fn into_replay(self) -> anyhow::Result<Replay> {
-        let headers = with_token(self.headers, self.token_file.as_deref())?;
+    /// Returns the headers of every request, including the token and the tenant.
+    fn request_headers(&self) -> anyhow::Result<BTreeMap<String, String>> {
+        let headers = with_token(self.headers.clone(), self.token_file.as_deref())?;
         let mut headers: BTreeMap<String, String> = headers.into_iter().collect();
-        if let Some(tenant) = self.tenant {
-            headers.insert("x-scope-orgid".to_owned(), tenant);
+        if let Some(tenant) = &self.tenant {
+            headers.insert("x-scope-orgid".to_owned(), tenant.clone());
         }
-        Ok(Replay {
-            files: self.files,
-            endpoint: self.endpoint,
-            headers,
-            authority: self.ca,
-            format: self.format,
-            batch: self.batch,
-            rate: self.rate,
-            concurrency: self.concurrency,
-            repeat: self.repeat,
-            fresh_ids: self.fresh_ids,
-            end_now: self.now,
-            retry_for: Duration::from_secs(self.retry_for),
-        })
+        Ok(headers)
     }
 }
 

@@ -65,7 +65,7 @@ pub(super) async fn backup(client: &Client, verb: &Verb, matches: &ArgMatches) -
     let mut file = BufWriter::new(Arc::clone(&place.store), place.path.clone());
     let mut bytes = 0;
     let written: Result<()> = async {
-        while let Some(message) = stream.message().await? {
+        while let Some(message) = stream.try_next().await? {
             let piece = message.get_field_by_name("piece");
             let piece: Bytes = piece
                 .and_then(|piece| piece.as_bytes().cloned())

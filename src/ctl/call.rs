@@ -4,17 +4,19 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use bytes::Bytes;
+use futures::{Stream, StreamExt as _};
 use prost::Message as _;
-use prost_reflect::{DynamicMessage, MessageDescriptor, ReflectMessage as _, Value};
+use prost_reflect::{DynamicMessage, ReflectMessage as _, Value};
 use tokio::time::Instant;
-use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
-use tonic::{Code, Request, Status, Streaming};
+use tonic::{Code, Request, Status};
 use tonic_types::StatusExt as _;
 use uuid::Uuid;
 
 use super::schema::Verb;
+use crate::codec::BytesCodec;
 
 const CALL_WITHIN: Duration = Duration::from_secs(10);
 /// How long the server may go on saying that a retry helps.
@@ -82,7 +84,7 @@ impl Client {
         let may_repeat = verb.reads() || name_command(&mut message);
         let patient = Instant::now() + PATIENCE;
         loop {
-            match self.once(verb, message.clone()).await {
+            match self.once(verb, &message).await {
                 Ok(answer) => return Ok(answer),
                 Err(status) => match retry_in(&status) {
                     Some(pause) if may_repeat && Instant::now() + pause < patient => {
@@ -94,19 +96,19 @@ impl Client {
         }
     }
 
-    async fn once(&self, verb: &Verb, message: DynamicMessage) -> Result<DynamicMessage, Status> {
-        let mut request = self.request(message);
+    async fn once(&self, verb: &Verb, message: &DynamicMessage) -> Result<DynamicMessage, Status> {
+        let mut request = self.request(encode(message));
         request.set_timeout(CALL_WITHIN);
         let mut grpc = self.grpc().await?;
         let path = verb.path().parse();
         let path = path.map_err(|_| Status::internal("the API method has an invalid path"))?;
-        let answer = grpc.unary(request, path, codec(verb)).await?;
+        let answer = grpc.unary(request, path, BytesCodec).await?;
         if let Some(trouble) = answer.metadata().get("x-takt-licence") {
             let trouble = trouble.to_str().unwrap_or_default();
             // Beside the answer, which may be read by a program.
             let _ = writeln!(std::io::stderr(), "licences: {trouble}");
         }
-        Ok(answer.into_inner())
+        decode_response(verb, answer.into_inner())
     }
 
     /// # Errors
@@ -115,13 +117,15 @@ impl Client {
         &self,
         verb: &Verb,
         message: DynamicMessage,
-    ) -> Result<Streaming<DynamicMessage>> {
+    ) -> Result<impl Stream<Item = Result<DynamicMessage, Status>> + Unpin> {
         let mut grpc = self.grpc().await?;
-        let request = self.request(message);
+        let request = self.request(encode(&message));
         let answer = grpc
-            .server_streaming(request, verb.path().parse()?, codec(verb))
+            .server_streaming(request, verb.path().parse()?, BytesCodec)
             .await?;
-        Ok(answer.into_inner())
+        Ok(answer
+            .into_inner()
+            .map(|bytes| decode_response(verb, bytes?)))
     }
 
     pub(crate) fn request<T>(&self, message: T) -> Request<T> {
@@ -169,51 +173,11 @@ fn retry_in(status: &Status) -> Option<Duration> {
     status.get_error_details().retry_info()?.retry_delay
 }
 
-fn codec(verb: &Verb) -> Dynamic {
-    Dynamic(verb.method.output())
+fn encode(message: &DynamicMessage) -> Bytes {
+    message.encode_to_vec().into()
 }
 
-/// Messages by their description; the descriptor is the answer's.
-#[derive(Debug, Clone)]
-struct Dynamic(MessageDescriptor);
-
-impl Codec for Dynamic {
-    type Encode = DynamicMessage;
-    type Decode = DynamicMessage;
-    type Encoder = Self;
-    type Decoder = Self;
-
-    fn encoder(&mut self) -> Self {
-        self.clone()
-    }
-
-    fn decoder(&mut self) -> Self {
-        self.clone()
-    }
-}
-
-impl Encoder for Dynamic {
-    type Item = DynamicMessage;
-    type Error = Status;
-
-    fn encode(
-        &mut self,
-        message: DynamicMessage,
-        buffer: &mut EncodeBuf<'_>,
-    ) -> Result<(), Status> {
-        message
-            .encode(buffer)
-            .map_err(|error| Status::internal(format!("cannot encode the request: {error}")))
-    }
-}
-
-impl Decoder for Dynamic {
-    type Item = DynamicMessage;
-    type Error = Status;
-
-    fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<DynamicMessage>, Status> {
-        DynamicMessage::decode(self.0.clone(), buffer)
-            .map(Some)
-            .map_err(|error| Status::internal(format!("cannot decode the response: {error}")))
-    }
+fn decode_response(verb: &Verb, bytes: Bytes) -> Result<DynamicMessage, Status> {
+    DynamicMessage::decode(verb.method.output(), bytes)
+        .map_err(|error| Status::internal(format!("cannot decode the response: {error}")))
 }

@@ -100,11 +100,7 @@ fn find(schema: &Schema, name: &str) -> Result<MessageDescriptor> {
 
 /// What a field consists of, or each value of a map.
 fn fields_of(field: &FieldDescriptor) -> Option<MessageDescriptor> {
-    match field.kind() {
-        Kind::Message(entry) if field.is_map() => fields_of(&entry.map_entry_value_field()),
-        Kind::Message(inner) => Some(inner),
-        _ => None,
-    }
+    text::value_kind(field).as_message().cloned()
 }
 
 fn kind(field: &FieldDescriptor) -> String {

@@ -101,7 +101,7 @@ fn scaled(text: &str, places: usize) -> Option<i64> {
 }
 
 /// Divides by ten to the power of `places`, and shows at least `min_places` decimal places.
-fn decimal(number: i128, places: usize, min_places: usize) -> String {
+pub(super) fn decimal(number: i128, places: usize, min_places: usize) -> String {
     let digits = format!("{:0width$}", number.unsigned_abs(), width = places + 1);
     let (whole, fraction) = digits.split_at(digits.len() - places);
     let (sign, fraction) = (

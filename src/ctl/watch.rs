@@ -1,6 +1,7 @@
 //! Asking again whenever something changed.
 
 use anyhow::{Context as _, Result};
+use futures::TryStreamExt as _;
 use prost_reflect::{DynamicMessage, ReflectMessage as _, Value};
 
 use super::call::Client;
@@ -38,7 +39,7 @@ pub(super) async fn watch(
             last = Some(answer);
         }
         loop {
-            let Some(heard) = changes.message().await? else {
+            let Some(heard) = changes.try_next().await? else {
                 return Ok(());
             };
             let changed = heard.get_field_by_name("changes");

@@ -8,19 +8,20 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use bytes::{Buf as _, BufMut as _, Bytes};
+use bytes::Bytes;
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
 use prost::Message as _;
-use takt_kit::Backoff;
+use takt_kit::{Backoff, retry_after};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::client::Grpc;
-use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::metadata::MetadataMap;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint};
 use tonic_types::StatusExt as _;
+
+use crate::codec::BytesCodec;
 
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
 /// How long one attempt may take.
@@ -261,11 +262,6 @@ async fn attempt_http(
     })
 }
 
-fn retry_after(headers: &HeaderMap) -> Option<Duration> {
-    let seconds = headers.get(http::header::RETRY_AFTER)?.to_str().ok()?;
-    seconds.parse().ok().map(Duration::from_secs)
-}
-
 /// The message of a `google.rpc.Status`, or the text that came instead.
 fn explanation(body: &[u8]) -> String {
     match tonic_types::pb::Status::decode(body) {
@@ -303,11 +299,10 @@ async fn attempt_grpc(
         retry: Retry::After(None),
     })?;
     let request = tonic::Request::from_parts(metadata, tonic::Extensions::default(), request);
-    client
-        .unary(request, PathAndQuery::from_static(EXPORT), Encoded)
-        .await
-        .map(tonic::Response::into_inner)
-        .map_err(|status| failure(&status))
+    let answer = client.unary(request, PathAndQuery::from_static(EXPORT), BytesCodec);
+    let answer = answer.await.map_err(|status| failure(&status))?;
+    ExportTraceServiceResponse::decode(answer.into_inner())
+        .map_err(|error| failure(&tonic::Status::internal(error.to_string())))
 }
 
 /// Which statuses can be tried again is what the OTLP specification says.
@@ -334,47 +329,6 @@ fn failure(status: &tonic::Status) -> Failure {
 fn is_of_the_way(status: &tonic::Status) -> bool {
     let said = |http: &u16| status.message().contains(&format!("with status: {http}"));
     std::error::Error::source(status).is_some() || [429, 502, 503, 504].iter().any(said)
-}
-
-/// Sends requests that are encoded already.
-#[derive(Debug, Clone, Copy)]
-struct Encoded;
-
-impl Codec for Encoded {
-    type Encode = Bytes;
-    type Decode = ExportTraceServiceResponse;
-    type Encoder = Self;
-    type Decoder = Self;
-
-    fn encoder(&mut self) -> Self {
-        Self
-    }
-
-    fn decoder(&mut self) -> Self {
-        Self
-    }
-}
-
-impl Encoder for Encoded {
-    type Item = Bytes;
-    type Error = tonic::Status;
-
-    fn encode(&mut self, request: Bytes, out: &mut EncodeBuf<'_>) -> Result<(), tonic::Status> {
-        out.put(request);
-        Ok(())
-    }
-}
-
-impl Decoder for Encoded {
-    type Item = ExportTraceServiceResponse;
-    type Error = tonic::Status;
-
-    fn decode(&mut self, answer: &mut DecodeBuf<'_>) -> Result<Option<Self::Item>, tonic::Status> {
-        let bytes = answer.copy_to_bytes(answer.remaining());
-        ExportTraceServiceResponse::decode(bytes)
-            .map(Some)
-            .map_err(|error| tonic::Status::internal(error.to_string()))
-    }
 }
 
 #[cfg(test)]

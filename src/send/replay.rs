@@ -1,8 +1,7 @@
 //! Reads files in one thread, sends requests from several tasks, and adds up what became of them.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashSet};
 use std::fmt;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,31 +15,11 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use super::Args;
 use super::batch::Batcher;
 use super::client::{Client, Outcome};
 use super::fresh::{Change, salt, spans};
-use super::read::{self, Format, Skipped};
-
-/// What to replay, where to, and how fast.
-#[derive(Debug, Clone)]
-pub(crate) struct Replay {
-    pub(crate) files: Vec<PathBuf>,
-    /// `http://`, `https://`, `grpc://` or `grpcs://`.
-    pub(crate) endpoint: String,
-    pub(crate) headers: BTreeMap<String, String>,
-    /// PEM of an authority to trust beside those that the machine trusts.
-    pub(crate) authority: Option<PathBuf>,
-    pub(crate) format: Option<Format>,
-    /// Spans in a request.
-    pub(crate) batch: usize,
-    /// Spans a second.
-    pub(crate) rate: Option<usize>,
-    pub(crate) concurrency: usize,
-    pub(crate) repeat: usize,
-    pub(crate) fresh_ids: bool,
-    pub(crate) end_now: bool,
-    pub(crate) retry_for: Duration,
-}
+use super::read::{self, Skipped};
 
 /// What was replayed.
 #[derive(Debug, Clone, Default)]
@@ -80,26 +59,19 @@ struct Ready {
 /// # Errors
 /// When a file cannot be read or the endpoint makes no sense. Refused spans are no error.
 pub(crate) async fn replay(
-    replay: Replay,
+    args: Args,
     progress: impl Fn(u64) + Send + Sync + 'static,
 ) -> anyhow::Result<Summary> {
-    let authority = replay.authority.as_deref();
-    let client = Client::new(
-        &replay.endpoint,
-        &replay.headers,
-        authority,
-        replay.retry_for,
-    )?;
-    let pace = replay
-        .rate
-        .map(|rate| Arc::new(Mutex::new(Pace::new(rate))));
-    let concurrency = replay.concurrency;
+    let (headers, ca) = (args.request_headers()?, args.ca.as_deref());
+    let client = Client::new(&args.endpoint, &headers, ca, args.retry_for)?;
+    let pace = args.rate.map(|rate| Arc::new(Mutex::new(Pace::new(rate))));
+    let concurrency = args.concurrency;
     let (ready, requests) = mpsc::channel(concurrency);
     let requests = Arc::new(Mutex::new(requests));
     let progress = Arc::new(progress);
     let started = Instant::now();
 
-    let reader = tokio::task::spawn_blocking(move || read_all(&replay, &ready));
+    let reader = tokio::task::spawn_blocking(move || read_all(&args, &ready));
     let mut senders = JoinSet::new();
     for _ in 0..concurrency {
         let (client, requests) = (client.clone(), Arc::clone(&requests));
@@ -148,15 +120,15 @@ struct Seen {
     skipped: Skipped,
 }
 
-fn read_all(replay: &Replay, ready: &mpsc::Sender<Ready>) -> anyhow::Result<Seen> {
+fn read_all(args: &Args, ready: &mpsc::Sender<Ready>) -> anyhow::Result<Seen> {
     let mut seen = Seen::default();
-    let end = if replay.end_now { last_end(replay)? } else { 0 };
-    for round in 0..replay.repeat {
+    let end = if args.now { last_end(args)? } else { 0 };
+    for round in 0..args.repeat {
         let round_salt = if round == 0 { 0 } else { salt() };
-        let shift = if replay.end_now { shift_to_now(end) } else { 0 };
-        for file in &replay.files {
-            let salt = if replay.fresh_ids { salt() } else { round_salt };
-            let wanted = read_file(replay, file, Change { salt, shift }, ready, &mut seen)?;
+        let shift = if args.now { shift_to_now(end) } else { 0 };
+        for file in &args.files {
+            let salt = if args.fresh_ids { salt() } else { round_salt };
+            let wanted = read_file(args, file, Change { salt, shift }, ready, &mut seen)?;
             seen.files += 1;
             if !wanted {
                 return Ok(seen);
@@ -168,13 +140,13 @@ fn read_all(replay: &Replay, ready: &mpsc::Sender<Ready>) -> anyhow::Result<Seen
 
 /// Reads one file into requests; `false` once nobody wants them any more.
 fn read_file(
-    replay: &Replay,
+    args: &Args,
     file: &std::path::Path,
     change: Change,
     ready: &mpsc::Sender<Ready>,
     seen: &mut Seen,
 ) -> anyhow::Result<bool> {
-    let mut batcher = Batcher::new(replay.batch);
+    let mut batcher = Batcher::new(args.batch);
     let give = |request: ExportTraceServiceRequest| {
         let request = Ready {
             spans: spans(&request.resource_spans).count() as u64,
@@ -184,7 +156,7 @@ fn read_file(
     };
     // The shift must move a span without a time to the present too.
     let now = UnixNano(SystemClock.now().0.saturating_sub_signed(change.shift));
-    for piece in read::open(file, replay.format, now)? {
+    for piece in read::open(file, args.format, now)? {
         let piece = piece.with_context(|| format!("cannot read `{}`", file.display()))?;
         seen.skipped.append(file, piece.skipped);
         let mut piece = piece.resources;
@@ -207,11 +179,11 @@ fn read_file(
 }
 
 /// When the last span of all files ends.
-fn last_end(replay: &Replay) -> anyhow::Result<u64> {
+fn last_end(args: &Args) -> anyhow::Result<u64> {
     let mut last = 0;
-    for file in &replay.files {
+    for file in &args.files {
         // Spans without a time must not count as the latest ones.
-        for piece in read::open(file, replay.format, UnixNano::MIN)? {
+        for piece in read::open(file, args.format, UnixNano::MIN)? {
             let piece = piece.with_context(|| format!("cannot read `{}`", file.display()))?;
             let ends = spans(&piece.resources).map(|span| span.end_time_unix_nano);
             last = last.max(ends.max().unwrap_or_default());

@@ -15,7 +15,7 @@ use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, Span};
 use takt_model::UnixNano;
 
 use super::fresh::spans;
-use super::{Replay, read};
+use super::{Args, read};
 
 fn data(name: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
@@ -50,19 +50,21 @@ fn all_spans(requests: &[ExportTraceServiceRequest]) -> Vec<Span> {
 }
 
 /// A replay of test data with the defaults of the command.
-fn replay_of(files: &[&str], endpoint: &str) -> Replay {
-    Replay {
+fn replay_of(files: &[&str], endpoint: &str) -> Args {
+    Args {
         files: files.iter().map(|name| data(name)).collect(),
         endpoint: endpoint.to_owned(),
-        headers: std::collections::BTreeMap::new(),
-        authority: None,
+        tenant: None,
+        headers: Vec::new(),
+        token_file: None,
+        ca: None,
         format: None,
         batch: 400,
         rate: None,
         concurrency: 2,
         repeat: 1,
         fresh_ids: false,
-        end_now: false,
+        now: false,
         retry_for: Duration::from_secs(10),
     }
 }

@@ -52,19 +52,14 @@ impl Document {
             })?;
             fields.insert(pair.key.clone(), value);
         }
-        let mut document = Self {
+        // A resource that is looked up by the name in its `spec` need not repeat that name.
+        fields.extend(named(noun, &fields));
+        Ok(Self {
             place: format!("{place} at line {line}"),
             line,
             noun: noun.name.clone(),
             fields,
-        };
-        document.name_by_spec(noun);
-        Ok(document)
-    }
-
-    /// What is looked up by a name that stands in its `spec` need not say it twice.
-    fn name_by_spec(&mut self, noun: &Noun) {
-        self.fields.extend(named(noun, &self.fields));
+        })
     }
 
     /// The fields that are not as they are there, and that a request does not carry. What only says when or which

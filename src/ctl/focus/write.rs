@@ -7,7 +7,7 @@ use arrow_array::{ArrayRef, Decimal128Array, RecordBatch, StringArray, Timestamp
 use chrono::{DateTime, Datelike as _, Months, NaiveDate, SecondsFormat, Utc};
 use parquet::arrow::ArrowWriter;
 
-use crate::ctl::csv_cell;
+use crate::ctl::{csv_cell, money};
 
 /// The digits of a decimal, as many as Parquet has in 16 bytes, and how many are behind the point: those of a price in millionths
 /// and those of the quantity that it is for, so that their product is exact.
@@ -344,15 +344,7 @@ fn written(cell: &Cell) -> String {
     match cell {
         Cell::Text(text) => text.clone(),
         Cell::Time(moment) => moment.to_rfc3339_opts(SecondsFormat::Secs, true),
-        Cell::Decimal(value) => {
-            let one = 10_u128.pow(SCALE);
-            let sign = if *value < 0 { "-" } else { "" };
-            let (whole, rest) = (value.unsigned_abs() / one, value.unsigned_abs() % one);
-            let digits = format!("{rest:018}");
-            let digits = digits.trim_end_matches('0');
-            let digits = if digits.is_empty() { "0" } else { digits };
-            format!("{sign}{whole}.{digits}")
-        }
+        Cell::Decimal(value) => money::decimal(*value, SCALE as usize, 1),
     }
 }
 

@@ -22,7 +22,7 @@ pub(super) fn from_map(members: &Map<String, Value>) -> Vec<KeyValue> {
 pub(super) struct Grouped {
     resources: Vec<ResourceSpans>,
     /// Where the scopes of a resource are, by the key the reader knows it under, and the scope's name and version.
-    places: BTreeMap<(String, String, String), (usize, usize)>,
+    places: BTreeMap<(String, String, String), usize>,
     by_key: BTreeMap<String, usize>,
 }
 
@@ -48,12 +48,12 @@ impl Grouped {
         });
         let scopes = &mut self.resources[resource].scope_spans;
         let place = (key.to_owned(), scope.0.to_owned(), scope.1.to_owned());
-        let (_, at) = *self.places.entry(place).or_insert_with(|| {
+        let at = *self.places.entry(place).or_insert_with(|| {
             scopes.push(ScopeSpans {
                 scope: named(scope),
                 ..ScopeSpans::default()
             });
-            (resource, scopes.len() - 1)
+            scopes.len() - 1
         });
         scopes[at].spans.push(span);
     }

@@ -5,7 +5,7 @@ use std::io::{BufRead, Cursor, Read as _};
 
 use anyhow::Context as _;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, TracesData};
+use opentelemetry_proto::tonic::trace::v1::TracesData;
 use prost::Message as _;
 
 use super::{Piece, Pieces, Source, one_piece};
@@ -33,7 +33,9 @@ pub(super) fn read(mut file: Source) -> anyhow::Result<Pieces> {
             return Ok(one_piece(trace.resource_spans.into()));
         }
     }
-    Ok(Box::new(Frames::new(Cursor::new(start).chain(file))))
+    let (mut file, mut frame) = (Cursor::new(start).chain(file), Vec::new());
+    let next = move || read_frame(&mut file, &mut frame).transpose();
+    Ok(Box::new(std::iter::from_fn(next)))
 }
 
 fn single_message(bytes: &[u8]) -> Option<TracesData> {
@@ -43,47 +45,23 @@ fn single_message(bytes: &[u8]) -> Option<TracesData> {
     trace.or_else(|| TraceResponse::decode(bytes).ok()?.trace.filter(has_spans))
 }
 
-/// Reads one frame after the other.
-struct Frames<R> {
-    file: R,
-    frame: Vec<u8>,
-}
-
-impl<R: BufRead> Frames<R> {
-    fn new(file: R) -> Self {
-        Self {
-            file,
-            frame: Vec::new(),
-        }
+/// Reads the next frame into the buffer `frame`, and decodes it. Returns `None` at the end of the file.
+fn read_frame(file: &mut impl BufRead, frame: &mut Vec<u8>) -> anyhow::Result<Option<Piece>> {
+    if file.fill_buf()?.is_empty() {
+        return Ok(None);
     }
-
-    fn read(&mut self) -> anyhow::Result<Option<Vec<ResourceSpans>>> {
-        if self.file.fill_buf()?.is_empty() {
-            return Ok(None);
-        }
-        let mut length = [0; 4];
-        self.file
-            .read_exact(&mut length)
-            .context("the file is truncated inside a length prefix")?;
-        let length = u32::from_le_bytes(length);
-        anyhow::ensure!(
-            length <= MAX_FRAME,
-            "a frame of {length} bytes is too large to be an OTLP request"
-        );
-        self.frame.resize(length as usize, 0);
-        self.file
-            .read_exact(&mut self.frame)
-            .context("the file is truncated inside a frame")?;
-        let request = ExportTraceServiceRequest::decode(self.frame.as_slice())
-            .context("a frame is not a valid ExportTraceServiceRequest")?;
-        Ok(Some(request.resource_spans))
-    }
-}
-
-impl<R: BufRead> Iterator for Frames<R> {
-    type Item = anyhow::Result<Piece>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        Some(self.read().transpose()?.map(Piece::from))
-    }
+    let mut length = [0; 4];
+    file.read_exact(&mut length)
+        .context("the file is truncated inside a length prefix")?;
+    let length = u32::from_le_bytes(length);
+    anyhow::ensure!(
+        length <= MAX_FRAME,
+        "a frame of {length} bytes is too large to be an OTLP request"
+    );
+    frame.resize(length as usize, 0);
+    file.read_exact(frame)
+        .context("the file is truncated inside a frame")?;
+    let request = ExportTraceServiceRequest::decode(frame.as_slice())
+        .context("a frame is not a valid ExportTraceServiceRequest")?;
+    Ok(Some(request.resource_spans.into()))
 }

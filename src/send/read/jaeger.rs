@@ -28,7 +28,6 @@ struct Trace<S> {
 #[serde(rename_all = "camelCase")]
 struct Process {
     service_name: String,
-    #[serde(default)]
     tags: Option<Vec<Tag>>,
 }
 
@@ -39,22 +38,18 @@ struct Jaeger {
     trace: String,
     #[serde(rename = "spanID")]
     span: String,
-    #[serde(rename = "parentSpanID", default)]
+    #[serde(rename = "parentSpanID")]
     parent: Option<String>,
     operation_name: Option<String>,
-    #[serde(default)]
     references: Option<Vec<Reference>>,
     #[serde(default)]
     flags: u64,
     start_time: u64,
     duration: u64,
-    #[serde(default)]
     tags: Option<Vec<Tag>>,
-    #[serde(default)]
     logs: Option<Vec<Log>>,
-    #[serde(rename = "processID", default)]
+    #[serde(rename = "processID")]
     process_id: Option<String>,
-    #[serde(default)]
     process: Option<Process>,
 }
 

@@ -5,6 +5,8 @@
 //! them is left out, and so is an empty `span.events`. `service.name` makes the resource.
 
 use anyhow::Context as _;
+use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
+use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, Span, Status};
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -85,11 +87,7 @@ fn span(trace: &[u8], parent: &str, node: &Node) -> anyhow::Result<Span> {
             .map(|(key, value)| text(key, value))
             .collect(),
         status: own("status_code").map(|code| Status {
-            code: match code {
-                "STATUS_CODE_OK" => 1,
-                "STATUS_CODE_ERROR" => 2,
-                _ => 0,
-            },
+            code: StatusCode::from_str_name(code).map_or(0, i32::from),
             message: own("status_description").unwrap_or_default().to_owned(),
         }),
         ..Span::default()
@@ -97,14 +95,8 @@ fn span(trace: &[u8], parent: &str, node: &Node) -> anyhow::Result<Span> {
 }
 
 fn kind(name: &str) -> i32 {
-    match name.to_ascii_lowercase().as_str() {
-        "internal" => 1,
-        "server" => 2,
-        "client" => 3,
-        "producer" => 4,
-        "consumer" => 5,
-        _ => 0,
-    }
+    let name = format!("SPAN_KIND_{}", name.to_ascii_uppercase());
+    SpanKind::from_str_name(&name).map_or(0, i32::from)
 }
 
 fn time(nanos: Option<&str>, millis: &str) -> anyhow::Result<u64> {

@@ -13,7 +13,7 @@ use super::{all_spans, replay_of};
 async fn send(content: &str, end_now: bool) -> (Summary, Vec<Span>) {
     let (endpoint, (_dir, path)) = (Endpoint::default(), written("trace", content.as_bytes()));
     let mut settings = replay_of(&[], &endpoint.http().await);
-    (settings.files, settings.end_now) = (vec![path], end_now);
+    (settings.files, settings.now) = (vec![path], end_now);
     let summary = replay(settings, |_| {}).await.unwrap();
     (summary, all_spans(&endpoint.requests()))
 }

@@ -128,7 +128,7 @@ async fn data_can_end_now() {
         &["zipkin-skew.json", "nezha.csv.gz"],
         &endpoint.http().await,
     );
-    asked.end_now = true;
+    asked.now = true;
     let clock = takt_kit::SystemClock;
     let before = takt_kit::Clock::now(&clock).0;
     replay(asked, |_| {}).await.unwrap();
