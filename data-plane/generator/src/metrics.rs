@@ -10,78 +10,58 @@ use prometheus_client::registry::Registry;
 use takt_kit::TenantNames;
 use takt_model::TenantId;
 
-/// Those with no label but the tenant, in the order in which [`Metrics::of`] takes them.
-const OF_TENANTS: [(&str, &str); 11] = [
-    (
-        "tempo_metrics_generator_bytes_received",
-        "Bytes read for tenants that have the metrics generator enabled",
-    ),
-    (
-        "tempo_metrics_generator_registry_collections",
-        "Number of times the metrics generator collected the current values of a tenant's series",
-    ),
-    (
-        "tempo_metrics_generator_registry_series_added",
-        "Series created by the metrics generator",
-    ),
-    (
-        "tempo_metrics_generator_registry_series_removed",
-        "Series removed by the metrics generator",
-    ),
-    (
-        "tempo_metrics_generator_spans_received",
-        "Spans read for tenants that have the metrics generator enabled",
-    ),
-    (
-        "takt_generator_repeated_requests",
-        "Duplicate requests that the metrics generator skipped",
-    ),
-    (
-        "tempo_metrics_generator_registry_series_limited",
-        "Series updates redirected to the `metric_overflow` series because a limit was reached",
-    ),
-    (
-        "tempo_metrics_generator_registry_label_values_limited",
-        "Series updates in which a label exceeded its limit of distinct values",
-    ),
-    (
-        "tempo_metrics_generator_registry_spans_sanitized",
-        "Spans whose name was sanitized because it contains variable parts, such as ids",
-    ),
-    (
-        "tempo_metrics_generator_metrics_generation_skipped_processor_pushes",
-        "Requests whose sender asked to skip metrics generation",
-    ),
-    (
-        "tempo_metrics_generator_active_processors_update_failed",
-        "Number of times a tenant's overrides were invalid, which stops metrics generation for that tenant",
-    ),
-];
-
-/// Likewise, those that Tempo has without `_total`.
-const BARE: [(&str, &str); 3] = [
-    (
-        "tempo_metrics_generator_processor_service_graphs_edges",
-        "Calls between services (edges) counted for the service graph",
-    ),
-    (
-        "tempo_metrics_generator_processor_service_graphs_expired_edges",
-        "Service graph edges that expired before the matching client or server span arrived",
-    ),
-    (
-        "tempo_metrics_generator_processor_service_graphs_dropped_spans",
-        "Spans left out of the service graph because there was no memory to keep them while waiting for the matching client or server span",
-    ),
-];
-
-/// Only a gauge can have such a name.
+/// A counter that Tempo names without `_total`. Only a gauge can have such a name.
 type BareCounter = Gauge<u64, AtomicU64>;
 
 takt_kit::metrics! {
     #[derive(Debug, Clone, Default)]
     pub struct Metrics {
-        of_tenants: [Family<Tenant, Counter>; OF_TENANTS.len()],
-        bare: [Family<Tenant, BareCounter>; BARE.len()],
+        #[metric("tempo_metrics_generator_bytes_received", "Bytes read for tenants that have the metrics generator enabled")]
+        received_bytes: Family<Tenant, Counter>,
+        #[metric(
+            "tempo_metrics_generator_registry_collections",
+            "Number of times the metrics generator collected the current values of a tenant's series"
+        )]
+        collections: Family<Tenant, Counter>,
+        #[metric("tempo_metrics_generator_registry_series_added", "Series created by the metrics generator")]
+        series_added: Family<Tenant, Counter>,
+        #[metric("tempo_metrics_generator_registry_series_removed", "Series removed by the metrics generator")]
+        series_removed: Family<Tenant, Counter>,
+        #[metric("tempo_metrics_generator_spans_received", "Spans read for tenants that have the metrics generator enabled")]
+        spans: Family<Tenant, Counter>,
+        #[metric("takt_generator_repeated_requests", "Duplicate requests that the metrics generator skipped")]
+        repeated_requests: Family<Tenant, Counter>,
+        #[metric(
+            "tempo_metrics_generator_registry_series_limited",
+            "Series updates redirected to the `metric_overflow` series because a limit was reached"
+        )]
+        series_limited: Family<Tenant, Counter>,
+        #[metric("tempo_metrics_generator_registry_label_values_limited", "Series updates in which a label exceeded its limit of distinct values")]
+        values_limited: Family<Tenant, Counter>,
+        #[metric(
+            "tempo_metrics_generator_registry_spans_sanitized",
+            "Spans whose name was sanitized because it contains variable parts, such as ids"
+        )]
+        sanitized: Family<Tenant, Counter>,
+        #[metric("tempo_metrics_generator_metrics_generation_skipped_processor_pushes", "Requests whose sender asked to skip metrics generation")]
+        skipped_requests: Family<Tenant, Counter>,
+        #[metric(
+            "tempo_metrics_generator_active_processors_update_failed",
+            "Number of times a tenant's overrides were invalid, which stops metrics generation for that tenant"
+        )]
+        failed_updates: Family<Tenant, Counter>,
+        #[metric("tempo_metrics_generator_processor_service_graphs_edges", "Calls between services (edges) counted for the service graph")]
+        edges: Family<Tenant, BareCounter>,
+        #[metric(
+            "tempo_metrics_generator_processor_service_graphs_expired_edges",
+            "Service graph edges that expired before the matching client or server span arrived"
+        )]
+        expired_halves: Family<Tenant, BareCounter>,
+        #[metric(
+            "tempo_metrics_generator_processor_service_graphs_dropped_spans",
+            "Spans left out of the service graph because there was no memory to keep them while waiting for the matching client or server span"
+        )]
+        dropped_halves: Family<Tenant, BareCounter>,
         #[metric("tempo_metrics_generator_spans_discarded", "Spans that the metrics generator discarded without counting them")]
         discarded: Family<Discarded, Counter>,
         #[metric("tempo_metrics_generator_registry_active_series", "Active series generated from spans")]
@@ -162,12 +142,6 @@ impl Metrics {
     #[must_use]
     pub fn register(registry: &mut Registry) -> Self {
         let metrics = Self::default();
-        for ((name, help), family) in OF_TENANTS.into_iter().zip(&metrics.of_tenants) {
-            registry.register(name, help, family.clone());
-        }
-        for ((name, help), family) in BARE.into_iter().zip(&metrics.bare) {
-            registry.register(name, help, family.clone());
-        }
         metrics.register_fields(registry);
         metrics
     }
@@ -176,26 +150,6 @@ impl Metrics {
         let label = Tenant {
             tenant: self.names.get(tenant, str::to_owned),
         };
-        let [
-            bytes,
-            collections,
-            series_added,
-            series_removed,
-            spans,
-            repeated_requests,
-            series_limited,
-            values_limited,
-            sanitized,
-            skipped_requests,
-            failed_updates,
-        ] = self
-            .of_tenants
-            .each_ref()
-            .map(|it| it.get_or_create_owned(&label));
-        let [edges, expired_halves, dropped_halves] = self
-            .bare
-            .each_ref()
-            .map(|it| it.get_or_create_owned(&label));
         let discarded = |reason| {
             self.discarded.get_or_create_owned(&Discarded {
                 tenant: label.tenant.clone(),
@@ -203,20 +157,20 @@ impl Metrics {
             })
         };
         Counters {
-            bytes,
-            collections,
-            series_added,
-            series_removed,
-            spans,
-            repeated_requests,
-            series_limited,
-            values_limited,
-            sanitized,
-            skipped_requests,
-            failed_updates,
-            edges,
-            expired_halves,
-            dropped_halves,
+            bytes: self.received_bytes.get_or_create_owned(&label),
+            collections: self.collections.get_or_create_owned(&label),
+            series_added: self.series_added.get_or_create_owned(&label),
+            series_removed: self.series_removed.get_or_create_owned(&label),
+            spans: self.spans.get_or_create_owned(&label),
+            repeated_requests: self.repeated_requests.get_or_create_owned(&label),
+            series_limited: self.series_limited.get_or_create_owned(&label),
+            values_limited: self.values_limited.get_or_create_owned(&label),
+            sanitized: self.sanitized.get_or_create_owned(&label),
+            skipped_requests: self.skipped_requests.get_or_create_owned(&label),
+            failed_updates: self.failed_updates.get_or_create_owned(&label),
+            edges: self.edges.get_or_create_owned(&label),
+            expired_halves: self.expired_halves.get_or_create_owned(&label),
+            dropped_halves: self.dropped_halves.get_or_create_owned(&label),
             untimely_spans: discarded("outside_metrics_ingestion_slack"),
             unjudged_spans: discarded("filter_too_slow"),
             filtered_spans: discarded("span_metrics_filtered"),

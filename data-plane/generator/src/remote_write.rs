@@ -27,6 +27,7 @@ use takt_model::TenantId;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 pub use self::encode::WriteRequest;
+pub use self::send::client_builder;
 use self::send::{Failure, Sender};
 use crate::{Metrics, metrics};
 

@@ -9,18 +9,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{AUTHORIZATION, RETRY_AFTER};
+use http::header::AUTHORIZATION;
 use http::{HeaderMap, StatusCode};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use reqwest::{Client, Url};
+use takt_generator::remote_write::client_builder;
 use takt_kit::{Backoff, Tasks};
 use takt_model::TenantId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Instant, timeout_at};
 
 use crate::metrics::{Queue as QueueLabel, QueueMetrics};
-use crate::settings::Endpoint;
+use crate::settings::{Endpoint, Settings};
 
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
 /// Most things in one request.
@@ -58,14 +59,6 @@ pub(crate) struct Parcel<T> {
     _room: OwnedSemaphorePermit,
 }
 
-/// How patient a courier is.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Patience {
-    pub(crate) request_timeout: Duration,
-    pub(crate) retry_for: Duration,
-    pub(crate) queue_capacity: usize,
-}
-
 impl<T: Send + Sync + fmt::Debug + 'static> Queue<T> {
     /// Opens a queue whose courier runs in `tasks`. When they stop, it tries once more to deliver what waits.
     ///
@@ -74,26 +67,22 @@ impl<T: Send + Sync + fmt::Debug + 'static> Queue<T> {
     pub(crate) fn open(
         mut route: Route<T>,
         endpoint: &Endpoint,
-        patience: Patience,
+        settings: &Settings,
         metrics: &QueueMetrics,
         tasks: &Tasks,
     ) -> Result<Self, reqwest::Error> {
         if let Some(authorization) = &endpoint.authorization {
             route.headers.insert(AUTHORIZATION, authorization.clone());
         }
-        let client = Client::builder()
-            .timeout(patience.request_timeout)
-            .user_agent(concat!("takt/", env!("CARGO_PKG_VERSION")))
-            .redirect(reqwest::redirect::Policy::none())
-            .build()?;
-        let (queue, parcels) = Self::pair(&route.name, patience.queue_capacity, metrics);
+        let client = client_builder(settings.request_timeout).build()?;
+        let (queue, parcels) = Self::pair(&route.name, settings.queue_capacity, metrics);
         let label = QueueLabel {
             queue: route.name.clone(),
         };
         let courier = Courier {
             route,
             client,
-            retry_for: patience.retry_for,
+            retry_for: settings.retry_for,
             waiting: queue.waiting.clone(),
             delivered: metrics.delivered.get_or_create_owned(&label),
             lost: queue.lost.clone(),
@@ -245,13 +234,12 @@ impl<T: Send + Sync + 'static> Courier<T> {
         if status.is_success() {
             return Ok(());
         }
-        let seconds = answer.headers().get(RETRY_AFTER);
-        let seconds = seconds.and_then(|value| value.to_str().ok()?.parse().ok());
+        let retry_after = takt_kit::retry_after(answer.headers());
         let body = answer.text().await.unwrap_or_default();
         Err(Refusal::Status {
             status,
             body: body.chars().take(200).collect(),
-            retry_after: seconds.map(Duration::from_secs),
+            retry_after,
         })
     }
 }

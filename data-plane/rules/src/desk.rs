@@ -7,7 +7,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::alert::{Notice, Pace};
 use crate::board::Key;
-use crate::deliver::{Full, Patience, Queue, alertmanager, remote_write};
+use crate::deliver::{Full, Queue, alertmanager, remote_write};
 use crate::evaluator::{Evaluator, Sample};
 use crate::group::{Failure, Group, Health, Output, Standing, Tick};
 use crate::record::Point;
@@ -34,19 +34,14 @@ impl<E: Evaluator> Desk<E> {
         parts: Parts<E>,
         tasks: &Tasks,
     ) -> Result<Self, reqwest::Error> {
-        let patience = Patience {
-            request_timeout: settings.request_timeout,
-            retry_for: settings.retry_for,
-            queue_capacity: settings.queue_capacity,
-        };
         let metrics = &parts.metrics.queues;
         let notices = settings.alertmanagers.iter().map(|(name, endpoint)| {
             let route = alertmanager::route(name, &endpoint.url, settings.external_url.clone());
-            Queue::open(route, endpoint, patience, metrics, tasks)
+            Queue::open(route, endpoint, &settings, metrics, tasks)
         });
         let points = settings.remote_write.as_ref().map(|endpoint| {
             let route = remote_write::route(&endpoint.url);
-            Queue::open(route, endpoint, patience, metrics, tasks)
+            Queue::open(route, endpoint, &settings, metrics, tasks)
         });
         Ok(Self {
             notices: notices.collect::<Result<_, _>>()?,

@@ -11,16 +11,15 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Json, Router};
-use serde::Serialize;
 use serde_json::{Value, json};
 use takt_follower::ViewHandle;
-use takt_model::rules::{AlertRule, Purpose, RecordRule, Rule};
+use takt_model::rules::{AlertRule, Purpose, Rule, Template};
 use takt_model::{TenantId, UnixNano};
 use tokio::time::{Instant, sleep};
 
 use crate::alert::{Alert, Alerts, Phase};
 use crate::board::{Availability, Board, Shown};
-use crate::group::{Health, Standing, State};
+use crate::group::{Standing, State};
 use crate::labels::Labels;
 use crate::moment::rfc3339;
 
@@ -99,7 +98,7 @@ async fn alerts(Shared(pages): Shared<Pages>, headers: HeaderMap) -> Response {
     };
     let rules = groups.iter().flat_map(|shown| shown.group.rules());
     let alerts = rules.filter_map(|(_, standing)| match &standing.state {
-        State::Alerts(alerts) => Some(shown_alerts(alerts)),
+        State::Alerts(alerts) => Some(alerts.active().map(alert_page)),
         State::Recorded(_) => None,
     });
     let alerts: Vec<_> = alerts.flatten().collect();
@@ -160,7 +159,7 @@ impl<'a> Choice<'a> {
     }
 
     /// A group with those of its rules that are asked for; nothing if there are none.
-    fn group(&self, shown: &Shown) -> Option<GroupPage> {
+    fn group(&self, shown: &Shown) -> Option<Value> {
         let spec = shown.group.spec();
         let among = |names: &[&str], name: &str| names.is_empty() || names.contains(&name);
         if !among(&self.group_names, &spec.name) {
@@ -177,48 +176,46 @@ impl<'a> Choice<'a> {
         }
         let healths = || shown.group.rules().map(|(_, standing)| &standing.health);
         let took: Duration = healths().map(|health| health.took).sum();
-        Some(GroupPage {
-            name: spec.name.clone(),
-            file: "overrides",
-            interval: shown.interval.as_secs_f64(),
-            limit: spec.series_max(),
-            rules,
-            evaluation_time: took.as_secs_f64(),
-            last_evaluation: moment(healths().filter_map(|health| health.evaluated_at).max()),
-        })
+        Some(json!({
+            "name": spec.name,
+            // Prometheus' groups are in files; these are not.
+            "file": "overrides",
+            "interval": shown.interval.as_secs_f64(),
+            "limit": spec.series_max(),
+            "rules": rules,
+            "evaluationTime": took.as_secs_f64(),
+            "lastEvaluation": moment(healths().filter_map(|health| health.evaluated_at).max()),
+        }))
     }
 
-    fn rule(&self, rule: &Rule, standing: &Standing) -> Option<RulePage> {
-        let (kind, state) = match (&rule.purpose, &standing.state) {
+    fn rule(&self, rule: &Rule, standing: &Standing) -> Option<Value> {
+        let mut page = match (&rule.purpose, &standing.state) {
             (Purpose::Alert(alert), State::Alerts(alerts)) if self.alerting => {
-                ("alerting", self.alerting(alert, alerts))
+                self.alerting(alert, alerts)
             }
-            (Purpose::Record(record), _) if self.recording => ("recording", recording(record)),
+            (Purpose::Record(record), _) if self.recording => {
+                json!({ "type": "recording", "labels": record.labels })
+            }
             (Purpose::Alert(_) | Purpose::Record(_), _) => return None,
         };
-        let Health {
-            evaluated_at,
-            took,
-            error,
-        } = &standing.health;
-        let health = match (evaluated_at, error) {
-            (None, _) => "unknown",
-            (Some(_), None) => "ok",
-            (Some(_), Some(_)) => "err",
+        let health = &standing.health;
+        page["name"] = json!(rule.name());
+        page["query"] = json!(rule.expr);
+        page["health"] = match (health.evaluated_at, &health.error) {
+            (None, _) => json!("unknown"),
+            (Some(_), None) => json!("ok"),
+            (Some(_), Some(_)) => json!("err"),
         };
-        Some(RulePage {
-            name: rule.name().to_owned(),
-            query: rule.expr.clone(),
-            kind,
-            health,
-            last_error: error.clone(),
-            evaluation_time: took.as_secs_f64(),
-            last_evaluation: moment(*evaluated_at),
-            state,
-        })
+        page["evaluationTime"] = json!(health.took.as_secs_f64());
+        page["lastEvaluation"] = json!(moment(health.evaluated_at));
+        if let Some(error) = &health.error {
+            page["lastError"] = json!(error);
+        }
+        Some(page)
     }
 
-    fn alerting(&self, rule: &AlertRule, alerts: &Alerts) -> StatePage {
+    /// Returns the fields that only an alerting rule has.
+    fn alerting(&self, rule: &AlertRule, alerts: &Alerts) -> Value {
         let state = if alerts.is_firing() {
             "firing"
         } else if alerts.active().next().is_some() {
@@ -226,112 +223,42 @@ impl<'a> Choice<'a> {
         } else {
             "inactive"
         };
-        let texts = |templates: &BTreeMap<String, takt_model::rules::Template>| {
+        let texts = |templates: &BTreeMap<String, Template>| -> Value {
             let texts = templates.iter();
             texts
                 .map(|(name, template)| (name.clone(), template.to_string()))
                 .collect()
         };
-        StatePage::Alerting {
-            state,
-            duration: rule.hold.as_secs_f64(),
-            keep_firing_for: rule.keep_firing.as_secs_f64(),
-            labels: texts(&rule.labels),
-            annotations: texts(&rule.annotations),
-            alerts: if self.with_alerts {
-                shown_alerts(alerts).collect()
-            } else {
-                Vec::new()
-            },
-        }
+        let listed = alerts.active().filter(|_| self.with_alerts);
+        json!({
+            "type": "alerting",
+            "state": state,
+            "duration": rule.hold.as_secs_f64(),
+            "keepFiringFor": rule.keep_firing.as_secs_f64(),
+            "labels": texts(&rule.labels),
+            "annotations": texts(&rule.annotations),
+            "alerts": listed.map(alert_page).collect::<Value>(),
+        })
     }
 }
 
-fn recording(rule: &RecordRule) -> StatePage {
-    StatePage::Recording {
-        labels: rule.labels.clone(),
+fn alert_page((labels, alert): (&Labels, &Alert)) -> Value {
+    let (state, missing_since) = match alert.phase {
+        Phase::Pending => ("pending", None),
+        Phase::Firing { missing_since, .. } => ("firing", missing_since),
+        Phase::Resolved { .. } => ("inactive", None),
+    };
+    let mut page = json!({
+        "labels": labels,
+        "annotations": alert.annotations,
+        "state": state,
+        "activeAt": rfc3339(alert.active_at),
+        "value": format!("{:e}", alert.value),
+    });
+    if let Some(since) = missing_since {
+        page["keepFiringSince"] = json!(rfc3339(since));
     }
-}
-
-fn shown_alerts(alerts: &Alerts) -> impl Iterator<Item = AlertPage> + use<'_> {
-    alerts
-        .active()
-        .map(|(labels, alert)| AlertPage::new(labels, alert))
-}
-
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct GroupPage {
-    name: String,
-    /// Prometheus' groups are in files; these are not.
-    file: &'static str,
-    interval: f64,
-    limit: usize,
-    rules: Vec<RulePage>,
-    evaluation_time: f64,
-    last_evaluation: String,
-}
-
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct RulePage {
-    name: String,
-    query: String,
-    #[serde(rename = "type")]
-    kind: &'static str,
-    health: &'static str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    last_error: Option<String>,
-    evaluation_time: f64,
-    last_evaluation: String,
-    #[serde(flatten)]
-    state: StatePage,
-}
-
-#[derive(Debug, Serialize)]
-#[serde(untagged, rename_all_fields = "camelCase")]
-enum StatePage {
-    Alerting {
-        state: &'static str,
-        duration: f64,
-        keep_firing_for: f64,
-        labels: BTreeMap<String, String>,
-        annotations: BTreeMap<String, String>,
-        alerts: Vec<AlertPage>,
-    },
-    Recording {
-        labels: BTreeMap<String, String>,
-    },
-}
-
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct AlertPage {
-    labels: Labels,
-    annotations: BTreeMap<String, String>,
-    state: &'static str,
-    active_at: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    keep_firing_since: Option<String>,
-    value: String,
-}
-
-impl AlertPage {
-    fn new(labels: &Labels, alert: &Alert) -> Self {
-        let (state, missing_since) = match alert.phase {
-            Phase::Pending => ("pending", None),
-            Phase::Firing { missing_since, .. } => ("firing", missing_since),
-            Phase::Resolved { .. } => ("inactive", None),
-        };
-        Self {
-            labels: labels.clone(),
-            annotations: alert.annotations.clone(),
-            state,
-            active_at: rfc3339(alert.active_at),
-            keep_firing_since: missing_since.map(rfc3339),
-            value: format!("{:e}", alert.value),
-        }
-    }
+    page
 }
 
 /// Go's zero time stands for never.

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::header::{AUTHORIZATION, RETRY_AFTER};
+use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use prost::Message as _;
-use reqwest::{Client, Response};
+use reqwest::{Client, ClientBuilder, Response};
 use takt_follower::ViewHandle;
 use takt_journal::{Log, Offset};
 use takt_model::TenantId;
@@ -41,16 +41,21 @@ pub(super) enum Failure {
     ForGood(String),
 }
 
+/// Configures the HTTP client of all remote writes. It follows no redirects, and `timeout` applies to each request.
+pub fn client_builder(timeout: Duration) -> ClientBuilder {
+    Client::builder()
+        .timeout(timeout)
+        .user_agent(concat!("takt/", env!("CARGO_PKG_VERSION")))
+        .redirect(reqwest::redirect::Policy::none())
+}
+
 impl Sender {
     pub(super) fn new(
         endpoint: Endpoint,
         log: Arc<dyn Log>,
         view: ViewHandle,
     ) -> reqwest::Result<Self> {
-        let client = Client::builder()
-            .timeout(endpoint.timeout)
-            .user_agent(concat!("takt/", env!("CARGO_PKG_VERSION")))
-            .redirect(reqwest::redirect::Policy::none())
+        let client = client_builder(endpoint.timeout)
             .tls_certs_merge(endpoint.authorities.clone())
             .build()?;
         Ok(Self {
@@ -134,10 +139,7 @@ impl Sender {
                 false => Ok(()),
             };
         }
-        let seconds = answer
-            .headers()
-            .get(RETRY_AFTER)
-            .and_then(|it| it.to_str().ok()?.parse().ok());
+        let wait = takt_kit::retry_after(answer.headers());
         let begin = answer.chunk().await.ok().flatten().unwrap_or_default();
         let why = format!(
             "{status}: {}",
@@ -152,7 +154,7 @@ impl Sender {
         ];
         Err(match of_request.contains(&status) {
             true => Failure::ForGood(why),
-            false => Failure::ForNow(why, Duration::from_secs(seconds.unwrap_or_default())),
+            false => Failure::ForNow(why, wait.unwrap_or_default()),
         })
     }
 }

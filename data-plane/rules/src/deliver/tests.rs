@@ -4,6 +4,7 @@ use axum::Router;
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse as _, Response};
 use http::HeaderValue;
+use http::header::RETRY_AFTER;
 use http_body_util::BodyExt as _;
 use parking_lot::Mutex;
 use takt_model::UnixNano;
@@ -73,13 +74,14 @@ impl World {
             authorization: Some(HeaderValue::from_static("Bearer t")),
             url: url.clone(),
         };
-        let patience = Patience {
+        let settings = Settings {
             request_timeout: Duration::from_secs(5),
             retry_for,
             queue_capacity: 3,
+            ..Settings::default()
         };
         let route = remote_write::route(&url);
-        let queue = Queue::open(route, &endpoint, patience, &metrics, &tasks).unwrap();
+        let queue = Queue::open(route, &endpoint, &settings, &metrics, &tasks).unwrap();
         Self {
             server,
             serving,
@@ -162,13 +164,21 @@ async fn notices_arrive_as_alerts() {
         url: url.clone(),
         authorization: None,
     };
-    let patience = Patience {
+    let settings = Settings {
         request_timeout: PATIENT,
         retry_for: PATIENT,
         queue_capacity: 10,
+        ..Settings::default()
     };
     let route = alertmanager::route("alertmanager", &url, url.clone());
-    let queue = Queue::open(route, &endpoint, patience, &QueueMetrics::default(), &tasks).unwrap();
+    let queue = Queue::open(
+        route,
+        &endpoint,
+        &settings,
+        &QueueMetrics::default(),
+        &tasks,
+    )
+    .unwrap();
     let notice = Notice {
         labels: Labels::default().with("alertname", "A"),
         annotations: std::collections::BTreeMap::new(),

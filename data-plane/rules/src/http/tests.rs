@@ -7,7 +7,7 @@ use tower::ServiceExt as _;
 
 use super::*;
 use crate::evaluator::Sample;
-use crate::group::{Group, Tick};
+use crate::group::{Group, Health, Tick};
 
 const RULES: &str = r#"[
     {"name":"first","interval":"30s","rules":[
