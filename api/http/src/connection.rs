@@ -15,9 +15,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tower::Service;
 
-use crate::idle::IdleGuard;
+use crate::idle::ClientStream;
 use crate::linger::SharedReader;
-use crate::long_url::Helpful;
 use crate::{Peer, Settings, certificate_names};
 
 const MAX_STREAMS: u32 = 256;
@@ -121,10 +120,10 @@ async fn speak<S, B>(
     S::Future: Send,
     B: Body<Error: Into<Box<dyn Error + Send + Sync>>, Data: Send> + Send + 'static,
 {
-    let stream = IdleGuard::new(stream, settings.read_timeout, settings.idle_timeout);
+    let stream = ClientStream::new(stream, settings.read_timeout, settings.idle_timeout);
     let builder = protocol(settings, &tasks);
     let service = TowerToHyperService::new(service);
-    let connection = builder.serve_connection(TokioIo::new(Helpful(stream)), service);
+    let connection = builder.serve_connection(TokioIo::new(stream), service);
     let mut connection = std::pin::pin!(connection);
     let over = async {
         tokio::select! {

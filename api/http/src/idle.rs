@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, ReadBuf};
 use tokio::time::{Instant, Sleep};
 
 /// Whoever has sent so much speaks HTTP: it is the length of the HTTP/2 preface, and less than any HTTP/1 request has.
@@ -14,10 +14,10 @@ const BEGUN: usize = 24;
 /// A stream that fails a read once nothing has arrived for too long.
 ///
 /// It covers what hyper's own timeouts do not: the time before the first byte, and an HTTP/2
-/// preface that never ends.
+/// preface that never ends. Its writing side is in [`crate::long_url`].
 #[derive(Debug)]
-pub(crate) struct IdleGuard<S> {
-    stream: S,
+pub(crate) struct ClientStream<S> {
+    pub(crate) stream: S,
     patience: Duration,
     /// The connection may be silent once it has begun.
     may_wait: bool,
@@ -27,7 +27,7 @@ pub(crate) struct IdleGuard<S> {
     alarm: Pin<Box<Sleep>>,
 }
 
-impl<S> IdleGuard<S> {
+impl<S> ClientStream<S> {
     /// `idle` is how long a connection may be silent, `first` how long before it has begun where `idle` is no bound.
     pub(crate) fn new(stream: S, first: Duration, idle: Option<Duration>) -> Self {
         let patience = idle.unwrap_or(first);
@@ -57,7 +57,7 @@ impl<S> IdleGuard<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for IdleGuard<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for ClientStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -70,35 +70,5 @@ impl<S: AsyncRead + Unpin> AsyncRead for IdleGuard<S> {
             return Poll::Ready(read);
         }
         self.poll_alarm(context).map(Err)
-    }
-}
-
-impl<S: AsyncWrite + Unpin> AsyncWrite for IdleGuard<S> {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(context, bytes)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        slices: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(context, slices)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(context)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(context)
     }
 }

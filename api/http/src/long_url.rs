@@ -5,7 +5,9 @@ use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::AsyncWrite;
+
+use crate::idle::ClientStream;
 
 /// Its end is that of the connection.
 const HELPFUL: &[u8] = b"HTTP/1.1 414 URI Too Long\r\nconnection: close\r\ncontent-type: text/plain; charset=utf-8\r\n\r\n\
@@ -16,18 +18,16 @@ fn is_silent(bytes: &[u8]) -> bool {
     bytes.starts_with(b"HTTP/1.1 414 ") && bytes.ends_with(b"\r\n\r\n")
 }
 
-/// A connection on which the silent answer is replaced.
-pub(crate) struct Helpful<S>(pub(crate) S);
-
-impl<S: AsyncWrite + Unpin> Helpful<S> {
+impl<S: AsyncWrite + Unpin> ClientStream<S> {
     /// It is the last answer of a connection, and short: what does not fit at once is not worth a state.
     fn poll_help(&mut self, cx: &mut Context<'_>, silent: &[u8]) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.0).poll_write(cx, HELPFUL);
+        let written = Pin::new(&mut self.stream).poll_write(cx, HELPFUL);
         written.map_ok(|_| silent.len())
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Helpful<S> {
+/// Replaces the empty 414 response, and passes everything else on.
+impl<S: AsyncWrite + Unpin> AsyncWrite for ClientStream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -36,7 +36,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Helpful<S> {
         if is_silent(bytes) {
             return self.poll_help(cx, bytes);
         }
-        Pin::new(&mut self.0).poll_write(cx, bytes)
+        Pin::new(&mut self.stream).poll_write(cx, bytes)
     }
 
     fn poll_write_vectored(
@@ -46,29 +46,19 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Helpful<S> {
     ) -> Poll<io::Result<usize>> {
         match pieces.first() {
             Some(first) if is_silent(first) => self.poll_help(cx, first),
-            _ => Pin::new(&mut self.0).poll_write_vectored(cx, pieces),
+            _ => Pin::new(&mut self.stream).poll_write_vectored(cx, pieces),
         }
     }
 
     fn is_write_vectored(&self) -> bool {
-        self.0.is_write_vectored()
+        self.stream.is_write_vectored()
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_flush(cx)
+        Pin::new(&mut self.stream).poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_shutdown(cx)
-    }
-}
-
-impl<S: AsyncRead + Unpin> AsyncRead for Helpful<S> {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_read(cx, buffer)
+        Pin::new(&mut self.stream).poll_shutdown(cx)
     }
 }

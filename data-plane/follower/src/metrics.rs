@@ -14,7 +14,7 @@ use takt_model::UnixNano;
 use crate::Status;
 
 takt_kit::metrics! {
-    #[derive(Debug, Clone)]
+    #[derive(Debug, Clone, Default)]
     pub(crate) struct Metrics {
         #[metric("takt_control_view_revision", "Revision of the control plane state that this process is using")]
         revision: Gauge,
@@ -32,25 +32,20 @@ takt_kit::metrics! {
             "Times that the local copy of the control plane's state was damaged and had to be fetched again"
         )]
         pub(crate) damaged: Counter,
-        age: Age,
+        /// Shared with [`Age`].
+        confirmed_at: Arc<AtomicU64>,
     }
 }
 
 impl Metrics {
     pub(crate) fn register(registry: &mut Registry, clock: Arc<dyn Clock>) -> Self {
-        let metrics = Self {
-            revision: Gauge::default(),
-            confirmed: Gauge::default(),
-            connected: Gauge::default(),
-            reconnects: Counter::default(),
-            damaged: Counter::default(),
-            age: Age {
-                confirmed_at: Arc::default(),
-                clock,
-            },
-        };
+        let metrics = Self::default();
+        let confirmed_at = Arc::clone(&metrics.confirmed_at);
         metrics.register_fields(registry);
-        registry.register_collector(Box::new(metrics.age.clone()));
+        registry.register_collector(Box::new(Age {
+            confirmed_at,
+            clock,
+        }));
         metrics
     }
 
@@ -60,14 +55,12 @@ impl Metrics {
         self.revision.set(shown(status.revision.0));
         self.confirmed.set(shown(confirmed_at.as_secs()));
         self.connected.set(i64::from(status.connected));
-        self.age
-            .confirmed_at
-            .store(confirmed_at.0, Ordering::Relaxed);
+        self.confirmed_at.store(confirmed_at.0, Ordering::Relaxed);
     }
 }
 
 /// Counted when it is asked for; not shown while there was never a view.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 struct Age {
     confirmed_at: Arc<AtomicU64>,
     clock: Arc<dyn Clock>,

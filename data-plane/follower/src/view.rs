@@ -43,7 +43,7 @@ pub enum UnknownTenants {
 }
 
 /// Everything the data plane knows of the control plane's decisions at one revision.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct View {
     pub revision: Revision,
     /// When the newest event in this view was decided.
@@ -65,26 +65,6 @@ pub struct View {
     pub unknown: UnknownTenants,
     /// Block format of the tenants that have not been created.
     pub default_block_format: BlockFormat,
-}
-
-impl Default for View {
-    fn default() -> Self {
-        Self {
-            revision: Revision(0),
-            decided_at: UnixNano(0),
-            defaults: Arc::new(Limits::default()),
-            tenants: Map::new(),
-            access: Access::default(),
-            sampling: Sampling::default(),
-            distributors: 0,
-            members: Arc::default(),
-            nodes: Arc::default(),
-            partitions: Arc::default(),
-            rows: Rows::default(),
-            unknown: UnknownTenants::Accept,
-            default_block_format: BlockFormat::Native,
-        }
-    }
 }
 
 impl View {

@@ -83,7 +83,7 @@ impl Metrics {
 }
 
 /// What is saved.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Counts {
     /// Who measures, as the ledger knows it; a file that is lost begins another.
     source: Uuid,
@@ -141,11 +141,7 @@ impl Meter {
             source: takt_kit::ids::random(),
             log: log.0,
             counted_to: end.0,
-            arrivals: None,
-            copies: BTreeMap::new(),
-            epoch: 0,
-            reported: Usage::default(),
-            next: Usage::default(),
+            ..Counts::default()
         });
         if counts.log != log.0 {
             (counts.log, counts.counted_to) = (log.0, end.0);
@@ -171,10 +167,7 @@ impl Meter {
             log: spans.log.id().0,
             counted_to: to(spans).0,
             arrivals: Some((arrivals.log.id().0, to(arrivals).0)),
-            copies: BTreeMap::new(),
-            epoch: 0,
-            reported: Usage::default(),
-            next: Usage::default(),
+            ..Counts::default()
         };
         let counts = match spans.cuts.usage().map(serde_json::from_str) {
             None => from_the_start(&|_| Offset(0)),

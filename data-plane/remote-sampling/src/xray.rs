@@ -45,15 +45,7 @@ pub(crate) async fn rules(State(sampling): State<RemoteSampling>, headers: Heade
                 path: "*".to_owned(),
                 quota: strategy.rest,
             };
-            for (
-                name,
-                Route {
-                    method,
-                    path,
-                    quota,
-                    ..
-                },
-            ) in routes.chain([(name.clone(), rest)])
+            for (name, route) in routes.chain([(name.clone(), rest)])
             {
                 let priority = if name == DEFAULT_RULE {
                     MOST_RULES
@@ -62,8 +54,8 @@ pub(crate) async fn rules(State(sampling): State<RemoteSampling>, headers: Heade
                 };
                 records.push(json!({ "CreatedAt": 0, "ModifiedAt": 0, "SamplingRule": {
                     "RuleName": name, "RuleARN": name, "Version": 1, "Priority": priority,
-                    "ServiceName": service.unwrap_or("*"), "HTTPMethod": method, "URLPath": path,
-                    "FixedRate": quota.share.of_one(), "ReservoirSize": reservoir(quota),
+                    "ServiceName": service.unwrap_or("*"), "HTTPMethod": route.method, "URLPath": route.path,
+                    "FixedRate": route.quota.share.of_one(), "ReservoirSize": reservoir(route.quota),
                     "ServiceType": "*", "Host": "*", "ResourceARN": "*", "Attributes": {},
                 } }));
             }
