@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use takt_policy::carried_out::has_a_say;
+pub(crate) use takt_policy::rule::kind;
 use takt_stored::policy_rule::Rule;
-use takt_stored::{AlwaysSampleRule, PolicyRule, PolicySpec, PolicyStage};
+use takt_stored::{AlwaysSampleRule, PolicyRule, PolicySpec};
 
 use crate::remarks::{Error, Remarks, Result};
 
@@ -67,7 +69,6 @@ pub(crate) fn export<T>(
     remarks: &mut Remarks,
     translate: impl Fn(&PolicySpec, &Rule, &mut Remarks) -> Result<T>,
 ) -> Result<Vec<T>> {
-    let has_a_say = |spec: &PolicySpec| !spec.shadow && spec.stage() != PolicyStage::Head;
     // Without policies every trace is kept.
     let everything = (!specs.iter().any(has_a_say)).then(|| spec("everything".into(), ALWAYS));
     let mut all = Vec::new();
@@ -109,33 +110,4 @@ pub(crate) fn no_counterpart(what: &str) -> Error {
     Error::new(format!(
         "`{what}` has no equivalent in the target format; express it with other policy types, or remove the policy from the file"
     ))
-}
-
-pub(crate) fn kind(rule: &Rule) -> &'static str {
-    match rule {
-        Rule::AlwaysSample(_) => "always_sample",
-        Rule::Probabilistic(_) => "probabilistic",
-        Rule::Latency(_) => "latency",
-        Rule::StatusCode(_) => "status_code",
-        Rule::StringAttribute(_) => "string_attribute",
-        Rule::NumericAttribute(_) => "numeric_attribute",
-        Rule::BooleanAttribute(_) => "boolean_attribute",
-        Rule::TraceState(_) => "trace_state",
-        Rule::TraceFlags(_) => "trace_flags",
-        Rule::SpanCount(_) => "span_count",
-        Rule::RateLimiting(_) => "rate_limiting",
-        Rule::BytesLimiting(_) => "bytes_limiting",
-        Rule::OttlCondition(_) => "ottl_condition",
-        Rule::Traceql(_) => "traceql",
-        Rule::And(_) => "and",
-        Rule::Not(_) => "not",
-        Rule::Drop(_) => "drop",
-        Rule::Composite(_) => "composite",
-        Rule::FirstMatch(_) => "first_match",
-        Rule::Diversity(_) => "diversity",
-        Rule::Volumetric(_) => "volumetric",
-        Rule::Adaptive(_) => "adaptive",
-        Rule::Anomaly(_) => "anomaly",
-        Rule::Extension(_) => "extension",
-    }
 }

@@ -1,10 +1,22 @@
 //! Ids that cannot hold an illegal value.
 
-use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use derive_more::Display;
 use uuid::Uuid;
+
+/// Implements `Debug` as the type's name around its `Display` text, such as `TenantId(shop)`.
+#[macro_export]
+macro_rules! debug_with_name {
+    ($name:ident) => {
+        impl std::fmt::Debug for $name {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                write!(f, "{}({self})", stringify!($name))
+            }
+        }
+    };
+}
 
 /// Why a text is not an id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -34,7 +46,7 @@ pub enum IdError {
 /// A tenant: `[A-Za-z0-9!\-_.*'()]`, 1 to 150 bytes, neither `.` nor `..` (the rules of Tempo).
 ///
 /// Cheap to clone: the text is shared.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
 pub struct TenantId(Arc<str>);
 
 impl TenantId {
@@ -77,17 +89,7 @@ impl TenantId {
     }
 }
 
-impl fmt::Display for TenantId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl fmt::Debug for TenantId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "TenantId({})", self.0)
-    }
-}
+debug_with_name!(TenantId);
 
 impl FromStr for TenantId {
     type Err = IdError;
@@ -97,7 +99,8 @@ impl FromStr for TenantId {
 }
 
 /// 128 bits that name a trace. 64-bit ids are padded with zeros on the left.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Display)]
+#[display("{:032x}", u128::from_be_bytes(self.0))]
 pub struct TraceId(pub [u8; 16]);
 
 impl TraceId {
@@ -153,20 +156,11 @@ impl TraceId {
     }
 }
 
-impl fmt::Display for TraceId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:032x}", u128::from_be_bytes(self.0))
-    }
-}
-
-impl fmt::Debug for TraceId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "TraceId({self})")
-    }
-}
+debug_with_name!(TraceId);
 
 /// 64 bits that name a span within its trace; zero means "none".
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Display)]
+#[display("{:016x}", u64::from_be_bytes(self.0))]
 pub struct SpanId(pub [u8; 8]);
 
 impl SpanId {
@@ -176,20 +170,10 @@ impl SpanId {
     }
 }
 
-impl fmt::Display for SpanId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:016x}", u64::from_be_bytes(self.0))
-    }
-}
-
-impl fmt::Debug for SpanId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "SpanId({self})")
-    }
-}
+debug_with_name!(SpanId);
 
 /// Names a block for ever; a UUID in its canonical lower-case form.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
 pub struct BlockId(pub Uuid);
 
 impl BlockId {
@@ -200,17 +184,7 @@ impl BlockId {
     }
 }
 
-impl fmt::Display for BlockId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.0.hyphenated())
-    }
-}
-
-impl fmt::Debug for BlockId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "BlockId({self})")
-    }
-}
+debug_with_name!(BlockId);
 
 impl FromStr for BlockId {
     type Err = IdError;
@@ -222,14 +196,8 @@ impl FromStr for BlockId {
 }
 
 /// A member of the control plane or the data plane.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
 pub struct NodeId(pub u64);
-
-impl fmt::Display for NodeId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.0)
-    }
-}
 
 impl FromStr for NodeId {
     type Err = IdError;
@@ -241,14 +209,8 @@ impl FromStr for NodeId {
 }
 
 /// How many events of the control log have been applied.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Display)]
 pub struct Revision(pub u64);
-
-impl fmt::Display for Revision {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.0)
-    }
-}
 
 /// A leader's reign in the control plane.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]

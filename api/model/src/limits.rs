@@ -10,10 +10,11 @@ mod recorded;
 mod routing;
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::str::FromStr;
 use std::time::Duration;
 
-use crate::rules::RuleError;
-use crate::{ByteSize, RuleGroups, UnitError, format_duration, parse_duration};
+use crate::{ByteSize, RuleGroups, format_duration, parse_duration};
 
 pub use cost::{CostLabel, CostLabels, CostScope};
 pub use keep::{KeepRule, KeepRules};
@@ -85,10 +86,10 @@ macro_rules! limits {
         /// One line of documentation a limit.
         const FIELDS: &[Field] = &[ $( Field {
             name: $name,
-            unit: $kind::UNIT,
+            unit: $kind.unit,
             per: concat!($($per)?),
             zero_is_unbounded: matches!(Zero::$zero, Zero::Unbounded),
-            choices: $kind::CHOICES,
+            choices: $kind.choices,
             doc: concat!($($doc),+),
         }, )+ ];
 
@@ -100,8 +101,8 @@ macro_rules! limits {
             pub fn set(&mut self, name: &str, value: &str) -> Result<(), LimitError> {
                 match name {
                     $( $name => {
-                        let value = $kind::parse(value).map_err(|reason| LimitError::Value { name: $name, reason })?;
-                        if Zero::$zero == Zero::Refused && $kind::is_zero(&value) {
+                        let value = ($kind.parse)(value).map_err(|reason| LimitError::Value { name: $name, reason })?;
+                        if Zero::$zero == Zero::Refused && value == <$type>::default() {
                             return Err(LimitError::Zero { name: $name });
                         }
                         self.$field = Some(value);
@@ -136,7 +137,7 @@ macro_rules! limits {
             #[must_use]
             pub fn entries(&self) -> Vec<(&'static str, String)> {
                 let mut out = Vec::new();
-                $( if let Some(value) = &self.$field { out.push(($name, $kind::print(value))); } )+
+                $( if let Some(value) = &self.$field { out.push(($name, ($kind.print)(value))); } )+
                 out.extend(self.recorded.iter().map(|(name, value)| (*name, value.clone())));
                 out
             }
@@ -159,7 +160,7 @@ macro_rules! limits {
             /// Every limit as (name, text).
             #[must_use]
             pub fn entries(&self) -> Vec<(&'static str, String)> {
-                let typed = [ $( ($name, $kind::print(&self.$field)), )+ ];
+                let typed = [ $( ($name, ($kind.print)(&self.$field)), )+ ];
                 typed.into_iter().chain(self.generator.entries()).chain([("forwarders", self.forwarders.join(","))]).collect()
             }
         }
@@ -189,7 +190,7 @@ pub fn overrides() -> impl Iterator<Item = Override> {
             per: "",
             zero_is_unbounded: recorded.zero_is_unbounded,
             choices: match recorded.unit {
-                recorded::FLAG => FLAG,
+                recorded::FLAG => FLAG.choices,
                 _ => recorded.choices,
             },
             doc: recorded.doc,
@@ -232,263 +233,151 @@ enum Zero {
     Unbounded,
 }
 
-const FLAG: &[&str] = &["true", "false"];
-
-trait Kind {
-    type Type;
-    const UNIT: &'static str;
+/// How the values of a limit are written as text.
+struct Kind<T> {
+    unit: &'static str,
     /// All values there are; empty where there are more than a few.
-    const CHOICES: &'static [&'static str] = &[];
-    fn parse(text: &str) -> Result<Self::Type, String>;
-    fn print(value: &Self::Type) -> String;
-    fn is_zero(value: &Self::Type) -> bool;
+    choices: &'static [&'static str],
+    parse: fn(&str) -> Result<T, String>,
+    print: fn(&T) -> String,
 }
 
-struct Bytes;
-impl Kind for Bytes {
-    type Type = ByteSize;
-    const UNIT: &'static str = "bytes";
-    fn parse(text: &str) -> Result<ByteSize, String> {
-        text.parse().map_err(|e: UnitError| e.to_string())
-    }
-    fn print(value: &ByteSize) -> String {
-        value.0.to_string()
-    }
-    fn is_zero(value: &ByteSize) -> bool {
-        value.0 == 0
+impl<T: FromStr<Err: Display> + Display> Kind<T> {
+    /// Creates a kind that uses the type's own `FromStr` and `Display`.
+    const fn new(unit: &'static str) -> Self {
+        Self {
+            unit,
+            choices: &[],
+            parse: |text| T::from_str(text).map_err(|error| error.to_string()),
+            print: T::to_string,
+        }
     }
 }
 
-struct Time;
-impl Kind for Time {
-    type Type = Duration;
-    const UNIT: &'static str = "duration";
-    fn parse(text: &str) -> Result<Duration, String> {
-        parse_duration(text).map_err(|e| e.to_string())
-    }
-    fn print(value: &Duration) -> String {
-        format_duration(*value)
-    }
-    fn is_zero(value: &Duration) -> bool {
-        value.is_zero()
-    }
-}
+const KEEPS: Kind<KeepRules> = Kind::new("lines, each with a duration and a query");
+const GROUPS: Kind<RuleGroups> = Kind::new("rule groups as JSON");
+const COSTS: Kind<CostLabels> = Kind::new("an object that maps attributes to labels");
+const SWITCHES: Kind<Routes> = Kind::new("list with commas");
 
-struct Count;
-impl Kind for Count {
-    type Type = u64;
-    const UNIT: &'static str = "count";
-    fn parse(text: &str) -> Result<u64, String> {
-        text.parse()
-            .map_err(|_| format!("`{text}` is not a whole number"))
-    }
-    fn print(value: &u64) -> String {
-        value.to_string()
-    }
-    fn is_zero(value: &u64) -> bool {
-        *value == 0
-    }
-}
+const BYTES: Kind<ByteSize> = Kind {
+    print: |size| size.0.to_string(),
+    ..Kind::new("bytes")
+};
 
-struct Flag;
-impl Kind for Flag {
-    type Type = bool;
-    const UNIT: &'static str = "true or false";
-    const CHOICES: &'static [&'static str] = FLAG;
-    fn parse(text: &str) -> Result<bool, String> {
+const TIME: Kind<Duration> = Kind {
+    unit: "duration",
+    choices: &[],
+    parse: |text| parse_duration(text).map_err(|error| error.to_string()),
+    print: |duration| format_duration(*duration),
+};
+
+const COUNT: Kind<u64> = Kind {
+    parse: |text| u64::from_str(text).map_err(|_| format!("`{text}` is not a whole number")),
+    ..Kind::new("count")
+};
+
+const FLAG: Kind<bool> = Kind {
+    choices: &["true", "false"],
+    parse: |text| {
         text.parse()
             .map_err(|_| format!("`{text}` is neither `true` nor `false`"))
-    }
-    fn print(value: &bool) -> String {
-        value.to_string()
-    }
-    fn is_zero(_: &bool) -> bool {
-        false
-    }
-}
+    },
+    ..Kind::new("true or false")
+};
 
 /// Whether something is shared by all processes, as Tempo says it.
-struct Strategy;
-impl Kind for Strategy {
-    type Type = bool;
-    const UNIT: &'static str = "local or global";
-    const CHOICES: &'static [&'static str] = &["local", "global"];
-    fn parse(text: &str) -> Result<bool, String> {
-        match text {
-            "global" => Ok(true),
-            "local" => Ok(false),
-            _ => Err(format!("`{text}` is neither `local` nor `global`")),
-        }
-    }
-    fn print(value: &bool) -> String {
-        if *value { "global" } else { "local" }.to_owned()
-    }
-    fn is_zero(_: &bool) -> bool {
-        false
-    }
-}
-
-struct Keeps;
-impl Kind for Keeps {
-    type Type = KeepRules;
-    const UNIT: &'static str = "lines, each with a duration and a query";
-    fn parse(text: &str) -> Result<KeepRules, String> {
-        text.parse()
-    }
-    fn print(value: &KeepRules) -> String {
-        value.to_string()
-    }
-    fn is_zero(value: &KeepRules) -> bool {
-        value.is_empty()
-    }
-}
-
-struct Groups;
-impl Kind for Groups {
-    type Type = RuleGroups;
-    const UNIT: &'static str = "rule groups as JSON";
-    fn parse(text: &str) -> Result<RuleGroups, String> {
-        text.parse().map_err(|error: RuleError| error.to_string())
-    }
-    fn print(value: &RuleGroups) -> String {
-        value.to_string()
-    }
-    fn is_zero(_: &RuleGroups) -> bool {
-        false
-    }
-}
-
-struct Costs;
-impl Kind for Costs {
-    type Type = CostLabels;
-    const UNIT: &'static str = "an object that maps attributes to labels";
-    fn parse(text: &str) -> Result<CostLabels, String> {
-        text.parse()
-    }
-    fn print(value: &CostLabels) -> String {
-        value.to_string()
-    }
-    fn is_zero(_: &CostLabels) -> bool {
-        false
-    }
-}
+const STRATEGY: Kind<bool> = Kind {
+    unit: "local or global",
+    choices: &["local", "global"],
+    parse: |text| match text {
+        "global" => Ok(true),
+        "local" => Ok(false),
+        _ => Err(format!("`{text}` is neither `local` nor `global`")),
+    },
+    print: |is_shared| if *is_shared { "global" } else { "local" }.to_owned(),
+};
 
 /// The name of a cell; none is the empty text.
-struct Cell;
-impl Kind for Cell {
-    type Type = String;
-    const UNIT: &'static str = "name of a cell";
-    fn parse(text: &str) -> Result<String, String> {
-        match is_cell_name(text) {
-            true if text == "none" => Ok(String::new()),
-            true => Ok(text.to_owned()),
-            false => Err(format!(
-                "`{text}` is not a valid cell name: use at most {MAX_CELL_BYTES} characters from `a-z 0-9 -`"
-            )),
-        }
-    }
-    fn print(value: &String) -> String {
-        match value.as_str() {
-            "" => "none".to_owned(),
-            name => name.to_owned(),
-        }
-    }
-    fn is_zero(value: &String) -> bool {
-        value.is_empty()
-    }
-}
+const CELL: Kind<String> = Kind {
+    parse: |text| match is_cell_name(text) {
+        true if text == "none" => Ok(String::new()),
+        true => Ok(text.to_owned()),
+        false => Err(format!(
+            "`{text}` is not a valid cell name: use at most {MAX_CELL_BYTES} characters from `a-z 0-9 -`"
+        )),
+    },
+    print: |name| if name.is_empty() { "none" } else { name }.to_owned(),
+    ..Kind::new("name of a cell")
+};
 
-struct Share;
-impl Kind for Share {
-    type Type = f64;
-    const UNIT: &'static str = "fraction from 0 to 1";
-    fn parse(text: &str) -> Result<f64, String> {
+const SHARE: Kind<f64> = Kind {
+    parse: |text| {
         let fraction = text.parse().ok();
         let fraction = fraction.filter(|fraction| (0.0..=1.0).contains(fraction));
         fraction.ok_or_else(|| format!("`{text}` is not a fraction from 0 to 1"))
-    }
-    fn print(value: &f64) -> String {
-        value.to_string()
-    }
-    fn is_zero(value: &f64) -> bool {
-        *value == 0.0
-    }
-}
-
-struct Switches;
-impl Kind for Switches {
-    type Type = Routes;
-    const UNIT: &'static str = "list with commas";
-    fn parse(text: &str) -> Result<Routes, String> {
-        text.parse()
-    }
-    fn print(value: &Routes) -> String {
-        value.to_string()
-    }
-    fn is_zero(_: &Routes) -> bool {
-        false
-    }
-}
+    },
+    ..Kind::new("fraction from 0 to 1")
+};
 
 limits! {
     /// Ingestion rate limit in bytes per second. Requests above it are rejected with a retry hint.
-    ingestion_rate_limit = "ingestion.rate_limit_bytes": Bytes as ByteSize, per "second", default ByteSize(30_000_000), zero Allowed;
+    ingestion_rate_limit = "ingestion.rate_limit_bytes": BYTES as ByteSize, per "second", default ByteSize(30_000_000), zero Allowed;
     /// Bytes that may arrive in a burst above the rate limit. Like the rate limit, it is divided between the processes. It is also the maximum size of a single request.
-    ingestion_burst = "ingestion.burst_size_bytes": Bytes as ByteSize, default ByteSize(30_000_000), zero Allowed;
+    ingestion_burst = "ingestion.burst_size_bytes": BYTES as ByteSize, default ByteSize(30_000_000), zero Allowed;
     /// Whether the rate limit is split equally between all ingesting processes (`global`) or applies to each one (`local`). Tempo's default is `local`.
-    ingestion_rate_is_shared = "ingestion.rate_strategy": Strategy as bool, default true, zero Allowed;
+    ingestion_rate_is_shared = "ingestion.rate_strategy": STRATEGY as bool, default true, zero Allowed;
     /// Ingestion rate limit in spans per second, with a burst of ten times as many. Requests above it are rejected with a retry hint. 0 means unlimited.
-    ingestion_span_rate = "ingestion.rate_limit_spans": Count as u64, per "second", default 0, zero Unbounded;
+    ingestion_span_rate = "ingestion.rate_limit_spans": COUNT as u64, per "second", default 0, zero Unbounded;
     /// Ingestion rate limit per credential in bytes per second, with a burst of ten times as many. Applies in addition to the tenant's rate limit. 0 means unlimited.
-    credential_rate_limit = "ingestion.credential_rate_limit_bytes": Bytes as ByteSize, per "second", default ByteSize(0), zero Unbounded;
+    credential_rate_limit = "ingestion.credential_rate_limit_bytes": BYTES as ByteSize, per "second", default ByteSize(0), zero Unbounded;
     /// Maximum length of an attribute key or string value. Longer ones are truncated at a character boundary, and listed in the attribute `takt.truncated_attributes`. 0 means unlimited.
-    max_attribute_bytes = "ingestion.max_attribute_bytes": Bytes as ByteSize, default ByteSize(256 << 10), zero Unbounded;
+    max_attribute_bytes = "ingestion.max_attribute_bytes": BYTES as ByteSize, default ByteSize(256 << 10), zero Unbounded;
     /// Whether rate-limit errors include `RetryInfo`, which OpenTelemetry exporters need in order to retry.
-    retry_info_enabled = "ingestion.retry_info_enabled": Flag as bool, default true, zero Allowed;
+    retry_info_enabled = "ingestion.retry_info_enabled": FLAG as bool, default true, zero Allowed;
     /// Maximum number of live traces. At the limit, requests are rejected with a retry hint. 0 means unlimited.
-    max_live_traces = "ingestion.max_traces_per_user": Count as u64, default 0, zero Unbounded;
+    max_live_traces = "ingestion.max_traces_per_user": COUNT as u64, default 0, zero Unbounded;
     /// Number of processes in a cluster that store the tenant's recent spans and write its blocks. A low number makes small tenants cheaper. 0 means all.
-    shard_size = "ingestion.tenant_shard_size": Count as u64, default 0, zero Unbounded;
+    shard_size = "ingestion.tenant_shard_size": COUNT as u64, default 0, zero Unbounded;
     /// Maximum size of a trace. Further spans are dropped and counted, and reading a larger trace reports that it exceeds the limit. 0 means unlimited.
-    max_bytes_per_trace = "global.max_bytes_per_trace": Bytes as ByteSize, default ByteSize(5_000_000), zero Unbounded;
+    max_bytes_per_trace = "global.max_bytes_per_trace": BYTES as ByteSize, default ByteSize(5_000_000), zero Unbounded;
     /// Maximum total size of the values in a tag-values response. A truncated response is marked as such.
-    max_bytes_per_tag_values_query = "read.max_bytes_per_tag_values_query": Bytes as ByteSize, default ByteSize(1_000_000), zero Refused;
+    max_bytes_per_tag_values_query = "read.max_bytes_per_tag_values_query": BYTES as ByteSize, default ByteSize(1_000_000), zero Refused;
     /// Maximum bytes of column data that one query may read. A query that would read more fails with an error. 0 means unlimited.
-    max_bytes_per_query = "read.max_bytes_per_query": Bytes as ByteSize, default ByteSize(0), zero Unbounded;
+    max_bytes_per_query = "read.max_bytes_per_query": BYTES as ByteSize, default ByteSize(0), zero Unbounded;
     /// Maximum time range of a search. 0 means unlimited.
-    max_search_duration = "read.max_search_duration": Time as Duration, default Duration::from_secs(168 * 3600), zero Unbounded;
+    max_search_duration = "read.max_search_duration": TIME as Duration, default Duration::from_secs(168 * 3600), zero Unbounded;
     /// Maximum time range of a metrics query. 0 means unlimited.
-    max_metrics_duration = "read.max_metrics_duration": Time as Duration, default Duration::from_secs(24 * 3600), zero Unbounded;
+    max_metrics_duration = "read.max_metrics_duration": TIME as Duration, default Duration::from_secs(24 * 3600), zero Unbounded;
     /// Whether trace IDs in search results keep their leading zeros.
-    left_pad_trace_ids = "read.left_pad_trace_ids": Flag as bool, default false, zero Allowed;
+    left_pad_trace_ids = "read.left_pad_trace_ids": FLAG as bool, default false, zero Allowed;
     /// How long a block is kept, counted from its newest span or from the arrival of its last span, whichever is later. 0 keeps blocks forever.
-    block_retention = "compaction.block_retention": Time as Duration, default Duration::from_secs(336 * 3600), zero Unbounded;
+    block_retention = "compaction.block_retention": TIME as Duration, default Duration::from_secs(336 * 3600), zero Unbounded;
     /// Rules that keep some traces longer than `block_retention`. Each line has a duration and a TraceQL query, such as `90d { status = error }`.
-    keeps = "compaction.keep": Keeps as KeepRules, default KeepRules::default(), zero Allowed;
+    keeps = "compaction.keep": KEEPS as KeepRules, default KeepRules::default(), zero Allowed;
     /// Time window for compaction. Blocks that end in the same window are merged first, and blocks of the same day later.
-    compaction_window = "compaction.compaction_window": Time as Duration, default Duration::from_secs(3600), zero Refused;
+    compaction_window = "compaction.compaction_window": TIME as Duration, default Duration::from_secs(3600), zero Refused;
     /// Disables compaction of the tenant's blocks. Expired blocks are still deleted.
-    compaction_disabled = "compaction.compaction_disabled": Flag as bool, default false, zero Allowed;
+    compaction_disabled = "compaction.compaction_disabled": FLAG as bool, default false, zero Allowed;
     /// How long traces dropped by sampling can still be read and restored. 0 discards them immediately.
-    dropped_retention = "sampling.dropped_retention": Time as Duration, default Duration::from_secs(24 * 3600), zero Allowed;
+    dropped_retention = "sampling.dropped_retention": TIME as Duration, default Duration::from_secs(24 * 3600), zero Allowed;
     /// Attributes by which `/usage_metrics` breaks down the tenant's received bytes. A JSON object that maps attributes to labels, such as `{"resource.team": "team"}`.
-    cost_labels = "cost_attribution.dimensions": Costs as CostLabels, default CostLabels::default(), zero Allowed;
+    cost_labels = "cost_attribution.dimensions": COSTS as CostLabels, default CostLabels::default(), zero Allowed;
     /// Maximum number of label combinations tracked for cost attribution. 0 means 10000.
-    cost_cardinality = "cost_attribution.max_cardinality": Count as u64, default 0, zero Allowed;
+    cost_cardinality = "cost_attribution.max_cardinality": COUNT as u64, default 0, zero Allowed;
     /// Alerting and recording rules, in the format of the `groups` list of a Prometheus rule file. Validate and set them with `takt ctl rules`. They are evaluated by processes with `ruler.enabled`.
-    rules = "rules.groups": Groups as RuleGroups, default RuleGroups::default(), zero Allowed;
+    rules = "rules.groups": GROUPS as RuleGroups, default RuleGroups::default(), zero Allowed;
     /// A second cell to query, because it stores older spans of the tenant. `here` means this cell. See docs/routing.md.
-    read_also = "routing.read_also": Cell as String, default String::new(), zero Allowed;
+    read_also = "routing.read_also": CELL as String, default String::new(), zero Allowed;
     /// A second cell that receives copies of the tenant's spans.
-    mirror_cell = "routing.mirror_cell": Cell as String, default String::new(), zero Allowed;
+    mirror_cell = "routing.mirror_cell": CELL as String, default String::new(), zero Allowed;
     /// Fraction of traces copied to the mirror cell. Traces are always copied whole.
-    mirror_share = "routing.mirror_share": Share as f64, default 1.0, zero Allowed;
+    mirror_share = "routing.mirror_share": SHARE as f64, default 1.0, zero Allowed;
     /// Request types to reject for the tenant: `writes`, `traces`, `search`, `tags`, `metrics`.
-    routes_off = "routing.off": Switches as Routes, default Routes::default(), zero Allowed;
+    routes_off = "routing.off": SWITCHES as Routes, default Routes::default(), zero Allowed;
     /// Monthly budget for bytes received from the tenant. Exceeding it does not reject requests. 0 means no budget. See docs/billing.md.
-    budget_bytes = "budget.received_bytes": Bytes as ByteSize, per "month", default ByteSize(0), zero Unbounded;
+    budget_bytes = "budget.received_bytes": BYTES as ByteSize, per "month", default ByteSize(0), zero Unbounded;
     /// Monthly cost budget before tax, in millionths of the rate card's currency. 0 means no budget.
-    budget_amount = "budget.amount": Count as u64, per "month", default 0, zero Unbounded;
+    budget_amount = "budget.amount": COUNT as u64, per "month", default 0, zero Unbounded;
 }
 
 impl Limits {

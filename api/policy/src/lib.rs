@@ -8,6 +8,7 @@ pub mod credentials;
 pub mod head;
 pub mod network;
 pub mod recommendation;
+pub mod rule;
 pub mod sampling;
 pub mod schedule;
 pub mod scope;

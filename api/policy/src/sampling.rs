@@ -11,6 +11,8 @@
 
 use std::fmt;
 
+use derive_more::Display;
+
 /// What a regular expression of a policy may take when it is compiled.
 pub const MAX_PATTERN_BYTES: usize = 1 << 18;
 
@@ -130,14 +132,8 @@ impl Threshold {
 }
 
 /// A policy's number within its tenant.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
 pub struct PolicyId(pub u32);
-
-impl fmt::Display for PolicyId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.0)
-    }
-}
 
 /// What one policy says about one trace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

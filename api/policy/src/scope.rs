@@ -1,11 +1,12 @@
 //! What a policy allows: a closed set.
 
-use std::fmt;
+use derive_more::Display;
 use takt_model::named;
 
 named! {
     /// One thing a policy allows within its realms, in the order of the names that are written and stored.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
+    #[display("{}", self.name())]
     pub enum Scope {
         Admin => "admin",
         BillingAdmin => "billing:admin",
@@ -91,11 +92,5 @@ impl Scope {
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|scope| scope.name() == text)
-    }
-}
-
-impl fmt::Display for Scope {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
     }
 }

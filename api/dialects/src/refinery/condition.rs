@@ -1,28 +1,12 @@
 //! Conditions, in both directions.
 
 use serde_json::{Value, json};
+use takt_policy::rule::OPERATORS;
 use takt_stored::{MatchCompare, MatchDatatype as Datatype, MatchOperator as Operator};
 
 use crate::fields::{Fields, plain, tidy};
 use crate::remarks::{Error, Remarks, Result};
 
-const OPERATORS: [(&str, Operator); 15] = [
-    ("=", Operator::Equal),
-    ("!=", Operator::NotEqual),
-    (">", Operator::Greater),
-    ("<", Operator::Less),
-    (">=", Operator::GreaterOrEqual),
-    ("<=", Operator::LessOrEqual),
-    ("starts-with", Operator::StartsWith),
-    ("contains", Operator::Contains),
-    ("does-not-contain", Operator::DoesNotContain),
-    ("exists", Operator::Exists),
-    ("not-exists", Operator::NotExists),
-    ("has-root-span", Operator::HasRootSpan),
-    ("matches", Operator::Matches),
-    ("in", Operator::In),
-    ("not-in", Operator::NotIn),
-];
 const DATATYPES: [(&str, Datatype); 4] = [
     ("string", Datatype::String),
     ("int", Datatype::Integer),

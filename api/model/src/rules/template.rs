@@ -1,11 +1,12 @@
 //! Texts with `{{ $value }}` and `{{ $labels.name }}` in them; nothing else may stand in braces.
 
-use std::fmt;
+use derive_more::Display;
 
 use crate::format_float;
 
 /// A text that is filled in for each series.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Display)]
+#[display("{text}")]
 pub struct Template {
     text: String,
     pieces: Vec<Piece>,
@@ -93,11 +94,5 @@ impl Piece {
             return Err(unknown());
         }
         Ok(Self::Label(label_name(name)))
-    }
-}
-
-impl fmt::Display for Template {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
     }
 }

@@ -76,13 +76,17 @@ pub(super) fn ratio(text: &str) -> Result<String, String> {
     }
 }
 
-fn list(text: &str) -> Result<Vec<&str>, String> {
-    if text.len() > MAX_BYTES {
-        return Err(format!(
-            "the value is {} bytes long, at most {MAX_BYTES} are allowed",
-            text.len()
-        ));
+fn check_size(text: &str) -> Result<(), String> {
+    match text.len() {
+        0..=MAX_BYTES => Ok(()),
+        bytes => Err(format!(
+            "the value is {bytes} bytes long, at most {MAX_BYTES} are allowed"
+        )),
     }
+}
+
+fn list(text: &str) -> Result<Vec<&str>, String> {
+    check_size(text)?;
     if text.starts_with('[') {
         return Err("write the list with commas and without brackets: `a,b`".to_owned());
     }
@@ -213,12 +217,7 @@ pub(super) fn buckets(text: &str) -> Result<String, String> {
 }
 
 fn json<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, String> {
-    if text.len() > MAX_BYTES {
-        return Err(format!(
-            "the value is {} bytes long, at most {MAX_BYTES} are allowed",
-            text.len()
-        ));
-    }
+    check_size(text)?;
     serde_json::from_str(text).map_err(|error| format!("invalid JSON value: {error}"))
 }
 
