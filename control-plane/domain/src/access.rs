@@ -33,7 +33,7 @@ pub use tokens::{
     Revoked, SECRET_RENEWED_WITHIN, Token, TokenSpec, authenticate,
 };
 
-use crate::{CommandId, Facts, Map, Resource, State, Subject};
+use crate::{CommandId, Decided, Facts, Map, Resource, State, Subject};
 
 /// The part of the state that is this aggregate's.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -115,6 +115,25 @@ impl Access {
             if !siblings.is_empty() {
                 self.by_policy.insert(token.spec.policy.clone(), siblings);
             }
+        }
+    }
+}
+
+/// The current spec of a policy or an issuer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Versioned<S> {
+    pub spec: Arc<S>,
+    pub created_at: UnixNano,
+    /// The revision after its last change.
+    pub version: Revision,
+}
+
+impl<S> Versioned<S> {
+    fn new(spec: &Arc<S>, created_at: UnixNano, version: Revision) -> Self {
+        Self {
+            spec: Arc::clone(spec),
+            created_at,
+            version,
         }
     }
 }
@@ -218,11 +237,7 @@ impl Event {
     }
 }
 
-pub(crate) fn decide(
-    state: &State,
-    command: &Command,
-    facts: &Facts,
-) -> Result<Vec<crate::Event>, crate::Rejection> {
+pub(crate) fn decide(state: &State, command: &Command, facts: &Facts) -> Decided<Event> {
     let access = &state.access;
     match command {
         Command::CreatePolicy { name, spec } => policies::create(access, name, spec, facts),
@@ -261,15 +276,8 @@ pub(crate) fn evolve(state: &mut State, event: &Event, at: UnixNano, version: Re
     let access = &mut state.access;
     match event {
         Event::PolicyCreated { name, spec } => {
-            let spec = Arc::clone(spec);
-            access.policies.insert(
-                name.clone(),
-                Policy {
-                    spec,
-                    created_at: at,
-                    version,
-                },
-            );
+            let policy = Policy::new(spec, at, version);
+            access.policies.insert(name.clone(), policy);
         }
         Event::PolicyUpdated { name, spec } => {
             if let Some(policy) = access.policies.get_mut(name) {
@@ -309,15 +317,8 @@ pub(crate) fn evolve(state: &mut State, event: &Event, at: UnixNano, version: Re
             return;
         }
         Event::IssuerCreated { name, spec } => {
-            let spec = Arc::clone(spec);
-            access.issuers.insert(
-                name.clone(),
-                Issuer {
-                    spec,
-                    created_at: at,
-                    version,
-                },
-            );
+            let issuer = Issuer::new(spec, at, version);
+            access.issuers.insert(name.clone(), issuer);
         }
         Event::IssuerUpdated { name, spec } => {
             if let Some(issuer) = access.issuers.get_mut(name) {

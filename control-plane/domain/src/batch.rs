@@ -1,8 +1,7 @@
 //! The events of one decision, and what became of them.
 
-use std::fmt;
-
-use takt_model::{Revision, UnixNano};
+use derive_more::Display;
+use takt_model::{Revision, UnixNano, debug_with_name};
 use uuid::{Builder, Uuid};
 
 use crate::Event;
@@ -12,7 +11,7 @@ use crate::Event;
 const INTERNAL: &[u8] = b"reconc";
 
 /// Names a command, so that sending it twice does it once.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
 pub struct CommandId(pub Uuid);
 
 impl CommandId {
@@ -32,24 +31,15 @@ impl CommandId {
     }
 }
 
-impl fmt::Display for CommandId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.0.hyphenated())
-    }
-}
-
-impl fmt::Debug for CommandId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "CommandId({self})")
-    }
-}
+debug_with_name!(CommandId);
 
 /// Who asked and for what, as a hash: an id that comes again with another one names another command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Fingerprint(pub [u8; 16]);
 
 /// The events of one decision: one entry of the log, applied whole or not at all.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Display)]
+#[display("{} events of command {command}", events.len())]
 pub struct Batch {
     pub command: CommandId,
     /// Who asked.
@@ -71,13 +61,6 @@ impl Batch {
     #[must_use]
     pub fn ends_at(&self) -> Revision {
         Revision(self.decided_at.0 + self.events.len() as u64)
-    }
-}
-
-impl fmt::Display for Batch {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let count = self.events.len();
-        write!(f, "{count} events of command {}", self.command)
     }
 }
 

@@ -1,26 +1,19 @@
 //! The control plane itself: its name and what its voters understand.
 
-use std::fmt;
-
+use derive_more::Display;
 use takt_model::{Revision, UnixNano};
 use uuid::Uuid;
 
 use crate::Kind::Conflict;
 use crate::details::rejections;
-use crate::{Facts, Resource, State, Subject};
+use crate::{Decided, Facts, Resource, State, Subject};
 
 /// The level that every version with more than one voter understands; nothing has to be said to write its events.
 pub const FIRST_LEVEL: u32 = 8;
 
 /// Names a cluster, so that nodes of two do not mix.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
 pub struct ClusterId(pub Uuid);
-
-impl fmt::Display for ClusterId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.0.hyphenated())
-    }
-}
 
 /// The part of the state that is this aggregate's.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,15 +47,14 @@ pub enum Command {
     NoteTime,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Display)]
 pub enum Event {
-    Founded {
-        cluster: ClusterId,
-    },
-    LevelRaised {
-        level: u32,
-    },
+    #[display("Cluster {cluster} is bootstrapped")]
+    Founded { cluster: ClusterId },
+    #[display("The event format is raised to level {level}, which all voters support")]
+    LevelRaised { level: u32 },
     /// Nothing but that time passed: its batch says when.
+    #[display("The control plane has recorded the current time")]
     TimeNoted,
 }
 
@@ -95,11 +87,7 @@ pub fn due(state: &State, clock: UnixNano) -> Option<Command> {
     state.is_silent(clock).then_some(Command::NoteTime)
 }
 
-pub(crate) fn decide(
-    state: &State,
-    command: &Command,
-    facts: &Facts,
-) -> Result<Vec<crate::Event>, crate::Rejection> {
+pub(crate) fn decide(state: &State, command: &Command, facts: &Facts) -> Decided<Event> {
     let cluster = &state.cluster;
     let event = match *command {
         Command::Found { id } => match cluster.id {
@@ -116,7 +104,7 @@ pub(crate) fn decide(
         Command::NoteTime if !state.is_silent(facts.at) => return Ok(Vec::new()),
         Command::NoteTime => Event::TimeNoted,
     };
-    Ok(vec![event.into()])
+    Ok(vec![event])
 }
 
 /// Folds one event; `version` is the revision after it.

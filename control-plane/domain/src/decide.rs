@@ -1,5 +1,6 @@
 //! Command in, facts out. Runs on the leader only.
 
+use derive_more::From;
 use takt_model::UnixNano;
 
 use crate::{
@@ -8,7 +9,7 @@ use crate::{
 };
 
 /// A wish; never stored.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, From)]
 pub enum Command {
     Tenant(tenants::Command),
     Overrides(overrides::Command),
@@ -32,6 +33,9 @@ pub struct Facts {
     pub command: CommandId,
 }
 
+/// The events that a command leads to, or the reason why it is rejected.
+pub(crate) type Decided<E> = Result<Vec<E>, Rejection>;
+
 /// What follows from a command. An empty list is a yes with nothing to say: it is so already.
 ///
 /// # Errors
@@ -39,83 +43,22 @@ pub struct Facts {
 pub fn decide(state: &State, command: &Command, facts: &Facts) -> Result<Vec<Event>, Rejection> {
     let events = match command {
         Command::Tenant(command) => tenants::decide(state, command, facts),
-        Command::Overrides(command) => overrides::decide(state, command, facts),
-        Command::Ring(command) => ring::decide(state, command, facts),
-        Command::Policy(command) => policies::decide(state, command, facts),
-        Command::Decision(command) => decisions::decide(state, command, facts),
-        Command::Access(command) => access::decide(state, command, facts),
+        Command::Overrides(command) => overrides::decide(state, command).map(wrap),
+        Command::Ring(command) => ring::decide(state, command, facts).map(wrap),
+        Command::Policy(command) => policies::decide(state, command, facts).map(wrap),
+        Command::Decision(command) => decisions::decide(state, command, facts).map(wrap),
+        Command::Access(command) => access::decide(state, command, facts).map(wrap),
         Command::Licence(command) => licences::decide(state, command, facts),
-        Command::Ledger(command) => ledger::decide(state, command, facts),
-        Command::Job(command) => jobs::decide(state, command, facts),
-        Command::Node(command) => nodes::decide(state, command, facts),
-        Command::Cluster(command) => cluster::decide(state, command, facts),
+        Command::Ledger(command) => ledger::decide(state, command, facts).map(wrap),
+        Command::Job(command) => jobs::decide(state, command, facts).map(wrap),
+        Command::Node(command) => nodes::decide(state, command).map(wrap),
+        Command::Cluster(command) => cluster::decide(state, command, facts).map(wrap),
     }?;
     licences::check_features(state, facts.at, &events)?;
     Ok(events)
 }
 
-impl From<tenants::Command> for Command {
-    fn from(command: tenants::Command) -> Self {
-        Self::Tenant(command)
-    }
-}
-
-impl From<overrides::Command> for Command {
-    fn from(command: overrides::Command) -> Self {
-        Self::Overrides(command)
-    }
-}
-
-impl From<ring::Command> for Command {
-    fn from(command: ring::Command) -> Self {
-        Self::Ring(command)
-    }
-}
-
-impl From<policies::Command> for Command {
-    fn from(command: policies::Command) -> Self {
-        Self::Policy(command)
-    }
-}
-
-impl From<decisions::Command> for Command {
-    fn from(command: decisions::Command) -> Self {
-        Self::Decision(command)
-    }
-}
-
-impl From<access::Command> for Command {
-    fn from(command: access::Command) -> Self {
-        Self::Access(command)
-    }
-}
-
-impl From<licences::Command> for Command {
-    fn from(command: licences::Command) -> Self {
-        Self::Licence(command)
-    }
-}
-
-impl From<ledger::Command> for Command {
-    fn from(command: ledger::Command) -> Self {
-        Self::Ledger(command)
-    }
-}
-
-impl From<jobs::Command> for Command {
-    fn from(command: jobs::Command) -> Self {
-        Self::Job(command)
-    }
-}
-
-impl From<nodes::Command> for Command {
-    fn from(command: nodes::Command) -> Self {
-        Self::Node(command)
-    }
-}
-
-impl From<cluster::Command> for Command {
-    fn from(command: cluster::Command) -> Self {
-        Self::Cluster(command)
-    }
+/// Converts the events of one aggregate to [`Event`]s.
+pub(crate) fn wrap<E: Into<Event>>(events: Vec<E>) -> Vec<Event> {
+    events.into_iter().map(Into::into).collect()
 }

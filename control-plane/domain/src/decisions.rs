@@ -17,6 +17,7 @@ mod segment;
 
 use std::ops::Bound;
 
+use derive_more::Display;
 use imbl::OrdSet;
 use takt_model::{Revision, TenantId, TimeRange, UnixNano};
 
@@ -51,10 +52,13 @@ pub struct Decisions {
 }
 
 /// Why a segment went out of use.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Display)]
 pub enum RetireReason {
+    #[display("it has expired")]
     Expired,
+    #[display("another segment replaces it")]
     Superseded,
+    #[display("this was requested through the API")]
     Asked,
 }
 
@@ -83,27 +87,32 @@ pub enum Command {
     },
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Display)]
 pub enum Event {
+    #[display("Segment {} of sampling decisions is registered for {tenant}", segment.id)]
     Registered {
         tenant: TenantId,
         segment: Box<Segment>,
     },
+    #[display("Decision segment {} of {tenant} replaces {} other segments", by.id, replaced.len())]
     Superseded {
         tenant: TenantId,
         replaced: Vec<SegmentId>,
         by: Box<Segment>,
     },
+    #[display("Decision segment {segment} of {tenant} is retired: {reason}")]
     Retired {
         tenant: TenantId,
         segment: SegmentId,
         reason: RetireReason,
     },
+    #[display("Decision segment {segment} of {tenant} is removed from the index")]
     Forgotten {
         tenant: TenantId,
         segment: SegmentId,
     },
     /// The tenant goes, and its objects with everything else of it.
+    #[display("All recorded sampling decisions of {tenant} are cleared")]
     Cleared { tenant: TenantId },
 }
 

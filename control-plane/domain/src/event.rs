@@ -2,13 +2,15 @@
 //!
 //! The stored form, its numbers and the rules of changing it stand in `api/proto/takt/control/log/v1`.
 
+use derive_more::{Display, From};
+
 use crate::{
     Subject, access, cluster, decisions, jobs, ledger, licences, nodes, overrides, policies, ring,
     tenants,
 };
 
 /// Something that happened, for ever.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Display, From)]
 pub enum Event {
     Tenant(tenants::Event),
     Override(overrides::Event),
@@ -59,71 +61,5 @@ impl Event {
             | Self::Job(_)
             | Self::Node(_) => vec![self.subject()],
         }
-    }
-}
-
-impl From<tenants::Event> for Event {
-    fn from(event: tenants::Event) -> Self {
-        Self::Tenant(event)
-    }
-}
-
-impl From<overrides::Event> for Event {
-    fn from(event: overrides::Event) -> Self {
-        Self::Override(event)
-    }
-}
-
-impl From<ring::Event> for Event {
-    fn from(event: ring::Event) -> Self {
-        Self::Ring(event)
-    }
-}
-
-impl From<policies::Event> for Event {
-    fn from(event: policies::Event) -> Self {
-        Self::Policy(event)
-    }
-}
-
-impl From<decisions::Event> for Event {
-    fn from(event: decisions::Event) -> Self {
-        Self::Decision(event)
-    }
-}
-
-impl From<access::Event> for Event {
-    fn from(event: access::Event) -> Self {
-        Self::Access(event)
-    }
-}
-
-impl From<licences::Event> for Event {
-    fn from(event: licences::Event) -> Self {
-        Self::Licence(event)
-    }
-}
-
-impl From<ledger::Event> for Event {
-    fn from(event: ledger::Event) -> Self {
-        Self::Ledger(event)
-    }
-}
-
-impl From<jobs::Event> for Event {
-    fn from(event: jobs::Event) -> Self {
-        Self::Job(event)
-    }
-}
-
-impl From<nodes::Event> for Event {
-    fn from(event: nodes::Event) -> Self {
-        Self::Node(event)
-    }
-}
-
-impl From<cluster::Event> for Event {
-    fn from(event: cluster::Event) -> Self {
-        Self::Cluster(event)
     }
 }

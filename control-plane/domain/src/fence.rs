@@ -1,9 +1,9 @@
 //! Tokens that only ever rise: whoever has seen a higher one refuses a lower one.
 
-use std::fmt;
+use derive_more::Display;
 
 /// Given with a lease. An act under an older lease shows by its lower token.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Display)]
 pub struct Fence(pub u64);
 
 impl Fence {
@@ -13,25 +13,13 @@ impl Fence {
     }
 }
 
-impl fmt::Display for Fence {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.0)
-    }
-}
-
 /// Given with a partition: the fencing token of its owner. Rises within a ring.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Display)]
 pub struct Epoch(pub u64);
 
 impl Epoch {
     #[must_use]
     pub fn next(self) -> Self {
         Self(self.0 + 1)
-    }
-}
-
-impl fmt::Display for Epoch {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.0)
     }
 }

@@ -9,19 +9,24 @@ use crate::ledger::invariants as ledger;
 use crate::nodes::NodeName;
 use crate::{Batch, Fence, Layer, SEEN_MAX, Standing, State, jobs};
 
-/// Something that is always true of a state.
+/// Checks a state.
+pub type StateCheck = fn(&State) -> Result<(), String>;
+/// Checks a step: a state, the batch that was folded into it, and the state after that.
+pub type StepCheck = fn(&State, &Batch, &State) -> Result<(), String>;
+
+/// Something that is always true of a state, or of a step.
 #[derive(Debug, Clone, Copy)]
-pub struct Invariant {
+pub struct Invariant<Check> {
     /// Stable; what logs, metrics and reports call it.
     pub id: &'static str,
     /// In words.
     pub says: &'static str,
     /// Says what is wrong.
-    pub holds: fn(&State) -> Result<(), String>,
+    pub holds: Check,
 }
 
 /// The catalogue.
-pub const OF_STATES: &[Invariant] = &[
+pub const OF_STATES: &[Invariant<StateCheck>] = &[
     Invariant {
         id: "VERSIONS_PAST",
         says: "no resource has a version that is later than the current revision of the control plane",
@@ -85,25 +90,14 @@ pub fn check(state: &State) -> Result<(), Violation> {
     })
 }
 
-/// Something that is always true of a step: a state, the batch that was folded into it, the state after.
-#[derive(Debug, Clone, Copy)]
-pub struct StepInvariant {
-    /// Stable; what logs, metrics and reports call it.
-    pub id: &'static str,
-    /// In words.
-    pub says: &'static str,
-    /// Says what is wrong.
-    pub holds: fn(&State, &Batch, &State) -> Result<(), String>,
-}
-
 /// The catalogue, of steps.
-pub const OF_STEPS: &[StepInvariant] = &[
-    StepInvariant {
+pub const OF_STEPS: &[Invariant<StepCheck>] = &[
+    Invariant {
         id: "STEPS_COUNTED",
         says: "a batch of events is applied once, at the revision for which it was created, and each event increases the revision by one",
         holds: steps_counted,
     },
-    StepInvariant {
+    Invariant {
         id: "LEASES_HELD",
         says: "the holder of a fencing token never changes, and a new token is higher than all earlier tokens",
         holds: leases_held,

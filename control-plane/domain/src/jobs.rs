@@ -11,16 +11,17 @@ mod queue;
 mod rules;
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use takt_model::{BlockId, Revision, TenantId, UnixNano};
+use derive_more::Display;
+use takt_model::{BlockId, Revision, TenantId, UnixNano, debug_with_name};
 use uuid::Uuid;
 
 use crate::Kind::{Conflict, Invalid, NotFound};
 use crate::details::rejections;
 use crate::nodes::NodeName;
+use crate::sentence::Why;
 use crate::{Fence, Resource, Subject};
 
 pub(crate) use fold::evolve;
@@ -48,20 +49,10 @@ pub const MIN_BACKOFF: Duration = Duration::from_secs(10);
 pub const MAX_BACKOFF: Duration = Duration::from_secs(3600);
 
 /// Names a job for ever.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
 pub struct JobId(pub Uuid);
 
-impl fmt::Display for JobId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.0.hyphenated())
-    }
-}
-
-impl fmt::Debug for JobId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "JobId({self})")
-    }
-}
+debug_with_name!(JobId);
 
 /// A text is not the id of a job.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -213,13 +204,11 @@ pub enum Command {
     Trim { jobs: Vec<JobId> },
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Display)]
 pub enum Event {
-    Planned {
-        job: JobId,
-        draft: Draft,
-        turn: u64,
-    },
+    #[display("A job is queued for {}: {}", draft.tenant, draft.payload.kind().name().replace('_', " "))]
+    Planned { job: JobId, draft: Draft, turn: u64 },
+    #[display("{worker} has started job {job}, attempt {attempt}")]
     Leased {
         job: JobId,
         worker: NodeName,
@@ -228,12 +217,14 @@ pub enum Event {
         /// 1 is the first.
         attempt: u32,
     },
+    #[display("Job {job} has reported progress")]
     Progressed {
         job: JobId,
         fence: Fence,
         progress: Progress,
         expires_at: UnixNano,
     },
+    #[display("{worker} has completed job {job}")]
     Completed {
         job: JobId,
         fence: Fence,
@@ -241,6 +232,7 @@ pub enum Event {
         result: Outcome,
     },
     /// An attempt did not work; there will be another.
+    #[display("Job {job} failed on {worker} and will be retried{}", Why(error))]
     Failed {
         job: JobId,
         fence: Fence,
@@ -249,6 +241,7 @@ pub enum Event {
         retry_at: UnixNano,
     },
     /// The worker fell silent; there will be another attempt.
+    #[display("{worker} stopped responding, so job {job} will be retried")]
     Expired {
         job: JobId,
         fence: Fence,
@@ -256,22 +249,19 @@ pub enum Event {
         retry_at: UnixNano,
     },
     /// Given up.
+    #[display("Job {job} has failed permanently{}", Why(error))]
     Poisoned {
         job: JobId,
         fence: Fence,
         worker: NodeName,
         error: String,
     },
-    Cancelled {
-        job: JobId,
-    },
-    Retried {
-        job: JobId,
-        turn: u64,
-    },
-    Trimmed {
-        job: JobId,
-    },
+    #[display("Job {job} is cancelled")]
+    Cancelled { job: JobId },
+    #[display("Job {job} is queued to run again from the start")]
+    Retried { job: JobId, turn: u64 },
+    #[display("Job {job} is removed from the job history")]
+    Trimmed { job: JobId },
 }
 
 rejections! {

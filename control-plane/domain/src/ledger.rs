@@ -32,6 +32,7 @@ pub mod usage;
 
 use std::sync::{Arc, LazyLock};
 
+use derive_more::Display;
 use takt_model::{Revision, TenantId};
 use uuid::Uuid;
 
@@ -51,6 +52,7 @@ pub use rejection::Rejection;
 pub(crate) use rules::decide;
 pub use start::{Start, StartError};
 
+use crate::sentence::{Money, Why, posted, taxed};
 use crate::{Map, Resource, Subject};
 
 /// How many sources may be retired.
@@ -192,53 +194,50 @@ pub enum Command {
     },
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Display)]
 pub enum Event {
-    Posted {
-        tenant: TenantId,
-        posting: Posting,
-    },
-    SourceRetired {
-        source: Source,
-        epoch: u64,
-    },
-    PeriodClosed {
-        tenant: TenantId,
-        period: Period,
-    },
+    #[display("{}", posted(tenant, &posting.what))]
+    Posted { tenant: TenantId, posting: Posting },
+    #[display("Usage source {source} is retired")]
+    SourceRetired { source: Source, epoch: u64 },
+    #[display("Billing period {period} is closed for {tenant}")]
+    PeriodClosed { tenant: TenantId, period: Period },
+    #[display("Rate card {card} has new prices starting {from}")]
     PricesPut {
         card: CardName,
         currency: Currency,
         from: Start,
         list: card::List,
     },
-    CardDeleted {
-        card: CardName,
-    },
+    #[display("Rate card {card} is deleted")]
+    CardDeleted { card: CardName },
+    #[display("{tenant} is billed with rate card {} starting {from}{}", terms.card, taxed(terms.tax_ppm))]
     TermsSet {
         tenant: TenantId,
         from: Period,
         terms: Terms,
     },
+    #[display("{tenant} is granted a credit of {}{}", Money(grant.currency, grant.amount), Why(&grant.reason))]
     CreditGranted {
         tenant: TenantId,
         credit: Uuid,
         grant: credit::Grant,
     },
+    #[display("A credit of {tenant} is voided{}", Why(reason))]
     CreditVoided {
         tenant: TenantId,
         credit: Uuid,
         reason: String,
     },
-    CreditExpired {
-        tenant: TenantId,
-        credit: Uuid,
-    },
+    #[display("A credit of {tenant} has expired")]
+    CreditExpired { tenant: TenantId, credit: Uuid },
     /// It was used up or over and made room for another.
-    CreditForgotten {
-        tenant: TenantId,
-        credit: Uuid,
-    },
+    #[display("An old credit of {tenant} is removed from the list of credits")]
+    CreditForgotten { tenant: TenantId, credit: Uuid },
+    #[display(
+        "{tenant} commits to spending {} from {} through {}{}",
+        Money(promise.currency, promise.amount), promise.from, promise.through, Why(&promise.reason)
+    )]
     CommitmentMade {
         tenant: TenantId,
         commitment: Uuid,
@@ -246,42 +245,44 @@ pub enum Event {
         /// An invoice will ask for it. In histories that older versions began it is not so: there it was owed at once.
         unbilled: bool,
     },
-    CommitmentLapsed {
-        tenant: TenantId,
-        commitment: Uuid,
-    },
+    #[display("The unused balance of a commitment of {tenant} has expired")]
+    CommitmentLapsed { tenant: TenantId, commitment: Uuid },
+    #[display("The draft invoice of {tenant} for {} totals {}", bill.period, Money(bill.currency, bill.total))]
     InvoiceDrafted {
         tenant: TenantId,
         invoice: Uuid,
         bill: Bill,
     },
     /// A draft was thrown away, or one that was settled made room for another.
-    InvoiceDiscarded {
-        tenant: TenantId,
-        invoice: Uuid,
-    },
+    #[display("An invoice of {tenant} is discarded")]
+    InvoiceDiscarded { tenant: TenantId, invoice: Uuid },
+    #[display("Invoice {number} of {tenant} is final and can no longer change")]
     InvoiceFinalised {
         tenant: TenantId,
         invoice: Uuid,
         number: u64,
     },
+    #[display("{tenant} has paid an invoice{}", Why(reference))]
     InvoicePaid {
         tenant: TenantId,
         invoice: Uuid,
         reference: String,
     },
+    #[display("An invoice of {tenant} is written off{}", Why(reason))]
     InvoiceWrittenOff {
         tenant: TenantId,
         invoice: Uuid,
         reason: String,
     },
     /// One that was a draft never had a number, and nothing was booked for it.
+    #[display("An invoice of {tenant} is voided{}", Why(reason))]
     InvoiceVoided {
         tenant: TenantId,
         invoice: Uuid,
         reason: String,
     },
     /// Nobody had asked for it yet.
+    #[display("A commitment of {tenant} is voided{}", Why(reason))]
     CommitmentVoided {
         tenant: TenantId,
         commitment: Uuid,

@@ -38,6 +38,7 @@ pub mod tenants;
 pub mod time;
 
 pub use batch::{Applied, Batch, CommandId, Fingerprint};
+pub(crate) use decide::Decided;
 pub use decide::{Command, Facts, decide};
 pub use details::{Details, Kind};
 pub use event::Event;

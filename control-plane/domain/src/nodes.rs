@@ -11,10 +11,12 @@ mod rules;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use derive_more::Display;
 use takt_model::{Revision, UnixNano, named};
 
 use crate::Kind::{Conflict, Invalid, NotFound};
 use crate::details::rejections;
+use crate::sentence::role_names;
 use crate::{Fence, Map, Resource, Subject};
 
 pub(crate) use fold::evolve;
@@ -155,48 +157,49 @@ pub enum Command {
     },
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Display)]
 pub enum Event {
+    #[display("Node {node} has the roles {}", role_names(profile))]
     Joined {
         node: NodeName,
         incarnation: u64,
         profile: Profile,
     },
+    #[display("Node {node} has the roles {}", role_names(profile))]
     Updated {
         node: NodeName,
         incarnation: u64,
         profile: Profile,
     },
-    Drained {
-        node: NodeName,
-    },
-    Resumed {
-        node: NodeName,
-    },
-    Left {
-        node: NodeName,
-        incarnation: u64,
-    },
+    #[display("Node {node} is draining: it hands over its work and accepts no new work")]
+    Drained { node: NodeName },
+    #[display("Node {node} accepts work again")]
+    Resumed { node: NodeName },
+    #[display("Node {node} has left the cluster")]
+    Left { node: NodeName, incarnation: u64 },
+    #[display("Node {node} is lost: it stopped sending heartbeats")]
     Lost {
         node: NodeName,
         incarnation: u64,
         last_heard: UnixNano,
     },
-    Forgotten {
-        node: NodeName,
-    },
+    #[display("Node {node} is removed from the node list")]
+    Forgotten { node: NodeName },
+    #[display("Node {node} has the lease {lease}")]
     LeaseGranted {
         lease: LeaseName,
         node: NodeName,
         incarnation: u64,
         fence: Fence,
     },
+    #[display("Node {node} gives back the lease {lease}")]
     LeaseReleased {
         lease: LeaseName,
         node: NodeName,
         fence: Fence,
     },
     /// With the process that held it.
+    #[display("Node {node} loses the lease {lease}")]
     LeaseLost {
         lease: LeaseName,
         node: NodeName,

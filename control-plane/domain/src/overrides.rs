@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use takt_model::{LimitError, Limits, OverridesPatch, Revision, TenantId, UnixNano};
 
-use crate::{Facts, Rejection, Resource, State, Subject, precondition};
+use crate::{Decided, Rejection, Resource, State, Subject, precondition};
 
 pub use fields::Fields;
 
@@ -29,6 +29,19 @@ impl Layer {
     pub fn over(tenant: &TenantId) -> [Self; 3] {
         let own = Self::OfTenantItself(tenant.clone());
         [Self::Defaults, Self::Tenant(tenant.clone()), own]
+    }
+
+    /// Returns the subject under which the layer is listed and watched.
+    #[must_use]
+    pub fn subject(&self) -> Subject {
+        let name = match self {
+            Self::Defaults | Self::Tenant(_) => "",
+            Self::OfTenantItself(_) => OF_TENANT_ITSELF,
+        };
+        Subject {
+            tenant: self.tenant().cloned(),
+            ..Subject::named(Resource::Overrides, name)
+        }
     }
 
     /// Whose it is; nobody's is everybody's.
@@ -134,14 +147,7 @@ impl Event {
     /// What it is about.
     #[must_use]
     pub fn subject(&self) -> Subject {
-        match self.layer() {
-            Layer::Defaults => Subject::named(Resource::Overrides, ""),
-            Layer::Tenant(tenant) => Subject::of_tenant(Resource::Overrides, tenant),
-            Layer::OfTenantItself(tenant) => Subject {
-                name: OF_TENANT_ITSELF.to_owned(),
-                ..Subject::of_tenant(Resource::Overrides, tenant)
-            },
-        }
+        self.layer().subject()
     }
 
     /// Where it happened.
@@ -155,11 +161,7 @@ impl Event {
     }
 }
 
-pub(crate) fn decide(
-    state: &State,
-    command: &Command,
-    _facts: &Facts,
-) -> Result<Vec<crate::Event>, Rejection> {
+pub(crate) fn decide(state: &State, command: &Command) -> Decided<Event> {
     let layer = &command.layer;
     if let Some(tenant) = layer.tenant() {
         precondition::present(state, tenant, None)?;
@@ -183,7 +185,7 @@ pub(crate) fn decide(
             let mut events = replace(layer, current, fields);
             if !events.is_empty() {
                 let (layer, to) = (layer.clone(), *to);
-                events.insert(0, Event::RolledBack { layer, to }.into());
+                events.insert(0, Event::RolledBack { layer, to });
             }
             Ok(events)
         }
@@ -195,7 +197,7 @@ fn change(
     current: &Values,
     set: &BTreeMap<String, String>,
     clear: &BTreeSet<String>,
-) -> Result<Vec<crate::Event>, Rejection> {
+) -> Decided<Event> {
     if let Some(name) = clear.iter().find(|name| set.contains_key(*name)) {
         return Err(Rejection::OverrideAmbiguous(name.clone()));
     }
@@ -216,11 +218,7 @@ fn change(
 }
 
 /// From what is there to exactly these fields.
-fn replace(
-    layer: &Layer,
-    current: &Values,
-    fields: &BTreeMap<String, String>,
-) -> Vec<crate::Event> {
+fn replace(layer: &Layer, current: &Values, fields: &BTreeMap<String, String>) -> Vec<Event> {
     let set = fields
         .iter()
         .filter(|(name, value)| current.fields.get(name) != Some(value.as_str()))
@@ -234,32 +232,24 @@ fn replace(
 }
 
 /// Everything of a layer goes.
-pub(crate) fn clear_all(state: &State, layer: &Layer) -> Vec<crate::Event> {
-    let Some(values) = state.overrides.get(layer) else {
-        return Vec::new();
-    };
-    values
-        .fields
-        .keys()
-        .map(|name| cleared(layer, name))
-        .collect()
+pub(crate) fn clear_all(state: &State, layer: &Layer) -> Vec<Event> {
+    let values = state.overrides.get(layer);
+    values.map_or_else(Vec::new, |values| replace(layer, values, &BTreeMap::new()))
 }
 
-fn was_set(layer: &Layer, name: &str, value: String) -> crate::Event {
+fn was_set(layer: &Layer, name: &str, value: String) -> Event {
     Event::Set {
         layer: layer.clone(),
         name: name.to_owned(),
         value,
     }
-    .into()
 }
 
-fn cleared(layer: &Layer, name: &str) -> crate::Event {
+fn cleared(layer: &Layer, name: &str) -> Event {
     Event::Cleared {
         layer: layer.clone(),
         name: name.to_owned(),
     }
-    .into()
 }
 
 fn canonical(layer: &Layer, name: &str, text: &str) -> Result<String, Rejection> {

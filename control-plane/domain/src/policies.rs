@@ -16,10 +16,10 @@ mod replace;
 mod rule;
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use derive_more::Display;
 use imbl::OrdSet;
 use takt_model::{Revision, TenantId, UnixNano};
 use takt_policy::recommendation::Recommendation;
@@ -28,6 +28,7 @@ use takt_stored::PolicyField;
 
 use crate::Kind::{Conflict, Invalid, NotFound};
 use crate::details::rejections;
+use crate::sentence::field_names;
 use crate::{Map, Resource, State, Subject};
 
 pub use check::{
@@ -78,7 +79,7 @@ pub struct Policy {
 }
 
 /// A policy by number or by name.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Display)]
 pub enum Which {
     Id(PolicyId),
     Name(String),
@@ -129,38 +130,39 @@ pub enum Command {
     Expire { tenant: TenantId },
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Display)]
 pub enum Event {
+    #[display("{tenant} has a new sampling policy “{}”", spec.name)]
     Created {
         tenant: TenantId,
         policy: PolicyId,
         spec: Box<Spec>,
     },
     /// `fields` is what differs from before.
+    #[display("Sampling policy “{}” of {tenant} is updated: {}", spec.name, field_names(fields))]
     Changed {
         tenant: TenantId,
         policy: PolicyId,
         spec: Box<Spec>,
         fields: Vec<PolicyField>,
     },
+    #[display("Sampling policy “{name}” of {tenant} is deleted")]
     Deleted {
         tenant: TenantId,
         policy: PolicyId,
         name: String,
     },
+    #[display("Sampling policy “{name}” of {tenant} has expired")]
     Expired {
         tenant: TenantId,
         policy: PolicyId,
         name: String,
     },
     /// The tenant goes, and with it the set and its numbers.
-    Cleared {
-        tenant: TenantId,
-    },
-    Dismissed {
-        tenant: TenantId,
-        kind: String,
-    },
+    #[display("All sampling policies of {tenant} are deleted")]
+    Cleared { tenant: TenantId },
+    #[display("Recommendation “{kind}” is dismissed for {tenant}")]
+    Dismissed { tenant: TenantId, kind: String },
 }
 
 rejections! {
@@ -277,15 +279,6 @@ impl Which {
         match text.parse() {
             Ok(id) if text.bytes().all(|byte| byte.is_ascii_digit()) => Self::Id(PolicyId(id)),
             _ => Self::Name(text.to_owned()),
-        }
-    }
-}
-
-impl fmt::Display for Which {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Id(id) => write!(f, "{id}"),
-            Self::Name(name) => f.write_str(name),
         }
     }
 }

@@ -13,10 +13,10 @@ mod fold;
 mod rules;
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use derive_more::Display;
 use takt_model::{Revision, UnixNano, named};
 use takt_policy::shards;
 
@@ -40,7 +40,8 @@ pub const MAX_WAIT: Duration = Duration::from_secs(30 * 24 * 3600);
 
 named! {
     /// What a ring is for.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
+    #[display("{}", self.name())]
     pub enum Purpose {
         /// Spans on their way in: ingesters, or live stores where the journal is Kafka.
         Ingest => "ingest",
@@ -63,12 +64,6 @@ impl Purpose {
             Self::Generate => role == Role::MetricsGenerator,
             Self::Sample => role == Role::Sampler,
         }
-    }
-}
-
-impl fmt::Display for Purpose {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
     }
 }
 

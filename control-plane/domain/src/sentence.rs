@@ -1,40 +1,23 @@
 //! Events as sentences: the one text for them, in the console, the terminal and the audit trail.
 //!
 //! A sentence says what holds after the event. So it reads as well before anything is written as years later.
+//!
+//! Most events declare their sentence in a `#[display]` attribute. This module has the parts that those use, and the
+//! sentences that need more than a format string.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
 use takt_model::{Limits, TenantId};
+use takt_stored::PolicyField;
 
 use crate::ledger::{Currency, chain};
 use crate::licences::Standing;
 use crate::tenants::BlockFormat;
-use crate::{
-    Event, Layer, access, cluster, decisions, jobs, ledger, licences, nodes, overrides, policies,
-    ring, tenants,
-};
-
-impl Display for Event {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Tenant(event) => event.fmt(f),
-            Self::Override(event) => event.fmt(f),
-            Self::Ring(event) => event.fmt(f),
-            Self::Policy(event) => event.fmt(f),
-            Self::Decision(event) => event.fmt(f),
-            Self::Access(event) => event.fmt(f),
-            Self::Licence(event) => event.fmt(f),
-            Self::Ledger(event) => event.fmt(f),
-            Self::Job(event) => event.fmt(f),
-            Self::Node(event) => event.fmt(f),
-            Self::Cluster(event) => event.fmt(f),
-        }
-    }
-}
+use crate::{Layer, access, licences, nodes, overrides, ring};
 
 /// Why, if anybody said so.
-struct Why<'a>(&'a str);
+pub(crate) struct Why<'a>(pub(crate) &'a str);
 
 impl Display for Why<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
@@ -46,7 +29,7 @@ impl Display for Why<'_> {
 }
 
 /// Micro-units of a currency, with every digit they have and at least two.
-struct Money(Currency, i64);
+pub(crate) struct Money(pub(crate) Currency, pub(crate) i64);
 
 impl Display for Money {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
@@ -76,53 +59,18 @@ fn list<T: Display>(all: impl IntoIterator<Item = T>) -> String {
     all.join(", ")
 }
 
-impl Display for tenants::Event {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Created { tenant, .. } => write!(f, "{tenant} is a new tenant"),
-            Self::Renamed {
-                tenant,
-                display_name,
-            } => write!(f, "{tenant} is renamed to “{display_name}”"),
-            Self::Suspended { tenant, reason } => {
-                write!(f, "{tenant} is suspended (read-only){}", Why(reason))
-            }
-            Self::Resumed { tenant } => write!(f, "{tenant} is resumed and can write again"),
-            Self::Deleted { tenant } => {
-                write!(f, "{tenant} is deleted, and its blocks are purged")
-            }
-            Self::LabelSet { tenant, key, value } => {
-                write!(f, "{tenant} has the label {key}={value}")
-            }
-            Self::LabelCleared { tenant, key } => write!(f, "Label {key} is removed from {tenant}"),
-            Self::BlockFormatChosen {
-                tenant,
-                block_format,
-            } => {
-                let format = match block_format {
-                    BlockFormat::Native => "in Takt's own format",
-                    BlockFormat::Vparquet4 => "as vParquet4",
-                    BlockFormat::Vparquet5 => "as vParquet5",
-                };
-                write!(f, "New blocks of {tenant} are written {format}")
-            }
-            Self::CellAssigned { tenant, cell } if cell.is_empty() => {
-                write!(f, "{tenant} is not assigned to a specific cell")
-            }
-            Self::CellAssigned { tenant, cell } => write!(f, "{tenant} is assigned to cell {cell}"),
-            Self::Undeleted { tenant } => write!(f, "The deletion of {tenant} is cancelled"),
-            Self::PurgeProgressed {
-                tenant,
-                blocks,
-                bytes,
-            } => write!(f, "Purged {blocks} more blocks ({bytes} bytes) of {tenant}"),
-            Self::PurgeFailed { tenant, reason } => {
-                write!(f, "Purging {tenant} failed{}", Why(reason))
-            }
-            Self::Purged { tenant } => {
-                write!(f, "All data of {tenant} is purged; its id stays reserved")
-            }
-        }
+pub(crate) fn in_format(format: BlockFormat) -> &'static str {
+    match format {
+        BlockFormat::Native => "in Takt's own format",
+        BlockFormat::Vparquet4 => "as vParquet4",
+        BlockFormat::Vparquet5 => "as vParquet5",
+    }
+}
+
+pub(crate) fn assigned_to(cell: &str) -> String {
+    match cell {
+        "" => "not assigned to a specific cell".to_owned(),
+        cell => format!("assigned to cell {cell}"),
     }
 }
 
@@ -179,158 +127,50 @@ impl Display for ring::Event {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         use ring::Fact;
         let ring = self.ring;
-        let name = |partition: &u32| ring::name(ring, *partition);
+        // The name of the partition, such as `ingest/7`.
+        let name = self.subject().name;
         match &self.fact {
             Fact::Configured { .. } => write!(f, "The settings of ring {ring} are updated"),
-            Fact::Added { partition } => write!(f, "Partition {} is added", name(partition)),
-            Fact::Activated { partition } => {
-                write!(
-                    f,
-                    "Partition {} is active and accepts spans",
-                    name(partition)
-                )
+            Fact::Added { .. } => write!(f, "Partition {name} is added"),
+            Fact::Activated { .. } => {
+                write!(f, "Partition {name} is active and accepts spans")
             }
-            Fact::Deactivated { partition } => {
-                write!(
-                    f,
-                    "Partition {} is inactive and accepts no new spans",
-                    name(partition)
-                )
+            Fact::Deactivated { .. } => {
+                write!(f, "Partition {name} is inactive and accepts no new spans")
             }
-            Fact::Removed {
-                partition,
-                abandoned,
-            } => {
+            Fact::Removed { abandoned, .. } => {
                 let how = if *abandoned {
                     ", and its unflushed data is discarded"
                 } else {
                     ""
                 };
-                write!(f, "Partition {} is removed{how}", name(partition))
+                write!(f, "Partition {name} is removed{how}")
             }
-            Fact::Assigned {
-                partition,
-                zone,
-                node,
-                ..
-            } => write!(
-                f,
-                "{node} owns partition {} in zone {zone}",
-                name(partition)
-            ),
-            Fact::Unassigned {
-                partition, zone, ..
-            } => write!(
-                f,
-                "Partition {} has no owner in zone {zone}",
-                name(partition)
-            ),
-            Fact::HandoverStarted {
-                partition,
-                from,
-                to,
-                ..
-            } => write!(
-                f,
-                "{from} starts handing over partition {} to {to}",
-                name(partition)
-            ),
-            Fact::HandoverCompleted { partition, to, .. } => {
-                write!(f, "{to} has taken over partition {}", name(partition))
+            Fact::Assigned { zone, node, .. } => {
+                write!(f, "{node} owns partition {name} in zone {zone}")
             }
-            Fact::HandoverCancelled { partition, to, .. } => write!(
-                f,
-                "The handover of partition {} to {to} is cancelled",
-                name(partition)
-            ),
-            Fact::Flushed {
-                partition, node, ..
-            } => write!(f, "{node} has flushed all of partition {}", name(partition)),
+            Fact::Unassigned { zone, .. } => {
+                write!(f, "Partition {name} has no owner in zone {zone}")
+            }
+            Fact::HandoverStarted { from, to, .. } => {
+                write!(f, "{from} starts handing over partition {name} to {to}")
+            }
+            Fact::HandoverCompleted { to, .. } => {
+                write!(f, "{to} has taken over partition {name}")
+            }
+            Fact::HandoverCancelled { to, .. } => {
+                write!(f, "The handover of partition {name} to {to} is cancelled")
+            }
+            Fact::Flushed { node, .. } => write!(f, "{node} has flushed all of partition {name}"),
         }
     }
 }
 
-impl Display for policies::Event {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Created { tenant, spec, .. } => {
-                write!(f, "{tenant} has a new sampling policy “{}”", spec.name)
-            }
-            Self::Changed {
-                tenant,
-                spec,
-                fields,
-                ..
-            } => {
-                let fields = fields.iter().map(|field| {
-                    let name = field.as_str_name().trim_start_matches("POLICY_FIELD_");
-                    name.to_lowercase().replace('_', " ")
-                });
-                let fields = list(fields);
-                write!(
-                    f,
-                    "Sampling policy “{}” of {tenant} is updated: {fields}",
-                    spec.name
-                )
-            }
-            Self::Deleted { tenant, name, .. } => {
-                write!(f, "Sampling policy “{name}” of {tenant} is deleted")
-            }
-            Self::Expired { tenant, name, .. } => {
-                write!(f, "Sampling policy “{name}” of {tenant} has expired")
-            }
-            Self::Cleared { tenant } => write!(f, "All sampling policies of {tenant} are deleted"),
-            Self::Dismissed { tenant, kind } => {
-                write!(f, "Recommendation “{kind}” is dismissed for {tenant}")
-            }
-        }
-    }
-}
-
-impl Display for decisions::Event {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Registered { tenant, segment } => write!(
-                f,
-                "Segment {} of sampling decisions is registered for {tenant}",
-                segment.id
-            ),
-            Self::Superseded {
-                tenant,
-                replaced,
-                by,
-            } => write!(
-                f,
-                "Decision segment {} of {tenant} replaces {} other segments",
-                by.id,
-                replaced.len()
-            ),
-            Self::Retired {
-                tenant,
-                segment,
-                reason,
-            } => {
-                let why = match reason {
-                    decisions::RetireReason::Expired => "it has expired",
-                    decisions::RetireReason::Superseded => "another segment replaces it",
-                    decisions::RetireReason::Asked => "this was requested through the API",
-                };
-                write!(
-                    f,
-                    "Decision segment {segment} of {tenant} is retired: {why}"
-                )
-            }
-            Self::Forgotten { tenant, segment } => {
-                write!(
-                    f,
-                    "Decision segment {segment} of {tenant} is removed from the index"
-                )
-            }
-            Self::Cleared { tenant } => {
-                write!(f, "All recorded sampling decisions of {tenant} are cleared")
-            }
-        }
-    }
+pub(crate) fn field_names(fields: &[PolicyField]) -> String {
+    list(fields.iter().map(|field| {
+        let name = field.as_str_name().trim_start_matches("POLICY_FIELD_");
+        name.to_lowercase().replace('_', " ")
+    }))
 }
 
 fn realm(realm: &access::Realm) -> String {
@@ -426,7 +266,7 @@ impl Display for licences::Event {
     }
 }
 
-fn posted(f: &mut Formatter<'_>, tenant: &TenantId, what: &chain::What) -> fmt::Result {
+pub(crate) fn posted(tenant: &TenantId, what: &chain::What) -> String {
     match what {
         chain::What::Usage(usage) => {
             let mut used = BTreeMap::<_, u128>::new();
@@ -435,15 +275,11 @@ fn posted(f: &mut Formatter<'_>, tenant: &TenantId, what: &chain::What) -> fmt::
             }
             let used = used.iter();
             let used = used.map(|(dimension, quantity)| format!("{quantity} {dimension}"));
-            write!(
-                f,
-                "Usage of {tenant} in {}: {}",
-                usage.since.period(),
-                list(used)
-            )?;
+            let (period, used) = (usage.since.period(), list(used));
+            let text = format!("Usage of {tenant} in {period}: {used}");
             match usage.late_for {
-                Some(late_for) => write!(f, " (reported late for {late_for}, which is closed)"),
-                None => Ok(()),
+                Some(late_for) => format!("{text} (reported late for {late_for}, which is closed)"),
+                None => text,
             }
         }
         chain::What::Entry(entry) => {
@@ -454,184 +290,16 @@ fn posted(f: &mut Formatter<'_>, tenant: &TenantId, what: &chain::What) -> fmt::
             }
             let moved = list(debits.into_iter().map(|(of, sum)| Money(of, sum)));
             let why = Why(&entry.memo);
-            write!(f, "{moved} is posted to the ledger of {tenant}{why}")
+            format!("{moved} is posted to the ledger of {tenant}{why}")
         }
     }
 }
 
-impl Display for ledger::Event {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Posted { tenant, posting } => posted(f, tenant, &posting.what),
-            Self::SourceRetired { source, .. } => write!(f, "Usage source {source} is retired"),
-            Self::PeriodClosed { tenant, period } => {
-                write!(f, "Billing period {period} is closed for {tenant}")
-            }
-            Self::PricesPut { card, from, .. } => {
-                write!(f, "Rate card {card} has new prices starting {from}")
-            }
-            Self::CardDeleted { card } => write!(f, "Rate card {card} is deleted"),
-            Self::TermsSet {
-                tenant,
-                from,
-                terms,
-            } => write!(
-                f,
-                "{tenant} is billed with rate card {} starting {from}{}",
-                terms.card,
-                taxed(terms.tax_ppm)
-            ),
-            Self::CreditGranted { tenant, grant, .. } => write!(
-                f,
-                "{tenant} is granted a credit of {}{}",
-                Money(grant.currency, grant.amount),
-                Why(&grant.reason)
-            ),
-            Self::CreditVoided { tenant, reason, .. } => {
-                write!(f, "A credit of {tenant} is voided{}", Why(reason))
-            }
-            Self::CreditExpired { tenant, .. } => write!(f, "A credit of {tenant} has expired"),
-            Self::CreditForgotten { tenant, .. } => {
-                write!(
-                    f,
-                    "An old credit of {tenant} is removed from the list of credits"
-                )
-            }
-            Self::CommitmentMade {
-                tenant, promise, ..
-            } => write!(
-                f,
-                "{tenant} commits to spending {} from {} through {}{}",
-                Money(promise.currency, promise.amount),
-                promise.from,
-                promise.through,
-                Why(&promise.reason)
-            ),
-            Self::CommitmentLapsed { tenant, .. } => {
-                write!(
-                    f,
-                    "The unused balance of a commitment of {tenant} has expired"
-                )
-            }
-            Self::CommitmentVoided { tenant, reason, .. } => {
-                write!(f, "A commitment of {tenant} is voided{}", Why(reason))
-            }
-            Self::InvoiceDrafted { tenant, bill, .. } => write!(
-                f,
-                "The draft invoice of {tenant} for {} totals {}",
-                bill.period,
-                Money(bill.currency, bill.total)
-            ),
-            Self::InvoiceDiscarded { tenant, .. } => {
-                write!(f, "An invoice of {tenant} is discarded")
-            }
-            Self::InvoiceFinalised { tenant, number, .. } => {
-                write!(
-                    f,
-                    "Invoice {number} of {tenant} is final and can no longer change"
-                )
-            }
-            Self::InvoicePaid {
-                tenant, reference, ..
-            } => write!(f, "{tenant} has paid an invoice{}", Why(reference)),
-            Self::InvoiceWrittenOff { tenant, reason, .. } => {
-                write!(f, "An invoice of {tenant} is written off{}", Why(reason))
-            }
-            Self::InvoiceVoided { tenant, reason, .. } => {
-                write!(f, "An invoice of {tenant} is voided{}", Why(reason))
-            }
-        }
-    }
+pub(crate) fn role_names(profile: &nodes::Profile) -> String {
+    list(profile.roles.iter().map(|role| role.name()))
 }
 
-impl Display for jobs::Event {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Planned { draft, .. } => {
-                let kind = draft.payload.kind().name().replace('_', " ");
-                write!(f, "A job is queued for {}: {kind}", draft.tenant)
-            }
-            Self::Leased {
-                job,
-                worker,
-                attempt,
-                ..
-            } => write!(f, "{worker} has started job {job}, attempt {attempt}"),
-            Self::Progressed { job, .. } => write!(f, "Job {job} has reported progress"),
-            Self::Completed { job, worker, .. } => write!(f, "{worker} has completed job {job}"),
-            Self::Failed {
-                job, worker, error, ..
-            } => write!(
-                f,
-                "Job {job} failed on {worker} and will be retried{}",
-                Why(error)
-            ),
-            Self::Expired { job, worker, .. } => {
-                write!(
-                    f,
-                    "{worker} stopped responding, so job {job} will be retried"
-                )
-            }
-            Self::Poisoned { job, error, .. } => {
-                write!(f, "Job {job} has failed permanently{}", Why(error))
-            }
-            Self::Cancelled { job } => write!(f, "Job {job} is cancelled"),
-            Self::Retried { job, .. } => {
-                write!(f, "Job {job} is queued to run again from the start")
-            }
-            Self::Trimmed { job } => write!(f, "Job {job} is removed from the job history"),
-        }
-    }
-}
-
-impl Display for nodes::Event {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Joined { node, profile, .. } | Self::Updated { node, profile, .. } => {
-                let roles = list(profile.roles.iter().map(|role| role.name()));
-                write!(f, "Node {node} has the roles {roles}")
-            }
-            Self::Drained { node } => {
-                write!(
-                    f,
-                    "Node {node} is draining: it hands over its work and accepts no new work"
-                )
-            }
-            Self::Resumed { node } => write!(f, "Node {node} accepts work again"),
-            Self::Left { node, .. } => write!(f, "Node {node} has left the cluster"),
-            Self::Lost { node, .. } => {
-                write!(f, "Node {node} is lost: it stopped sending heartbeats")
-            }
-            Self::Forgotten { node } => write!(f, "Node {node} is removed from the node list"),
-            Self::LeaseGranted { lease, node, .. } => {
-                write!(f, "Node {node} has the lease {lease}")
-            }
-            Self::LeaseReleased { lease, node, .. } => {
-                write!(f, "Node {node} gives back the lease {lease}")
-            }
-            Self::LeaseLost { lease, node, .. } => {
-                write!(f, "Node {node} loses the lease {lease}")
-            }
-        }
-    }
-}
-
-impl Display for cluster::Event {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Founded { cluster } => write!(f, "Cluster {cluster} is bootstrapped"),
-            Self::LevelRaised { level } => {
-                write!(
-                    f,
-                    "The event format is raised to level {level}, which all voters support"
-                )
-            }
-            Self::TimeNoted => write!(f, "The control plane has recorded the current time"),
-        }
-    }
-}
-
-fn taxed(ppm: u32) -> String {
+pub(crate) fn taxed(ppm: u32) -> String {
     let tax =
         takt_policy::sampling::Share::of_billion(ppm.saturating_mul(1000)).filter(|_| ppm > 0);
     tax.map(|tax| format!(", with {tax} tax"))

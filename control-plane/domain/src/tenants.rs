@@ -9,10 +9,12 @@ mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use derive_more::Display;
 use takt_model::{MAX_CELL_BYTES, Revision, TenantId, UnixNano};
 
 use crate::Kind::{Conflict, Invalid};
 use crate::details::rejections;
+use crate::sentence::{self, Why};
 use crate::{Resource, Subject};
 
 pub(crate) use fold::evolve;
@@ -137,58 +139,51 @@ pub enum PurgeStep {
 }
 
 /// Facts about tenants. The first five were released first and stand in the stored event itself.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Display)]
 pub enum Event {
+    #[display("{tenant} is a new tenant")]
     Created {
         tenant: TenantId,
         display_name: String,
     },
+    #[display("{tenant} is renamed to “{display_name}”")]
     Renamed {
         tenant: TenantId,
         display_name: String,
     },
-    Suspended {
-        tenant: TenantId,
-        reason: String,
-    },
-    Resumed {
-        tenant: TenantId,
-    },
-    Deleted {
-        tenant: TenantId,
-    },
+    #[display("{tenant} is suspended (read-only){}", Why(reason))]
+    Suspended { tenant: TenantId, reason: String },
+    #[display("{tenant} is resumed and can write again")]
+    Resumed { tenant: TenantId },
+    #[display("{tenant} is deleted, and its blocks are purged")]
+    Deleted { tenant: TenantId },
+    #[display("{tenant} has the label {key}={value}")]
     LabelSet {
         tenant: TenantId,
         key: String,
         value: String,
     },
-    LabelCleared {
-        tenant: TenantId,
-        key: String,
-    },
+    #[display("Label {key} is removed from {tenant}")]
+    LabelCleared { tenant: TenantId, key: String },
+    #[display("New blocks of {tenant} are written {}", sentence::in_format(*block_format))]
     BlockFormatChosen {
         tenant: TenantId,
         block_format: BlockFormat,
     },
-    CellAssigned {
-        tenant: TenantId,
-        cell: String,
-    },
-    Undeleted {
-        tenant: TenantId,
-    },
+    #[display("{tenant} is {}", sentence::assigned_to(cell))]
+    CellAssigned { tenant: TenantId, cell: String },
+    #[display("The deletion of {tenant} is cancelled")]
+    Undeleted { tenant: TenantId },
+    #[display("Purged {blocks} more blocks ({bytes} bytes) of {tenant}")]
     PurgeProgressed {
         tenant: TenantId,
         blocks: u64,
         bytes: u64,
     },
-    PurgeFailed {
-        tenant: TenantId,
-        reason: String,
-    },
-    Purged {
-        tenant: TenantId,
-    },
+    #[display("Purging {tenant} failed{}", Why(reason))]
+    PurgeFailed { tenant: TenantId, reason: String },
+    #[display("All data of {tenant} is purged; its id stays reserved")]
+    Purged { tenant: TenantId },
 }
 
 impl Event {

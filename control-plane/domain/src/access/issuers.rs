@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use takt_model::{Revision, UnixNano, named};
+use takt_model::{Revision, named};
 use takt_policy::selector;
 
-use super::{Access, Event, Name, Rejection, bounded, policies};
+use super::{Access, Event, Name, Rejection, Versioned, bounded, policies};
+use crate::Decided;
 use crate::precondition::matches;
 
 pub const MAX_ISSUERS: usize = 64;
@@ -19,13 +20,7 @@ const MAX_CLAIM_BYTES: usize = 256;
 pub const MAX_TOKEN_AGE_SECONDS: u32 = 86_400;
 
 /// An issuer as it stands.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Issuer {
-    pub spec: Arc<IssuerSpec>,
-    pub created_at: UnixNano,
-    /// The revision after its last change.
-    pub version: Revision,
-}
+pub type Issuer = Versioned<IssuerSpec>;
 
 /// What people say of an issuer.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -158,11 +153,7 @@ fn url(field: &'static str, text: &str) -> Result<(), Rejection> {
     }
 }
 
-pub(super) fn create(
-    access: &Access,
-    name: &Name,
-    spec: &IssuerSpec,
-) -> Result<Vec<crate::Event>, crate::Rejection> {
+pub(super) fn create(access: &Access, name: &Name, spec: &IssuerSpec) -> Decided<Event> {
     if access.issuers.contains_key(name) {
         return Err(Rejection::IssuerExists(name.clone()).into());
     }
@@ -171,13 +162,10 @@ pub(super) fn create(
     }
     alone(access, name, spec)?;
     spec.check()?;
-    Ok(vec![
-        Event::IssuerCreated {
-            name: name.clone(),
-            spec: Arc::new(spec.clone()),
-        }
-        .into(),
-    ])
+    Ok(vec![Event::IssuerCreated {
+        name: name.clone(),
+        spec: Arc::new(spec.clone()),
+    }])
 }
 
 pub(super) fn update(
@@ -185,29 +173,22 @@ pub(super) fn update(
     name: &Name,
     spec: &IssuerSpec,
     if_match: Option<Revision>,
-) -> Result<Vec<crate::Event>, crate::Rejection> {
+) -> Decided<Event> {
     let found = present(access, name, if_match)?;
     if *found.spec == *spec {
         return Ok(Vec::new());
     }
     alone(access, name, spec)?;
     spec.check()?;
-    Ok(vec![
-        Event::IssuerUpdated {
-            name: name.clone(),
-            spec: Arc::new(spec.clone()),
-        }
-        .into(),
-    ])
+    Ok(vec![Event::IssuerUpdated {
+        name: name.clone(),
+        spec: Arc::new(spec.clone()),
+    }])
 }
 
-pub(super) fn delete(
-    access: &Access,
-    name: &Name,
-    if_match: Option<Revision>,
-) -> Result<Vec<crate::Event>, crate::Rejection> {
+pub(super) fn delete(access: &Access, name: &Name, if_match: Option<Revision>) -> Decided<Event> {
     present(access, name, if_match)?;
-    Ok(vec![Event::IssuerDeleted { name: name.clone() }.into()])
+    Ok(vec![Event::IssuerDeleted { name: name.clone() }])
 }
 
 /// Two issuers with the same `iss` would make it a question of order which one is asked.

@@ -1,12 +1,14 @@
 //! Names of policies, tokens and issuers.
 
-use std::fmt;
 use std::sync::Arc;
+
+use derive_more::Display;
+use takt_model::debug_with_name;
 
 use super::Rejection;
 
 /// 3 to 64 of `a-z`, `0-9`, `-` and `_`, beginning with a letter or digit. It never changes.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
 pub struct Name(Arc<str>);
 
 impl Name {
@@ -32,14 +34,4 @@ impl Name {
     }
 }
 
-impl fmt::Display for Name {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl fmt::Debug for Name {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Name({self})")
-    }
-}
+debug_with_name!(Name);

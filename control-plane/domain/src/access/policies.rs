@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use derive_more::Display;
 use takt_model::{Revision, TenantId, UnixNano};
 
-use super::{Access, Event, Name, Network, Rejection, Scope, Selector, bounded};
-use crate::Facts;
+use super::{Access, Event, Name, Network, Rejection, Scope, Selector, Versioned, bounded};
 use crate::precondition::matches;
+use crate::{Decided, Facts};
 
 pub const MAX_POLICIES: usize = 10_000;
 pub const MAX_DISPLAY_NAME_BYTES: usize = 256;
@@ -21,13 +22,7 @@ const MAX_STAMP_VALUES: usize = 64;
 const MAX_REVEALED: usize = 64;
 
 /// A policy as it stands.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Policy {
-    pub spec: Arc<PolicySpec>,
-    pub created_at: UnixNano,
-    /// The revision after its last change.
-    pub version: Revision,
-}
+pub type Policy = Versioned<PolicySpec>;
 
 /// What people say of a policy.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -65,9 +60,10 @@ impl Realm {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
 pub enum Tenants {
     /// Those that come later, too.
+    #[display("*")]
     All,
     One(TenantId),
 }
@@ -200,21 +196,12 @@ impl PolicySpec {
     }
 }
 
-impl std::fmt::Display for Tenants {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::All => f.write_str("*"),
-            Self::One(tenant) => write!(f, "{tenant}"),
-        }
-    }
-}
-
 pub(super) fn create(
     access: &Access,
     name: &Name,
     spec: &PolicySpec,
     facts: &Facts,
-) -> Result<Vec<crate::Event>, crate::Rejection> {
+) -> Decided<Event> {
     if access.policies.contains_key(name) {
         return Err(Rejection::PolicyExists(name.clone()).into());
     }
@@ -223,13 +210,10 @@ pub(super) fn create(
     }
     future("spec.expires_at", spec.expires_at, facts)?;
     spec.check()?;
-    Ok(vec![
-        Event::PolicyCreated {
-            name: name.clone(),
-            spec: Arc::new(spec.clone()),
-        }
-        .into(),
-    ])
+    Ok(vec![Event::PolicyCreated {
+        name: name.clone(),
+        spec: Arc::new(spec.clone()),
+    }])
 }
 
 pub(super) fn update(
@@ -237,38 +221,24 @@ pub(super) fn update(
     name: &Name,
     spec: &PolicySpec,
     if_match: Option<Revision>,
-) -> Result<Vec<crate::Event>, crate::Rejection> {
+) -> Decided<Event> {
     let found = present(access, name, if_match)?;
     if *found.spec == *spec {
         return Ok(Vec::new());
     }
     spec.check()?;
-    Ok(vec![
-        Event::PolicyUpdated {
-            name: name.clone(),
-            spec: Arc::new(spec.clone()),
-        }
-        .into(),
-    ])
+    Ok(vec![Event::PolicyUpdated {
+        name: name.clone(),
+        spec: Arc::new(spec.clone()),
+    }])
 }
 
 /// Its tokens go with it, and the log says so.
-pub(super) fn delete(
-    access: &Access,
-    name: &Name,
-    if_match: Option<Revision>,
-) -> Result<Vec<crate::Event>, crate::Rejection> {
+pub(super) fn delete(access: &Access, name: &Name, if_match: Option<Revision>) -> Decided<Event> {
     present(access, name, if_match)?;
-    let mut events: Vec<crate::Event> = access
-        .tokens_of(name)
-        .map(|token| {
-            Event::TokenDeleted {
-                name: token.clone(),
-            }
-            .into()
-        })
-        .collect();
-    events.push(Event::PolicyDeleted { name: name.clone() }.into());
+    let deleted = |name: &Name| Event::TokenDeleted { name: name.clone() };
+    let mut events: Vec<Event> = access.tokens_of(name).map(deleted).collect();
+    events.push(Event::PolicyDeleted { name: name.clone() });
     Ok(events)
 }
 

@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::{Access, Event, Name, Policy, Rejection, bounded, policies};
 use crate::precondition::matches;
-use crate::{CommandId, Facts};
+use crate::{CommandId, Decided, Facts};
 
 pub const MAX_TOKENS: usize = 100_000;
 pub const MAX_TOKENS_OF_POLICY: usize = 1_000;
@@ -121,11 +121,7 @@ pub fn authenticate<'a>(
     })
 }
 
-pub(super) fn create(
-    access: &Access,
-    new: &NewToken,
-    facts: &Facts,
-) -> Result<Vec<crate::Event>, crate::Rejection> {
+pub(super) fn create(access: &Access, new: &NewToken, facts: &Facts) -> Decided<Event> {
     policies::present(access, &new.policy, None)?;
     if access.tokens.contains_key(&new.name) {
         return Err(Rejection::TokenExists(new.name.clone()).into());
@@ -153,13 +149,10 @@ pub(super) fn create(
         prefix: new.prefix.clone(),
         expires_at: new.expires_at,
     };
-    Ok(vec![
-        Event::TokenCreated {
-            name: new.name.clone(),
-            spec: Arc::new(spec),
-        }
-        .into(),
-    ])
+    Ok(vec![Event::TokenCreated {
+        name: new.name.clone(),
+        spec: Arc::new(spec),
+    }])
 }
 
 /// The same token with another secret, if nobody can have used the first.
@@ -169,7 +162,7 @@ pub(super) fn renew(
     made_by: CommandId,
     (hash, prefix): (TokenHash, &str),
     facts: &Facts,
-) -> Result<Vec<crate::Event>, crate::Rejection> {
+) -> Decided<Event> {
     let may_be_lost = |token: &&Token| {
         token.spec.id == made_by.0
             && token.revoked.is_none()
@@ -190,8 +183,8 @@ pub(super) fn renew(
     };
     let (name, spec) = (name.clone(), Arc::new(spec));
     Ok(vec![
-        Event::TokenDeleted { name: name.clone() }.into(),
-        Event::TokenCreated { name, spec }.into(),
+        Event::TokenDeleted { name: name.clone() },
+        Event::TokenCreated { name, spec },
     ])
 }
 
@@ -201,28 +194,21 @@ pub(super) fn revoke(
     name: &Name,
     reason: &str,
     if_match: Option<Revision>,
-) -> Result<Vec<crate::Event>, crate::Rejection> {
+) -> Decided<Event> {
     let token = present(access, name, if_match)?;
     bounded("reason", reason.len(), MAX_REASON_BYTES)?;
     if token.revoked.is_some() {
         return Ok(Vec::new());
     }
-    Ok(vec![
-        Event::TokenRevoked {
-            name: name.clone(),
-            reason: reason.to_owned(),
-        }
-        .into(),
-    ])
+    Ok(vec![Event::TokenRevoked {
+        name: name.clone(),
+        reason: reason.to_owned(),
+    }])
 }
 
-pub(super) fn delete(
-    access: &Access,
-    name: &Name,
-    if_match: Option<Revision>,
-) -> Result<Vec<crate::Event>, crate::Rejection> {
+pub(super) fn delete(access: &Access, name: &Name, if_match: Option<Revision>) -> Decided<Event> {
     present(access, name, if_match)?;
-    Ok(vec![Event::TokenDeleted { name: name.clone() }.into()])
+    Ok(vec![Event::TokenDeleted { name: name.clone() }])
 }
 
 /// Tokens that are gone or were seen that day already are passed over: nodes report late and twice.
@@ -231,7 +217,7 @@ pub(super) fn used(
     day: Day,
     names: &BTreeSet<Name>,
     believed: UnixNano,
-) -> Result<Vec<crate::Event>, crate::Rejection> {
+) -> Decided<Event> {
     bounded("names", names.len(), MAX_USED)?;
     // A day that a wrong clock recorded gives way to a plausible one.
     let latest = Day::of(believed.plus(crate::time::DAY));
@@ -244,7 +230,7 @@ pub(super) fn used(
     if names.is_empty() {
         return Ok(Vec::new());
     }
-    Ok(vec![Event::TokensUsed { day, names }.into()])
+    Ok(vec![Event::TokensUsed { day, names }])
 }
 
 fn present<'a>(

@@ -7,14 +7,10 @@ use super::{
     Segment, SegmentId, index,
 };
 use crate::precondition::{known, matches, present};
-use crate::{Facts, Map, State};
+use crate::{Decided, Facts, Map, State};
 
-pub(crate) fn decide(
-    state: &State,
-    command: &Command,
-    facts: &Facts,
-) -> Result<Vec<crate::Event>, crate::Rejection> {
-    let events = match command {
+pub(crate) fn decide(state: &State, command: &Command, facts: &Facts) -> Decided<Event> {
+    Ok(match command {
         Command::Register { segments } => register(state, segments, facts.at)?,
         Command::Supersede {
             tenant,
@@ -44,8 +40,7 @@ pub(crate) fn decide(
             present(state, tenant, None)?;
             forget(&index(state, tenant), tenant, segments)?
         }
-    };
-    Ok(events.into_iter().map(Into::into).collect())
+    })
 }
 
 /// What the leader should sweep now. A tenant with much to do is there again the next time.
@@ -66,17 +61,10 @@ pub fn due(state: &State, now: UnixNano) -> Vec<Command> {
 }
 
 /// What follows for the segments of a tenant that is deleted.
-pub(crate) fn farewell(state: &State, tenant: &TenantId) -> Vec<crate::Event> {
-    let cleared = |_| {
-        let tenant = tenant.clone();
-        Event::Cleared { tenant }.into()
-    };
-    state
-        .decisions
-        .of(tenant)
-        .map(cleared)
-        .into_iter()
-        .collect()
+pub(crate) fn farewell(state: &State, tenant: &TenantId) -> Option<crate::Event> {
+    state.decisions.of(tenant)?;
+    let tenant = tenant.clone();
+    Some(Event::Cleared { tenant }.into())
 }
 
 /// Cheap: what is in it is shared.
@@ -93,11 +81,7 @@ fn get<'a>(index: &'a Index, tenant: &TenantId, segment: SegmentId) -> Result<&'
 
 /// A segment that is left out because of its tenant or its age holds no other up; the sampler hears of it from
 /// [`unregistered`].
-fn register(
-    state: &State,
-    segments: &[(TenantId, Segment)],
-    now: UnixNano,
-) -> Result<Vec<Event>, crate::Rejection> {
+fn register(state: &State, segments: &[(TenantId, Segment)], now: UnixNano) -> Decided<Event> {
     if segments.len() > MAX_AT_ONCE {
         return Err(Rejection::TooMany(segments.len()).into());
     }

@@ -1,9 +1,9 @@
 //! A segment of the decision index: what is known of an object without opening it.
 
-use std::fmt;
 use std::sync::Arc;
 
-use takt_model::{NodeId, Revision, TimeRange, UnixNano};
+use derive_more::Display;
+use takt_model::{NodeId, Revision, TimeRange, UnixNano, debug_with_name};
 use uuid::Uuid;
 
 use crate::policies::PolicyId;
@@ -13,20 +13,10 @@ pub const MAX_POLICIES: usize = 512;
 pub const MAX_PATH_BYTES: usize = 512;
 
 /// Names a segment for ever.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
 pub struct SegmentId(pub Uuid);
 
-impl fmt::Display for SegmentId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.0.hyphenated())
-    }
-}
-
-impl fmt::Debug for SegmentId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "SegmentId({self})")
-    }
-}
+debug_with_name!(SegmentId);
 
 /// A segment as who wrote it describes it.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,9 +1,9 @@
 //! The kinds of jobs and what each has to know.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::str::FromStr;
 
+use derive_more::Display;
 use takt_model::{BlockId, TraceId, UnixNano, named};
 
 use super::{MAX_BLOCKS, MAX_TEXT_BYTES, MAX_TRACES, Rejection};
@@ -47,7 +47,8 @@ pub enum Payload {
 }
 
 named! {
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
+    #[display("{}", self.name())]
     pub enum JobKind {
         Compaction => "compaction",
         Retention => "retention",
@@ -67,12 +68,6 @@ impl JobKind {
             Self::Retention | Self::TenantPurge | Self::Index | Self::DecisionRetention => true,
             Self::Compaction | Self::Redaction | Self::Conversion => false,
         }
-    }
-}
-
-impl fmt::Display for JobKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
     }
 }
 

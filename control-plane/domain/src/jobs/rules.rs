@@ -15,15 +15,11 @@ use super::{
 };
 use crate::nodes::{self, NodeName};
 use crate::precondition::matches;
-use crate::{CommandId, Facts, Fence, State, tenants};
+use crate::{CommandId, Decided, Facts, Fence, State, tenants};
 
-pub(crate) fn decide(
-    state: &State,
-    command: &Command,
-    facts: &Facts,
-) -> Result<Vec<crate::Event>, crate::Rejection> {
+pub(crate) fn decide(state: &State, command: &Command, facts: &Facts) -> Decided<Event> {
     let jobs = &state.jobs;
-    let events = match command {
+    Ok(match command {
         Command::Plan { jobs } => plan(state, jobs, facts.command)?,
         Command::Lease {
             worker,
@@ -64,8 +60,7 @@ pub(crate) fn decide(
         Command::Cancel { job, if_match } => cancel(jobs, *job, at(jobs, *job, *if_match)?)?,
         Command::Retry { job, if_match } => retry(jobs, *job, at(jobs, *job, *if_match)?)?,
         Command::Trim { jobs: ids } => trim(jobs, ids)?,
-    };
-    Ok(events.into_iter().map(Into::into).collect())
+    })
 }
 
 fn known(jobs: &Jobs, id: JobId) -> Result<&Job, Rejection> {
@@ -104,11 +99,7 @@ struct Planning<'a> {
     opened: BTreeMap<TenantId, u32>,
 }
 
-fn plan(
-    state: &State,
-    drafts: &[Draft],
-    command: CommandId,
-) -> Result<Vec<Event>, crate::Rejection> {
+fn plan(state: &State, drafts: &[Draft], command: CommandId) -> Decided<Event> {
     if drafts.is_empty() || drafts.len() > MAX_BATCH {
         return Err(Rejection::BatchSize(drafts.len()).into());
     }

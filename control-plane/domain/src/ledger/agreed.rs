@@ -6,9 +6,10 @@ use std::ops::Bound;
 use takt_model::{Revision, TenantId, UnixNano};
 
 use super::book::known;
+use super::rules::BookRules;
 use super::{Bill, Book, CardName, Currency, Event, Period, Rejection, Sku, Start, Terms, card};
 use crate::precondition::matches;
-use crate::{Facts, State};
+use crate::{Decided, Facts, State};
 
 pub(super) fn put_prices(
     state: &State,
@@ -17,7 +18,7 @@ pub(super) fn put_prices(
     list: &card::List,
     if_match: Option<Revision>,
     facts: &Facts,
-) -> Result<Vec<Event>, crate::Rejection> {
+) -> Decided<Event> {
     list.check()?;
     match state.ledger.cards.get(name) {
         Some(card) => {
@@ -72,7 +73,7 @@ pub(super) fn delete_card(
     state: &State,
     name: &CardName,
     if_match: Option<Revision>,
-) -> Result<Vec<Event>, crate::Rejection> {
+) -> Decided<Event> {
     let card = state.ledger.cards.get(name);
     let card = card.ok_or_else(|| Rejection::CardUnknown(name.clone()))?;
     matches(if_match, card.version)?;
@@ -84,53 +85,53 @@ pub(super) fn delete_card(
     }
 }
 
-pub(super) fn set_terms(
-    state: &State,
-    tenant: &TenantId,
-    from: Period,
-    terms: &Terms,
-    if_match: Option<Revision>,
-) -> Result<Vec<Event>, crate::Rejection> {
-    known(state, tenant)?;
-    let book = state.ledger.book(tenant);
-    matches(if_match, book.version)?;
-    terms.check(from)?;
-    let card = state.ledger.cards.get(&terms.card);
-    let card = card.ok_or_else(|| Rejection::CardUnknown(terms.card.clone()))?;
-    if card.list(from).is_none() {
-        return Err(Rejection::NoPrices(terms.card.clone(), from).into());
-    }
-    let skus: BTreeSet<&Sku> = card
-        .lists
-        .values()
-        .flat_map(|list| list.prices.keys())
-        .collect();
-    let all = skus.union(&terms.overrides.keys().collect()).count();
-    if all > card::MAX_SKUS {
-        return Err(Rejection::TooManySkus(all).into());
-    }
-    match book.terms.get(&from) {
-        Some(found) if **found == *terms => return Ok(Vec::new()),
-        None if book.terms.len() >= card::MAX_TERMS => {
-            return Err(Rejection::TooManyTerms(tenant.clone()).into());
+impl BookRules<'_> {
+    pub(super) fn set_terms(
+        &self,
+        from: Period,
+        terms: &Terms,
+        if_match: Option<Revision>,
+    ) -> Decided<Event> {
+        known(self.state, self.tenant)?;
+        matches(if_match, self.book.version)?;
+        terms.check(from)?;
+        let card = self.state.ledger.cards.get(&terms.card);
+        let card = card.ok_or_else(|| Rejection::CardUnknown(terms.card.clone()))?;
+        if card.list(from).is_none() {
+            return Err(Rejection::NoPrices(terms.card.clone(), from).into());
         }
-        Some(_) | None => {}
+        let skus: BTreeSet<&Sku> = card
+            .lists
+            .values()
+            .flat_map(|list| list.prices.keys())
+            .collect();
+        let all = skus.union(&terms.overrides.keys().collect()).count();
+        if all > card::MAX_SKUS {
+            return Err(Rejection::TooManySkus(all).into());
+        }
+        match self.book.terms.get(&from) {
+            Some(found) if **found == *terms => return Ok(Vec::new()),
+            None if self.book.terms.len() >= card::MAX_TERMS => {
+                return Err(Rejection::TooManyTerms(self.tenant.clone()).into());
+            }
+            Some(_) | None => {}
+        }
+        if self.book.is_bygone(from) {
+            return Err(Rejection::PeriodForgotten(from).into());
+        }
+        keeps_currency(self.state, self.book, from, card.currency)?;
+        let mut events = vec![Event::TermsSet {
+            tenant: self.tenant.clone(),
+            from,
+            terms: terms.clone(),
+        }];
+        let next = self.book.terms.range(from.next()..).next();
+        let next = next.map(|(next, _)| *next);
+        events.extend(self.book.bill_anew(self.tenant, |bill| {
+            bill.period >= from && next.is_none_or(|next| bill.period < next)
+        })?);
+        Ok(events)
     }
-    if book.is_bygone(from) {
-        return Err(Rejection::PeriodForgotten(from).into());
-    }
-    keeps_currency(state, book, from, card.currency)?;
-    let mut events = vec![Event::TermsSet {
-        tenant: tenant.clone(),
-        from,
-        terms: terms.clone(),
-    }];
-    let next = book.terms.range(from.next()..).next();
-    let next = next.map(|(next, _)| *next);
-    events.extend(book.bill_anew(tenant, |bill| {
-        bill.period >= from && next.is_none_or(|next| bill.period < next)
-    })?);
-    Ok(events)
 }
 
 /// What a tenant has in one currency pays for nothing in another.

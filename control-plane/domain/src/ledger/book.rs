@@ -134,18 +134,6 @@ impl Book {
         self.balances.get(&key).copied().unwrap_or_default()
     }
 
-    /// The next posting, with an entry in it.
-    pub(super) fn post(
-        &self,
-        tenant: &TenantId,
-        at: UnixNano,
-        entry: Entry,
-    ) -> Result<Event, Rejection> {
-        let mut events = self.post_all(tenant, at, [entry])?;
-        // One entry, one posting.
-        Ok(events.remove(0))
-    }
-
     /// The next postings, an entry in each.
     pub(super) fn post_all(
         &self,

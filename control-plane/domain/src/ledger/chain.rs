@@ -29,7 +29,7 @@
 use std::fmt;
 
 use sha2::{Digest as _, Sha256};
-use takt_model::{TenantId, UnixNano};
+use takt_model::{TenantId, UnixNano, debug_with_name};
 
 use super::journal::{Account, Cause, Entry};
 use super::names::{Dimension, Labels, Source};
@@ -69,11 +69,7 @@ impl fmt::Display for Hash {
     }
 }
 
-impl fmt::Debug for Hash {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Hash({self})")
-    }
-}
+debug_with_name!(Hash);
 
 /// Where a chain has come to: the last posting's number and hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

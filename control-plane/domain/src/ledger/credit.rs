@@ -4,15 +4,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use takt_model::{Revision, TenantId, UnixNano};
+use takt_model::{Revision, UnixNano};
 use uuid::Uuid;
 
 use super::book::known;
 use super::journal::{Account, Cause, Entry, bounded_memo};
 use super::names::Sku;
+use super::rules::BookRules;
 use super::{Book, Currency, Event, MAX_AMOUNT, Period, Rejection};
+use crate::Decided;
 use crate::precondition::matches;
-use crate::{Facts, State};
 
 /// How many credits of a tenant are kept, used up ones among them.
 pub const MAX_CREDITS: usize = 256;
@@ -121,146 +122,234 @@ fn source(prepaid: bool) -> Account {
     }
 }
 
-pub(super) fn grant(
-    state: &State,
-    tenant: &TenantId,
-    grant: &Grant,
-    facts: &Facts,
-) -> Result<Vec<Event>, Rejection> {
-    known(state, tenant)?;
-    let id = facts.command.0;
-    let book = state.ledger.book(tenant);
-    if book.credits.contains_key(&id) {
-        return Ok(Vec::new());
-    }
-    payable(grant.amount, grant.currency)?;
-    bounded_memo(&grant.reason)?;
-    let now = Period::of(facts.at);
-    let later = book.terms.range(now.next()..).map(|(from, _)| *from);
-    let paid_in = std::iter::once(now).chain(later);
-    let mut paid_in = paid_in.filter_map(|from| state.ledger.currency(book, from));
-    if let Some(first) = paid_in.next()
-        && first != grant.currency
-        && paid_in.all(|other| other != grant.currency)
-    {
-        return Err(Rejection::CreditCurrency(first));
-    }
-    if grant.scope.len() > MAX_SCOPE {
-        return Err(Rejection::ScopeTooLong(grant.scope.len()));
-    }
-    if grant.expires.is_some_and(|expires| expires <= facts.at) {
-        return Err(Rejection::CreditExpiresInThePast);
-    }
-    let mut events = Vec::new();
-    if book.credits.len() >= MAX_CREDITS {
-        let mut finished = book.credits.iter().filter(|(_, credit)| credit.finished());
-        let (oldest, _) = finished
-            .by_ref()
-            .min_by_key(|(id, credit)| (credit.granted_at, **id))
-            .ok_or_else(|| Rejection::TooManyCredits(tenant.clone()))?;
-        events.push(Event::CreditForgotten {
-            tenant: tenant.clone(),
-            credit: *oldest,
+impl BookRules<'_> {
+    pub(super) fn grant_credit(&self, grant: &Grant) -> Result<Vec<Event>, Rejection> {
+        known(self.state, self.tenant)?;
+        let id = self.id;
+        if self.book.credits.contains_key(&id) {
+            return Ok(Vec::new());
+        }
+        payable(grant.amount, grant.currency)?;
+        bounded_memo(&grant.reason)?;
+        let now = Period::of(self.now);
+        let later = self.book.terms.range(now.next()..).map(|(from, _)| *from);
+        let paid_in = std::iter::once(now).chain(later);
+        let mut paid_in = paid_in.filter_map(|from| self.state.ledger.currency(self.book, from));
+        if let Some(first) = paid_in.next()
+            && first != grant.currency
+            && paid_in.all(|other| other != grant.currency)
+        {
+            return Err(Rejection::CreditCurrency(first));
+        }
+        if grant.scope.len() > MAX_SCOPE {
+            return Err(Rejection::ScopeTooLong(grant.scope.len()));
+        }
+        if grant.expires.is_some_and(|expires| expires <= self.now) {
+            return Err(Rejection::CreditExpiresInThePast);
+        }
+        let mut events = Vec::new();
+        if self.book.credits.len() >= MAX_CREDITS {
+            let credits = self.book.credits.iter();
+            let (oldest, _) = credits
+                .filter(|(_, credit)| credit.finished())
+                .min_by_key(|(id, credit)| (credit.granted_at, **id))
+                .ok_or_else(|| Rejection::TooManyCredits(self.tenant.clone()))?;
+            events.push(Event::CreditForgotten {
+                tenant: self.tenant.clone(),
+                credit: *oldest,
+            });
+        }
+        let entry = Entry::transfer(
+            Cause::CreditGranted(id),
+            &grant.reason,
+            grant.currency,
+            source(grant.prepaid),
+            Account::Credits,
+            grant.amount,
+        )?;
+        events.push(Event::CreditGranted {
+            tenant: self.tenant.clone(),
+            credit: id,
+            grant: grant.clone(),
         });
+        events.push(self.post(entry)?);
+        // A draft is what its month comes to now, and not what it did before somebody asks again.
+        events.extend(self.book.discard(self.tenant, |draft| {
+            draft.bill.currency == grant.currency && draft.bill.total > 0
+        }));
+        Ok(events)
     }
-    let entry = Entry::transfer(
-        Cause::CreditGranted(id),
-        &grant.reason,
-        grant.currency,
-        source(grant.prepaid),
-        Account::Credits,
-        grant.amount,
-    )?;
-    events.push(Event::CreditGranted {
-        tenant: tenant.clone(),
-        credit: id,
-        grant: grant.clone(),
-    });
-    events.push(book.post(tenant, facts.at, entry)?);
-    // A draft is what its month comes to now, and not what it did before somebody asks again.
-    events.extend(book.discard(tenant, |draft| {
-        draft.bill.currency == grant.currency && draft.bill.total > 0
-    }));
-    Ok(events)
-}
 
-/// Takes back what is left of a credit.
-pub(super) fn void(
-    state: &State,
-    tenant: &TenantId,
-    id: Uuid,
-    reason: &str,
-    if_match: Option<Revision>,
-    facts: &Facts,
-) -> Result<Vec<Event>, crate::Rejection> {
-    let book = state.ledger.book(tenant);
-    let credit = find(book, id)?;
-    matches(if_match, credit.version)?;
-    match credit.standing {
-        Standing::Voided => return Ok(Vec::new()),
-        Standing::Expired => return Err(Rejection::CreditOver(id).into()),
-        Standing::Active => {}
+    /// Takes back what is left of a credit.
+    pub(super) fn void_credit(
+        &self,
+        id: Uuid,
+        reason: &str,
+        if_match: Option<Revision>,
+    ) -> Decided<Event> {
+        let credit = find(self.book, id)?;
+        matches(if_match, credit.version)?;
+        match credit.standing {
+            Standing::Voided => return Ok(Vec::new()),
+            Standing::Expired => return Err(Rejection::CreditOver(id).into()),
+            Standing::Active => {}
+        }
+        let mut events = self.book.discard(self.tenant, |invoice| invoice.holds(id));
+        events.push(Event::CreditVoided {
+            tenant: self.tenant.clone(),
+            credit: id,
+            reason: reason.to_owned(),
+        });
+        bounded_memo(reason)?;
+        if credit.remaining > 0 {
+            let entry = Entry::transfer(
+                Cause::CreditVoided(id),
+                reason,
+                credit.grant.currency,
+                Account::Credits,
+                source(credit.grant.prepaid),
+                credit.remaining,
+            )?;
+            events.push(self.post(entry)?);
+        }
+        Ok(events)
     }
-    let mut events = book.discard(tenant, |invoice| invoice.holds(id));
-    events.push(Event::CreditVoided {
-        tenant: tenant.clone(),
-        credit: id,
-        reason: reason.to_owned(),
-    });
-    bounded_memo(reason)?;
-    if credit.remaining > 0 {
-        let entry = Entry::transfer(
-            Cause::CreditVoided(id),
-            reason,
-            credit.grant.currency,
-            Account::Credits,
-            source(credit.grant.prepaid),
-            credit.remaining,
-        )?;
-        events.push(book.post(tenant, facts.at, entry)?);
-    }
-    Ok(events)
-}
 
-/// Takes back what is left of a credit whose time is over.
-pub(super) fn expire(
-    state: &State,
-    tenant: &TenantId,
-    id: Uuid,
-    facts: &Facts,
-) -> Result<Vec<Event>, Rejection> {
-    let book = state.ledger.book(tenant);
-    let credit = find(book, id)?;
-    match credit.standing {
-        Standing::Expired => return Ok(Vec::new()),
-        Standing::Voided => return Err(Rejection::CreditOver(id)),
-        Standing::Active => {}
+    /// Takes back what is left of a credit whose time is over.
+    pub(super) fn expire_credit(&self, id: Uuid) -> Result<Vec<Event>, Rejection> {
+        let credit = find(self.book, id)?;
+        match credit.standing {
+            Standing::Expired => return Ok(Vec::new()),
+            Standing::Voided => return Err(Rejection::CreditOver(id)),
+            Standing::Active => {}
+        }
+        if !lapsed(credit, self.now) {
+            return Err(Rejection::CreditNotExpired(id));
+        }
+        held(self.book, id)?;
+        let mut events = vec![Event::CreditExpired {
+            tenant: self.tenant.clone(),
+            credit: id,
+        }];
+        if credit.remaining > 0 {
+            let to = if credit.grant.prepaid {
+                Account::Breakage
+            } else {
+                Account::Promotions
+            };
+            let entry = Entry::transfer(
+                Cause::CreditExpired(id),
+                "",
+                credit.grant.currency,
+                Account::Credits,
+                to,
+                credit.remaining,
+            )?;
+            events.push(self.post(entry)?);
+        }
+        Ok(events)
     }
-    if !lapsed(credit, facts.at) {
-        return Err(Rejection::CreditNotExpired(id));
+
+    pub(super) fn commit(&self, promise: &Promise) -> Result<Vec<Event>, Rejection> {
+        known(self.state, self.tenant)?;
+        let id = self.id;
+        if self.book.commitments.contains_key(&id) {
+            return Ok(Vec::new());
+        }
+        payable(promise.amount, promise.currency)?;
+        bounded_memo(&promise.reason)?;
+        if promise.through < promise.from || self.book.closed_through >= Some(promise.from) {
+            return Err(Rejection::CommitmentPeriods {
+                from: promise.from,
+                through: promise.through,
+            });
+        }
+        let within = self.book.terms.range(promise.from..=promise.through);
+        let paid_in = std::iter::once(promise.from).chain(within.map(|(from, _)| *from));
+        let mut paid_in = paid_in.filter_map(|from| self.state.ledger.currency(self.book, from));
+        if let Some(other) = paid_in.find(|currency| *currency != promise.currency) {
+            return Err(Rejection::CommitmentCurrency(other));
+        }
+        let mut events = Vec::new();
+        if self.book.commitments.len() >= MAX_COMMITMENTS {
+            let is_spare = |made: &Commitment| !made.is_open() && over(made, self.now);
+            let commitments = self.book.commitments.iter();
+            let (oldest, _) = commitments
+                .filter(|(_, made)| is_spare(made))
+                .min_by_key(|(id, made)| (made.promise.through, **id))
+                .ok_or_else(|| Rejection::TooManyCommitments(self.tenant.clone()))?;
+            events.push(Event::CommitmentLapsed {
+                tenant: self.tenant.clone(),
+                commitment: *oldest,
+            });
+        }
+        events.push(Event::CommitmentMade {
+            tenant: self.tenant.clone(),
+            commitment: id,
+            promise: promise.clone(),
+            unbilled: true,
+        });
+        Ok(events)
     }
-    held(book, id)?;
-    let mut events = vec![Event::CreditExpired {
-        tenant: tenant.clone(),
-        credit: id,
-    }];
-    if credit.remaining > 0 {
-        let to = if credit.grant.prepaid {
-            Account::Breakage
-        } else {
-            Account::Promotions
-        };
-        let entry = Entry::transfer(
-            Cause::CreditExpired(id),
-            "",
-            credit.grant.currency,
-            Account::Credits,
-            to,
-            credit.remaining,
-        )?;
-        events.push(book.post(tenant, facts.at, entry)?);
+
+    /// Takes back a commitment that no final invoice knows of.
+    pub(super) fn void_commitment(
+        &self,
+        id: Uuid,
+        reason: &str,
+        if_match: Option<Revision>,
+    ) -> Decided<Event> {
+        let made = self.book.commitments.get(&id);
+        let made = made.ok_or(Rejection::CommitmentUnknown(id))?;
+        matches(if_match, made.version)?;
+        bounded_memo(reason)?;
+        if !made.unbilled || made.remaining != made.promise.amount {
+            return Err(Rejection::CommitmentBilled(id).into());
+        }
+        let mut events = self.book.discard(self.tenant, |invoice| invoice.holds(id));
+        events.push(Event::CommitmentVoided {
+            tenant: self.tenant.clone(),
+            commitment: id,
+            reason: reason.to_owned(),
+        });
+        Ok(events)
     }
-    Ok(events)
+
+    /// What no invoice has used of a commitment by its end is earned nevertheless, and what was used of one that no invoice asked
+    /// for is lost. One that is used up stays for as long as there is room.
+    pub(super) fn lapse_commitment(&self, id: Uuid) -> Result<Vec<Event>, Rejection> {
+        let commitment = self.book.commitments.get(&id);
+        let commitment = commitment.ok_or(Rejection::CommitmentUnknown(id))?;
+        if !over(commitment, self.now) {
+            return Err(Rejection::CommitmentNotOver(commitment.promise.through));
+        }
+        let mut drafts = self.book.drafts();
+        if drafts.any(|(_, invoice)| invoice.holds(id)) {
+            return Err(Rejection::CommitmentNotOver(commitment.promise.through));
+        }
+        let mut events = vec![Event::CommitmentLapsed {
+            tenant: self.tenant.clone(),
+            commitment: id,
+        }];
+        let left = commitment.booked();
+        if left != 0 {
+            let other = if left > 0 {
+                Account::Breakage
+            } else {
+                Account::WriteOff
+            };
+            let entry = Entry::transfer(
+                Cause::CommitmentLapsed(id),
+                "",
+                commitment.promise.currency,
+                Account::Commitments,
+                other,
+                left,
+            )?;
+            events.push(self.post(entry)?);
+        }
+        Ok(events)
+    }
 }
 
 /// Whether a credit is to be taken back.
@@ -287,122 +376,6 @@ fn held(book: &Book, id: Uuid) -> Result<(), Rejection> {
 fn find(book: &Book, id: Uuid) -> Result<&Credit, Rejection> {
     let found = book.credits.get(&id);
     found.map(AsRef::as_ref).ok_or(Rejection::CreditUnknown(id))
-}
-
-pub(super) fn commit(
-    state: &State,
-    tenant: &TenantId,
-    promise: &Promise,
-    facts: &Facts,
-) -> Result<Vec<Event>, Rejection> {
-    known(state, tenant)?;
-    let id = facts.command.0;
-    let book = state.ledger.book(tenant);
-    if book.commitments.contains_key(&id) {
-        return Ok(Vec::new());
-    }
-    payable(promise.amount, promise.currency)?;
-    bounded_memo(&promise.reason)?;
-    if promise.through < promise.from || book.closed_through >= Some(promise.from) {
-        return Err(Rejection::CommitmentPeriods {
-            from: promise.from,
-            through: promise.through,
-        });
-    }
-    let within = book.terms.range(promise.from..=promise.through);
-    let paid_in = std::iter::once(promise.from).chain(within.map(|(from, _)| *from));
-    let mut paid_in = paid_in.filter_map(|from| state.ledger.currency(book, from));
-    if let Some(other) = paid_in.find(|currency| *currency != promise.currency) {
-        return Err(Rejection::CommitmentCurrency(other));
-    }
-    let mut events = Vec::new();
-    if book.commitments.len() >= MAX_COMMITMENTS {
-        let is_spare = |made: &Commitment| !made.is_open() && over(made, facts.at);
-        let spare = book.commitments.iter().filter(|(_, made)| is_spare(made));
-        let (oldest, _) = spare
-            .min_by_key(|(id, made)| (made.promise.through, **id))
-            .ok_or_else(|| Rejection::TooManyCommitments(tenant.clone()))?;
-        events.push(Event::CommitmentLapsed {
-            tenant: tenant.clone(),
-            commitment: *oldest,
-        });
-    }
-    events.push(Event::CommitmentMade {
-        tenant: tenant.clone(),
-        commitment: id,
-        promise: promise.clone(),
-        unbilled: true,
-    });
-    Ok(events)
-}
-
-/// Takes back a commitment that no final invoice knows of.
-pub(super) fn uncommit(
-    state: &State,
-    tenant: &TenantId,
-    id: Uuid,
-    reason: &str,
-    if_match: Option<Revision>,
-) -> Result<Vec<Event>, crate::Rejection> {
-    let book = state.ledger.book(tenant);
-    let made = book.commitments.get(&id);
-    let made = made.ok_or(Rejection::CommitmentUnknown(id))?;
-    matches(if_match, made.version)?;
-    bounded_memo(reason)?;
-    if !made.unbilled || made.remaining != made.promise.amount {
-        return Err(Rejection::CommitmentBilled(id).into());
-    }
-    let mut events = book.discard(tenant, |invoice| invoice.holds(id));
-    events.push(Event::CommitmentVoided {
-        tenant: tenant.clone(),
-        commitment: id,
-        reason: reason.to_owned(),
-    });
-    Ok(events)
-}
-
-/// What no invoice has used of a commitment by its end is earned nevertheless, and what was used of one that no invoice asked
-/// for is lost. One that is used up stays for as long as there is room.
-pub(super) fn lapse(
-    state: &State,
-    tenant: &TenantId,
-    id: Uuid,
-    facts: &Facts,
-) -> Result<Vec<Event>, Rejection> {
-    let book = state.ledger.book(tenant);
-    let commitment = book
-        .commitments
-        .get(&id)
-        .ok_or(Rejection::CommitmentUnknown(id))?;
-    if !over(commitment, facts.at) {
-        return Err(Rejection::CommitmentNotOver(commitment.promise.through));
-    }
-    let mut drafts = book.drafts();
-    if drafts.any(|(_, invoice)| invoice.holds(id)) {
-        return Err(Rejection::CommitmentNotOver(commitment.promise.through));
-    }
-    let mut events = vec![Event::CommitmentLapsed {
-        tenant: tenant.clone(),
-        commitment: id,
-    }];
-    let left = commitment.booked();
-    if left != 0 {
-        let other = if left > 0 {
-            Account::Breakage
-        } else {
-            Account::WriteOff
-        };
-        let entry = Entry::transfer(
-            Cause::CommitmentLapsed(id),
-            "",
-            commitment.promise.currency,
-            Account::Commitments,
-            other,
-            left,
-        )?;
-        events.push(book.post(tenant, facts.at, entry)?);
-    }
-    Ok(events)
 }
 
 /// Whether a commitment is to lapse: its last invoice had its time.

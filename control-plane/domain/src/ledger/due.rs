@@ -5,7 +5,8 @@ use std::time::Duration;
 use takt_model::{TenantId, UnixNano};
 use uuid::Uuid;
 
-use super::{Book, Command, Period, Rejection, credit, invoice};
+use super::rules::BookRules;
+use super::{Book, Command, Period, Rejection, credit};
 use crate::tenants::Standing;
 use crate::{CommandId, Facts, State};
 
@@ -32,11 +33,8 @@ pub fn due(state: &State, now: UnixNano, most: usize) -> Vec<Command> {
         let old = book.drafts();
         let old = old.filter(|(_, invoice)| invoice.drafted_at.plus(FINAL_AFTER) <= now);
         // What is refused would be due again and again, before everybody else's.
-        let facts = asked(now);
-        let old = old.filter(|(id, _)| {
-            let made = invoice::finalise(state, tenant, **id, None, &facts);
-            made.is_ok()
-        });
+        let rules = rules_at(state, tenant, now);
+        let old = old.filter(|(id, _)| rules.finalise_invoice(**id, None).is_ok());
         due.extend(old.map(|(id, _)| Command::FinaliseInvoice {
             tenant: tenant.clone(),
             invoice: *id,
@@ -148,9 +146,8 @@ fn drafting(
     is_served: bool,
     now: UnixNano,
 ) -> Option<Command> {
-    let facts = asked(now);
     let period = unbilled(book, is_served, book.closed_through)
-        .find(|period| invoice::draft(state, tenant, *period, &facts).is_ok())?;
+        .find(|period| rules_at(state, tenant, now).draft_invoice(*period).is_ok())?;
     let tenant = tenant.clone();
     Some(Command::DraftInvoice { tenant, period })
 }
@@ -160,20 +157,17 @@ pub fn refused(
     state: &State,
     now: UnixNano,
 ) -> impl Iterator<Item = (&TenantId, Period, Rejection)> {
-    let facts = asked(now);
     state.ledger.books.iter().flat_map(move |(tenant, book)| {
         let periods = unbilled(book, is_served(state, tenant), book.closed_through);
         periods.filter_map(move |period| {
-            let refused = invoice::draft(state, tenant, period, &facts).err()?;
+            let refused = rules_at(state, tenant, now).draft_invoice(period).err()?;
             Some((tenant, period, refused))
         })
     })
 }
 
 /// As if something were asked now, to see whether it would be refused.
-fn asked(now: UnixNano) -> Facts {
-    Facts {
-        at: now,
-        command: CommandId(Uuid::nil()),
-    }
+fn rules_at<'a>(state: &'a State, tenant: &'a TenantId, at: UnixNano) -> BookRules<'a> {
+    let command = CommandId(Uuid::nil());
+    BookRules::new(state, tenant, &Facts { at, command })
 }

@@ -7,7 +7,7 @@ mod compose;
 mod kept;
 mod parts;
 
-use takt_model::{Revision, TenantId, UnixNano};
+use takt_model::{Revision, UnixNano};
 use uuid::Uuid;
 
 pub use compose::compose;
@@ -16,9 +16,10 @@ pub use parts::{Part, parts};
 use super::book::known;
 use super::journal::{Account, Cause, Entry, bounded_memo};
 use super::names::{CardName, Dimension, Sku};
-use super::{Book, Currency, Event, Period, Rejection, Start, credit};
+use super::rules::BookRules;
+use super::{Currency, Event, Period, Rejection, Start, credit};
+use crate::Decided;
 use crate::precondition::matches;
-use crate::{Facts, State};
 use compose::entry;
 
 /// How many invoices of a tenant are kept; others are in the history only.
@@ -145,140 +146,186 @@ impl Invoice {
     }
 }
 
-pub(super) fn draft(
-    state: &State,
-    tenant: &TenantId,
-    period: Period,
-    facts: &Facts,
-) -> Result<Vec<Event>, Rejection> {
-    known(state, tenant)?;
-    let book = state.ledger.book(tenant);
-    if book.closed_through < Some(period) {
-        return Err(Rejection::PeriodOpen(tenant.clone(), period));
+impl BookRules<'_> {
+    /// Returns an invoice, if it has the expected version.
+    fn invoice(&self, id: Uuid, if_match: Option<Revision>) -> Result<&Invoice, crate::Rejection> {
+        let invoice = self.book.invoices.get(&id);
+        let invoice = invoice.ok_or(Rejection::InvoiceUnknown(id))?;
+        matches(if_match, invoice.version)?;
+        Ok(invoice)
     }
-    if book.is_bygone(period) {
-        return Err(Rejection::PeriodForgotten(period));
-    }
-    let mut standing = book
-        .invoices
-        .iter()
-        .filter(|(_, invoice)| invoice.bill.period == period && invoice.standing != Standing::Void);
-    let mut events = Vec::new();
-    let bill = compose(&state.ledger, tenant, period, None)?;
-    match standing.next() {
-        Some((id, invoice)) if invoice.standing == Standing::Draft => {
-            if invoice.bill == bill {
-                return Ok(Vec::new());
-            }
-            events.push(Event::InvoiceDiscarded {
-                tenant: tenant.clone(),
-                invoice: *id,
-            });
-        }
-        Some((id, _)) => return Err(Rejection::InvoiceExists(*id, period)),
-        None if book.invoices.len() >= MAX_INVOICES => {
-            let spare = book.spare_invoice(period);
-            let spare = spare.ok_or_else(|| Rejection::TooManyInvoices(tenant.clone()))?;
-            events.push(Event::InvoiceDiscarded {
-                tenant: tenant.clone(),
-                invoice: spare,
-            });
-        }
-        None => {}
-    }
-    events.push(Event::InvoiceDrafted {
-        tenant: tenant.clone(),
-        invoice: facts.command.0,
-        bill,
-    });
-    Ok(events)
-}
 
-pub(super) fn finalise(
-    state: &State,
-    tenant: &TenantId,
-    id: Uuid,
-    if_match: Option<Revision>,
-    facts: &Facts,
-) -> Result<Vec<Event>, crate::Rejection> {
-    let book = state.ledger.book(tenant);
-    let invoice = find(book, id)?;
-    matches(if_match, invoice.version)?;
-    match invoice.standing {
-        Standing::Draft => {}
-        Standing::Final => return Ok(Vec::new()),
-        Standing::Paid | Standing::Void | Standing::WrittenOff => {
-            return Err(invoice.settled(id).into());
+    pub(super) fn draft_invoice(&self, period: Period) -> Result<Vec<Event>, Rejection> {
+        known(self.state, self.tenant)?;
+        if self.book.closed_through < Some(period) {
+            return Err(Rejection::PeriodOpen(self.tenant.clone(), period));
         }
-    }
-    let mut events = vec![Event::InvoiceFinalised {
-        tenant: tenant.clone(),
-        invoice: id,
-        number: state.ledger.last_invoice + 1,
-    }];
-    if let Some(entry) = entry(id, &invoice.bill)? {
-        events.push(book.post(tenant, facts.at, entry)?);
-    }
-    if invoice.bill.total == 0 {
-        // Nobody is to wait for nothing.
-        events.push(Event::InvoicePaid {
-            tenant: tenant.clone(),
-            invoice: id,
-            reference: String::new(),
+        if self.book.is_bygone(period) {
+            return Err(Rejection::PeriodForgotten(period));
+        }
+        let invoices = self.book.invoices.iter();
+        let mut standing = invoices.filter(|(_, invoice)| {
+            invoice.bill.period == period && invoice.standing != Standing::Void
         });
-    }
-    Ok(events)
-}
-
-/// What is final is taken back, with the credits and commitments it used. So is what was paid with nothing: it may come of a
-/// forgotten rate card. A draft stays as well, to tell that nobody wanted it.
-pub(super) fn void(
-    state: &State,
-    tenant: &TenantId,
-    id: Uuid,
-    reason: &str,
-    if_match: Option<Revision>,
-    facts: &Facts,
-) -> Result<Vec<Event>, crate::Rejection> {
-    let book = state.ledger.book(tenant);
-    let invoice = find(book, id)?;
-    matches(if_match, invoice.version)?;
-    bounded_memo(reason)?;
-    let tenant = tenant.clone();
-    match invoice.standing {
-        Standing::Draft => Ok(vec![Event::InvoiceVoided {
-            tenant,
-            invoice: id,
-            reason: reason.to_owned(),
-        }]),
-        Standing::Void => Ok(Vec::new()),
-        Standing::Paid | Standing::WrittenOff if invoice.bill.total > 0 => {
-            Err(invoice.settled(id).into())
+        let mut events = Vec::new();
+        let bill = compose(&self.state.ledger, self.tenant, period, None)?;
+        match standing.next() {
+            Some((id, invoice)) if invoice.standing == Standing::Draft => {
+                if invoice.bill == bill {
+                    return Ok(Vec::new());
+                }
+                events.push(Event::InvoiceDiscarded {
+                    tenant: self.tenant.clone(),
+                    invoice: *id,
+                });
+            }
+            Some((id, _)) => return Err(Rejection::InvoiceExists(*id, period)),
+            None if self.book.invoices.len() >= MAX_INVOICES => {
+                let spare = self.book.spare_invoice(period);
+                let spare = spare.ok_or_else(|| Rejection::TooManyInvoices(self.tenant.clone()))?;
+                events.push(Event::InvoiceDiscarded {
+                    tenant: self.tenant.clone(),
+                    invoice: spare,
+                });
+            }
+            None => {}
         }
-        Standing::Final | Standing::Paid | Standing::WrittenOff => {
-            if let Some((gone, _)) = invoice.credits().find(|(credit, _)| !book.active(*credit)) {
-                return Err(Rejection::CreditOver(gone).into());
+        events.push(Event::InvoiceDrafted {
+            tenant: self.tenant.clone(),
+            invoice: self.id,
+            bill,
+        });
+        Ok(events)
+    }
+
+    pub(super) fn finalise_invoice(&self, id: Uuid, if_match: Option<Revision>) -> Decided<Event> {
+        let invoice = self.invoice(id, if_match)?;
+        match invoice.standing {
+            Standing::Draft => {}
+            Standing::Final => return Ok(Vec::new()),
+            Standing::Paid | Standing::Void | Standing::WrittenOff => {
+                return Err(invoice.settled(id).into());
             }
-            let used = invoice.commitments().map(|(id, _)| id);
-            let mut commitments = used.chain(invoice.purchases());
-            let is_over = |id: &Uuid| {
-                let made = book.commitments.get(id);
-                made.is_none_or(|made| credit::over(made, facts.at))
-            };
-            if let Some(gone) = commitments.find(is_over) {
-                return Err(Rejection::CommitmentUnknown(gone).into());
-            }
-            let mut events = vec![Event::InvoiceVoided {
-                tenant: tenant.clone(),
+        }
+        let mut events = vec![Event::InvoiceFinalised {
+            tenant: self.tenant.clone(),
+            invoice: id,
+            number: self.state.ledger.last_invoice + 1,
+        }];
+        if let Some(entry) = entry(id, &invoice.bill)? {
+            events.push(self.post(entry)?);
+        }
+        if invoice.bill.total == 0 {
+            // Nobody is to wait for nothing.
+            events.push(Event::InvoicePaid {
+                tenant: self.tenant.clone(),
+                invoice: id,
+                reference: String::new(),
+            });
+        }
+        Ok(events)
+    }
+
+    /// What is final is taken back, with the credits and commitments it used. So is what was paid with nothing: it may come of a
+    /// forgotten rate card. A draft stays as well, to tell that nobody wanted it.
+    pub(super) fn void_invoice(
+        &self,
+        id: Uuid,
+        reason: &str,
+        if_match: Option<Revision>,
+    ) -> Decided<Event> {
+        let invoice = self.invoice(id, if_match)?;
+        bounded_memo(reason)?;
+        match invoice.standing {
+            Standing::Draft => Ok(vec![Event::InvoiceVoided {
+                tenant: self.tenant.clone(),
                 invoice: id,
                 reason: reason.to_owned(),
-            }];
-            if let Some(entry) = entry(id, &invoice.bill)? {
-                let entry = entry.reversal(Cause::InvoiceVoided(id), reason)?;
-                events.push(book.post(&tenant, facts.at, entry)?);
+            }]),
+            Standing::Void => Ok(Vec::new()),
+            Standing::Paid | Standing::WrittenOff if invoice.bill.total > 0 => {
+                Err(invoice.settled(id).into())
             }
-            Ok(events)
+            Standing::Final | Standing::Paid | Standing::WrittenOff => {
+                let mut credits = invoice.credits().map(|(id, _)| id);
+                if let Some(gone) = credits.find(|id| !self.book.active(*id)) {
+                    return Err(Rejection::CreditOver(gone).into());
+                }
+                let used = invoice.commitments().map(|(id, _)| id);
+                let mut commitments = used.chain(invoice.purchases());
+                let is_over = |id: &Uuid| {
+                    let made = self.book.commitments.get(id);
+                    made.is_none_or(|made| credit::over(made, self.now))
+                };
+                if let Some(gone) = commitments.find(is_over) {
+                    return Err(Rejection::CommitmentUnknown(gone).into());
+                }
+                let mut events = vec![Event::InvoiceVoided {
+                    tenant: self.tenant.clone(),
+                    invoice: id,
+                    reason: reason.to_owned(),
+                }];
+                if let Some(entry) = entry(id, &invoice.bill)? {
+                    let entry = entry.reversal(Cause::InvoiceVoided(id), reason)?;
+                    events.push(self.post(entry)?);
+                }
+                Ok(events)
+            }
         }
+    }
+
+    pub(super) fn settle_invoice(
+        &self,
+        id: Uuid,
+        (end, reference): (End, &str),
+        if_match: Option<Revision>,
+    ) -> Decided<Event> {
+        let invoice = self.invoice(id, if_match)?;
+        if reference.len() > MAX_REFERENCE_BYTES {
+            return Err(Rejection::ReferenceTooLong(reference.len()).into());
+        }
+        let (wanted, cause, account) = match end {
+            End::Paid => (Standing::Paid, Cause::InvoicePaid(id), Account::Cash),
+            End::WrittenOff => (
+                Standing::WrittenOff,
+                Cause::InvoiceWrittenOff(id),
+                Account::WriteOff,
+            ),
+        };
+        match invoice.standing {
+            Standing::Final => {}
+            Standing::Draft => return Err(Rejection::InvoiceDraft(id).into()),
+            // Another reference is another payment, which nobody is to lose.
+            already if already == wanted && invoice.reference == reference => return Ok(Vec::new()),
+            Standing::Paid | Standing::Void | Standing::WrittenOff => {
+                return Err(invoice.settled(id).into());
+            }
+        }
+        let reference = reference.to_owned();
+        let mut events = vec![match end {
+            End::Paid => Event::InvoicePaid {
+                tenant: self.tenant.clone(),
+                invoice: id,
+                reference: reference.clone(),
+            },
+            End::WrittenOff => Event::InvoiceWrittenOff {
+                tenant: self.tenant.clone(),
+                invoice: id,
+                reason: reference.clone(),
+            },
+        }];
+        if invoice.bill.total > 0 {
+            let entry = Entry::transfer(
+                cause,
+                &reference,
+                invoice.bill.currency,
+                account,
+                Account::Receivable,
+                invoice.bill.total,
+            )?;
+            events.push(self.post(entry)?);
+        }
+        Ok(events)
     }
 }
 
@@ -286,69 +333,4 @@ pub(super) fn void(
 pub(super) enum End {
     Paid,
     WrittenOff,
-}
-
-pub(super) fn settle(
-    state: &State,
-    tenant: &TenantId,
-    id: Uuid,
-    (end, reference): (End, &str),
-    if_match: Option<Revision>,
-    facts: &Facts,
-) -> Result<Vec<Event>, crate::Rejection> {
-    let book = state.ledger.book(tenant);
-    let invoice = find(book, id)?;
-    matches(if_match, invoice.version)?;
-    if reference.len() > MAX_REFERENCE_BYTES {
-        return Err(Rejection::ReferenceTooLong(reference.len()).into());
-    }
-    let (wanted, cause, account) = match end {
-        End::Paid => (Standing::Paid, Cause::InvoicePaid(id), Account::Cash),
-        End::WrittenOff => (
-            Standing::WrittenOff,
-            Cause::InvoiceWrittenOff(id),
-            Account::WriteOff,
-        ),
-    };
-    match invoice.standing {
-        Standing::Final => {}
-        Standing::Draft => return Err(Rejection::InvoiceDraft(id).into()),
-        // Another reference is another payment, which nobody is to lose.
-        already if already == wanted && invoice.reference == reference => return Ok(Vec::new()),
-        Standing::Paid | Standing::Void | Standing::WrittenOff => {
-            return Err(invoice.settled(id).into());
-        }
-    }
-    let (tenant, reference) = (tenant.clone(), reference.to_owned());
-    let mut events = vec![match end {
-        End::Paid => Event::InvoicePaid {
-            tenant: tenant.clone(),
-            invoice: id,
-            reference: reference.clone(),
-        },
-        End::WrittenOff => Event::InvoiceWrittenOff {
-            tenant: tenant.clone(),
-            invoice: id,
-            reason: reference.clone(),
-        },
-    }];
-    if invoice.bill.total > 0 {
-        let entry = Entry::transfer(
-            cause,
-            &reference,
-            invoice.bill.currency,
-            account,
-            Account::Receivable,
-            invoice.bill.total,
-        )?;
-        events.push(book.post(&tenant, facts.at, entry)?);
-    }
-    Ok(events)
-}
-
-fn find(book: &Book, id: Uuid) -> Result<&Invoice, Rejection> {
-    let found = book.invoices.get(&id);
-    found
-        .map(AsRef::as_ref)
-        .ok_or(Rejection::InvoiceUnknown(id))
 }

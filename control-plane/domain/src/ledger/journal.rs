@@ -85,9 +85,7 @@ impl Entry {
         lines: impl IntoIterator<Item = Line>,
     ) -> Result<Self, Rejection> {
         let memo = memo.into();
-        if memo.len() > MAX_MEMO_BYTES {
-            return Err(Rejection::MemoTooLong(memo.len()));
-        }
+        bounded_memo(&memo)?;
         let lines: Vec<Line> = lines.into_iter().filter(|line| line.amount != 0).collect();
         if lines.is_empty() {
             return Err(Rejection::EntryEmpty);

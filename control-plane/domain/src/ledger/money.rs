@@ -2,15 +2,18 @@
 //!
 //! Prices may be finer than what can be paid; what is owed is not.
 
-use std::fmt;
 use std::str::FromStr;
+
+use derive_more::Display;
+use takt_model::debug_with_name;
 
 /// The most that one amount, price or minimum may be, in micro-units: a billion. Thousands of them still fit into what holds
 /// their sums.
 pub const MAX_AMOUNT: i64 = 1_000_000_000_000_000;
 
 /// Three capital letters, as in ISO 4217.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
+#[display("{}", self.as_str())]
 pub struct Currency([u8; 3]);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -59,17 +62,7 @@ impl FromStr for Currency {
     }
 }
 
-impl fmt::Display for Currency {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
-    }
-}
-
-impl fmt::Debug for Currency {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Currency({self})")
-    }
-}
+debug_with_name!(Currency);
 
 /// A part of a whole, for what is owed by time: `0..=whole`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

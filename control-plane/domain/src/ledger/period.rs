@@ -1,14 +1,14 @@
 //! What is billed together: a month of the calendar, in UTC.
 
-use std::fmt;
 use std::str::FromStr;
 
-use takt_model::UnixNano;
-
-const DAY: u64 = 86_400;
+use chrono::{DateTime, Datelike as _, NaiveDate, NaiveTime};
+use derive_more::Display;
+use takt_model::{UnixNano, debug_with_name};
 
 /// A month, counted from January of the year 0. Periods are half open: a period ends where the next begins.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
+#[display("{:04}-{:02}", self.0 / 12, self.0 % 12 + 1)]
 pub struct Period(u32);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -22,8 +22,9 @@ impl Period {
     /// The month a moment is in.
     #[must_use]
     pub fn of(moment: UnixNano) -> Self {
-        let (year, month) = civil(moment.as_secs() / DAY);
-        Self((year * 12 + month).min(Self::LAST))
+        let time = DateTime::from_timestamp(moment.as_secs().cast_signed(), 0);
+        let time = time.expect("a `UnixNano` ends in the year 2554");
+        Self((time.year().cast_unsigned() * 12 + time.month0()).min(Self::LAST))
     }
 
     /// From [`Self::number`].
@@ -57,45 +58,21 @@ impl Period {
 
     #[must_use]
     pub fn start(self) -> UnixNano {
-        UnixNano::from_secs(days_before(self.0) * DAY)
+        start_of(self.0)
     }
 
     #[must_use]
     pub fn end(self) -> UnixNano {
-        UnixNano::from_secs(days_before(self.0 + 1) * DAY)
+        start_of(self.0 + 1)
     }
 }
 
-/// Days from 1970-01-01 to the first day of a month. After H. Hinnant, "chrono-compatible low-level date
-/// algorithms": the year begins in March, so that the leap day is its last.
-fn days_before(months: u32) -> u64 {
-    let (year, month) = (u64::from(months / 12), u64::from(months % 12));
-    let (year, shifted) = if month < 2 {
-        (year - 1, month + 10)
-    } else {
-        (year, month - 2)
-    };
-    let (era, year_of_era) = (year / 400, year % 400);
-    let day_of_year = (153 * shifted + 2) / 5;
-    let day_of_era = year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year;
-    era * 146_097 + day_of_era - 719_468
-}
-
-/// Year and month (from 0) of a day counted from 1970-01-01.
-fn civil(day: u64) -> (u32, u32) {
-    let day = day + 719_468;
-    let (era, day_of_era) = (day / 146_097, day % 146_097);
-    let year_of_era =
-        (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let shifted = (5 * day_of_year + 2) / 153;
-    let (year, month) = (era * 400 + year_of_era, (shifted + 2) % 12);
-    let year = if month < 2 { year + 1 } else { year };
-    // A moment reaches to the year 2554.
-    (
-        u32::try_from(year).unwrap_or(2553),
-        u32::try_from(month).unwrap_or(11),
-    )
+/// Returns the first moment of a month, counted from January of the year 0.
+fn start_of(months: u32) -> UnixNano {
+    let day = NaiveDate::from_ymd_opt((months / 12).cast_signed(), months % 12 + 1, 1);
+    let day = day.expect("periods are between the years 1970 and 2554");
+    let seconds = day.and_time(NaiveTime::MIN).and_utc().timestamp();
+    UnixNano::from_secs(seconds.cast_unsigned())
 }
 
 impl FromStr for Period {
@@ -121,17 +98,7 @@ impl FromStr for Period {
     }
 }
 
-impl fmt::Display for Period {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:04}-{:02}", self.0 / 12, self.0 % 12 + 1)
-    }
-}
-
-impl fmt::Debug for Period {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Period({self})")
-    }
-}
+debug_with_name!(Period);
 
 #[cfg(test)]
 mod tests {

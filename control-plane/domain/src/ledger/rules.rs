@@ -1,25 +1,18 @@
 //! What may be done with books.
 
-use takt_model::TenantId;
+use takt_model::{TenantId, UnixNano};
+use uuid::Uuid;
 
 use super::book::known;
 use super::{
-    Account, Command, Entry, Event, MAX_AMOUNT, MAX_RETIRED, Period, Rejection, Source, agreed,
-    chain, credit, invoice, journal, usage,
+    Account, Book, Command, Entry, Event, MAX_AMOUNT, MAX_RETIRED, Period, Rejection, Source,
+    agreed, chain, invoice, journal, usage,
 };
-use crate::{Facts, State};
-
-pub(crate) fn decide(
-    state: &State,
-    command: &Command,
-    facts: &Facts,
-) -> Result<Vec<crate::Event>, crate::Rejection> {
-    let events = judge(state, command, facts)?;
-    Ok(events.into_iter().map(Into::into).collect())
-}
+use crate::{Decided, Facts, State};
 
 #[expect(clippy::too_many_lines, reason = "one arm per command")]
-fn judge(state: &State, command: &Command, facts: &Facts) -> Result<Vec<Event>, crate::Rejection> {
+pub(crate) fn decide(state: &State, command: &Command, facts: &Facts) -> Decided<Event> {
+    let of = |tenant| BookRules::new(state, tenant, facts);
     Ok(match command {
         Command::PostUsage {
             source,
@@ -27,7 +20,7 @@ fn judge(state: &State, command: &Command, facts: &Facts) -> Result<Vec<Event>, 
             ranges,
         } => usage::post(state, source, *epoch, ranges, facts.at)?,
         Command::RetireSource { source, epoch } => retire(state, source, *epoch)?,
-        Command::ClosePeriod { tenant, period } => close(state, tenant, *period, facts)?,
+        Command::ClosePeriod { tenant, period } => of(tenant).close_period(*period)?,
         Command::PutPrices {
             card,
             currency,
@@ -41,31 +34,31 @@ fn judge(state: &State, command: &Command, facts: &Facts) -> Result<Vec<Event>, 
             from,
             terms,
             if_match,
-        } => agreed::set_terms(state, tenant, *from, terms, *if_match)?,
-        Command::GrantCredit { tenant, grant } => credit::grant(state, tenant, grant, facts)?,
+        } => of(tenant).set_terms(*from, terms, *if_match)?,
+        Command::GrantCredit { tenant, grant } => of(tenant).grant_credit(grant)?,
         Command::VoidCredit {
             tenant,
             credit,
             reason,
             if_match,
-        } => credit::void(state, tenant, *credit, reason, *if_match, facts)?,
-        Command::ExpireCredit { tenant, credit } => credit::expire(state, tenant, *credit, facts)?,
-        Command::Commit { tenant, promise } => credit::commit(state, tenant, promise, facts)?,
+        } => of(tenant).void_credit(*credit, reason, *if_match)?,
+        Command::ExpireCredit { tenant, credit } => of(tenant).expire_credit(*credit)?,
+        Command::Commit { tenant, promise } => of(tenant).commit(promise)?,
         Command::VoidCommitment {
             tenant,
             commitment,
             reason,
             if_match,
-        } => credit::uncommit(state, tenant, *commitment, reason, *if_match)?,
+        } => of(tenant).void_commitment(*commitment, reason, *if_match)?,
         Command::LapseCommitment { tenant, commitment } => {
-            credit::lapse(state, tenant, *commitment, facts)?
+            of(tenant).lapse_commitment(*commitment)?
         }
-        Command::DraftInvoice { tenant, period } => invoice::draft(state, tenant, *period, facts)?,
+        Command::DraftInvoice { tenant, period } => of(tenant).draft_invoice(*period)?,
         Command::FinaliseInvoice {
             tenant,
             invoice,
             if_match,
-        } => invoice::finalise(state, tenant, *invoice, *if_match, facts)?,
+        } => of(tenant).finalise_invoice(*invoice, *if_match)?,
         Command::PayInvoice {
             tenant,
             invoice,
@@ -73,7 +66,7 @@ fn judge(state: &State, command: &Command, facts: &Facts) -> Result<Vec<Event>, 
             if_match,
         } => {
             let end = (invoice::End::Paid, reference.as_str());
-            invoice::settle(state, tenant, *invoice, end, *if_match, facts)?
+            of(tenant).settle_invoice(*invoice, end, *if_match)?
         }
         Command::WriteOffInvoice {
             tenant,
@@ -82,25 +75,25 @@ fn judge(state: &State, command: &Command, facts: &Facts) -> Result<Vec<Event>, 
             if_match,
         } => {
             let end = (invoice::End::WrittenOff, reason.as_str());
-            invoice::settle(state, tenant, *invoice, end, *if_match, facts)?
+            of(tenant).settle_invoice(*invoice, end, *if_match)?
         }
         Command::VoidInvoice {
             tenant,
             invoice,
             reason,
             if_match,
-        } => invoice::void(state, tenant, *invoice, reason, *if_match, facts)?,
+        } => of(tenant).void_invoice(*invoice, reason, *if_match)?,
         Command::Adjust {
             tenant,
             lines,
             memo,
-        } => adjust(state, tenant, lines, memo, facts)?,
+        } => of(tenant).adjust(lines, memo)?,
         Command::Correct {
             tenant,
             number,
             lines,
             memo,
-        } => correct(state, tenant, *number, lines, memo, facts)?,
+        } => of(tenant).correct(*number, lines, memo)?,
     })
 }
 
@@ -118,26 +111,85 @@ fn retire(state: &State, source: &Source, epoch: u64) -> Result<Vec<Event>, Reje
     }])
 }
 
-fn close(
-    state: &State,
-    tenant: &TenantId,
-    period: Period,
-    facts: &Facts,
-) -> Result<Vec<Event>, Rejection> {
-    known(state, tenant)?;
-    let book = state.ledger.book(tenant);
-    if book.closed_through >= Some(period) {
-        return Ok(Vec::new());
+/// Decides the commands for one tenant's book. The rules for terms, credits and invoices are in their own modules.
+pub(super) struct BookRules<'a> {
+    pub(super) state: &'a State,
+    pub(super) tenant: &'a TenantId,
+    pub(super) book: &'a Book,
+    pub(super) now: UnixNano,
+    /// The command's id, which becomes the id of anything that the command creates.
+    pub(super) id: Uuid,
+}
+
+impl<'a> BookRules<'a> {
+    pub(super) fn new(state: &'a State, tenant: &'a TenantId, facts: &Facts) -> Self {
+        Self {
+            state,
+            tenant,
+            book: state.ledger.book(tenant),
+            now: facts.at,
+            id: facts.command.0,
+        }
     }
-    if facts.at < period.end() {
-        return Err(Rejection::PeriodNotOver(period));
+
+    /// Returns the event that posts an entry to the book.
+    pub(super) fn post(&self, entry: Entry) -> Result<Event, Rejection> {
+        let mut events = self.book.post_all(self.tenant, self.now, [entry])?;
+        // One entry, one posting.
+        Ok(events.remove(0))
     }
-    match book.open_periods().next() {
-        Some(earliest) if earliest < period => Err(Rejection::PeriodsOutOfOrder(earliest)),
-        Some(_) | None => Ok(vec![Event::PeriodClosed {
-            tenant: tenant.clone(),
-            period,
-        }]),
+
+    fn close_period(&self, period: Period) -> Result<Vec<Event>, Rejection> {
+        known(self.state, self.tenant)?;
+        if self.book.closed_through >= Some(period) {
+            return Ok(Vec::new());
+        }
+        if self.now < period.end() {
+            return Err(Rejection::PeriodNotOver(period));
+        }
+        match self.book.open_periods().next() {
+            Some(earliest) if earliest < period => Err(Rejection::PeriodsOutOfOrder(earliest)),
+            Some(_) | None => Ok(vec![Event::PeriodClosed {
+                tenant: self.tenant.clone(),
+                period,
+            }]),
+        }
+    }
+
+    fn adjust(&self, lines: &[journal::Line], memo: &str) -> Result<Vec<Event>, Rejection> {
+        known(self.state, self.tenant)?;
+        by_hand(lines)?;
+        let entry = Entry::new(journal::Cause::Adjusted, memo, lines.iter().cloned())?;
+        Ok(vec![self.post(entry)?])
+    }
+
+    fn correct(
+        &self,
+        number: u64,
+        lines: &[journal::Line],
+        memo: &str,
+    ) -> Result<Vec<Event>, Rejection> {
+        let posting = self.book.entries.get(&number);
+        let posting = posting.ok_or(Rejection::EntryUnknown(number))?;
+        let chain::What::Entry(entry) = &posting.what else {
+            return Err(Rejection::EntryUnknown(number));
+        };
+        if entry.cause != journal::Cause::Adjusted {
+            return Err(Rejection::EntryNotByHand(number));
+        }
+        if let Some(by) = self.book.reversed.get(&number) {
+            return Err(Rejection::EntryReversed { number, by: *by });
+        }
+        by_hand(lines)?;
+        let mut entries = vec![entry.reversal(journal::Cause::Reversed(number), memo)?];
+        if !lines.is_empty() {
+            entries.push(Entry::new(
+                journal::Cause::Adjusted,
+                memo,
+                lines.iter().cloned(),
+            )?);
+        }
+        self.book.post_all(self.tenant, self.now, entries)
     }
 }
 
@@ -153,51 +205,4 @@ fn by_hand(lines: &[journal::Line]) -> Result<(), Rejection> {
         Some(_) => Err(Rejection::AccountNotByHand),
         None => Ok(()),
     }
-}
-
-fn adjust(
-    state: &State,
-    tenant: &TenantId,
-    lines: &[journal::Line],
-    memo: &str,
-    facts: &Facts,
-) -> Result<Vec<Event>, Rejection> {
-    known(state, tenant)?;
-    by_hand(lines)?;
-    let entry = Entry::new(journal::Cause::Adjusted, memo, lines.iter().cloned())?;
-    Ok(vec![
-        state.ledger.book(tenant).post(tenant, facts.at, entry)?,
-    ])
-}
-
-fn correct(
-    state: &State,
-    tenant: &TenantId,
-    number: u64,
-    lines: &[journal::Line],
-    memo: &str,
-    facts: &Facts,
-) -> Result<Vec<Event>, Rejection> {
-    let book = state.ledger.book(tenant);
-    let posting = book.entries.get(&number);
-    let posting = posting.ok_or(Rejection::EntryUnknown(number))?;
-    let chain::What::Entry(entry) = &posting.what else {
-        return Err(Rejection::EntryUnknown(number));
-    };
-    if entry.cause != journal::Cause::Adjusted {
-        return Err(Rejection::EntryNotByHand(number));
-    }
-    if let Some(by) = book.reversed.get(&number) {
-        return Err(Rejection::EntryReversed { number, by: *by });
-    }
-    by_hand(lines)?;
-    let mut entries = vec![entry.reversal(journal::Cause::Reversed(number), memo)?];
-    if !lines.is_empty() {
-        entries.push(Entry::new(
-            journal::Cause::Adjusted,
-            memo,
-            lines.iter().cloned(),
-        )?);
-    }
-    book.post_all(tenant, facts.at, entries)
 }

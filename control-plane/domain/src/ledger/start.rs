@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use takt_model::UnixNano;
+use takt_model::{UnixNano, debug_with_name};
 
 use super::Period;
 
@@ -107,11 +107,7 @@ impl fmt::Display for Start {
     }
 }
 
-impl fmt::Debug for Start {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Start({self})")
-    }
-}
+debug_with_name!(Start);
 
 #[cfg(test)]
 mod tests {

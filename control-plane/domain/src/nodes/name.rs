@@ -1,7 +1,9 @@
 //! The names of nodes, zones and leases.
 
-use std::fmt;
 use std::sync::Arc;
+
+use derive_more::Display;
+use takt_model::debug_with_name;
 
 /// Why a text is not a name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -40,95 +42,40 @@ fn legal(kind: &'static str, text: &str, max: usize) -> Result<Arc<str>, NameErr
     }
 }
 
-/// A process that takes part, and those that follow it on the same disk, as `ingester-zone-a-3`.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct NodeName(Arc<str>);
+macro_rules! name {
+    ($(#[$doc:meta])* $name:ident, $kind:literal, $max:literal) => {
+        $(#[$doc])*
+        #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
+        pub struct $name(Arc<str>);
 
-/// Where a node stands; two zones do not fail together.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Zone(Arc<str>);
+        impl $name {
+            pub const MAX_BYTES: usize = $max;
 
-/// Something only one node does at a time, as `index/team-1`.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct LeaseName(Arc<str>);
+            /// # Errors
+            /// When the text is empty, too long, or has an illegal character.
+            pub fn new(text: &str) -> Result<Self, NameError> {
+                legal($kind, text, Self::MAX_BYTES).map(Self)
+            }
 
-impl NodeName {
-    pub const MAX_BYTES: usize = 128;
+            #[must_use]
+            pub fn as_str(&self) -> &str {
+                &self.0
+            }
+        }
 
-    /// # Errors
-    /// When the text is empty, too long, or has an illegal character.
-    pub fn new(text: &str) -> Result<Self, NameError> {
-        legal("node", text, Self::MAX_BYTES).map(Self)
-    }
-
-    #[must_use]
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
+        debug_with_name!($name);
+    };
 }
 
-impl Zone {
-    pub const MAX_BYTES: usize = 64;
-
-    /// # Errors
-    /// When the text is empty, too long, or has an illegal character.
-    pub fn new(text: &str) -> Result<Self, NameError> {
-        legal("zone", text, Self::MAX_BYTES).map(Self)
-    }
-
-    #[must_use]
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-}
-
-impl LeaseName {
-    pub const MAX_BYTES: usize = 256;
-
-    /// # Errors
-    /// When the text is empty, too long, or has an illegal character.
-    pub fn new(text: &str) -> Result<Self, NameError> {
-        legal("lease", text, Self::MAX_BYTES).map(Self)
-    }
-
-    #[must_use]
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-}
-
-impl fmt::Display for NodeName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl fmt::Debug for NodeName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "NodeName({})", self.0)
-    }
-}
-
-impl fmt::Display for Zone {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl fmt::Debug for Zone {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Zone({})", self.0)
-    }
-}
-
-impl fmt::Display for LeaseName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl fmt::Debug for LeaseName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "LeaseName({})", self.0)
-    }
-}
+name!(
+    /// A process that takes part, and those that follow it on the same disk, as `ingester-zone-a-3`.
+    NodeName, "node", 128
+);
+name!(
+    /// Where a node stands; two zones do not fail together.
+    Zone, "zone", 64
+);
+name!(
+    /// Something only one node does at a time, as `index/team-1`.
+    LeaseName, "lease", 256
+);

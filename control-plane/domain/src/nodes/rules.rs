@@ -9,48 +9,36 @@ use super::{
     NodeName, Nodes, Profile, Rejection, Standing,
 };
 use crate::precondition::matches;
-use crate::{Facts, Fence, State, ring};
+use crate::{Decided, Fence, State, ring};
 
-pub(crate) fn decide(
-    state: &State,
-    command: &Command,
-    _facts: &Facts,
-) -> Result<Vec<crate::Event>, crate::Rejection> {
-    let events = match command {
+pub(crate) fn decide(state: &State, command: &Command) -> Decided<Event> {
+    let at = |node, if_match| -> Result<&Node, crate::Rejection> {
+        let found = known(&state.nodes, node)?;
+        matches(if_match, found.version)?;
+        Ok(found)
+    };
+    Ok(match command {
         Command::Join {
             node,
             incarnation,
             profile,
         } => join(&state.nodes, node, *incarnation, profile)?,
-        Command::Drain { node, if_match } => {
-            let found = known(&state.nodes, node)?;
-            matches(*if_match, found.version)?;
-            drain(node, found)?
-        }
-        Command::Resume { node, if_match } => {
-            let found = known(&state.nodes, node)?;
-            matches(*if_match, found.version)?;
-            resume(node, found)?
-        }
+        Command::Drain { node, if_match } => drain(node, at(node, *if_match)?)?,
+        Command::Resume { node, if_match } => resume(node, at(node, *if_match)?)?,
         Command::Leave { node, incarnation } => leave(&state.nodes, node, *incarnation)?,
         Command::Lose {
             node,
             incarnation,
             last_heard,
         } => lose(&state.nodes, node, *incarnation, *last_heard)?,
-        Command::Forget { node, if_match } => {
-            let found = known(&state.nodes, node)?;
-            matches(*if_match, found.version)?;
-            forget(state, node, found)?
-        }
+        Command::Forget { node, if_match } => forget(state, node, at(node, *if_match)?)?,
         Command::Grant {
             lease,
             node,
             incarnation,
         } => grant(&state.nodes, lease, node, *incarnation)?,
         Command::Release { lease, node, fence } => release(&state.nodes, lease, node, *fence)?,
-    };
-    Ok(events.into_iter().map(Into::into).collect())
+    })
 }
 
 fn known<'a>(nodes: &'a Nodes, node: &NodeName) -> Result<&'a Arc<Node>, Rejection> {

@@ -10,16 +10,12 @@ use super::budget::Prices;
 use super::replace::replace;
 use super::{Command, Event, Policy, PolicyId, Rejection, Set, Spec, Wanted, Which, check};
 use crate::precondition::{known, matches, present};
-use crate::{Facts, State, licences};
+use crate::{Decided, Facts, State, licences};
 
 /// How many tenants one sweep asks about; the next one asks about the rest.
 const DUE_MAX: usize = 1000;
 
-pub(crate) fn decide(
-    state: &State,
-    command: &Command,
-    facts: &Facts,
-) -> Result<Vec<crate::Event>, crate::Rejection> {
+pub(crate) fn decide(state: &State, command: &Command, facts: &Facts) -> Decided<Event> {
     let tenant = tenant(state, command)?;
     let empty = Set::default();
     let set = state.policies.set(tenant).unwrap_or(&empty);
@@ -85,7 +81,7 @@ pub(crate) fn decide(
     if events.iter().any(new) {
         licences::permits(state, facts.at, licences::Action::CreatePolicy)?;
     }
-    Ok(events.into_iter().map(Into::into).collect())
+    Ok(events)
 }
 
 /// Whose set it is. That of one who is being deleted is only swept.
@@ -151,13 +147,10 @@ pub fn due(state: &State, now: UnixNano) -> Vec<Command> {
 }
 
 /// What follows for the policies of a tenant that is deleted.
-pub(crate) fn farewell(state: &State, tenant: &TenantId) -> Vec<crate::Event> {
-    let set = state.policies.set(tenant);
-    let cleared = |_| {
-        let tenant = tenant.clone();
-        Event::Cleared { tenant }.into()
-    };
-    set.map(cleared).into_iter().collect()
+pub(crate) fn farewell(state: &State, tenant: &TenantId) -> Option<crate::Event> {
+    state.policies.set(tenant)?;
+    let tenant = tenant.clone();
+    Some(Event::Cleared { tenant }.into())
 }
 
 fn find<'a>(

@@ -1,38 +1,8 @@
 //! What a policy does. What every type and field means stands in `api/proto/takt/control/log/v1/policies.proto`.
 
+pub use takt_policy::rule::kind;
 pub(super) use takt_policy::size::{inner, said};
 pub use takt_stored::policy_rule::Rule;
-
-/// The name of its type, as in the catalogue.
-#[must_use]
-pub fn kind(rule: &Rule) -> &'static str {
-    match rule {
-        Rule::AlwaysSample(_) => "always_sample",
-        Rule::Probabilistic(_) => "probabilistic",
-        Rule::Latency(_) => "latency",
-        Rule::StatusCode(_) => "status_code",
-        Rule::StringAttribute(_) => "string_attribute",
-        Rule::NumericAttribute(_) => "numeric_attribute",
-        Rule::BooleanAttribute(_) => "boolean_attribute",
-        Rule::TraceState(_) => "trace_state",
-        Rule::TraceFlags(_) => "trace_flags",
-        Rule::SpanCount(_) => "span_count",
-        Rule::RateLimiting(_) => "rate_limiting",
-        Rule::BytesLimiting(_) => "bytes_limiting",
-        Rule::OttlCondition(_) => "ottl_condition",
-        Rule::Traceql(_) => "traceql",
-        Rule::And(_) => "and",
-        Rule::Not(_) => "not",
-        Rule::Drop(_) => "drop",
-        Rule::Composite(_) => "composite",
-        Rule::FirstMatch(_) => "first_match",
-        Rule::Diversity(_) => "diversity",
-        Rule::Volumetric(_) => "volumetric",
-        Rule::Adaptive(_) => "adaptive",
-        Rule::Anomaly(_) => "anomaly",
-        Rule::Extension(_) => "extension",
-    }
-}
 
 /// Whether it is true or false of a trace by itself, whatever other traces there are and however the
 /// coin falls. Only such a rule can be inverted or be a reason to drop: the others keep by randomness or

@@ -12,14 +12,8 @@ use crate::nodes::{NodeName, Zone};
 
 /// Folds one event; `version` is the revision after it.
 pub(crate) fn evolve(state: &mut State, event: &Event, at: UnixNano, version: Revision) {
-    let mut ring = state
-        .ring
-        .by_purpose
-        .get(&event.ring)
-        .cloned()
-        .unwrap_or_default();
-    fold(&mut ring, &event.fact, at, version);
-    state.ring.by_purpose.insert(event.ring, ring);
+    let ring = state.ring.by_purpose.entry(event.ring).or_default();
+    fold(ring, &event.fact, at, version);
 }
 
 fn fold(ring: &mut Ring, fact: &Fact, at: UnixNano, version: Revision) {

@@ -8,44 +8,83 @@ use super::{
 };
 use crate::nodes::{Node, NodeName, Zone};
 use crate::precondition::matches;
-use crate::{Epoch, Facts, State};
+use crate::{Decided, Epoch, Facts, State};
 
-pub(crate) fn decide(
-    state: &State,
-    command: &Command,
-    facts: &Facts,
-) -> Result<Vec<crate::Event>, crate::Rejection> {
+pub(crate) fn decide(state: &State, command: &Command, facts: &Facts) -> Decided<Event> {
     let purpose = command.ring;
     let found = state.ring.by_purpose.get(&purpose);
+    let ring = || found.ok_or(Rejection::Unknown(purpose));
+    // The rules for a partition that exists and has the expected version.
+    let at = |number, if_match| -> Result<_, crate::Rejection> {
+        let ring = ring()?;
+        let partition = ring.partitions.get(&number);
+        let unknown = || Rejection::PartitionUnknown(name(purpose, number));
+        let partition = partition.ok_or_else(unknown)?;
+        matches(if_match, partition.version)?;
+        Ok(PartitionRules {
+            state,
+            purpose,
+            ring,
+            number,
+            partition,
+            now: facts.at,
+        })
+    };
     let facts = match &command.wish {
         Wish::Configure { spec, if_match } => {
-            matches(
-                *if_match,
-                found.map(|ring| ring.version).unwrap_or_default(),
-            )?;
+            matches(*if_match, found.map_or(Revision(0), |ring| ring.version))?;
             configure(found, spec)?
         }
-        wish => {
-            let ring = found.ok_or(Rejection::Unknown(purpose))?;
-            let rules = Rules {
-                state,
-                purpose,
-                ring,
-                now: facts.at,
-            };
-            rules.decide(wish)?
-        }
+        Wish::Add(added) => add(purpose, ring()?, *added)?,
+        Wish::Activate {
+            partition,
+            if_match,
+        } => at(*partition, *if_match)?.activate()?,
+        Wish::Deactivate {
+            partition,
+            if_match,
+        } => at(*partition, *if_match)?.deactivate()?,
+        Wish::Remove {
+            partition,
+            abandon,
+            if_match,
+        } => at(*partition, *if_match)?.remove(*abandon)?,
+        Wish::Assign {
+            partition,
+            node,
+            if_match,
+        } => at(*partition, *if_match)?.assign(node)?,
+        Wish::Unassign {
+            partition,
+            zone,
+            if_match,
+        } => at(*partition, *if_match)?.unassign(zone)?,
+        Wish::HandOver {
+            partition,
+            to,
+            if_match,
+        } => at(*partition, *if_match)?.hand_over(to)?,
+        Wish::TakeOver {
+            partition,
+            node,
+            epoch,
+        } => at(*partition, None)?.take_over(node, *epoch)?,
+        Wish::CancelHandover {
+            partition,
+            zone,
+            if_match,
+        } => at(*partition, *if_match)?.cancel(zone)?,
+        Wish::Flushed {
+            partition,
+            node,
+            epoch,
+        } => at(*partition, None)?.flushed(node, *epoch)?,
     };
-    Ok(facts
-        .into_iter()
-        .map(|fact| {
-            Event {
-                ring: purpose,
-                fact,
-            }
-            .into()
-        })
-        .collect())
+    let events = facts.into_iter().map(|fact| Event {
+        ring: purpose,
+        fact,
+    });
+    Ok(events.collect())
 }
 
 /// A partition this node owns or is about to own.
@@ -99,124 +138,60 @@ fn configure(found: Option<&Ring>, spec: &Spec) -> Result<Vec<Fact>, Rejection> 
     Ok(vec![Fact::Configured { spec: *spec }])
 }
 
-struct Rules<'a> {
+fn add(purpose: Purpose, ring: &Ring, added: Added) -> Result<Vec<Fact>, Rejection> {
+    match added {
+        Added::Number(partition) => {
+            if usize::try_from(partition).is_ok_and(|number| number >= MAX_PARTITIONS) {
+                return Err(Rejection::NumberTooHigh(partition));
+            }
+            if ring.partitions.contains_key(&partition) {
+                return Err(Rejection::PartitionExists(name(purpose, partition)));
+            }
+            Ok(vec![Fact::Added { partition }])
+        }
+        Added::Count(count) => {
+            if count == 0 || count > MAX_ADDED {
+                return Err(Rejection::CountInvalid(count));
+            }
+            let most = u32::try_from(MAX_PARTITIONS).unwrap_or(u32::MAX);
+            let free = (0..most).filter(|number| !ring.partitions.contains_key(number));
+            let wanted = usize::try_from(count).unwrap_or(usize::MAX);
+            let facts: Vec<Fact> = free
+                .take(wanted)
+                .map(|partition| Fact::Added { partition })
+                .collect();
+            if facts.len() < wanted {
+                return Err(Rejection::TooMany);
+            }
+            Ok(facts)
+        }
+    }
+}
+
+/// Decides the commands for one partition.
+struct PartitionRules<'a> {
     state: &'a State,
     purpose: Purpose,
     ring: &'a Ring,
+    number: u32,
+    partition: &'a Partition,
     now: UnixNano,
 }
 
-impl Rules<'_> {
-    fn decide(&self, wish: &Wish) -> Result<Vec<Fact>, crate::Rejection> {
-        Ok(match wish {
-            Wish::Configure { spec, .. } => configure(Some(self.ring), spec)?,
-            Wish::Add(added) => self.add(*added)?,
-            Wish::Activate {
-                partition,
-                if_match,
-            } => self.activate(*partition, self.at(*partition, *if_match)?)?,
-            Wish::Deactivate {
-                partition,
-                if_match,
-            } => self.deactivate(*partition, self.at(*partition, *if_match)?)?,
-            Wish::Remove {
-                partition,
-                abandon,
-                if_match,
-            } => self.remove(*partition, self.at(*partition, *if_match)?, *abandon)?,
-            Wish::Assign {
-                partition,
-                node,
-                if_match,
-            } => self.assign(*partition, self.at(*partition, *if_match)?, node)?,
-            Wish::Unassign {
-                partition,
-                zone,
-                if_match,
-            } => self.unassign(*partition, self.at(*partition, *if_match)?, zone)?,
-            Wish::HandOver {
-                partition,
-                to,
-                if_match,
-            } => self.hand_over(*partition, self.at(*partition, *if_match)?, to)?,
-            Wish::TakeOver {
-                partition,
-                node,
-                epoch,
-            } => self.take_over(*partition, self.at(*partition, None)?, node, *epoch)?,
-            Wish::CancelHandover {
-                partition,
-                zone,
-                if_match,
-            } => self.cancel(*partition, self.at(*partition, *if_match)?, zone)?,
-            Wish::Flushed {
-                partition,
-                node,
-                epoch,
-            } => self.flushed(*partition, self.at(*partition, None)?, node, *epoch)?,
-        })
-    }
-
-    /// The partition, if it is there and at the version asked for.
-    fn at(
-        &self,
-        partition: u32,
-        if_match: Option<Revision>,
-    ) -> Result<&Partition, crate::Rejection> {
-        let found = self
-            .ring
-            .partitions
-            .get(&partition)
-            .ok_or_else(|| Rejection::PartitionUnknown(self.name(partition)))?;
-        matches(if_match, found.version)?;
-        Ok(found)
-    }
-
-    fn name(&self, partition: u32) -> String {
-        name(self.purpose, partition)
-    }
-
-    fn add(&self, added: Added) -> Result<Vec<Fact>, Rejection> {
-        match added {
-            Added::Number(partition) => {
-                if usize::try_from(partition).is_ok_and(|number| number >= MAX_PARTITIONS) {
-                    return Err(Rejection::NumberTooHigh(partition));
-                }
-                if self.ring.partitions.contains_key(&partition) {
-                    return Err(Rejection::PartitionExists(self.name(partition)));
-                }
-                Ok(vec![Fact::Added { partition }])
-            }
-            Added::Count(count) => {
-                if count == 0 || count > MAX_ADDED {
-                    return Err(Rejection::CountInvalid(count));
-                }
-                let most = u32::try_from(MAX_PARTITIONS).unwrap_or(u32::MAX);
-                let free = (0..most).filter(|number| !self.ring.partitions.contains_key(number));
-                let wanted = usize::try_from(count).unwrap_or(usize::MAX);
-                let facts: Vec<Fact> = free
-                    .take(wanted)
-                    .map(|partition| Fact::Added { partition })
-                    .collect();
-                if facts.len() < wanted {
-                    return Err(Rejection::TooMany);
-                }
-                Ok(facts)
-            }
-        }
+impl PartitionRules<'_> {
+    fn name(&self) -> String {
+        name(self.purpose, self.number)
     }
 
     /// An inactive one may take writes again at once: its owners know it.
-    fn activate(&self, partition: u32, found: &Partition) -> Result<Vec<Fact>, Rejection> {
-        match found.standing {
+    fn activate(&self) -> Result<Vec<Fact>, Rejection> {
+        match self.partition.standing {
             Standing::Active => return Ok(Vec::new()),
             Standing::Pending | Standing::Inactive => {}
         }
-        let present = |holder: &&Holder| {
-            let node = self.state.nodes.by_name.get(&holder.node);
-            node.is_some_and(|node| node.standing.present())
-        };
-        let mut since: Vec<UnixNano> = found
+        let present = |holder: &&Holder| self.present(&holder.node);
+        let mut since: Vec<UnixNano> = self
+            .partition
             .seats
             .values()
             .filter_map(|seat| seat.owner.as_ref().filter(present))
@@ -229,107 +204,81 @@ impl Rules<'_> {
             .and_then(|needed| since.get(needed.checked_sub(1)?));
         let Some(enough) = enough else {
             return Err(Rejection::TooFewOwners {
-                partition: self.name(partition),
+                partition: self.name(),
                 owners: u32::try_from(since.len()).unwrap_or(u32::MAX),
                 needed,
             });
         };
         let ready = enough.plus(self.ring.spec.min_wait);
         // A clock that was set back behind the beginning of the wait does not prolong it.
-        if found.standing == Standing::Pending && (*enough..ready).contains(&self.now) {
+        if self.partition.standing == Standing::Pending && (*enough..ready).contains(&self.now) {
             return Err(Rejection::TooSoon {
-                partition: self.name(partition),
+                partition: self.name(),
                 seconds: seconds_up(self.now, ready),
             });
         }
+        let partition = self.number;
         Ok(vec![Fact::Activated { partition }])
     }
 
-    fn deactivate(&self, partition: u32, found: &Partition) -> Result<Vec<Fact>, Rejection> {
-        match found.standing {
+    fn deactivate(&self) -> Result<Vec<Fact>, Rejection> {
+        match self.partition.standing {
             Standing::Inactive => return Ok(Vec::new()),
-            Standing::Pending => {
-                return Err(Rejection::WrongStanding {
-                    partition: self.name(partition),
-                    standing: found.standing,
-                    wanted: "active",
-                });
-            }
+            Standing::Pending => return Err(self.wrong_standing("active")),
             Standing::Active => {}
         }
-        let mut active = self.ring.partitions.values();
-        if active
-            .by_ref()
-            .filter(|other| other.standing.writable())
-            .count()
-            < 2
-        {
-            return Err(Rejection::LastActive(self.name(partition)));
+        let partitions = self.ring.partitions.values();
+        if partitions.filter(|other| other.standing.writable()).count() < 2 {
+            return Err(Rejection::LastActive(self.name()));
         }
+        let partition = self.number;
         Ok(vec![Fact::Deactivated { partition }])
     }
 
-    fn remove(
-        &self,
-        partition: u32,
-        found: &Partition,
-        abandon: bool,
-    ) -> Result<Vec<Fact>, Rejection> {
-        if found.standing == Standing::Active {
-            return Err(Rejection::WrongStanding {
-                partition: self.name(partition),
-                standing: found.standing,
-                wanted: "pending or inactive",
-            });
+    fn remove(&self, abandon: bool) -> Result<Vec<Fact>, Rejection> {
+        if self.partition.standing == Standing::Active {
+            return Err(self.wrong_standing("pending or inactive"));
         }
         let removed = |abandoned| {
             Ok(vec![Fact::Removed {
-                partition,
+                partition: self.number,
                 abandoned,
             }])
         };
-        if !found.flushed() {
+        if !self.partition.flushed() {
             return if abandon {
                 removed(true)
             } else {
-                Err(Rejection::NotFlushed(self.name(partition)))
+                Err(Rejection::NotFlushed(self.name()))
             };
         }
-        let unread = found.since.plus(self.ring.spec.lookback);
-        if found.standing == Standing::Inactive && self.now < unread && !abandon {
+        let unread = self.partition.since.plus(self.ring.spec.lookback);
+        if self.partition.standing == Standing::Inactive && self.now < unread && !abandon {
             return Err(Rejection::Lookback {
-                partition: self.name(partition),
+                partition: self.name(),
                 seconds: seconds_up(self.now, unread),
             });
         }
         removed(false)
     }
 
-    fn assign(
-        &self,
-        partition: u32,
-        found: &Partition,
-        node: &NodeName,
-    ) -> Result<Vec<Fact>, Rejection> {
+    fn assign(&self, node: &NodeName) -> Result<Vec<Fact>, Rejection> {
         let zone = self.fit(node)?.profile.zone.clone();
-        if !found.seats.contains_key(&zone) && found.seats.len() >= MAX_ZONES {
+        if !self.partition.seats.contains_key(&zone) && self.partition.seats.len() >= MAX_ZONES {
             return Err(Rejection::TooManyZones);
         }
-        let owner = found.seats.get(&zone).and_then(|seat| seat.owner.as_ref());
+        let seat = self.partition.seats.get(&zone);
+        let owner = seat.and_then(|seat| seat.owner.as_ref());
         if let Some(owner) = owner {
             if owner.node == *node {
                 return Ok(Vec::new());
             }
             if self.present(&owner.node) {
-                return Err(Rejection::SeatTaken {
-                    partition: self.name(partition),
-                    zone,
-                    owner: owner.node.clone(),
-                });
+                return Err(self.seat_taken(&zone, owner));
             }
         }
         Ok(vec![Fact::Assigned {
-            partition,
+            partition: self.number,
             zone,
             node: node.clone(),
             epoch: self.ring.epoch.next(),
@@ -337,36 +286,22 @@ impl Rules<'_> {
         }])
     }
 
-    fn unassign(
-        &self,
-        partition: u32,
-        found: &Partition,
-        zone: &Zone,
-    ) -> Result<Vec<Fact>, Rejection> {
-        let (_, owner) = self.seat(partition, found, zone)?;
+    fn unassign(&self, zone: &Zone) -> Result<Vec<Fact>, Rejection> {
+        let (_, owner) = self.seat(zone)?;
         if self.present(&owner.node) {
-            return Err(Rejection::SeatTaken {
-                partition: self.name(partition),
-                zone: zone.clone(),
-                owner: owner.node.clone(),
-            });
+            return Err(self.seat_taken(zone, owner));
         }
         Ok(vec![Fact::Unassigned {
-            partition,
+            partition: self.number,
             zone: zone.clone(),
             node: owner.node.clone(),
             epoch: owner.epoch,
         }])
     }
 
-    fn hand_over(
-        &self,
-        partition: u32,
-        found: &Partition,
-        to: &NodeName,
-    ) -> Result<Vec<Fact>, Rejection> {
+    fn hand_over(&self, to: &NodeName) -> Result<Vec<Fact>, Rejection> {
         let zone = &self.fit(to)?.profile.zone;
-        let (seat, owner) = self.seat(partition, found, zone)?;
+        let (seat, owner) = self.seat(zone)?;
         if owner.node == *to {
             return Ok(Vec::new());
         }
@@ -374,7 +309,7 @@ impl Rules<'_> {
             Some(heir) if heir.node == *to => return Ok(Vec::new()),
             Some(heir) => {
                 return Err(Rejection::HandoverUnderWay {
-                    partition: self.name(partition),
+                    partition: self.name(),
                     zone: zone.clone(),
                     heir: heir.node.clone(),
                 });
@@ -382,7 +317,7 @@ impl Rules<'_> {
             None => {}
         }
         Ok(vec![Fact::HandoverStarted {
-            partition,
+            partition: self.number,
             zone: zone.clone(),
             from: owner.node.clone(),
             to: to.clone(),
@@ -390,14 +325,8 @@ impl Rules<'_> {
         }])
     }
 
-    fn take_over(
-        &self,
-        partition: u32,
-        found: &Partition,
-        node: &NodeName,
-        epoch: Epoch,
-    ) -> Result<Vec<Fact>, Rejection> {
-        for (zone, seat) in &found.seats {
+    fn take_over(&self, node: &NodeName, epoch: Epoch) -> Result<Vec<Fact>, Rejection> {
+        for (zone, seat) in &self.partition.seats {
             let (Some(owner), heir) = (&seat.owner, &seat.heir) else {
                 continue;
             };
@@ -406,7 +335,7 @@ impl Rules<'_> {
             }
             if heir.as_ref().is_some_and(|heir| held(heir, node, epoch)) {
                 return Ok(vec![Fact::HandoverCompleted {
-                    partition,
+                    partition: self.number,
                     zone: zone.clone(),
                     from: owner.node.clone(),
                     to: node.clone(),
@@ -414,56 +343,41 @@ impl Rules<'_> {
                 }]);
             }
         }
-        Err(self.fenced(partition, node, epoch))
+        Err(self.fenced(node, epoch))
     }
 
-    fn cancel(
-        &self,
-        partition: u32,
-        found: &Partition,
-        zone: &Zone,
-    ) -> Result<Vec<Fact>, Rejection> {
-        let (seat, _) = self.seat(partition, found, zone)?;
+    fn cancel(&self, zone: &Zone) -> Result<Vec<Fact>, Rejection> {
+        let (seat, _) = self.seat(zone)?;
         match &seat.heir {
             Some(heir) => Ok(vec![Fact::HandoverCancelled {
-                partition,
+                partition: self.number,
                 zone: zone.clone(),
                 to: heir.node.clone(),
                 epoch: heir.epoch,
             }]),
             None => Err(Rejection::NoHandover {
-                partition: self.name(partition),
+                partition: self.name(),
                 zone: zone.clone(),
             }),
         }
     }
 
-    fn flushed(
-        &self,
-        partition: u32,
-        found: &Partition,
-        node: &NodeName,
-        epoch: Epoch,
-    ) -> Result<Vec<Fact>, Rejection> {
-        let owned = found.seats.iter().find(|(_, seat)| {
+    fn flushed(&self, node: &NodeName, epoch: Epoch) -> Result<Vec<Fact>, Rejection> {
+        let owned = self.partition.seats.iter().find(|(_, seat)| {
             let owner = seat.owner.as_ref();
             owner.is_some_and(|owner| held(owner, node, epoch))
         });
         let Some((zone, seat)) = owned else {
-            return Err(self.fenced(partition, node, epoch));
+            return Err(self.fenced(node, epoch));
         };
-        if found.standing != Standing::Inactive {
-            return Err(Rejection::WrongStanding {
-                partition: self.name(partition),
-                standing: found.standing,
-                wanted: "inactive",
-            });
+        if self.partition.standing != Standing::Inactive {
+            return Err(self.wrong_standing("inactive"));
         }
         if seat.flushed_at.is_some() {
             return Ok(Vec::new());
         }
         Ok(vec![Fact::Flushed {
-            partition,
+            partition: self.number,
             zone: zone.clone(),
             node: node.clone(),
             epoch,
@@ -496,25 +410,36 @@ impl Rules<'_> {
         found.is_some_and(|found| found.standing.present())
     }
 
-    fn seat<'a>(
-        &self,
-        partition: u32,
-        found: &'a Partition,
-        zone: &Zone,
-    ) -> Result<(&'a Seat, &'a Holder), Rejection> {
-        let seat = found.seats.get(zone);
+    fn seat(&self, zone: &Zone) -> Result<(&Seat, &Holder), Rejection> {
+        let seat = self.partition.seats.get(zone);
         seat.and_then(|seat| Some((seat, seat.owner.as_ref()?)))
             .ok_or_else(|| Rejection::SeatEmpty {
-                partition: self.name(partition),
+                partition: self.name(),
                 zone: zone.clone(),
             })
     }
 
-    fn fenced(&self, partition: u32, node: &NodeName, epoch: Epoch) -> Rejection {
+    fn seat_taken(&self, zone: &Zone, owner: &Holder) -> Rejection {
+        Rejection::SeatTaken {
+            partition: self.name(),
+            zone: zone.clone(),
+            owner: owner.node.clone(),
+        }
+    }
+
+    fn fenced(&self, node: &NodeName, epoch: Epoch) -> Rejection {
         Rejection::Fenced {
-            partition: self.name(partition),
+            partition: self.name(),
             node: node.clone(),
             epoch,
+        }
+    }
+
+    fn wrong_standing(&self, wanted: &'static str) -> Rejection {
+        Rejection::WrongStanding {
+            partition: self.name(),
+            standing: self.partition.standing,
+            wanted,
         }
     }
 }

@@ -8,14 +8,11 @@ use super::{
     Command, Event, MAX_DISPLAY_NAME_BYTES, MAX_LABEL_KEY_BYTES, MAX_LABEL_VALUE_BYTES, MAX_LABELS,
     MAX_REASON_BYTES, Profile, PurgeStep, Rejection, Standing, Tenant,
 };
+use crate::decide::wrap;
 use crate::precondition::{known, matches, present};
-use crate::{Facts, Layer, State, decisions, ledger, licences, overrides, policies};
+use crate::{Decided, Facts, Layer, State, decisions, ledger, licences, overrides, policies};
 
-pub(crate) fn decide(
-    state: &State,
-    command: &Command,
-    facts: &Facts,
-) -> Result<Vec<crate::Event>, crate::Rejection> {
+pub(crate) fn decide(state: &State, command: &Command, facts: &Facts) -> Decided<crate::Event> {
     let events = match command {
         Command::Create { tenant, profile } => {
             let events = create(state, tenant, profile)?;
@@ -53,11 +50,7 @@ pub(crate) fn decide(
                 }
                 _ => Vec::new(),
             };
-            return Ok(undeleted
-                .into_iter()
-                .map(Into::into)
-                .chain(billed)
-                .collect());
+            return Ok([wrap(undeleted), billed].concat());
         }
         Command::RecordPurge { tenant, step } => {
             let events = record_purge(state, tenant, step)?;
@@ -67,30 +60,24 @@ pub(crate) fn decide(
                 true => farewell(state, tenant),
                 false => Vec::new(),
             };
-            all.extend(events.into_iter().map(Into::into));
+            all.extend(wrap(events));
             return Ok(all);
         }
     };
-    Ok(events.into_iter().map(Into::into).collect())
+    Ok(wrap(events))
 }
 
 /// What goes with a tenant: everything that is its own is cleared, and the log says so.
 fn farewell(state: &State, tenant: &TenantId) -> Vec<crate::Event> {
     let [_, own @ ..] = Layer::over(tenant);
-    let own = own.iter();
-    let mut events: Vec<_> = own
-        .flat_map(|layer| overrides::clear_all(state, layer))
-        .collect();
+    let cleared = own.map(|layer| overrides::clear_all(state, &layer));
+    let mut events = wrap(cleared.concat());
     events.extend(policies::farewell(state, tenant));
     events.extend(decisions::farewell(state, tenant));
     events
 }
 
-fn create(
-    state: &State,
-    tenant: &TenantId,
-    profile: &Profile,
-) -> Result<Vec<Event>, crate::Rejection> {
+fn create(state: &State, tenant: &TenantId, profile: &Profile) -> Decided<Event> {
     match state.tenants.get(tenant).map(|found| &found.standing) {
         Some(Standing::Deleting(_) | Standing::Deleted) => {
             return Err(crate::Rejection::TenantDeleted(tenant.clone()));
@@ -210,11 +197,7 @@ fn resume(found: &Tenant, tenant: &TenantId) -> Vec<Event> {
     vec![Event::Resumed { tenant }]
 }
 
-fn undelete(
-    state: &State,
-    tenant: &TenantId,
-    if_match: Option<Revision>,
-) -> Result<Vec<Event>, crate::Rejection> {
+fn undelete(state: &State, tenant: &TenantId, if_match: Option<Revision>) -> Decided<Event> {
     let found = known(state, tenant)?;
     matches(if_match, found.version)?;
     match &found.standing {
@@ -229,11 +212,7 @@ fn undelete(
     }
 }
 
-fn record_purge(
-    state: &State,
-    tenant: &TenantId,
-    step: &PurgeStep,
-) -> Result<Vec<Event>, crate::Rejection> {
+fn record_purge(state: &State, tenant: &TenantId, step: &PurgeStep) -> Decided<Event> {
     let found = known(state, tenant)?;
     let tenant = tenant.clone();
     match (&found.standing, step) {

@@ -1,5 +1,6 @@
 //! Ordered cases: what is compared with what.
 
+use takt_policy::rule::OPERATORS;
 use takt_stored::match_action::Action;
 use takt_stored::match_condition::Condition;
 use takt_stored::{
@@ -44,7 +45,8 @@ fn check_compare(compare: &MatchCompare, scope: MatchScope) -> Result<(), Wrong>
         _ => (1, MAX_ITEMS, "at least one field"),
     };
     let wrong = |takes| {
-        let operator = written(operator);
+        let written = OPERATORS.iter().find(|(_, known)| *known == operator);
+        let operator = written.map_or("", |(name, _)| *name);
         Err(Fault::Operands { operator, takes }.at("operator"))
     };
     if !(takes.0..=takes.1).contains(&compare.fields.len()) {
@@ -106,27 +108,5 @@ fn action(path: &str, action: Option<&MatchAction>) -> Result<(), Wrong> {
         Action::Pass(_) | Action::Drop(_) | Action::Keep(_) => Ok(()),
         Action::KeepOneIn(one_in) => within(path, *one_in, 1, MAX_PER_SECOND),
         Action::KeepAdaptively(rule) => adaptive(rule).within(path),
-    }
-}
-
-/// As it is written in rules.
-fn written(operator: Operator) -> &'static str {
-    match operator {
-        Operator::Unspecified => "",
-        Operator::Equal => "=",
-        Operator::NotEqual => "!=",
-        Operator::Greater => ">",
-        Operator::Less => "<",
-        Operator::GreaterOrEqual => ">=",
-        Operator::LessOrEqual => "<=",
-        Operator::StartsWith => "starts-with",
-        Operator::Contains => "contains",
-        Operator::DoesNotContain => "does-not-contain",
-        Operator::Exists => "exists",
-        Operator::NotExists => "not-exists",
-        Operator::HasRootSpan => "has-root-span",
-        Operator::Matches => "matches",
-        Operator::In => "in",
-        Operator::NotIn => "not-in",
     }
 }
