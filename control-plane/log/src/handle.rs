@@ -24,7 +24,6 @@ use crate::digest::Digests;
 use crate::machine::{Published, Raft};
 use crate::members::{Cluster, MemberError, Members};
 use crate::metrics::Metrics;
-use crate::peers::{PeerServer, Peers};
 use crate::proposer::{Answer, Job, Proposal, ProposeError};
 use crate::read::Reader;
 use crate::store::Store;
@@ -171,18 +170,6 @@ impl Handle {
     #[must_use]
     pub fn applied(&self) -> watch::Receiver<Revision> {
         self.published.revision.subscribe()
-    }
-
-    /// What the other nodes of the cluster call.
-    #[must_use]
-    pub fn peers(&self) -> PeerServer {
-        Peers::server(
-            self.members.clone(),
-            self.reader.clone(),
-            self.digests.clone(),
-            self.store.clone(),
-            self.tasks.clone(),
-        )
     }
 
     /// Makes this node the first voter of a new cluster.

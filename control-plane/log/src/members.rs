@@ -213,11 +213,7 @@ impl Members {
                 return Err(MemberError::Stopped);
             }
         }
-        self.raft
-            .wait(Some(self.timeout))
-            .metrics(|metrics| metrics.current_leader.is_some(), "a leader")
-            .await
-            .map_err(|_| MemberError::Timeout)?;
+        self.wait_for_leader(None, self.timeout).await?;
         Ok(id)
     }
 
@@ -256,15 +252,22 @@ impl Members {
         }
         let asked = self.raft.trigger().transfer_leader(to.0).await;
         asked.map_err(|_| MemberError::Stopped)?;
-        self.raft
-            .wait(Some(self.timeout))
-            .metrics(
-                |metrics| metrics.current_leader == Some(to.0),
-                "the next leader",
-            )
-            .await
-            .map_err(|_| MemberError::Timeout)?;
-        Ok(())
+        self.wait_for_leader(Some(to), self.timeout).await
+    }
+
+    /// Waits until `node` is the leader, or until any node is if `node` is `None`.
+    pub(crate) async fn wait_for_leader(
+        &self,
+        node: Option<NodeId>,
+        timeout: Duration,
+    ) -> Result<(), MemberError> {
+        let is_wanted = move |leader| node.is_none_or(|node| node == NodeId(leader));
+        let wait = self.raft.wait(Some(timeout));
+        let elected = wait.metrics(
+            move |it| it.current_leader.is_some_and(is_wanted),
+            "a leader",
+        );
+        elected.await.map(drop).map_err(|_| MemberError::Timeout)
     }
 
     /// Lets the voter that lacks least lead instead of this node, if it leads: it is about to stop, or its disk is full.
@@ -282,16 +285,8 @@ impl Members {
         if self.raft.trigger().transfer_leader(next.0).await.is_err() {
             return;
         }
-        let handed = self
-            .raft
-            .wait(Some(HAND_OVER_WITHIN))
-            .metrics(
-                |metrics| metrics.current_leader == Some(next.0),
-                "the next leader",
-            )
-            .await;
-        match handed {
-            Ok(_) => tracing::info!(
+        match self.wait_for_leader(Some(next), HAND_OVER_WITHIN).await {
+            Ok(()) => tracing::info!(
                 to = next.0,
                 "control plane leadership transferred to another node"
             ),

@@ -278,10 +278,7 @@ pub async fn open(
 /// How the state is read with everything acknowledged before in it.
 fn reader(settings: &Settings, members: &Members) -> Reader {
     Reader {
-        raft: members.raft.clone(),
         members: members.clone(),
-        published: Arc::clone(&members.published),
-        timeout: settings.timeout,
         policy: if settings.lease_reads {
             ReadPolicy::LeaseRead
         } else {
@@ -396,12 +393,9 @@ async fn settle(
             founded.map_err(|error| OpenError::Consensus(error.to_string()))?;
         }
     }
-    let raft = &members.raft;
-    raft.wait(Some(settings.timeout))
-        .metrics(|metrics| metrics.current_leader.is_some(), "a leader")
-        .await
-        .map_err(|_| OpenError::NoLeader(settings.timeout))?;
-    match confirm_within(raft, settings.node, settings.timeout).await {
+    let elected = members.wait_for_leader(None, settings.timeout).await;
+    elected.map_err(|_| OpenError::NoLeader(settings.timeout))?;
+    match confirm_within(&members.raft, settings.node, settings.timeout).await {
         // One of several voters: the leader is there, and that is enough.
         Ok(()) | Err(ProposeError::NotLeader { .. }) => Ok(()),
         Err(error) => Err(OpenError::Behind(error)),

@@ -102,13 +102,8 @@ fn base(store: &Store, asked: Revision) -> io::Result<State> {
 
 /// The oldest revision that can be brought back.
 fn oldest(store: &Store) -> io::Result<Revision> {
-    store.read_now(|txn| {
-        let checkpoint = match checkpoints(txn)? {
-            Some(table) => table.first()?.map(|(revision, _)| revision.value()),
-            None => None,
-        };
-        Ok(Revision(checkpoint.unwrap_or(0)))
-    })
+    let checkpoint = store.read_now(oldest_checkpoint)?;
+    Ok(Revision(checkpoint.map_or(0, |(revision, _)| revision)))
 }
 
 /// A file that never saw a snapshot has no such table.

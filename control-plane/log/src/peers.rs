@@ -16,6 +16,7 @@ use crate::calls::MESSAGE_MAX;
 use crate::codec::{DecodeError, Stored, vote_to};
 use crate::digest::Digests;
 use crate::gap;
+use crate::handle::Handle;
 use crate::identity::Belongs;
 use crate::machine::Raft;
 use crate::members::{MemberError, Members, Role};
@@ -29,7 +30,7 @@ use crate::types::TypeConfig;
 /// The service that the other nodes of the cluster call. Mount it where only they can reach it.
 pub type PeerServer = PeerServiceServer<Peers>;
 
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 pub struct Peers {
     members: Members,
     reader: Reader,
@@ -38,34 +39,24 @@ pub struct Peers {
     tasks: Tasks,
 }
 
-impl std::fmt::Debug for Peers {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Peers")
-            .field("node", &self.members.node)
-            .finish_non_exhaustive()
-    }
-}
-
-impl Peers {
-    pub(crate) fn server(
-        members: Members,
-        reader: Reader,
-        digests: Digests,
-        store: Store,
-        tasks: Tasks,
-    ) -> PeerServer {
-        let peers = Self {
-            members,
-            reader,
-            digests,
-            store,
-            tasks,
+impl Handle {
+    /// What the other nodes of the cluster call.
+    #[must_use]
+    pub fn peers(&self) -> PeerServer {
+        let peers = Peers {
+            members: self.members.clone(),
+            reader: self.reader.clone(),
+            digests: self.digests.clone(),
+            store: self.store.clone(),
+            tasks: self.tasks.clone(),
         };
         PeerServiceServer::new(peers)
             .max_decoding_message_size(MESSAGE_MAX)
             .max_encoding_message_size(MESSAGE_MAX)
     }
+}
 
+impl Peers {
     /// Raft of this node, for a message of its own cluster that is meant for it. A node that belongs to no cluster
     /// takes no part: it may have forgotten what it promised.
     fn raft(&self, route: Option<wire::Route>) -> Result<&Raft, Status> {

@@ -10,7 +10,6 @@ use openraft::ReadPolicy;
 use takt_domain::State;
 use takt_model::NodeId;
 
-use crate::machine::{Published, Raft};
 use crate::members::Members;
 use crate::proposer::{ProposeError, Setback, read_setback, retry_within};
 
@@ -18,26 +17,17 @@ use crate::proposer::{ProposeError, Setback, read_setback, retry_within};
 const INDEX_WITHIN: Duration = Duration::from_secs(1);
 
 /// Cheap to clone.
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 pub(crate) struct Reader {
-    pub(crate) raft: Raft,
     pub(crate) members: Members,
-    pub(crate) published: Arc<Published>,
-    pub(crate) timeout: Duration,
     pub(crate) policy: ReadPolicy,
-}
-
-impl std::fmt::Debug for Reader {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Reader").finish_non_exhaustive()
-    }
 }
 
 impl Reader {
     /// The state, with everything acknowledged before this call in it.
     pub(crate) async fn current(&self) -> Result<Arc<State>, ProposeError> {
         self.patiently(|| self.caught_up()).await?;
-        Ok(self.published.state.load_full())
+        Ok(self.members.published.state.load_full())
     }
 
     async fn caught_up(&self) -> Result<(), Setback> {
@@ -54,7 +44,8 @@ impl Reader {
     }
 
     async fn index_once(&self) -> Result<u64, Setback> {
-        match self.raft.get_read_linearizer(self.policy.clone()).await {
+        let raft = &self.members.raft;
+        match raft.get_read_linearizer(self.policy.clone()).await {
             Ok(linearizer) => Ok(linearizer.read_log_id().index()),
             Err(error) => Err(read_setback(self.members.node, error)),
         }
@@ -72,9 +63,8 @@ impl Reader {
     }
 
     async fn applied(&self, index: u64) -> Result<(), Setback> {
-        self.raft
-            .wait(Some(self.timeout))
-            .applied_index_at_least(Some(index), "a current read")
+        let wait = self.members.raft.wait(Some(self.members.timeout));
+        wait.applied_index_at_least(Some(index), "a current read")
             .await
             .map(|_| ())
             .map_err(|_| Setback::Later("not applied"))
@@ -87,6 +77,6 @@ impl Reader {
         if self.members.identity.known().is_none() {
             return Err(ProposeError::NoCluster);
         }
-        retry_within(self.timeout, attempt).await
+        retry_within(self.members.timeout, attempt).await
     }
 }

@@ -123,21 +123,7 @@ impl Heartbeat {
 }
 
 fn role_from(role: wire::NodeRole) -> Option<Role> {
-    use wire::NodeRole as Wire;
-    Some(match role {
-        Wire::Unspecified => return None,
-        Wire::Control => Role::Control,
-        Wire::Gateway => Role::Gateway,
-        Wire::Distributor => Role::Distributor,
-        Wire::Ingester => Role::Ingester,
-        Wire::LiveStore => Role::LiveStore,
-        Wire::BlockBuilder => Role::BlockBuilder,
-        Wire::Querier => Role::Querier,
-        Wire::QueryFrontend => Role::QueryFrontend,
-        Wire::MetricsGenerator => Role::MetricsGenerator,
-        Wire::Sampler => Role::Sampler,
-        Wire::Worker => Role::Worker,
-    })
+    Role::ALL.into_iter().find(|it| role_to(*it) == role)
 }
 
 fn role_to(role: Role) -> wire::NodeRole {
@@ -158,13 +144,7 @@ fn role_to(role: Role) -> wire::NodeRole {
 }
 
 fn purpose_from(ring: wire::RingPurpose) -> Option<Purpose> {
-    match ring {
-        wire::RingPurpose::Unspecified => None,
-        wire::RingPurpose::Ingest => Some(Purpose::Ingest),
-        wire::RingPurpose::Build => Some(Purpose::Build),
-        wire::RingPurpose::Generate => Some(Purpose::Generate),
-        wire::RingPurpose::Sample => Some(Purpose::Sample),
-    }
+    Purpose::ALL.into_iter().find(|it| purpose_to(*it) == ring)
 }
 
 pub(crate) fn purpose_to(purpose: Purpose) -> wire::RingPurpose {

@@ -84,126 +84,15 @@ variants! { invoice::Line = BillLine { line: bill_line::Line } {
 row! { BTreeMap<Dimension, u64>, period: Period = PeriodUsage(quantities) }
 row! { u64, number: u64 = ReversedEntry(by) }
 
-impl Row<stored::Book> for Book {
-    type Key = TenantId;
-
-    fn to_row(&self, tenant: &TenantId) -> stored::Book {
-        stored::Book {
-            tenant: tenant.to_stored(),
-            head_number: self.head.number,
-            head_hash: self.head.hash.to_stored(),
-            balances: self.balances.to_stored(),
-            usage: self.usage.to_stored(),
-            marks: self.marks.to_stored(),
-            closed_through: self.closed_through.to_stored(),
-            forgotten_through: self.forgotten_through.to_stored(),
-            terms: self.terms.to_stored(),
-            credits: self.credits.to_stored(),
-            commitments: self.commitments.to_stored(),
-            invoices: self.invoices.to_stored(),
-            entries: self.entries.to_stored(),
-            reversed: self.reversed.to_stored(),
-            version: self.version.to_stored(),
-            attributed: self.attributed.to_stored(),
-            repriced: self.repriced.to_stored(),
-        }
-    }
-
-    fn from_row(book: stored::Book) -> Result<(TenantId, Self), DecodeError> {
-        let read = Self {
-            head: Head {
-                number: book.head_number,
-                hash: field("head_hash", book.head_hash)?,
-            },
-            balances: field("balances", book.balances)?,
-            usage: field("usage", book.usage)?,
-            marks: field("marks", book.marks)?,
-            closed_through: field("closed_through", book.closed_through)?,
-            forgotten_through: field("forgotten_through", book.forgotten_through)?,
-            terms: field("terms", book.terms)?,
-            credits: field("credits", book.credits)?,
-            commitments: field("commitments", book.commitments)?,
-            invoices: field("invoices", book.invoices)?,
-            entries: field("entries", book.entries)?,
-            reversed: field("reversed", book.reversed)?,
-            version: field("version", book.version)?,
-            attributed: field("attributed", book.attributed)?,
-            repriced: field("repriced", book.repriced)?,
-        };
-        Ok((field("tenant", book.tenant)?, read))
-    }
+row! {
+    Book, tenant: TenantId = Book {
+        balances, usage, marks, closed_through, forgotten_through, terms, credits, commitments, invoices, entries,
+        reversed, version, attributed, repriced
+    } + head: Head { ; number = head_number, hash = head_hash }
 }
-
-impl Row<stored::UsageMark> for Mark {
-    type Key = (Source, Dimension);
-
-    fn to_row(&self, (source, dimension): &Self::Key) -> stored::UsageMark {
-        stored::UsageMark {
-            source: source.to_stored(),
-            dimension: dimension.to_stored(),
-            epoch: self.epoch,
-            from: self.from,
-            to: self.to,
-            quantity: self.quantity,
-        }
-    }
-
-    fn from_row(mark: stored::UsageMark) -> Result<(Self::Key, Self), DecodeError> {
-        let key = (
-            field("source", mark.source)?,
-            field("dimension", mark.dimension)?,
-        );
-        let mark = Self {
-            epoch: mark.epoch,
-            from: mark.from,
-            to: mark.to,
-            quantity: mark.quantity,
-        };
-        Ok((key, mark))
-    }
-}
-
-impl Row<stored::AttributedUsage> for u64 {
-    type Key = (Period, Dimension, Labels);
-
-    fn to_row(&self, (period, dimension, labels): &Self::Key) -> stored::AttributedUsage {
-        stored::AttributedUsage {
-            period: period.to_stored(),
-            dimension: dimension.to_stored(),
-            labels: labels.clone(),
-            quantity: *self,
-        }
-    }
-
-    fn from_row(used: stored::AttributedUsage) -> Result<(Self::Key, Self), DecodeError> {
-        let key = (
-            field("period", used.period)?,
-            field("dimension", used.dimension)?,
-            used.labels,
-        );
-        Ok((key, used.quantity))
-    }
-}
-
-impl Row<stored::RepricedUsage> for u64 {
-    type Key = (Start, Dimension);
-
-    fn to_row(&self, (since, dimension): &Self::Key) -> stored::RepricedUsage {
-        stored::RepricedUsage {
-            since: since.to_stored(),
-            dimension: dimension.to_stored(),
-            quantity: *self,
-        }
-    }
-
-    fn from_row(used: stored::RepricedUsage) -> Result<(Self::Key, Self), DecodeError> {
-        let key = (
-            field("since", used.since)?,
-            field("dimension", used.dimension)?,
-        );
-        Ok((key, used.quantity))
-    }
-}
+row! { Mark, source: Source, dimension: Dimension = UsageMark { epoch, from, to, quantity } }
+row! { u64, period: Period, dimension: Dimension, labels: Labels = AttributedUsage(quantity) }
+row! { u64, since: Start, dimension: Dimension = RepricedUsage(quantity) }
 
 /// A balance is stored as the line that would make it.
 impl Row<stored::EntryLine> for i64 {

@@ -59,7 +59,7 @@ pub(super) fn illegal(why: impl Display) -> DecodeError {
 macro_rules! message {
     (
         $value:ty = $message:ident { $($field:ident),* $(; $($own:ident = $its:ident),*)? }
-            $(+ $group:ident: $type:ident { $($part:ident),* })?
+            $(+ $group:ident: $type:ident { $($part:ident),* $(; $($inner:ident = $outer:ident),*)? })?
     ) => {
         impl Stored<stored::$message> for $value {
             fn to_stored(&self) -> stored::$message {
@@ -67,6 +67,7 @@ macro_rules! message {
                     $($field: self.$field.to_stored(),)*
                     $($($its: self.$own.to_stored(),)*)?
                     $($($part: self.$group.$part.to_stored(),)*)?
+                    $($($($outer: self.$group.$inner.to_stored(),)*)?)?
                 }
             }
 
@@ -74,7 +75,10 @@ macro_rules! message {
                 Ok(Self {
                     $($field: field(stringify!($field), message.$field)?,)*
                     $($($own: field(stringify!($its), message.$its)?,)*)?
-                    $($group: $type { $($part: field(stringify!($part), message.$part)?),* },)?
+                    $($group: $type {
+                        $($part: field(stringify!($part), message.$part)?,)*
+                        $($($inner: field(stringify!($outer), message.$outer)?,)*)?
+                    },)?
                 })
             }
         }
@@ -97,43 +101,51 @@ macro_rules! required {
     };
 }
 
-/// A struct, its key, and the message of both. With `(field)` the value stands in that one field as a whole.
+/// A struct, its key, and the message of both. A key of several fields is a tuple. With `(field)` the value stands in that
+/// one field as a whole. What follows a `+` is as in [`message`].
 macro_rules! row {
-    ($value:ty, $key:ident: $keys:ty = $message:ident { $($field:ident),* $(; $own:ident = $its:ident)? }) => {
+    (
+        $value:ty, $($key:ident: $keys:ty),+ = $message:ident { $($field:ident),* $(; $own:ident = $its:ident)? }
+        $(+ $group:ident: $type:ident { ; $($inner:ident = $outer:ident),* })?
+    ) => {
+        #[allow(unused_parens, reason = "a key of one field is not a tuple")]
         impl Row<stored::$message> for $value {
-            type Key = $keys;
+            type Key = ($($keys),+);
 
-            fn to_row(&self, key: &$keys) -> stored::$message {
+            fn to_row(&self, ($($key),+): &Self::Key) -> stored::$message {
                 stored::$message {
-                    $key: key.to_stored(),
+                    $($key: $key.to_stored(),)+
                     $($field: self.$field.to_stored(),)*
                     $($its: self.$own.to_stored(),)?
+                    $($($outer: self.$group.$inner.to_stored(),)*)?
                 }
             }
 
-            fn from_row(row: stored::$message) -> Result<($keys, Self), DecodeError> {
+            fn from_row(row: stored::$message) -> Result<(Self::Key, Self), DecodeError> {
                 let value = Self {
                     $($field: field(stringify!($field), row.$field)?,)*
                     $($own: field(stringify!($its), row.$its)?,)?
+                    $($group: $type { $($inner: field(stringify!($outer), row.$outer)?),* },)?
                 };
-                Ok((field(stringify!($key), row.$key)?, value))
+                Ok((($(field(stringify!($key), row.$key)?),+), value))
             }
         }
     };
-    ($value:ty, $key:ident: $keys:ty = $message:ident($field:ident)) => {
+    ($value:ty, $($key:ident: $keys:ty),+ = $message:ident($field:ident)) => {
+        #[allow(unused_parens, reason = "a key of one field is not a tuple")]
         impl Row<stored::$message> for $value {
-            type Key = $keys;
+            type Key = ($($keys),+);
 
-            fn to_row(&self, key: &$keys) -> stored::$message {
+            fn to_row(&self, ($($key),+): &Self::Key) -> stored::$message {
                 stored::$message {
-                    $key: key.to_stored(),
+                    $($key: $key.to_stored(),)+
                     $field: self.to_stored(),
                 }
             }
 
-            fn from_row(row: stored::$message) -> Result<($keys, Self), DecodeError> {
+            fn from_row(row: stored::$message) -> Result<(Self::Key, Self), DecodeError> {
                 let value = field(stringify!($field), row.$field)?;
-                Ok((field(stringify!($key), row.$key)?, value))
+                Ok((($(field(stringify!($key), row.$key)?),+), value))
             }
         }
     };

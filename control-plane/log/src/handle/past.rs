@@ -99,22 +99,19 @@ impl Handle {
     /// # Errors
     /// When the file cannot be read.
     pub fn newest(&self, limit: usize) -> BoxFuture<'_, Result<Vec<Recorded>, ReadError>> {
-        async move {
-            self.recorded(move |txn| {
-                let table = txn.open_table(HISTORY)?;
-                let (mut batches, mut bytes) = (Vec::new(), 0);
-                for entry in table.iter()?.rev().take(limit) {
-                    let batch = batch_of(entry)?;
-                    bytes += batch.len();
-                    batches.push(batch);
-                    if bytes >= READ_BYTES {
-                        break;
-                    }
+        self.recorded(move |txn| {
+            let table = txn.open_table(HISTORY)?;
+            let (mut batches, mut bytes) = (Vec::new(), 0);
+            for entry in table.iter()?.rev().take(limit) {
+                let batch = batch_of(entry)?;
+                bytes += batch.len();
+                batches.push(batch);
+                if bytes >= READ_BYTES {
+                    break;
                 }
-                Ok(batches)
-            })
-            .await
-        }
+            }
+            Ok(batches)
+        })
         .boxed()
     }
 
@@ -128,16 +125,13 @@ impl Handle {
         before: Revision,
         limit: usize,
     ) -> BoxFuture<'_, Result<Vec<Recorded>, ReadError>> {
-        async move {
-            self.recorded(move |txn| {
-                let (history, audit) = (txn.open_table(HISTORY)?, txn.open_table(AUDIT)?);
-                let newest = history.range(..before.0)?.rev();
-                let earlier = shown(txn)?.start..before.0;
-                let newest = newest.chain(audit.range(earlier)?.rev());
-                newest.take(limit).map(batch_of).collect()
-            })
-            .await
-        }
+        self.recorded(move |txn| {
+            let (history, audit) = (txn.open_table(HISTORY)?, txn.open_table(AUDIT)?);
+            let newest = history.range(..before.0)?.rev();
+            let earlier = shown(txn)?.start..before.0;
+            let newest = newest.chain(audit.range(earlier)?.rev());
+            newest.take(limit).map(batch_of).collect()
+        })
         .boxed()
     }
 
@@ -150,16 +144,13 @@ impl Handle {
         after: Revision,
         limit: usize,
     ) -> BoxFuture<'_, Result<Vec<Recorded>, ReadError>> {
-        async move {
-            self.recorded(move |txn| {
-                let (history, audit) = (txn.open_table(HISTORY)?, txn.open_table(AUDIT)?);
-                let after = after.0.saturating_add(1);
-                let oldest = audit.range(after.max(shown(txn)?.start)..)?;
-                let oldest = oldest.chain(history.range(after..)?);
-                oldest.take(limit).map(batch_of).collect()
-            })
-            .await
-        }
+        self.recorded(move |txn| {
+            let (history, audit) = (txn.open_table(HISTORY)?, txn.open_table(AUDIT)?);
+            let after = after.0.saturating_add(1);
+            let oldest = audit.range(after.max(shown(txn)?.start)..)?;
+            let oldest = oldest.chain(history.range(after..)?);
+            oldest.take(limit).map(batch_of).collect()
+        })
         .boxed()
     }
 
@@ -174,27 +165,24 @@ impl Handle {
         limit: usize,
     ) -> BoxFuture<'_, Result<Vec<Recorded>, ReadError>> {
         let key = subjects::key(subject);
-        async move {
-            self.recorded(move |txn| {
-                let Some(index) = subjects::open(txn)? else {
-                    return Ok(Vec::new());
+        self.recorded(move |txn| {
+            let Some(index) = subjects::open(txn)? else {
+                return Ok(Vec::new());
+            };
+            let (history, audit) = (txn.open_table(HISTORY)?, txn.open_table(AUDIT)?);
+            let oldest = shown(txn)?.start;
+            let range = (key.as_slice(), oldest)..(key.as_slice(), before.0);
+            let mut batches = Vec::new();
+            for entry in index.range(range)?.rev().take(limit) {
+                let (_, revision) = entry?.0.value();
+                let found = match history.get(revision)? {
+                    Some(batch) => Some(batch),
+                    None => audit.get(revision)?,
                 };
-                let (history, audit) = (txn.open_table(HISTORY)?, txn.open_table(AUDIT)?);
-                let oldest = shown(txn)?.start;
-                let range = (key.as_slice(), oldest)..(key.as_slice(), before.0);
-                let mut batches = Vec::new();
-                for entry in index.range(range)?.rev().take(limit) {
-                    let (_, revision) = entry?.0.value();
-                    let found = match history.get(revision)? {
-                        Some(batch) => Some(batch),
-                        None => audit.get(revision)?,
-                    };
-                    batches.extend(found.map(|batch| batch.value().to_vec()));
-                }
-                Ok(batches)
-            })
-            .await
-        }
+                batches.extend(found.map(|batch| batch.value().to_vec()));
+            }
+            Ok(batches)
+        })
         .boxed()
     }
 

@@ -10,41 +10,10 @@ use takt_wire::takt::control::log::v1::access_matcher::Value as StoredValue;
 use crate::codec::DecodeError;
 use crate::codec::mapping::{Stored, field, illegal, message, names, required};
 
-impl Stored<stored::AccessPolicySpec> for PolicySpec {
-    fn to_stored(&self) -> stored::AccessPolicySpec {
-        stored::AccessPolicySpec {
-            display_name: self.display_name.clone(),
-            scopes: self.scopes.to_stored(),
-            realms: self.realms.to_stored(),
-            networks: self.networks.to_stored(),
-            expires_at: self.expires_at.to_stored(),
-            inactive: self.inactive,
-            labels: self.labels.clone(),
-            redaction_mode: self.redaction.mode.to_stored(),
-            redaction_reveal: self.redaction.reveal.to_stored(),
-            stamps: self.stamps.to_stored(),
-        }
-    }
-
-    fn from_stored(spec: stored::AccessPolicySpec) -> Result<Self, DecodeError> {
-        Ok(Self {
-            display_name: spec.display_name,
-            scopes: field("scopes", spec.scopes)?,
-            realms: field("realms", spec.realms)?,
-            networks: field("networks", spec.networks)?,
-            expires_at: field("expires_at", spec.expires_at)?,
-            inactive: spec.inactive,
-            labels: spec.labels,
-            redaction: Redaction {
-                mode: field("redaction_mode", spec.redaction_mode)?,
-                reveal: field("redaction_reveal", spec.redaction_reveal)?,
-            },
-            stamps: field("stamps", spec.stamps)?,
-        })
-    }
+message! {
+    PolicySpec = AccessPolicySpec { display_name, scopes, realms, networks, expires_at, inactive, labels, stamps }
+    + redaction: Redaction { ; mode = redaction_mode, reveal = redaction_reveal }
 }
-
-required! { PolicySpec = AccessPolicySpec }
 message! { Stamp = AccessStamp { key, values, otherwise } }
 message! { Realm = AccessRealm { allow, deny; tenants = tenant } }
 message! { Matcher = AccessMatcher { place, key, or_missing, comparison, value } }
