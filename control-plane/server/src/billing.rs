@@ -11,10 +11,10 @@ use takt_domain::ledger::budget::supposing;
 use takt_domain::ledger::credit::Promise;
 use takt_domain::ledger::invoice::compose;
 use takt_domain::ledger::{
-    Book, CardName, Command, Currency, Dimension, Rejection, Start, StartError, to_bill,
+    Book, CardName, Command, Currency, Dimension, Rejection, Start, to_bill,
 };
 use takt_domain::{Map, State};
-use takt_kit::{Code, Reject, blocking};
+use takt_kit::blocking;
 use takt_log::Stored as _;
 use takt_model::TenantId;
 use takt_wire::takt::admin::v1 as wire;
@@ -24,8 +24,8 @@ use uuid::Uuid;
 use crate::call::Methods;
 use crate::ledger::{find_account, given, known, named, period};
 use crate::page::Page;
-use crate::refusal::{found, rejected};
-use crate::request::{maybe_tenant, tenant};
+use crate::refusal::{found, invalid_field, rejected};
+use crate::request::{maybe_tenant, optional, tenant};
 use to_wire::{bill, tell_apart};
 pub(crate) use to_wire::{card, commitment, credit, invoice};
 
@@ -203,10 +203,7 @@ fn invoices(methods: &mut Methods) {
     methods.on(|call, request: wire::PreviewInvoiceRequest| async move {
         let tenant = tenant(&request.tenant)?;
         let period = period(&request.period, "period")?;
-        let instead = match request.card.as_str() {
-            "" => None,
-            name => Some(card_name(name)?),
-        };
+        let instead = optional(&request.card, card_name)?;
         let state = call.read().await?;
         known(&state, &tenant)?;
         let ledger = match usage(request.usage)? {
@@ -390,30 +387,16 @@ fn card_name(text: &str) -> Result<CardName, Status> {
 }
 
 fn start(text: &str) -> Result<Start, Status> {
-    text.parse().map_err(|error: StartError| {
-        Reject::new(Code::Invalid, "PERIOD_INVALID", error.to_string())
-            .at_field("from")
-            .status()
-    })
+    Start::from_str(text).map_err(|error| invalid_field("from", "PERIOD_INVALID", error))
 }
 
 fn currency(text: &str) -> Result<Currency, Status> {
-    Currency::new(text).map_err(|error| {
-        Reject::new(Code::Invalid, "CURRENCY_INVALID", error.to_string())
-            .at_field("currency")
-            .status()
-    })
+    Currency::new(text).map_err(|error| invalid_field("currency", "CURRENCY_INVALID", error))
 }
 
 fn uuid(text: &str, field: &'static str) -> Result<Uuid, Status> {
     Uuid::parse_str(text).map_err(|_| {
-        let text: String = text.chars().take(64).collect();
-        Reject::new(
-            Code::Invalid,
-            "ID_INVALID",
-            format!("`{text}` is not a valid id; expected a UUID"),
-        )
-        .at_field(field)
-        .status()
+        let message = format!("`{text:.64}` is not a valid id; expected a UUID");
+        invalid_field(field, "ID_INVALID", message)
     })
 }

@@ -11,7 +11,7 @@ use prost::encoding::{WireType, decode_key, decode_varint};
 use sha2::{Digest as _, Sha256};
 use takt_domain::licences::Trust;
 use takt_domain::{Command, CommandId, Event, Fingerprint, State};
-use takt_kit::{Clock, Code, Problems, Reject};
+use takt_kit::{Clock, Problems};
 use takt_log::{Handle, Proposal};
 use takt_model::{BlockFormat, Limits, Revision, UnixNano};
 use takt_views::Views;
@@ -26,7 +26,7 @@ use uuid::Uuid;
 
 use crate::auth::Caller;
 use crate::left_out::LeftOut;
-use crate::refusal::{gone_since, invalid, proposing, reading};
+use crate::refusal::{gone_since, invalid, invalid_field, proposing, reading};
 use crate::request::{Actor, RULES_ONLY, Sees, fresh, split_actor};
 use crate::{Advisor, RetentionPreview};
 
@@ -251,8 +251,7 @@ impl Call {
             return Ok(self);
         }
         let text = "this request does not change a versioned resource; omit `if_match`";
-        let unfit = Reject::new(Code::Invalid, "IF_MATCH_UNFIT", text);
-        Err(unfit.at_field("change.if_match").status())
+        Err(invalid_field("change.if_match", "IF_MATCH_UNFIT", text))
     }
 
     /// Carries out what follows from a command, under an id of its own.
@@ -324,11 +323,8 @@ fn command_id(text: &str, clock: &dyn Clock) -> Result<CommandId, Status> {
     }
     let id = Uuid::parse_str(text).ok().map(CommandId);
     id.filter(|id| !id.is_internal()).ok_or_else(|| {
-        let text: String = text.chars().take(64).collect();
-        invalid(
-            "COMMAND_ID_INVALID",
-            format!("`{text}` is not a valid command id; send a random UUID"),
-        )
+        let message = format!("`{text:.64}` is not a valid command id; send a random UUID");
+        invalid("COMMAND_ID_INVALID", message)
     })
 }
 

@@ -1,10 +1,11 @@
 //! Usage and the books over the wire.
 
+use std::str::FromStr as _;
+
 use takt_domain::ledger::budget::{Of, RECEIVED_BYTES, budgets};
 use takt_domain::ledger::usage::{Range, Unposted, is_premature, unposted};
-use takt_domain::ledger::{Book, Command, Dimension, NameError, Period, PeriodError, Source};
+use takt_domain::ledger::{Book, Command, Dimension, NameError, Period, Source};
 use takt_domain::{State, overrides};
-use takt_kit::{Code, Reject};
 use takt_log::{Stored, stored_field};
 use takt_model::{TenantId, UnixNano};
 use takt_wire::methods::AdminMethod;
@@ -15,7 +16,8 @@ use tonic::Status;
 use crate::call::Methods;
 use crate::left_out::LeftOut;
 use crate::page::Page;
-use crate::request::tenant;
+use crate::refusal::invalid_field;
+use crate::request::{optional, tenant};
 
 /// The books, for people.
 pub(crate) fn methods(methods: &mut Methods) {
@@ -38,7 +40,7 @@ pub(crate) fn methods(methods: &mut Methods) {
     });
     methods.on(|call, request: wire::GetUsageRequest| async move {
         let tenant = tenant(&request.tenant)?;
-        let only = maybe_period(&request.period, "period")?;
+        let only = optional(&request.period, |text| period(text, "period"))?;
         let state = call.read().await?;
         let book = known(&state, &tenant)?;
         let periods = book.usage.iter();
@@ -72,7 +74,7 @@ pub(crate) fn methods(methods: &mut Methods) {
     });
     methods.on(|call, request: wire::ListPostingsRequest| async move {
         let tenant = tenant(&request.tenant)?;
-        let only = maybe_period(&request.period, "period")?;
+        let only = optional(&request.period, |text| period(text, "period"))?;
         let page = Page::asked(request.page_size, &request.page_token, str::parse)?;
         let state = call.read().await?;
         let postings = known(&state, &tenant)?.entries.range(page.range());
@@ -232,29 +234,14 @@ pub(crate) fn account(tenant: &TenantId, book: &Book) -> wire::Account {
 
 /// Reads a value of a request that has its stored form.
 pub(crate) fn given<T: Stored<S>, S>(field: &'static str, stored: S) -> Result<T, Status> {
-    stored_field(field, stored).map_err(|error| {
-        let reject = Reject::new(Code::Invalid, "VALUE_INVALID", error.to_string());
-        reject.at_field(error.field().unwrap_or(field)).status()
-    })
+    stored_field(field, stored)
+        .map_err(|error| invalid_field(error.field().unwrap_or(field), "VALUE_INVALID", error))
 }
 
 pub(crate) fn named(field: &'static str, error: &NameError) -> Status {
-    Reject::new(Code::Invalid, "NAME_INVALID", error.to_string())
-        .at_field(field)
-        .status()
+    invalid_field(field, "NAME_INVALID", error)
 }
 
 pub(crate) fn period(text: &str, field: &'static str) -> Result<Period, Status> {
-    text.parse().map_err(|error: PeriodError| {
-        Reject::new(Code::Invalid, "PERIOD_INVALID", error.to_string())
-            .at_field(field)
-            .status()
-    })
-}
-
-fn maybe_period(text: &str, field: &'static str) -> Result<Option<Period>, Status> {
-    if text.is_empty() {
-        return Ok(None);
-    }
-    period(text, field).map(Some)
+    Period::from_str(text).map_err(|error| invalid_field(field, "PERIOD_INVALID", error))
 }

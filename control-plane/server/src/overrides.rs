@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use takt_domain::overrides::{Command, RULES_FIELD, Values, Wish};
-use takt_domain::{Layer, Rejection, State};
+use takt_domain::{Layer, State};
 use takt_model::{KeepRules, Limits, OverridesPatch, Revision};
 use takt_wire::methods::AdminMethod;
 use takt_wire::takt::admin::v1 as wire;
@@ -13,7 +13,8 @@ use tonic::Status;
 
 use crate::RetentionChange;
 use crate::call::{Call, Changed, Methods};
-use crate::refusal::{invalid, past, rejected};
+use crate::policies::known;
+use crate::refusal::{invalid, past};
 use crate::request::layer;
 use crate::tenants::known_cell;
 
@@ -21,10 +22,8 @@ pub(crate) fn methods(methods: &mut Methods) {
     methods.on(|call, request: wire::GetOverridesRequest| async move {
         let layer = layer(request.scope)?;
         let state = call.read().await?;
-        if let Some(tenant) = layer.tenant()
-            && !state.tenants.contains_key(tenant)
-        {
-            return Err(rejected(&Rejection::TenantUnknown(tenant.clone())));
+        if let Some(tenant) = layer.tenant() {
+            known(&state, tenant)?;
         }
         let (mut effective, mut ignored) = effective(&state, &layer, &call.shared.base);
         effective.retain(|field| is_visible(&call, &field.name));

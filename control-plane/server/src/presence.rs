@@ -19,14 +19,8 @@ const HEARTBEATS_MAX: usize = 10_000;
 
 #[derive(Debug)]
 pub(crate) struct PresenceApi {
-    log: Handle,
-    presence: Presence,
-}
-
-impl PresenceApi {
-    pub(crate) fn new(log: Handle, presence: Presence) -> Self {
-        Self { log, presence }
-    }
+    pub(crate) log: Handle,
+    pub(crate) presence: Presence,
 }
 
 #[tonic::async_trait]

@@ -73,6 +73,16 @@ pub(crate) fn invalid(reason: &'static str, message: impl Into<String>) -> Statu
     Reject::new(Code::Invalid, reason, message).status()
 }
 
+/// Rejects a request because of one of its fields.
+pub(crate) fn invalid_field(
+    field: &'static str,
+    reason: &'static str,
+    message: impl ToString,
+) -> Status {
+    let reject = Reject::new(Code::Invalid, reason, message.to_string());
+    reject.at_field(field).status()
+}
+
 /// A state of the past that cannot be brought back.
 pub(crate) fn past(error: &PastError) -> Status {
     let text = error.to_string();
@@ -103,7 +113,9 @@ fn rejection_reject(rejection: &Rejection) -> Reject {
 
 fn propose_reject(error: &ProposeError) -> Reject {
     let text = error.to_string();
-    let soon = Duration::from_millis(100);
+    let (soon, second) = (Duration::from_millis(100), Duration::from_secs(1));
+    let later =
+        |reason, text: String, wait| Reject::new(Code::Unavailable, reason, text).retry_after(wait);
     match error {
         ProposeError::Rejected(rejection) => rejection_reject(rejection),
         ProposeError::Reused(_) => {
@@ -118,19 +130,12 @@ fn propose_reject(error: &ProposeError) -> Reject {
                 Some(leader) => format!("{text}; the leader is node `{leader}`"),
                 None => text,
             };
-            Reject::new(Code::Unavailable, NOT_LEADER, text).retry_after(soon)
+            later(NOT_LEADER, text, soon)
         }
-        ProposeError::NoCluster => Reject::new(Code::Unavailable, "CONTROL_NO_CLUSTER", text)
-            .retry_after(Duration::from_secs(1)),
-        ProposeError::Level { .. } => Reject::new(Code::Unavailable, "CONTROL_LEVEL", text)
-            .retry_after(Duration::from_secs(1)),
-        ProposeError::DiskFull => Reject::new(Code::Unavailable, "CONTROL_DISK_FULL", text)
-            .retry_after(Duration::from_secs(5)),
-        ProposeError::Timeout => {
-            Reject::new(Code::Unavailable, "CONTROL_TIMEOUT", text).retry_after(soon)
-        }
-        ProposeError::Stopped => {
-            Reject::new(Code::Unavailable, STOPPED, text).retry_after(Duration::from_secs(1))
-        }
+        ProposeError::NoCluster => later("CONTROL_NO_CLUSTER", text, second),
+        ProposeError::Level { .. } => later("CONTROL_LEVEL", text, second),
+        ProposeError::DiskFull => later("CONTROL_DISK_FULL", text, 5 * second),
+        ProposeError::Timeout => later("CONTROL_TIMEOUT", text, soon),
+        ProposeError::Stopped => later(STOPPED, text, second),
     }
 }

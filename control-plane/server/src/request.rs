@@ -49,9 +49,17 @@ pub(crate) fn tenant(text: &str) -> Result<TenantId, Status> {
     TenantId::new(text).map_err(|error| invalid("TENANT_INVALID", error.to_string()))
 }
 
+/// Parses a field that may be empty.
+pub(crate) fn optional<T>(
+    text: &str,
+    parse: impl FnOnce(&str) -> Result<T, Status>,
+) -> Result<Option<T>, Status> {
+    (!text.is_empty()).then(|| parse(text)).transpose()
+}
+
 /// Empty is none.
 pub(crate) fn maybe_tenant(text: &str) -> Result<Option<TenantId>, Status> {
-    (!text.is_empty()).then(|| tenant(text)).transpose()
+    optional(text, tenant)
 }
 
 pub(crate) fn layer(scope: Option<wire::Scope>) -> Result<Layer, Status> {

@@ -9,7 +9,8 @@ use takt_domain::access::Name;
 use takt_domain::decisions::SegmentId;
 use takt_domain::ledger::CardName;
 use takt_domain::nodes::{LeaseName, NodeName};
-use takt_domain::overrides::{OF_TENANT_ITSELF, Values};
+use takt_domain::overrides::OF_TENANT_ITSELF;
+use takt_domain::ring::Purpose;
 use takt_domain::{Layer, Resource, State, Subject};
 use takt_model::TenantId;
 use takt_views::Filter;
@@ -26,9 +27,67 @@ pub(crate) use parts::{Part, Parts, Stands};
 
 /// A thing as it stands, for people; `None` when it is not there.
 pub(crate) fn find(state: &State, subject: &Subject) -> Option<wire::Row> {
-    let row = match &subject.tenant {
-        Some(tenant) => of_tenant(state, tenant, subject)?,
-        None => of_nobody(state, subject)?,
+    let (tenant, name) = (subject.tenant.as_ref(), subject.name.as_str());
+    // Resources that belong to no tenant are found only if the subject names none.
+    let global = tenant.is_none().then_some(name);
+    let purpose = |name: &str| Purpose::ALL.into_iter().find(|it| it.name() == name);
+    let row = match subject.resource {
+        Resource::Tenant => Row::Tenant(tenants::find(state, tenant?)?),
+        Resource::Overrides => {
+            let values = state.overrides.get(&layer(subject)?)?;
+            Row::Overrides(wire::OverridesLayer {
+                values: values.fields.to_map(),
+                version: values.version.0,
+            })
+        }
+        Resource::PolicySet => {
+            state.policies.set(tenant?)?;
+            Row::PolicySet(policies::show::set(state, tenant?))
+        }
+        Resource::Segment => {
+            let id = SegmentId(name.parse().ok()?);
+            Row::Segment(decisions::find(state, tenant?, id)?)
+        }
+        Resource::Account => {
+            let book = state.ledger.books.get(tenant?)?;
+            Row::Account(ledger::account(tenant?, book))
+        }
+        Resource::Credit => {
+            let (tenant, id) = (tenant?, name.parse().ok()?);
+            let credit = billing::credit(state, tenant, id).map(Row::Credit);
+            let commitment = || billing::commitment(state, tenant, id).map(Row::Commitment);
+            credit.or_else(commitment)?
+        }
+        Resource::Invoice => Row::Invoice(billing::invoice(state, tenant?, name.parse().ok()?)?),
+        Resource::Ring => Row::Ring(ring::find(state, purpose(global?)?)?),
+        Resource::Partition => {
+            let (ring, number) = global?.split_once('/')?;
+            let (ring, number) = (purpose(ring)?, number.parse().ok()?);
+            Row::Partition(ring::find_partition(state, ring, number)?)
+        }
+        Resource::AccessPolicy => {
+            Row::AccessPolicy(access::find_policy(state, &Name::new(global?).ok()?)?)
+        }
+        Resource::Token => Row::Token(access::find_token(state, &Name::new(global?).ok()?)?),
+        Resource::OidcIssuer => {
+            Row::OidcIssuer(access::find_issuer(state, &Name::new(global?).ok()?)?)
+        }
+        // Its standing follows from the clock and is told as it was when the newest decision was made.
+        Resource::Licence => Row::Licence(licences::find(state, global?, state.at)?),
+        Resource::RateCard => Row::RateCard(billing::card(state, &CardName::new(global?).ok()?)?),
+        Resource::Job => Row::Job(jobs::find(state, global?.parse().ok()?)?),
+        Resource::Node => Row::Node(nodes::find(state, &NodeName::new(global?).ok()?)?),
+        Resource::Lease => {
+            let name = LeaseName::new(global?).ok()?;
+            Row::Lease(nodes::lease_to_wire(&name, state.nodes.leases.get(&name)?))
+        }
+        Resource::Cluster if tenant.is_none() => Row::Cluster(wire::Founding {
+            cluster: state.cluster.id?.to_string(),
+            founded_at: state.cluster.founded_at.0,
+            level: state.cluster.level,
+            version: state.cluster.version.0,
+        }),
+        Resource::Cluster | Resource::Usage => return None,
     };
     Some(wire::Row { row: Some(row) })
 }
@@ -40,99 +99,6 @@ pub(crate) fn find_sized(state: &State, subject: &Subject) -> Option<(wire::Row,
     Some((row, size))
 }
 
-fn of_tenant(state: &State, tenant: &TenantId, subject: &Subject) -> Option<Row> {
-    Some(match subject.resource {
-        Resource::Tenant => Row::Tenant(tenants::find(state, tenant)?),
-        Resource::Overrides => overrides(state, subject)?,
-        Resource::PolicySet => {
-            state.policies.set(tenant)?;
-            Row::PolicySet(policies::show::set(state, tenant))
-        }
-        Resource::Segment => {
-            let id = SegmentId(subject.name.parse().ok()?);
-            Row::Segment(decisions::find(state, tenant, id)?)
-        }
-        Resource::Account => {
-            let book = state.ledger.books.get(tenant)?;
-            Row::Account(ledger::account(tenant, book))
-        }
-        Resource::Credit => {
-            let id = subject.name.parse().ok()?;
-            let credit = billing::credit(state, tenant, id).map(Row::Credit);
-            let commitment = || billing::commitment(state, tenant, id).map(Row::Commitment);
-            credit.or_else(commitment)?
-        }
-        Resource::Invoice => {
-            let id = subject.name.parse().ok()?;
-            Row::Invoice(billing::invoice(state, tenant, id)?)
-        }
-        Resource::Ring
-        | Resource::Partition
-        | Resource::AccessPolicy
-        | Resource::Token
-        | Resource::OidcIssuer
-        | Resource::Licence
-        | Resource::RateCard
-        | Resource::Usage
-        | Resource::Job
-        | Resource::Node
-        | Resource::Lease
-        | Resource::Cluster => return None,
-    })
-}
-
-fn of_nobody(state: &State, subject: &Subject) -> Option<Row> {
-    let name = subject.name.as_str();
-    Some(match subject.resource {
-        Resource::Overrides => overrides(state, subject)?,
-        Resource::Ring => {
-            let mut rings = state.ring.by_purpose.keys();
-            let purpose = rings.find(|purpose| purpose.name() == name)?;
-            Row::Ring(ring::find(state, *purpose)?)
-        }
-        Resource::Partition => {
-            let (purpose, number) = name.split_once('/')?;
-            let mut rings = state.ring.by_purpose.keys();
-            let purpose = rings.find(|found| found.name() == purpose)?;
-            Row::Partition(ring::find_partition(state, *purpose, number.parse().ok()?)?)
-        }
-        Resource::AccessPolicy => {
-            Row::AccessPolicy(access::find_policy(state, &Name::new(name).ok()?)?)
-        }
-        Resource::Token => Row::Token(access::find_token(state, &Name::new(name).ok()?)?),
-        Resource::OidcIssuer => {
-            Row::OidcIssuer(access::find_issuer(state, &Name::new(name).ok()?)?)
-        }
-        // Its standing follows from the clock and is told as it was when the newest decision was made.
-        Resource::Licence => Row::Licence(licences::find(state, name, state.at)?),
-        Resource::RateCard => Row::RateCard(billing::card(state, &CardName::new(name).ok()?)?),
-        Resource::Job => Row::Job(jobs::find(state, name.parse().ok()?)?),
-        Resource::Node => Row::Node(nodes::find(state, &NodeName::new(name).ok()?)?),
-        Resource::Lease => {
-            let name = LeaseName::new(name).ok()?;
-            Row::Lease(nodes::lease_to_wire(&name, state.nodes.leases.get(&name)?))
-        }
-        Resource::Cluster => Row::Cluster(wire::Founding {
-            cluster: state.cluster.id?.to_string(),
-            founded_at: state.cluster.founded_at.0,
-            level: state.cluster.level,
-            version: state.cluster.version.0,
-        }),
-        Resource::Tenant
-        | Resource::PolicySet
-        | Resource::Segment
-        | Resource::Account
-        | Resource::Credit
-        | Resource::Invoice
-        | Resource::Usage => return None,
-    })
-}
-
-fn overrides(state: &State, subject: &Subject) -> Option<Row> {
-    let values = state.overrides.get(&layer(subject)?)?;
-    Some(Row::Overrides(layer_to_wire(values)))
-}
-
 /// The layer of the overrides that goes by this name.
 fn layer(subject: &Subject) -> Option<Layer> {
     match (&subject.tenant, subject.name.as_str()) {
@@ -140,13 +106,6 @@ fn layer(subject: &Subject) -> Option<Layer> {
         (Some(tenant), "") => Some(Layer::Tenant(tenant.clone())),
         (Some(tenant), OF_TENANT_ITSELF) => Some(Layer::OfTenantItself(tenant.clone())),
         (None | Some(_), _) => None,
-    }
-}
-
-fn layer_to_wire(values: &Values) -> wire::OverridesLayer {
-    wire::OverridesLayer {
-        values: values.fields.to_map(),
-        version: values.version.0,
     }
 }
 

@@ -252,8 +252,8 @@ impl Services {
             .add_service(self.control());
         let routes = match self.presence.clone() {
             Some(presence) => {
-                let presence = PresenceApi::new(self.shared.log.clone(), presence);
-                routes.add_service(PresenceServiceServer::new(presence))
+                let log = self.shared.log.clone();
+                routes.add_service(PresenceServiceServer::new(PresenceApi { log, presence }))
             }
             None => routes,
         };

@@ -13,7 +13,7 @@ use tonic::Status;
 
 use crate::auth::{Domain, Guard};
 use crate::call::{Call, Methods};
-use crate::refusal::rejected;
+use crate::refusal::{invalid_field, rejected};
 
 pub(crate) fn methods(methods: &mut Methods, guard: Guard) {
     let known = guard.clone();
@@ -92,11 +92,7 @@ fn who(guard: &Guard, call: &Call) -> Result<wire::WhoAmIResponse, Status> {
 
 /// An issuer whose tokens are taken.
 fn issuer<'a>(state: &'a State, name: &str) -> Result<&'a IssuerSpec, Status> {
-    let name = Name::new(name).map_err(|error| {
-        Reject::new(Code::Invalid, "NAME_INVALID", error.to_string())
-            .at_field("issuer")
-            .status()
-    })?;
+    let name = Name::new(name).map_err(|error| invalid_field("issuer", "NAME_INVALID", error))?;
     let issuer = state
         .access
         .issuers()

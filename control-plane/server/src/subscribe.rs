@@ -59,28 +59,22 @@ impl ControlService for ControlApi {
             after = after.revision.0,
             "a node subscribed to the control log"
         );
-        let told = stream::unfold(
-            Some(Telling {
-                plane: self.clone(),
-                leases: None,
-                filter,
-                node: begin.node,
-                watch,
-                said: Some(said),
-                silent_since: None,
-                quiet_until: Instant::now(),
-                parts: None,
-                last: wire::SubscribeResponse::default(),
-            }),
-            |telling| async {
-                let mut telling = telling?;
-                match telling.next().await {
-                    Ok(Some(told)) => Some((Ok(told), Some(telling))),
-                    Ok(None) => None,
-                    Err(status) => Some((Err(status), None)),
-                }
-            },
-        );
+        let telling = Telling {
+            plane: self.clone(),
+            leases: None,
+            filter,
+            node: begin.node,
+            watch,
+            said: Some(said),
+            silent_since: None,
+            quiet_until: Instant::now(),
+            parts: None,
+            last: wire::SubscribeResponse::default(),
+        };
+        let told = stream::try_unfold(telling, |mut telling| async move {
+            let told = telling.next().await?;
+            Ok::<_, Status>(told.map(|told| (told, telling)))
+        });
         Ok(Response::new(Box::pin(told)))
     }
 }

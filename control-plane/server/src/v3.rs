@@ -88,7 +88,13 @@ impl V3 {
                 return Err(status);
             }
         };
-        let ask = Ask::new(&self.0, known.caller.clone(), peer, &head, body);
+        let ask = Ask {
+            parts: &self.0,
+            caller: known.caller.clone(),
+            peer,
+            head: &head,
+            body,
+        };
         match (route.answer)(&ask).await {
             Ok(answer) => {
                 let mut response = answer.show();

@@ -3,7 +3,7 @@
 use takt_domain::State;
 use takt_domain::access::{
     Command, Name, Network, Otherwise, Policy, PolicySpec, Realm, RedactionMode, Rejection, Scope,
-    Selector, Tenants,
+    Selector,
 };
 use takt_wire::takt::admin::v1 as wire;
 
@@ -138,10 +138,7 @@ fn spec(spec: &PolicySpec) -> wire::AccessPolicySpec {
 fn realm(realm: &Realm) -> wire::Realm {
     let texts = |selectors: &[Selector]| selectors.iter().map(Selector::to_string).collect();
     wire::Realm {
-        tenant: match &realm.tenants {
-            Tenants::All => "*".to_owned(),
-            Tenants::One(tenant) => tenant.to_string(),
-        },
+        tenant: realm.tenants.to_string(),
         allow: texts(&realm.allow),
         deny: texts(&realm.deny),
     }

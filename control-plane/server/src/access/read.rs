@@ -1,7 +1,7 @@
 //! What people say of policies and issuers, read.
 
 use takt_domain::access::{
-    Algorithm, IssuerSpec, Mapping, Name, Network, Otherwise, PolicySpec, Realm, Redaction,
+    Algorithm, IssuerSpec, Mapping, Network, Otherwise, PolicySpec, Realm, Redaction,
     RedactionMode, Rejection, Scope, Selector, Stamp, Tenants,
 };
 use takt_model::UnixNano;
@@ -9,7 +9,7 @@ use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
 use crate::refusal::{invalid, rejected};
-use crate::request::tenant;
+use crate::request::{optional, tenant};
 
 pub(super) fn policy(spec: Option<wire::AccessPolicySpec>) -> Result<PolicySpec, Status> {
     let spec = spec.ok_or_else(missing)?;
@@ -35,10 +35,7 @@ pub(super) fn issuer(spec: Option<wire::OidcIssuerSpec>) -> Result<IssuerSpec, S
     let spec = spec.ok_or_else(missing)?;
     let mut mappings = Vec::with_capacity(spec.mappings.len());
     for mapping in spec.mappings {
-        let policy = match mapping.policy.as_str() {
-            "" => None,
-            text => Some(Name::new(text).map_err(refused)?),
-        };
+        let policy = optional(&mapping.policy, super::name)?;
         mappings.push(Mapping {
             claim: mapping.claim,
             pattern: mapping.pattern,

@@ -11,6 +11,7 @@ use crate::auth::fresh_secret;
 use crate::call::{Call, Methods};
 use crate::page::Page;
 use crate::refusal::{found, gone_since};
+use crate::request::optional;
 
 pub(super) fn methods(methods: &mut Methods) {
     methods.on(create);
@@ -22,10 +23,7 @@ pub(super) fn methods(methods: &mut Methods) {
     });
     methods.on(|call, request: wire::ListTokensRequest| async move {
         let page = Page::asked(request.page_size, &request.page_token, Name::new)?;
-        let only = match request.policy.as_str() {
-            "" => None,
-            text => Some(name(text)?),
-        };
+        let only = optional(&request.policy, name)?;
         let state = call.read().await?;
         let rows = state.access.tokens().range(page.range());
         let rows = rows

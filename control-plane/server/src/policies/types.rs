@@ -33,6 +33,8 @@ fn fields(
     around.push(message.clone());
     let told = message.fields().map(|field| {
         let kind = field.kind();
+        // A synthetic oneof stands for the word `optional`.
+        let oneof = field.containing_oneof();
         let (values, inner) = match &kind {
             Kind::Enum(one) => (values(one), Vec::new()),
             Kind::Message(inner) if !field.is_map() && !around.contains(inner) => {
@@ -44,7 +46,7 @@ fn fields(
             name: field.name().to_owned(),
             r#type: type_name(&field, &kind),
             repeated: field.is_list(),
-            optional: field.supports_presence() && field.containing_oneof().is_none_or(synthetic),
+            optional: field.supports_presence() && oneof.is_none_or(|it| it.is_synthetic()),
             description: field_doc(&field),
             values,
             fields: inner,
@@ -53,11 +55,6 @@ fn fields(
     let told = told.collect();
     around.pop();
     told
-}
-
-/// The oneof that stands for the word `optional`.
-fn synthetic(oneof: prost_reflect::OneofDescriptor) -> bool {
-    oneof.is_synthetic()
 }
 
 fn type_name(field: &FieldDescriptor, kind: &Kind) -> String {

@@ -10,16 +10,10 @@ use tonic::Status;
 use crate::refusal::invalid;
 
 pub(super) fn purpose(ring: i32) -> Result<Purpose, Status> {
-    match wire::RingPurpose::try_from(ring) {
-        Ok(wire::RingPurpose::Ingest) => Ok(Purpose::Ingest),
-        Ok(wire::RingPurpose::Build) => Ok(Purpose::Build),
-        Ok(wire::RingPurpose::Generate) => Ok(Purpose::Generate),
-        Ok(wire::RingPurpose::Sample) => Ok(Purpose::Sample),
-        Ok(wire::RingPurpose::Unspecified) | Err(_) => Err(invalid(
-            "RING_MISSING",
-            "specify a ring: `ingest`, `build`, `generate` or `sample`",
-        )),
-    }
+    let is_meant = |purpose: &Purpose| i32::from(purpose_to_wire(*purpose)) == ring;
+    let text = "specify a ring: `ingest`, `build`, `generate` or `sample`";
+    let found = Purpose::ALL.into_iter().find(is_meant);
+    found.ok_or_else(|| invalid("RING_MISSING", text))
 }
 
 fn purpose_to_wire(purpose: Purpose) -> wire::RingPurpose {

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use takt_domain::decisions::Index;
 use takt_domain::ledger::Book;
-use takt_domain::overrides::OF_TENANT_ITSELF;
 use takt_domain::{Layer, Resource, State, Subject, ring};
 use takt_model::TenantId;
 use uuid::Uuid;
@@ -36,24 +35,24 @@ pub(crate) fn page(
             (None, after) => {
                 let after = after.and_then(super::layer);
                 let layers = state.overrides.range(bounds(after, None));
-                layers.map(|(layer, _)| of(layer)).take(limit).collect()
+                layers
+                    .map(|(layer, _)| layer.subject())
+                    .take(limit)
+                    .collect()
             }
             (Some(tenant), None) => [Layer::Tenant, Layer::OfTenantItself]
                 .map(|layer| layer(tenant.clone()))
                 .iter()
                 .filter(|layer| state.overrides.contains_key(*layer))
-                .map(of)
+                .map(Layer::subject)
                 .collect(),
             // They were told together.
             (Some(_), Some(_)) => Vec::new(),
         },
-        Resource::PolicySet => of_tenants(
-            resource,
-            state.policies.sets_from(from),
-            after,
-            tenant,
-            limit,
-        ),
+        Resource::PolicySet => {
+            let sets = state.policies.sets_from(from);
+            of_tenants(resource, sets, after, tenant, limit)
+        }
         Resource::Account => of_tenants(resource, books(), after, tenant, limit),
         Resource::Segment => {
             let indexes = state.decisions.tenants_from(from);
@@ -73,32 +72,8 @@ pub(crate) fn page(
             let ids = |book: &Arc<Book>| book.invoices.keys().map(Uuid::to_string).collect();
             of_each(resource, books(), ids, after, tenant, limit)
         }
-        Resource::Ring
-        | Resource::Partition
-        | Resource::AccessPolicy
-        | Resource::Token
-        | Resource::OidcIssuer
-        | Resource::Licence
-        | Resource::RateCard
-        | Resource::Usage
-        | Resource::Job
-        | Resource::Node
-        | Resource::Lease
-        | Resource::Cluster => match tenant {
-            None => of_nobody(state, resource, after, limit),
-            Some(_) => Vec::new(),
-        },
-    }
-}
-
-/// As [`page()`], of what belongs to no tenant.
-fn of_nobody(
-    state: &State,
-    resource: Resource,
-    after: Option<&Subject>,
-    limit: usize,
-) -> Vec<Subject> {
-    match resource {
+        // The other kinds belong to no tenant.
+        _ if tenant.is_some() => Vec::new(),
         Resource::Ring => named(resource, state.ring.by_purpose.keys(), after, limit),
         Resource::Partition => {
             let rings = state.ring.by_purpose.iter();
@@ -118,26 +93,12 @@ fn of_nobody(
         Resource::Job => {
             let after = after.and_then(|after| after.name.parse().ok());
             let jobs = state.jobs.iter_after(after).map(|(id, _)| id);
-            jobs.map(|id| Subject::named(resource, id.to_string()))
-                .take(limit)
-                .collect()
+            named(resource, jobs, None, limit)
         }
-        Resource::Cluster => {
-            let founded = after.is_none() && state.cluster.id.is_some();
-            founded
-                .then(|| Subject::named(resource, ""))
-                .into_iter()
-                .collect()
-        }
+        Resource::Cluster if after.is_some() || state.cluster.id.is_none() => Vec::new(),
+        Resource::Cluster => vec![Subject::named(resource, "")],
         // Sums of usage are in the account; where it came from is in the history.
-        Resource::Usage
-        | Resource::Tenant
-        | Resource::Overrides
-        | Resource::PolicySet
-        | Resource::Segment
-        | Resource::Account
-        | Resource::Credit
-        | Resource::Invoice => Vec::new(),
+        Resource::Usage => Vec::new(),
     }
 }
 
@@ -192,18 +153,6 @@ fn named(
             .skip(1)
             .take(limit)
             .collect(),
-    }
-}
-
-fn of(layer: &Layer) -> Subject {
-    let resource = Resource::Overrides;
-    match layer {
-        Layer::Defaults => Subject::named(resource, ""),
-        Layer::Tenant(tenant) => Subject::of_tenant(resource, tenant),
-        Layer::OfTenantItself(tenant) => Subject {
-            name: OF_TENANT_ITSELF.to_owned(),
-            ..Subject::of_tenant(resource, tenant)
-        },
     }
 }
 

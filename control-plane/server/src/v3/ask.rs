@@ -30,11 +30,11 @@ const MAX_ITEMS: usize = 10_000;
 /// A request of somebody we know.
 #[derive(Debug)]
 pub(super) struct Ask<'a> {
-    parts: &'a V3Parts,
-    caller: Caller,
-    peer: Option<Peer>,
-    head: &'a Parts,
-    body: Bytes,
+    pub(super) parts: &'a V3Parts,
+    pub(super) caller: Caller,
+    pub(super) peer: Option<Peer>,
+    pub(super) head: &'a Parts,
+    pub(super) body: Bytes,
 }
 
 /// Who said no, and so whether it is recorded.
@@ -55,22 +55,6 @@ impl From<Status> for Refused {
 pub(super) type Result<T> = std::result::Result<T, Refused>;
 
 impl<'a> Ask<'a> {
-    pub(super) fn new(
-        parts: &'a V3Parts,
-        caller: Caller,
-        peer: Option<Peer>,
-        head: &'a Parts,
-        body: Bytes,
-    ) -> Self {
-        Self {
-            parts,
-            caller,
-            peer,
-            head,
-            body,
-        }
-    }
-
     pub(super) fn cluster(&self) -> &'a str {
         &self.parts.cluster
     }
@@ -142,7 +126,7 @@ impl<'a> Ask<'a> {
     where
         Page: Future<Output = Result<(Vec<T>, String)>>,
     {
-        let (size, mut token) = Pages::read(self.head.uri.query().unwrap_or_default())?;
+        let (size, mut token) = page_parameters(self.head.uri.query().unwrap_or_default())?;
         let mut items = Vec::new();
         loop {
             let (rows, next) = page(size.unwrap_or(0), token).await?;
@@ -197,26 +181,22 @@ impl<'a> Ask<'a> {
 }
 
 /// What of a list is asked for.
-struct Pages;
-
-impl Pages {
-    fn read(query: &str) -> Result<(Option<u32>, String)> {
-        let (mut size, mut token) = (None, String::new());
-        for pair in query.split('&') {
-            match pair.split_once('=') {
-                Some(("page_size", text)) => {
-                    let read = text.parse().ok().filter(|size| *size > 0);
-                    size = Some(read.ok_or_else(|| {
-                        invalid("QUERY_INVALID", "`page_size` must be a positive integer")
-                    })?);
-                }
-                // The tokens we give out are names, which are never escaped.
-                Some(("page_token", text)) => text.clone_into(&mut token),
-                Some(_) | None => {}
+fn page_parameters(query: &str) -> Result<(Option<u32>, String)> {
+    let (mut size, mut token) = (None, String::new());
+    for pair in query.split('&') {
+        match pair.split_once('=') {
+            Some(("page_size", text)) => {
+                let read = text.parse().ok().filter(|size| *size > 0);
+                size = Some(read.ok_or_else(|| {
+                    invalid("QUERY_INVALID", "`page_size` must be a positive integer")
+                })?);
             }
+            // The tokens we give out are names, which are never escaped.
+            Some(("page_token", text)) => text.clone_into(&mut token),
+            Some(_) | None => {}
         }
-        Ok((size, token))
     }
+    Ok((size, token))
 }
 
 /// Compressed or not, and the length.

@@ -2,8 +2,9 @@
 
 use chrono::{DateTime, SecondsFormat};
 use serde::{Deserialize, Serialize};
-use takt_kit::{Code, Reject};
 use tonic::Status;
+
+use crate::refusal::invalid_field;
 
 /// Whether something counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -29,7 +30,7 @@ pub(super) fn moment(field: &'static str, text: &str) -> Result<u64, Status> {
         .and_then(|nanos| u64::try_from(nanos).ok())
         .ok_or_else(|| {
             let text = "must be a timestamp such as `2027-01-31T12:00:00Z`";
-            refused(field, "TIME_INVALID", format!("`{field}` {text}"))
+            invalid_field(field, "TIME_INVALID", format!("`{field}` {text}"))
         })
 }
 
@@ -41,9 +42,8 @@ pub(super) fn this_cluster(ours: &str, named: &str) -> Result<(), Status> {
     if ["", "*", ours].contains(&named) {
         return Ok(());
     }
-    let named: String = named.chars().take(64).collect();
-    let text = format!("cluster `{named}` is unknown; this cluster is `{ours}`");
-    Err(refused("cluster", "CLUSTER_UNKNOWN", text))
+    let text = format!("cluster `{named:.64}` is unknown; this cluster is `{ours}`");
+    Err(invalid_field("cluster", "CLUSTER_UNKNOWN", text))
 }
 
 /// A thing keeps its name.
@@ -56,13 +56,7 @@ pub(super) fn same_name(path: &str, body: &str) -> Result<(), Status> {
     }
     let text =
         "the name in the body differs from the name in the path; resources cannot be renamed";
-    Err(refused("name", "NAME_MISMATCH", text))
-}
-
-fn refused(field: &'static str, reason: &'static str, text: impl Into<String>) -> Status {
-    Reject::new(Code::Invalid, reason, text)
-        .at_field(field)
-        .status()
+    Err(invalid_field("name", "NAME_MISMATCH", text))
 }
 
 #[cfg(test)]

@@ -38,20 +38,15 @@ struct LabelPolicy {
 }
 
 /// What is said of one. What a client has read it may send back.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
 struct Wanted {
-    #[serde(default)]
     name: String,
-    #[serde(default)]
     display_name: String,
-    #[serde(default)]
     status: Standing,
-    #[serde(default)]
     realms: Vec<Realm>,
-    #[serde(default)]
     scopes: Vec<String>,
-    #[serde(default, rename = "created_at")]
+    #[serde(rename = "created_at")]
     _created_at: Option<String>,
 }
 

@@ -19,18 +19,14 @@ struct Tenant<'a> {
 }
 
 /// What is said of one. What a client has read it may send back.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
 struct Wanted {
-    #[serde(default)]
     name: String,
-    #[serde(default)]
     display_name: String,
-    #[serde(default)]
     status: Standing,
-    #[serde(default)]
     cluster: String,
-    #[serde(default, rename = "created_at")]
+    #[serde(rename = "created_at")]
     _created_at: Option<String>,
 }
 
