@@ -4,6 +4,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use derive_more::Display;
+use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 /// Implements `Debug` as the type's name around its `Display` text, such as `TenantId(shop)`.
@@ -46,8 +47,16 @@ pub enum IdError {
 /// A tenant: `[A-Za-z0-9!\-_.*'()]`, 1 to 150 bytes, neither `.` nor `..` (the rules of Tempo).
 ///
 /// Cheap to clone: the text is shared.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display, Serialize, Deserialize)]
+#[serde(try_from = "String")]
 pub struct TenantId(Arc<str>);
+
+impl TryFrom<String> for TenantId {
+    type Error = IdError;
+    fn try_from(text: String) -> Result<Self, IdError> {
+        Self::new(&text)
+    }
+}
 
 impl TenantId {
     pub const MAX_BYTES: usize = 150;
@@ -173,8 +182,16 @@ impl SpanId {
 debug_with_name!(SpanId);
 
 /// Names a block for ever; a UUID in its canonical lower-case form.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display, Serialize, Deserialize)]
+#[serde(try_from = "String")]
 pub struct BlockId(pub Uuid);
+
+impl TryFrom<String> for BlockId {
+    type Error = IdError;
+    fn try_from(text: String) -> Result<Self, IdError> {
+        text.parse()
+    }
+}
 
 impl BlockId {
     /// Whether another program has made it, which is Tempo: Takt's ids are of version 7.

@@ -111,9 +111,9 @@ pub type StripeKey = (TenantId, StripeId);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Meta {
     pub format: String,
-    #[serde(rename = "blockID", with = "by_text")]
+    #[serde(rename = "blockID")]
     pub block: BlockId,
-    #[serde(rename = "tenantID", with = "tenant")]
+    #[serde(rename = "tenantID")]
     pub tenant: TenantId,
     /// Earliest start and latest end of its traces, but for the [strays](Native::strays).
     #[serde(rename = "startTime", with = "time")]
@@ -199,7 +199,7 @@ pub struct Native {
     /// clock that is wrong by years does not make the block one of all those years.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "range")]
     pub strays: Option<TimeRange>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty", with = "ids")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replaces: Vec<BlockId>,
     /// Whether it has only some of the spans of what it replaces, and a later block the last.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -208,10 +208,10 @@ pub struct Native {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_aggregated: bool,
     /// When to look at it again, if it is kept longer than others of its tenant; Unix nanoseconds.
-    #[serde(default, skip_serializing_if = "Option::is_none", with = "nanos")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<UnixNano>,
     /// Of a foreign block, which may be written anew under its id: when the `meta.json` that was read was stored; Unix nanoseconds.
-    #[serde(default, skip_serializing_if = "Option::is_none", with = "nanos")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stored: Option<UnixNano>,
     /// Absent in early blocks and in Tempo's: those may hold any trace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -408,40 +408,6 @@ impl Meta {
     }
 }
 
-mod ids {
-    use super::*;
-
-    pub(super) fn serialize<S: Serializer>(ids: &[BlockId], to: S) -> Result<S::Ok, S::Error> {
-        to.collect_seq(ids.iter().map(ToString::to_string))
-    }
-
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
-        from: D,
-    ) -> Result<Vec<BlockId>, D::Error> {
-        let texts = Vec::<String>::deserialize(from)?;
-        let ids = texts.iter().map(|text| text.parse());
-        ids.collect::<Result<_, _>>()
-            .map_err(serde::de::Error::custom)
-    }
-}
-
-mod nanos {
-    use super::*;
-
-    pub(super) fn serialize<S: Serializer>(
-        moment: &Option<UnixNano>,
-        to: S,
-    ) -> Result<S::Ok, S::Error> {
-        moment.map(|moment| moment.0).serialize(to)
-    }
-
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
-        from: D,
-    ) -> Result<Option<UnixNano>, D::Error> {
-        Ok(Option::<u64>::deserialize(from)?.map(UnixNano))
-    }
-}
-
 /// Two moments as text.
 mod range {
     use super::*;
@@ -473,32 +439,6 @@ mod range {
             start: from,
             end: to,
         }))
-    }
-}
-
-pub(crate) mod by_text {
-    use super::*;
-
-    pub(crate) fn serialize<S: Serializer>(id: &BlockId, to: S) -> Result<S::Ok, S::Error> {
-        to.collect_str(id)
-    }
-
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<BlockId, D::Error> {
-        let text = String::deserialize(from)?;
-        text.parse().map_err(serde::de::Error::custom)
-    }
-}
-
-mod tenant {
-    use super::*;
-
-    pub(super) fn serialize<S: Serializer>(id: &TenantId, to: S) -> Result<S::Ok, S::Error> {
-        to.serialize_str(id.as_str())
-    }
-
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<TenantId, D::Error> {
-        let text = String::deserialize(from)?;
-        TenantId::new(&text).map_err(serde::de::Error::custom)
     }
 }
 

@@ -15,7 +15,6 @@ pub use self::decisions::DecisionBounds;
 pub use self::run::{Buckets, Posting, Run, RunWriter};
 pub use self::splits::{SplitTrace, StripeId, decode_splits, encode_splits};
 use crate::Extent;
-use crate::meta::by_text;
 
 pub type PartitionId = Uuid;
 
@@ -43,7 +42,6 @@ pub struct Partition {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct IndexedBlock {
-    #[serde(with = "by_text")]
     pub block: BlockId,
     pub stripes: u32,
     pub traces: u64,
@@ -74,7 +72,6 @@ pub enum Compared {
 /// Where the split traces of one block are listed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SplitLists {
-    #[serde(with = "by_text")]
     pub block: BlockId,
     pub all: Extent,
     /// Only the traces that have a span in several places.

@@ -239,15 +239,15 @@ enum Written {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct WrittenBlock {
-    tenant: String,
-    block: String,
+    tenant: TenantId,
+    block: BlockId,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct WrittenCut {
-    tenant: String,
-    block: String,
+    tenant: TenantId,
+    block: BlockId,
     from: u64,
     to: u64,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -259,8 +259,8 @@ struct WrittenCut {
 impl From<Note> for Written {
     fn from(note: Note) -> Self {
         let block = |tenant: &TenantId, block: BlockId| WrittenBlock {
-            tenant: tenant.to_string(),
-            block: block.to_string(),
+            tenant: tenant.clone(),
+            block,
         };
         match note {
             Note::Begun(tenant, cut) => Self::Begun(written(&tenant, &cut)),
@@ -289,8 +289,8 @@ impl From<Note> for Written {
 
 fn written(tenant: &TenantId, cut: &Cut) -> WrittenCut {
     WrittenCut {
-        tenant: tenant.to_string(),
-        block: cut.block.to_string(),
+        tenant: tenant.clone(),
+        block: cut.block,
         from: cut.from.0,
         to: cut.to.0,
         carried: cut.carried.iter().map(ToString::to_string).collect(),
@@ -306,8 +306,8 @@ impl TryFrom<Written> for Note {
                 let (tenant, cut) = cut.read()?;
                 Self::Begun(tenant, cut)
             }
-            Written::Stored(of) => Self::Stored(tenant(&of.tenant)?, block(&of.block)?),
-            Written::Dropped(of) => Self::Dropped(tenant(&of.tenant)?, block(&of.block)?),
+            Written::Stored(of) => Self::Stored(of.tenant, of.block),
+            Written::Dropped(of) => Self::Dropped(of.tenant, of.block),
             Written::Mark(offset) => Self::Mark(Offset(offset)),
             Written::Copied(origin) => Self::Copied(origin),
             Written::Usage(usage) => Self::Usage(usage),
@@ -341,7 +341,7 @@ impl WrittenCut {
     fn read(self) -> Result<(TenantId, Cut), String> {
         let carried = self.carried.iter().map(|id| TraceId::parse(id));
         let cut = Cut {
-            block: block(&self.block)?,
+            block: self.block,
             from: Offset(self.from),
             to: Offset(self.to),
             carried: carried
@@ -349,17 +349,8 @@ impl WrittenCut {
                 .map_err(|error| error.to_string())?,
             is_stored: self.stored,
         };
-        Ok((tenant(&self.tenant)?, cut))
+        Ok((self.tenant, cut))
     }
-}
-
-fn tenant(text: &str) -> Result<TenantId, String> {
-    TenantId::new(text).map_err(|error| error.to_string())
-}
-
-fn block(text: &str) -> Result<BlockId, String> {
-    text.parse()
-        .map_err(|error: takt_model::IdError| error.to_string())
 }
 
 #[cfg(test)]
