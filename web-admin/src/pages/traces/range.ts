@@ -12,7 +12,7 @@ export const LAST = [
 ] as const;
 const STEPS = 90;
 /** Tempo's API has seconds in 32 bits. */
-const LAST_SECOND = 2 ** 32 - 1;
+export const LAST_SECOND = 2 ** 32 - 1;
 
 const ago = (value: unknown) => (/^[1-9]\d{0,8}$/.test(String(value)) ? String(value) : undefined);
 const words = reads({ q: text, since: ago, from: whole, to: whole, tenant: text });
@@ -26,6 +26,9 @@ export function readSearch(search: Record<string, unknown>): TracesSearch {
 
 export const rangeOf = ({ since = "3600", from, to }: TracesSearch): Range =>
   from !== undefined && to !== undefined ? { from, to } : { since };
+
+/** Returns the search parameters for a range. Spread them over the current ones to replace the range. */
+export const rangeParams = (range: Range) => ({ since: undefined, from: undefined, to: undefined, ...range });
 
 /** As the query API wants it. */
 export function bounds(range: Range): { start: number; end: number } {
