@@ -43,3 +43,15 @@ export function fromInput(value: string, zone: Zone): number | undefined {
   const millis = Date.parse(zone === "utc" ? `${value}Z` : value);
   return value === "" || Number.isNaN(millis) ? undefined : Math.floor(millis / 1000);
 }
+
+const TICK_INTERVALS = [1, 5, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 10_800, 21_600, 43_200, 86_400];
+const MAX_TICKS = 5;
+
+/** Returns a few round moments between `from` and `to`, for a time axis. */
+export function timeTicks(from: number, to: number, zone: Zone): number[] {
+  const least = (to - from) / MAX_TICKS;
+  const interval = TICK_INTERVALS.find((one) => one >= least) ?? 86_400 * Math.ceil(least / 86_400);
+  const shift = offset(from, zone);
+  const first = Math.ceil((from + shift) / interval) * interval - shift;
+  return Array.from({ length: Math.ceil((to - first) / interval) }, (_, at) => first + at * interval);
+}

@@ -3,17 +3,24 @@ import { EditorState } from "@codemirror/state";
 import { expect, test } from "vitest";
 import { complete } from "./complete";
 
-const source = complete({ tags: async () => ["span.user"], values: async (tag) => [`"of ${tag}"`] });
+const source = complete({
+  tags: async () => ["span.user", "span.border", "span.app.order_id"],
+  values: async (tag) => [`"of ${tag}"`],
+});
 
 /** What stands there once the first offer is taken. */
 async function taken(doc: string) {
   const found = await source(new CompletionContext(EditorState.create({ doc }), doc.length, false));
-  return found && doc.slice(0, found.from) + found.options[0]?.label;
+  return found?.options[0] ? doc.slice(0, found.from) + found.options[0].label : null;
 }
 
 test.each([
   ["{ sp", "{ span.user"],
   ["{ status = error && ", "{ status = error && span.user"],
+  ["{ order", "{ span.app.order_id"],
+  ["{ ORDER_", "{ span.app.order_id"],
+  ["{ nothing", null],
+  ["order", "span.app.order_id"],
   ['{ span.user = "a', '{ span.user = "of span.user"'],
   ["{ } | ra", "{ } | rate()"],
   ["{ } | rate() by (", "{ } | rate() by (span.user"],

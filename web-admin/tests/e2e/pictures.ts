@@ -50,6 +50,11 @@ const PAGES = {
   "rate-card": "rate-cards/standard-eu",
   licences: "licences",
   search: 'traces?tenant=alder-bank&since=900&q={ resource.service.name = "storefront" }',
+  "search-errors": "traces?tenant=alder-bank&since=900&q={ status = error }",
+  "search-spans": "traces?tenant=alder-bank&since=900&q={ status = error } | select(name, span.http.route)",
+  "search-series": "traces?tenant=alder-bank&since=900&q={ } | quantile_over_time(duration, .5, .95, .99)",
+  "search-heat-maps": "traces?tenant=alder-bank&since=900&q={ } | histogram_over_time(duration) by (kind)",
+  "search-compare": "traces?tenant=alder-bank&since=900&q={ } | compare({ status = error })",
   whose: "traces",
   "wrong-query": "traces?tenant=alder-bank&q={ span.foo = }",
   compare: "traces/d1/against/d0?tenant=alder-bank",
@@ -65,6 +70,7 @@ const PAGES = {
   "long-trace": `traces/d2?tenant=${LONG_ID}`,
 };
 const DIALOGS = {
+  "time-range": ["traces?tenant=alder-bank", "Custom range"],
   "create-tenant": ["tenants", "Create tenant"],
   "add-policy": ["tenants/alder-bank/sampling", "Add policy"],
   apply: ["tenants/alder-bank/sampling", "Apply"],

@@ -35,7 +35,7 @@ export const freePort = () =>
   });
 
 /** The real server over an empty directory. `more` is YAML; `TAKT` is the program. */
-async function serve(more = "control: { auth: { anonymous: admin } }"): Promise<Takt> {
+export async function serve(more = "control: { auth: { anonymous: admin } }"): Promise<Takt> {
   const dir = mkdtempSync(join(tmpdir(), "takt-console-"));
   const [http, grpc, otlpGrpc, otlpHttp] = await Promise.all([freePort(), freePort(), freePort(), freePort()]);
   const config = `data_dir: ${dir}/data

@@ -45,8 +45,8 @@ test("a query that is none says where", async ({ page }) => {
   await page.goto(`traces?q=${encodeURIComponent("{ span.foo = }")}`);
   await expect(page.getByRole("alert")).toContainText("^");
   await expect(page.getByText("Spans per second")).toBeHidden();
-  await page.goto(`traces?q=${encodeURIComponent("{ } | rate()")}`);
-  await expect(page.getByRole("alert")).toHaveText("This page does not run metrics queries. Remove | rate() …");
+  await page.goto(`traces?q=${encodeURIComponent("{ } | rate() by (")}`);
+  await expect(page.getByRole("alert")).toContainText("^");
 });
 
 test("pages that are always of now say so where a revision is looked at", async ({ page }) => {

@@ -1,6 +1,6 @@
 import { part } from "../../format/quantity";
 import { standsFor } from "../explain/fate";
-import type { Hit } from "./hits";
+import type { Hit } from "./explore/rows";
 
 /** How likely it was that a trace is here, unless that was sure. */
 export function chance({ spanSet }: Pick<Hit, "spanSet">): string | undefined {

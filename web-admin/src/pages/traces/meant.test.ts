@@ -1,16 +1,37 @@
 import { expect, test } from "vitest";
-import { meant, measured } from "./meant";
+import { meant } from "./meant";
 
-test("queries are left alone, ids open a trace, and words are looked for in names", () => {
-  expect(meant(" { status = error } ")).toEqual({ q: "{ status = error }" });
-  expect(meant("")).toEqual({ q: "{ }" });
-  expect(meant("5B8EFFF798038103D269B633813FC60C")).toEqual({ trace: "5b8efff798038103d269b633813fc60c" });
-  expect(meant("GET /v1.0")).toEqual({
-    q: '{ resource.service.name =~ "(?i).*GET /v1\\\\.0.*" || span:name =~ "(?i).*GET /v1\\\\.0.*" }',
-  });
+test.each([
+  "{ status = error }",
+  "{ span.foo =",
+  "!{ status = error }",
+  "// errors\n{ status = error }",
+  "100 * ({ } | rate())",
+  "count() > 2",
+])("`%s` is a query", (q) => {
+  expect(meant(` ${q} `)).toEqual({ q });
 });
 
-test("hints of a query stay at its end", () => {
-  expect(measured('{ name = "with (a)" }', "rate()")).toBe('{ name = "with (a)" } | rate()');
-  expect(measured("{ } with (dropped=true)", "rate()")).toBe("{ } | rate() with (dropped=true)");
+test("missing braces are added", () => {
+  expect(meant("")).toEqual({ q: "{ }" });
+  expect(meant("status = error")).toEqual({ q: "{ status = error }" });
+  expect(meant("span.http.status_code>=500")).toEqual({ q: "{ span.http.status_code>=500 }" });
+});
+
+test.each([
+  "5B8EFFF798038103D269B633813FC60C",
+  "A-1042",
+  "ada@example.com",
+  "(555) 123",
+  "/product/{id}",
+  "https://example.com/?a=b",
+])("`%s` is a value to find", (value) => {
+  expect(meant(value)).toEqual({ value });
+});
+
+test("words are also looked for in names", () => {
+  expect(meant("GET /v1.0")).toEqual({
+    value: "GET /v1.0",
+    inNames: '{ resource.service.name =~ "(?i).*GET /v1\\\\.0.*" || span:name =~ "(?i).*GET /v1\\\\.0.*" }',
+  });
 });

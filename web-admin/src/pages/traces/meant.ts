@@ -1,15 +1,20 @@
-/** What somebody means who types into the search: a query, a trace by its id, or words that a service or a span is called by. */
-export function meant(text: string): { q: string } | { trace: string } {
+import { withoutComments } from "../../traceql/query";
+
+/** A query, or a value to look for everywhere. A value that could be part of a name also has the query `inNames`. */
+export type Meant = { q: string } | { value: string; inNames?: string };
+
+const QUERY = /^(?:[\s(!]*\{|[\d(.-][\d\s().*/+-]*\(\s*\{|[\s(]*(?:count|sum|avg|min|max|by|select)\s*\()/;
+const CONDITION =
+  /^(?:(?:resource|span|event|link|instrumentation|parent)?\.\S+|(?:span|trace|event|link):\w+|name|status|kind|duration|rootName|rootServiceName|traceDuration)\s*(?:[<>=]|![=~])/;
+
+/** Interprets the text in the query editor. */
+export function meant(text: string): Meant {
   const typed = text.trim();
   if (typed === "") return { q: "{ }" };
-  if (/^[0-9a-f]{16,32}$/i.test(typed)) return { trace: typed.toLowerCase() };
-  if (!/^[\p{L}\p{N} _./-]+$/u.test(typed)) return { q: typed };
+  if (QUERY.test(withoutComments(typed))) return { q: typed };
+  if (CONDITION.test(typed)) return { q: `{ ${typed} }` };
+  const isWords = /^[\p{L}\p{N} _./-]+$/u.test(typed) && !/\d{3}|^[0-9a-f-]{16,}$/i.test(typed);
+  if (!isWords) return { value: typed };
   const like = JSON.stringify(`(?i).*${typed.replaceAll(".", "\\.")}.*`);
-  return { q: `{ resource.service.name =~ ${like} || span:name =~ ${like} }` };
-}
-
-/** A query that measures what `q` finds. Hints, as in `with (dropped=true)`, stand at the end of every query. */
-export function measured(q: string, by: string): string {
-  const [, filter = q, hints = ""] = /^(.*\S)(\s+with\s*\([^()]*\))\s*$/s.exec(q) ?? [];
-  return `${filter} | ${by}${hints}`;
+  return { value: typed, inNames: `{ resource.service.name =~ ${like} || span:name =~ ${like} }` };
 }

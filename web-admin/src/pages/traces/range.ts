@@ -37,8 +37,9 @@ export function bounds(range: Range): { start: number; end: number } {
   return { start: end - Number(range.since), end };
 }
 
-/** Seconds from one point of a chart to the next. */
+/** Seconds from one point of a chart to the next. Longer steps are whole minutes, so that the server can use rollups. */
 export function step(range: Range): number {
   const { start, end } = bounds(range);
-  return Math.max(1, Math.ceil((end - start) / STEPS));
+  const seconds = Math.max(1, Math.ceil((end - start) / STEPS));
+  return seconds > 30 ? 60 * Math.ceil(seconds / 60) : seconds;
 }

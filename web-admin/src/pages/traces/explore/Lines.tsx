@@ -1,0 +1,178 @@
+import { useNavigate } from "@tanstack/react-router";
+import { useCallback, useMemo, useRef, useState } from "react";
+import type { TimeSeries } from "../../../api/tempo";
+import { withValues } from "../../../traceql/filter";
+import { argumentsOf, groupedBy, isPrecise, matching, print, type Query } from "../../../traceql/query";
+import { isNil, literalOf } from "../../../traceql/values";
+import { Chart, type Line, LineName, type Marker } from "../../../ui/Chart";
+import { ordered } from "../../../ui/order";
+import page from "../../../ui/Page.module.css";
+import { type Column, Table } from "../../../ui/Table";
+import css from "../Search.module.css";
+import { metricLabel } from "./Builder";
+import { fieldLabel } from "./fields";
+import { Notes } from "./Notes";
+import type { Scope } from "./scope";
+import { formatNumber, formatSeconds, groupLabels, isDuration, seriesName, stepEnds, valuesAt } from "./series";
+import type { SeriesResult } from "./useSeries";
+
+/** There are this many colours. */
+const MAX_LINES = 12;
+const STATISTICS = [
+  ["min", "Minimum"],
+  ["average", "Average"],
+  ["max", "Maximum"],
+] as const;
+
+type Exemplar = { trace: string; time: number; value: number };
+type Row = Line & { series: TimeSeries; exemplars: Exemplar[]; min: number; average: number; max: number };
+
+/** Returns a search for the spans of one series. */
+export function narrowTo(query: Query, series: TimeSeries): Query {
+  // Arithmetic has no single filter, so only the labels remain.
+  const spans = query.stages.length > 0 ? matching(query) : { stages: ["{ }"], hints: query.hints };
+  return groupLabels(series).reduce((narrowed, { key, value }) => {
+    const literal = isNil(value) ? "nil" : literalOf(key, value);
+    return literal === undefined ? narrowed : withValues(narrowed, key, [literal]);
+  }, spans);
+}
+
+/** Returns the series with the largest average first. `isPerSpan` says that one span's value fits the series' scale. */
+function toRows({ steps, series }: SeriesResult, times: number[], isPerSpan: boolean): Row[] {
+  const rows = series.flatMap((series) => {
+    // A quantile of zero means that the step has no spans.
+    const isQuantile = series.labels?.some(({ key }) => key === "p");
+    const values = valuesAt(times, series).map((value) => (isQuantile && value === 0 ? null : value));
+    const known = values.filter((value) => value !== null);
+    if (known.length === 0) return [];
+    const exemplars = (series.exemplars ?? []).flatMap(({ labels, timestampMs, value = 0 }) => {
+      const trace = labels?.find(({ key }) => key === "trace:id")?.value.stringValue;
+      const time = Number(timestampMs) / 1000;
+      const at = times.findIndex((end) => end >= time);
+      const onLine = values[at];
+      if (!trace || time < steps.start || typeof onLine !== "number") return [];
+      return isPerSpan ? { trace, time: Math.max(time, times[0]!), value } : { trace, time: times[at]!, value: onLine };
+    });
+    const average = known.reduce((a, b) => a + b) / known.length;
+    return {
+      name: seriesName(series),
+      series,
+      values,
+      exemplars,
+      average,
+      min: Math.min(...known),
+      max: Math.max(...known),
+    };
+  });
+  return rows
+    .sort((a, b) => b.average - a.average)
+    .map((row, rank) => {
+      const isError = groupLabels(row.series).some(
+        ({ key, value }) => key === "status" && value.stringValue === "error",
+      );
+      return { ...row, colour: rank >= MAX_LINES ? "--line" : isError ? "--bad" : `--service-${rank + 1}` };
+    });
+}
+
+/** Draws time series with their exemplars, above a table that leads to the traces of each series. */
+export function Lines({ scope, result, metric }: { scope: Scope; result: SeriesResult; metric: string }) {
+  const { query, search } = scope;
+  const navigate = useNavigate();
+  const scroller = useRef<HTMLDivElement>(null);
+  const [order, setOrder] = useState("average");
+  const format = isDuration(argumentsOf(String.raw`\w+_over_time`, metric)?.[0]) ? formatSeconds : formatNumber;
+  const isPerSpan = /^(?:min|max|avg|quantile)_over_time/.test(metric);
+  const open = useCallback(
+    ({ trace }: Exemplar) => navigate({ to: "/traces/$trace", params: { trace }, search }),
+    [navigate, search],
+  );
+  const { times, rows, lines, markers } = useMemo(() => {
+    const times = stepEnds(result.steps);
+    const rows = toRows(result, times, isPerSpan);
+    const lines = rows.slice(0, MAX_LINES);
+    const markers = lines.flatMap(({ exemplars, colour }) =>
+      exemplars.map(
+        (exemplar): Marker => ({
+          ...exemplar,
+          colour,
+          label: `Open trace ${exemplar.trace.slice(0, 8)}…${isPerSpan ? ` (${format(exemplar.value)})` : ""}`,
+          onOpen: () => open(exemplar),
+        }),
+      ),
+    );
+    return { times, rows, lines, markers };
+  }, [result, isPerSpan, format, open]);
+
+  const columns: Column<Row>[] = [
+    {
+      name: "Series",
+      width: "minmax(0, 1fr)",
+      order: ["name", ({ name }) => name],
+      cell: ({ name, colour }) => <LineName name={name} colour={colour} />,
+    },
+    ...STATISTICS.map(
+      ([key, name]): Column<Row> => ({
+        name,
+        hint: `${name} of the values in the chart`,
+        width: "80px",
+        small: key === "average" && "64px",
+        number: true,
+        order: [key, (row) => row[key]],
+        cell: (row) => format(row[key]),
+      }),
+    ),
+    {
+      name: "Exemplar",
+      hint: "A trace from the highest point of the series",
+      width: "80px",
+      cell: ({ exemplars }) => {
+        const [highest] = exemplars.toSorted((a, b) => b.value - a.value);
+        return (
+          highest && (
+            <button type="button" className={css.exemplar} onClick={() => open(highest)}>
+              Open trace
+            </button>
+          )
+        );
+      },
+    },
+  ];
+  const grouping = groupedBy(metric).map(fieldLabel).join(", ");
+  const label = metricLabel(query);
+  return (
+    <>
+      <div className={css.series}>
+        <Chart
+          title={label ? `${label}${grouping && ` by ${grouping}`}` : metric}
+          times={times}
+          lines={lines}
+          markers={markers}
+          height={280}
+          format={format}
+          onRange={scope.onZoom}
+        />
+      </div>
+      <Notes
+        notes={[
+          rows.length > MAX_LINES && `The chart shows the ${MAX_LINES} largest of ${rows.length} series.`,
+          metric.startsWith("quantile") &&
+            !isPrecise(query) &&
+            "Percentiles are estimated from buckets that double in size. For durations, `with (precise=true)` uses finer buckets.",
+        ]}
+      />
+      <div ref={scroller} className={page.body}>
+        <Table
+          label="Series"
+          columns={columns}
+          rows={ordered(rows, columns, order)}
+          id={({ series }) => JSON.stringify(series.labels ?? [])}
+          to={({ series }) => ({ to: "/traces", search: { ...search, q: print(narrowTo(query, series)) } })}
+          scroller={scroller}
+          order={order}
+          onOrder={setOrder}
+          empty="No series has a value in this time range."
+        />
+      </div>
+    </>
+  );
+}

@@ -1,0 +1,100 @@
+import { Link } from "@tanstack/react-router";
+import { useCallback, useMemo, useRef } from "react";
+import { several } from "../../../format/quantity";
+import { Button } from "../../../ui/controls";
+import page from "../../../ui/Page.module.css";
+import { Table } from "../../../ui/Table";
+import { useZone } from "../../../ui/useZone";
+import css from "../Search.module.css";
+import { columnsFor } from "./columns";
+import { Notes } from "./Notes";
+import { type Row, spanSetKeys, toRows } from "./rows";
+import type { Scope } from "./scope";
+import { SPANS_PER_TRACE, useFailures, type useHits } from "./useHits";
+
+type Props = { scope: Scope; found: ReturnType<typeof useHits>; hasDropped: boolean };
+
+/** The table of a search: one row per trace, per spanset or per span, depending on the query. */
+export function Results({ scope, found, hasDropped }: Props) {
+  const { q, query, search, onQuery } = scope;
+  const zone = useZone();
+  const scroller = useRef<HTMLDivElement>(null);
+  const pages = found.data?.pages;
+  const { hits, fields, keys, rows } = useMemo(() => {
+    // A trace that grows between two requests can appear on both pages.
+    const hits = [...new Map(pages?.flatMap(({ hits }) => hits).map((hit) => [hit.traceID, hit])).values()];
+    const fields = pages?.[0]?.fields ?? [];
+    const keys = spanSetKeys(hits);
+    return {
+      hits,
+      fields,
+      keys,
+      rows: toRows(hits, fields.length > 0 ? "span" : keys.length > 0 ? "spanset" : "trace"),
+    };
+  }, [pages]);
+  const failuresOf = useFailures(fields.length + keys.length === 0 ? (pages ?? []) : [], scope);
+  const columns = useMemo(
+    () => columnsFor({ scope, hits, fields, keys, failuresOf, zone }),
+    [scope, hits, fields, keys, failuresOf, zone],
+  );
+  const to = useCallback(
+    ({ hit, spanSet, span = spanSet?.spans?.[0] }: Row) => ({
+      to: "/traces/$trace" as const,
+      params: { trace: hit.traceID },
+      search: { ...search, span: span?.spanID },
+    }),
+    [search],
+  );
+
+  const [key = "", direction] = (query.order ?? "start").split(/\s+/);
+  const sort = (order: string) => {
+    const next = order.startsWith("-") ? `${order.slice(1)} asc` : `${order} desc`;
+    onQuery({ ...query, order: next === "start desc" ? undefined : next });
+  };
+  const omitsSpans = rows.some(({ spanSet, span }) => span && spanSet && spanSet.matched > SPANS_PER_TRACE);
+  return (
+    <>
+      <Notes notes={pages?.flatMap(({ remarks }) => remarks) ?? []} />
+      <div ref={scroller} className={`${page.body} ${css.body}`}>
+        {pages && (
+          <div style={{ minWidth: fields.length + keys.length > 0 ? 130 * columns.length : undefined }}>
+            <Table
+              label="Traces"
+              columns={columns}
+              rows={rows}
+              id={(row) => row.id}
+              scroller={scroller}
+              to={to}
+              order={direction === "asc" ? `-${key}` : key}
+              onOrder={sort}
+              empty={
+                <>
+                  <b>No traces match.</b> Widen the time range or remove a filter.{" "}
+                  {hasDropped && !query.hints && (
+                    <Link to="/traces" search={{ ...search, q: `${q} with (dropped=true)` }}>
+                      Search dropped traces
+                    </Link>
+                  )}
+                </>
+              }
+            />
+          </div>
+        )}
+      </div>
+      {hits.length > 0 && (
+        <footer className={css.paging}>
+          <span aria-live="polite">
+            {found.hasNextPage ? "First " : ""}
+            {several(hits.length, "trace")}
+            {omitsSpans && `, with up to ${SPANS_PER_TRACE} matching spans of each`}
+          </span>
+          {found.hasNextPage && (
+            <Button aria-busy={found.isFetchingNextPage} onClick={() => found.fetchNextPage({ cancelRefetch: false })}>
+              Load more
+            </Button>
+          )}
+        </footer>
+      )}
+    </>
+  );
+}

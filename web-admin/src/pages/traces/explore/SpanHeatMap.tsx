@@ -1,0 +1,59 @@
+import { useNavigate } from "@tanstack/react-router";
+import { addConditions } from "../../../traceql/filter";
+import { matching, print, type Query } from "../../../traceql/query";
+import { Button } from "../../../ui/controls";
+import { HeatMap } from "../../../ui/HeatMap";
+import type { Grid, Region } from "../../../ui/heat";
+import type { Scope } from "./scope";
+import { durationLiteral, formatNumber, formatSeconds, isDuration } from "./series";
+
+type Props = {
+  scope: Scope;
+  title: string;
+  grid: Grid;
+  height: number;
+  /** The field whose values the rows count. */
+  field: string;
+  /** The query for the spans in the heat map. */
+  spans: Query;
+};
+
+/** A heat map of spans. A selected region leads to its traces, or to the attributes that set it apart. */
+export function SpanHeatMap({ scope, title, grid, height, field, spans }: Props) {
+  const navigate = useNavigate();
+  const literal = isDuration(field) ? durationLiteral : String;
+  const within = ({ min, max }: Region) => [
+    ...(min === grid.bounds[0] ? [] : [`${field} > ${literal(min)}`]),
+    ...(max === grid.bounds.at(-1) ? [] : [`${field} <= ${literal(max)}`]),
+  ];
+  const compare = (region: Region) =>
+    navigate({
+      to: "/differences",
+      search: {
+        ...scope.search,
+        q: print(matching(spans)),
+        selection: print(addConditions({ stages: ["{ }"] }, ...within(region))),
+        selectionFrom: region.from,
+        selectionTo: region.to,
+      },
+    });
+  const showTraces = (region: Region) =>
+    scope.onQuery(addConditions(spans, ...within(region)), { from: region.from, to: region.to });
+  return (
+    <HeatMap
+      title={title}
+      grid={grid}
+      height={height}
+      format={isDuration(field) ? formatSeconds : formatNumber}
+      onOpen={compare}
+      actions={(region) => (
+        <>
+          <Button onClick={() => showTraces(region)}>Show traces</Button>
+          <Button main onClick={() => compare(region)}>
+            What is different?
+          </Button>
+        </>
+      )}
+    />
+  );
+}

@@ -1,0 +1,93 @@
+// Turns the responses of metrics queries into the data of charts.
+
+import type { Attribute, TimeSeries } from "../../../api/tempo";
+import { count } from "../../../format/quantity";
+import { duration } from "../../../format/time";
+import { valueText } from "../../../traceql/values";
+import type { Grid } from "../../../ui/heat";
+
+/** The time range of a request and its step, in seconds. */
+export type Steps = { start: number; end: number; step: number };
+
+export const formatNumber = (value: number) =>
+  Math.abs(value) >= 1e4
+    ? value.toLocaleString("en-US", { notation: "compact", maximumSignificantDigits: 3 })
+    : Math.abs(value) >= 100
+      ? count(Math.round(value))
+      : String(Number(value.toPrecision(3)));
+
+export const formatSeconds = (value: number) => (value === 0 ? "0" : duration(value * 1e9).replace(/\.0+ /, " "));
+
+export const isDuration = (field: string | undefined) =>
+  /^(?:(?:span:|trace:|parent\.)?duration|traceDuration|event:timeSinceStart)$/.test(field ?? "");
+
+/** Returns the end of each step that overlaps the time range. The server aligns steps to multiples of their length. */
+export function stepEnds({ start, end, step }: Steps): number[] {
+  const first = Math.floor(start / step) + 1;
+  return Array.from({ length: Math.ceil(end / step) - first + 1 }, (_, at) => (first + at) * step);
+}
+
+/** Returns the value of a series at each time, or null where it has no sample. */
+export function valuesAt(times: number[], { samples = [] }: TimeSeries): (number | null)[] {
+  // JSON has NaN and the infinities as strings.
+  const byTime = new Map(samples.map(({ timestampMs, value = 0 }) => [Number(timestampMs) / 1000, Number(value)]));
+  return times.map((time) => byTime.get(time) ?? Number.NaN).map((value) => (Number.isFinite(value) ? value : null));
+}
+
+/** Returns the labels that come from the query's `by` clause. */
+export const groupLabels = ({ labels = [] }: { labels?: Attribute[] }) =>
+  labels.filter(({ key }) => key !== "p" && !key.startsWith("__"));
+
+export function seriesName(series: TimeSeries): string {
+  const quantile = series.labels?.find(({ key }) => key === "p")?.value;
+  const names = groupLabels(series).map(({ value }) => valueText(value));
+  if (quantile) names.push(`p${Number((100 * (quantile.doubleValue ?? 0)).toPrecision(6))}`);
+  return names.join(" · ") || "all spans";
+}
+
+/** Returns the upper bound of a histogram's bucket. */
+export const bucketOf = ({ labels }: { labels?: Attribute[] }) =>
+  labels?.find(({ key }) => key === "__bucket")?.value.doubleValue ?? 0;
+
+/**
+ * Builds a heat map from the series of `histogram_over_time(field)`. Returns nothing if they count no spans.
+ * Each row ends at a power of two, as the buckets do. The finer buckets of a precise histogram share rows.
+ */
+export function toGrid(steps: Steps, series: TimeSeries[], field: string): Grid | undefined {
+  const times = stepEnds(steps);
+  // Durations are bucketed in nanoseconds, but reported in seconds.
+  const unit = isDuration(field) ? 1e-9 : 1;
+  const buckets = series
+    .map((one) => ({ power: Math.ceil(Math.log2(bucketOf(one) / unit) - 1e-9), values: valuesAt(times, one) }))
+    .filter(({ power, values }) => Number.isFinite(power) && values.some(Boolean));
+  if (buckets.length === 0) return undefined;
+  const powers = buckets.map(({ power }) => power);
+  const lowest = Math.min(...powers);
+  const rows = Math.max(...powers) - lowest + 1;
+  const counts = Array.from({ length: rows }, (_, row) => {
+    const inRow = buckets.filter(({ power }) => power === lowest + row);
+    return times.map((_, at) => inRow.reduce((sum, { values }) => sum + (values[at] ?? 0), 0));
+  });
+  const bounds = Array.from({ length: rows + 1 }, (_, row) => unit * 2 ** (lowest + row - 1));
+  return { start: times[0]! - steps.step, step: steps.step, columns: times.length, bounds, counts };
+}
+
+/** Returns the TraceQL literal of a duration in seconds, to three significant digits. */
+export function durationLiteral(seconds: number): string {
+  const [scale, unit] = seconds >= 1 ? [1, "s"] : seconds >= 1e-3 ? [1e3, "ms"] : [1e6, "us"];
+  return `${Number((seconds * scale).toPrecision(3))}${unit}`;
+}
+
+const SLOW_FRACTION = 0.05;
+
+/** Returns the bucket bound above which the fraction of spans is closest to 5 %. One bucket alone has no such bound. */
+export function slowThreshold(histogram: { labels?: Attribute[]; value?: number }[]): number | undefined {
+  const buckets = histogram.filter(({ value }) => value).toSorted((a, b) => bucketOf(b) - bucketOf(a));
+  const total = buckets.reduce((sum, { value = 0 }) => sum + value, 0);
+  let above = 0;
+  const candidates = buckets.slice(0, -1).map((bucket) => {
+    above += bucket.value ?? 0;
+    return { bound: bucketOf(bucket) / 2, distance: Math.abs(Math.log(above / total / SLOW_FRACTION)) };
+  });
+  return candidates.sort((a, b) => a.distance - b.distance)[0]?.bound;
+}

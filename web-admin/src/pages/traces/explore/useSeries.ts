@@ -1,0 +1,19 @@
+import { useQuery } from "@tanstack/react-query";
+import { ask, type Series } from "../../../api/tempo";
+import { bounds, step } from "../range";
+import type { Scope } from "./scope";
+
+/** Runs a metrics query over the page's time range. The previous result stays until the new one arrives. */
+export function useSeries(q: string, { range, tenant }: Scope) {
+  return useQuery({
+    queryKey: ["over", "series", q, range, tenant],
+    queryFn: async ({ signal }) => {
+      const steps = { ...bounds(range), step: step(range) };
+      const result = await ask<Series>("metrics/query_range", { q, ...steps }, tenant, { signal });
+      return { ...result, series: result.series ?? [], steps };
+    },
+    placeholderData: (previous) => previous,
+  });
+}
+
+export type SeriesResult = NonNullable<ReturnType<typeof useSeries>["data"]>;

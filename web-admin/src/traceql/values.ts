@@ -1,0 +1,24 @@
+import type { Value } from "../api/tempo";
+
+/** Returns the name of an attribute in TraceQL, in quotes if it needs them. */
+export const fieldName = (scope: string, key: string) =>
+  `${scope}.${/^[^\s{}()=~!<>&|^,"`\\]+$/.test(key) ? key : `"${key.replace(/["\\]/g, "\\$&")}"`}`;
+
+/** Formats a value of the query API for display. */
+export function valueText(value: Value): string {
+  if (value.arrayValue) return (value.arrayValue.values ?? []).map(valueText).join(", ");
+  return String(value.stringValue ?? value.intValue ?? value.doubleValue ?? value.boolValue ?? "");
+}
+
+/** The API returns the values of these fields as strings, but TraceQL writes them without quotes. */
+const UNQUOTED = /^(?:(?:span:|parent\.)?(?:status|kind|duration)|traceDuration|trace:duration|event:timeSinceStart)$/;
+
+/** Returns the TraceQL literal for a value of `field`. An array has none. */
+export function literalOf(field: string, value: Value): string | undefined {
+  if (value.arrayValue) return undefined;
+  const text = valueText(value);
+  return value.stringValue === undefined || UNQUOTED.test(field) ? text || undefined : JSON.stringify(text);
+}
+
+/** In the labels of a series, the string `nil` stands for a missing attribute. */
+export const isNil = (value: Value) => value.stringValue === "nil";
