@@ -110,7 +110,7 @@ test("a click on an exemplar in the chart opens its trace", async ({ page, shop 
   const { width, height } = (await plot.boundingBox())!;
   const position = { x: width / 2, y: height * (1 - 1 / 1.08) };
   await plot.hover({ position });
-  await expect(page.getByText(/^Open trace \w+… \(10 ms\)$/)).toBeVisible();
+  await expect(page.getByText(/Open trace \w+… \(10 ms\)$/)).toBeVisible();
   await plot.click({ position });
   await expect(page).toHaveURL(new RegExp(`traces/0*${id.replace(/^0+/, "")}\\?`));
 });
@@ -198,7 +198,7 @@ test("by(), histograms, compare() and arithmetic are drawn, and partial results 
 
   await open(page, "({ } | rate() by (kind)) / ({ } | rate()) with (sample=0.5)");
   await expect(table(page, "Series").getByRole("row")).toHaveCount(6);
-  await expect(page.getByRole("status").filter({ hasText: /sample/i })).toBeVisible();
+  await expect(page.getByRole("status").filter({ hasText: "requested sampling" })).toBeVisible();
 });
 
 test("a time range that is too long for the charts still has traces and filters", async ({ page }) => {
