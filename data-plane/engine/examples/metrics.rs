@@ -77,7 +77,7 @@ fn best(columns: &SpanColumns, query: &str, exemplars: usize) -> f64 {
         #[expect(clippy::disallowed_methods, reason = "real time is what is measured")]
         let begin = std::time::Instant::now();
         let partial = accumulate(columns, &plans[0], &scope).unwrap();
-        assert!(!partial.groups.is_empty(), "{query} counts something");
+        assert!(partial != plans[0].empty(), "{query} counts something");
         begin.elapsed().as_secs_f64()
     });
     columns.len() as f64 / seconds.fold(f64::MAX, f64::min) / 1e6

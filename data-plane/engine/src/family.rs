@@ -92,6 +92,16 @@ impl<'a> Family<'a> {
         i64::from(children.what[row as usize])
     }
 
+    /// Returns the number of children of each row. The numbers are complete for the traces of `rows`.
+    pub(crate) fn child_counts(&self, rows: &Bitmap) -> Vec<u32> {
+        let mut children = vec![0; self.columns.len()];
+        let traces = rows.iter().map(|row| self.columns.trace[row as usize]);
+        self.with_parents(traces, |parents| {
+            count_children(&mut children, parents.iter().copied());
+        });
+        children
+    }
+
     /// Calls `run` with the parents of all rows of `traces`; those of other rows may not be known.
     pub(crate) fn with_parents<R>(
         &self,

@@ -40,6 +40,7 @@ pub(crate) mod weight;
 
 pub use accumulate::accumulate;
 pub use aggregated::accumulate_aggregates;
+pub use compare::{AttributeCounts, Comparison, TRACE_BUCKETS, ValueCount, ValueKey};
 pub use confidence::Bound;
 pub use evaluate::evaluate;
 pub use interval::Interval;
@@ -62,6 +63,7 @@ pub struct MetricsPlan {
     query: MetricsQuery,
     interval: Interval,
     options: MetricsOptions,
+    is_ranking: bool,
 }
 
 /// How a metrics query is answered.
@@ -152,7 +154,20 @@ impl MetricsPlan {
             query: query.clone(),
             interval,
             options,
+            is_ranking: false,
         })
+    }
+
+    /// Makes `compare()` count for a ranking of attribute values. The partials of such a plan must not be [evaluated](evaluate()).
+    ///
+    /// Spans are counted by a hash bucket of their trace instead of by step, so that the variation between traces can be estimated.
+    /// An attribute with thousands of values loses its rare ones.
+    #[must_use]
+    pub fn for_ranking(self) -> Self {
+        Self {
+            is_ranking: true,
+            ..self
+        }
     }
 
     /// What [`accumulate`](accumulate()) reads.
@@ -239,6 +254,7 @@ impl MetricsPlan {
         Bounds {
             groups,
             groups_per_head,
+            drops_rare_values: self.is_ranking,
             exemplars_per_slot: self.slots().1,
         }
     }

@@ -5,7 +5,7 @@ use std::hash::BuildHasher as _;
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 use takt_model::{KINDS, STATUSES};
-use takt_trace::{Dict, KeyColumn, SpanColumns, Value};
+use takt_trace::{KeyColumn, SpanColumns, Value};
 use takt_traceql::{Field, Intrinsic, Scope, What};
 
 use super::accumulate::Run;
@@ -24,8 +24,6 @@ pub(super) struct Codes<'a> {
     count: u32,
     /// Bytes that `values` holds.
     held: usize,
-    /// The values of the first codes, if those are a dictionary's: they can be compared without being made.
-    texts: Option<&'a Dict>,
     values: Box<dyn Fn(u32) -> Option<Value> + 'a>,
 }
 
@@ -77,7 +75,6 @@ impl<'a> Codes<'a> {
                 of: Of::Direct(&columns.name),
                 count: count_of(columns.names.len()),
                 held: 0,
-                texts: None,
                 values: Box::new(|code| Some(text(columns.names.text(code - 1)))),
             }),
             What::Intrinsic(Intrinsic::Kind) => Ok(Self::of_bytes(&columns.kind, &KINDS)),
@@ -120,26 +117,6 @@ impl<'a> Codes<'a> {
         (code != NONE).then(|| (self.values)(code))?
     }
 
-    /// Leaves so many of some codes, in the order of their values.
-    pub(super) fn keep_smallest(&self, codes: &mut Vec<u32>, most: usize) {
-        let text = |code: u32| {
-            Some(
-                self.texts
-                    .filter(|texts| code as usize <= texts.len())?
-                    .get(code - 1),
-            )
-        };
-        let order = |one: &u32, other: &u32| match (text(*one), text(*other)) {
-            (Some(one), Some(other)) => one.cmp(other),
-            _ => order_of_values(self.value(*one).as_ref(), self.value(*other).as_ref()),
-        };
-        if codes.len() > most {
-            codes.select_nth_unstable_by(most, order);
-            codes.truncate(most);
-        }
-        codes.sort_unstable_by(order);
-    }
-
     /// Bytes held for the sake of speed.
     pub(super) fn memory(&self) -> usize {
         let codes = match &self.of {
@@ -172,7 +149,6 @@ impl<'a> Codes<'a> {
             of: Of::Nowhere,
             count: 1,
             held: 0,
-            texts: None,
             values: Box::new(|_| None),
         }
     }
@@ -183,7 +159,6 @@ impl<'a> Codes<'a> {
             of: Of::Bytes(bytes, u8::try_from(names.len()).unwrap_or(u8::MAX)),
             count: count_of(names.len()),
             held: 0,
-            texts: None,
             values: Box::new(|code| Some(text(names[code as usize - 1]))),
         }
     }
@@ -207,7 +182,7 @@ impl<'a> Codes<'a> {
 
     /// A span attribute, of which no row can be [read](Self::read). A text has one more than its code in the dictionary, and other values
     /// come after those: their rows and codes are listed.
-    pub(super) fn sparse(column: &'a KeyColumn) -> (Self, Vec<(u32, u32)>) {
+    fn sparse(column: &'a KeyColumn) -> (Self, Vec<(u32, u32)>) {
         let texts = count_of(column.strings.len());
         let (mut others, mut rows) = (Interner::default(), Vec::new());
         each_but_texts(column, |row, value| {
@@ -215,7 +190,6 @@ impl<'a> Codes<'a> {
         });
         let codes = Self {
             of: Of::Nowhere,
-            texts: Some(&column.strings),
             count: texts + count_of(others.values.len()) - 1,
             held: others.memory(),
             values: Box::new(move |code| {
@@ -250,7 +224,6 @@ impl<'a> Codes<'a> {
             count: codes.iter().max().map_or(1, |most| most + 1),
             of: Of::Rows(codes),
             held: 0,
-            texts: None,
             values: Box::new(|code| Some(Value::Int(i64::from(code) - 1))),
         })
     }
@@ -393,7 +366,6 @@ impl Interner {
             of,
             count: count_of(self.values.len()),
             held: self.memory(),
-            texts: None,
             values: Box::new(move |code| self.values.get(code as usize - 1).cloned()),
         }
     }

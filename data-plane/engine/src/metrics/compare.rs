@@ -1,23 +1,31 @@
 //! `compare()`: how often each value of each attribute occurs in a selection of spans, and in all others.
 
+mod counts;
+mod key;
 mod spans;
 
 use std::cmp::Ordering;
 
-use takt_trace::{AttrTable, Column, Projection, Value};
+use takt_model::{KINDS, STATUSES};
+use takt_trace::{Column, Dict, NO_ROW, Projection, SpanColumns, Value};
 use takt_traceql::{Compare, Field, Intrinsic, Scope};
 
 use super::MetricsPlan;
 use super::accumulate::Run;
-use super::codes::Codes;
 use super::evaluate::dense;
-use super::partial::{Cells, Group, Partial, order_of_keys};
+use super::partial::Partial;
 use super::series::{Series, text};
 use crate::Bitmap;
 use crate::Stopped;
 use crate::guard::Guard;
 use crate::plan::plan;
-use spans::Spans;
+use spans::{Rows, Spans, Table};
+
+pub use counts::{AttributeCounts, Comparison, ValueCount};
+pub use key::ValueKey;
+
+/// Number of buckets into which a plan [for ranking](MetricsPlan::for_ranking) hashes the traces.
+pub const TRACE_BUCKETS: u32 = 32;
 
 /// What is compared besides attributes: no durations and no ids, of which most values are unique.
 const INTRINSICS: [Intrinsic; 9] = [
@@ -47,44 +55,102 @@ pub(super) fn columns(compare: &Compare) -> Projection {
 /// not compared, as in Tempo.
 pub(super) fn fill(run: &Run<'_>, compare: &Compare, partial: &mut Partial) -> Result<(), Stopped> {
     let columns = run.search.columns;
-    let spans = Spans::new(run, &selection(run, compare)?)?;
-    let resources = spans.by(&columns.resource, columns.resources.service.len())?;
-    let scopes = spans.by(&columns.scope, columns.scopes.name.len())?;
-    let traces = spans.by(&columns.trace, columns.traces.len())?;
-    let intrinsics = INTRINSICS.map(|intrinsic| match intrinsic {
-        Intrinsic::TraceRootName | Intrinsic::TraceRootService => {
-            (Field::intrinsic(intrinsic), &traces)
-        }
-        Intrinsic::InstrumentationName | Intrinsic::InstrumentationVersion => {
-            (Field::intrinsic(intrinsic), &scopes)
-        }
-        _ => (Field::intrinsic(intrinsic), &spans.each),
-    });
-    let of_resources = keys(&columns.resources.attrs)
-        .map(|key| (Field::attribute(Scope::Resource, key), &resources));
-    let of_scopes = keys(&columns.scopes.attrs)
-        .map(|key| (Field::attribute(Scope::Instrumentation, key), &scopes));
-    let mut fields = Vec::new();
-    for (field, shares) in intrinsics.into_iter().chain(of_resources).chain(of_scopes) {
-        let codes = Codes::new(&field, run)?;
-        fields.push(spans.count(&field, &codes, shares.coded(&codes), partial)?);
+    let Some(spans) = Spans::new(run, &selection(run, compare)?)? else {
+        return Ok(());
+    };
+    let resources = spans.table(&columns.resource, columns.resources.service.len())?;
+    let scopes = spans.table(&columns.scope, columns.scopes.name.len())?;
+    let mut attributes = Vec::new();
+    for intrinsic in INTRINSICS {
+        attributes.push(count_intrinsic(run, &spans, &scopes, intrinsic)?);
     }
-    for (key, column) in columns.attrs.iter() {
-        let (codes, others) = Codes::sparse(column);
-        let coded = column
-            .string
-            .iter()
-            .map(|(row, code)| (row, code + 1))
-            .chain(others);
-        let field = Field::attribute(Scope::Span, key);
-        fields.push(spans.count(&field, &codes, spans.among(coded), partial)?);
+    for (scope, rows, table) in [
+        (Scope::Span, Rows::Spans, &columns.attrs),
+        (
+            Scope::Resource,
+            Rows::Entries(&resources),
+            &columns.resources.attrs,
+        ),
+        (
+            Scope::Instrumentation,
+            Rows::Entries(&scopes),
+            &columns.scopes.attrs,
+        ),
+    ] {
+        for (key, column) in table.iter() {
+            attributes.push(spans.attribute(&Field::attribute(scope, key), rows, column)?);
+        }
     }
-    // The groups of each are in order already, and may be as many as there are spans.
-    fields.retain(|groups| !groups.is_empty());
-    fields.sort_by(|a, b| order_of_keys(&a[0].key, &b[0].key));
-    partial.groups = Vec::with_capacity(fields.iter().map(Vec::len).sum());
-    partial.groups.extend(fields.into_iter().flatten());
+    partial.comparison = Comparison::new(attributes, partial.bounds);
+    partial.cut();
+    partial.settle();
     Ok(())
+}
+
+fn count_intrinsic(
+    run: &Run<'_>,
+    spans: &Spans<'_>,
+    scopes: &Table,
+    intrinsic: Intrinsic,
+) -> Result<AttributeCounts, Stopped> {
+    let (columns, field) = (run.search.columns, &Field::intrinsic(intrinsic));
+    let (resources, by_scope) = (&columns.resources, Rows::Entries(scopes));
+    let texts = |rows: Rows<'_>, codes: &[u32], texts: &Dict| {
+        spans.texts(field, rows, codes.iter().copied(), texts)
+    };
+    match intrinsic {
+        Intrinsic::Name => texts(Rows::Spans, &columns.name, &columns.names),
+        Intrinsic::Status => spans.enumeration(field, &columns.status, &STATUSES),
+        Intrinsic::Kind => spans.enumeration(field, &columns.kind, &KINDS),
+        Intrinsic::StatusMessage => {
+            let mut codes = vec![code_of_empty(&columns.messages); columns.len()];
+            for (row, code) in columns.status_message.iter() {
+                codes[row as usize] = code;
+            }
+            texts(Rows::Spans, &codes, &columns.messages)
+        }
+        Intrinsic::ChildCount => {
+            let family = &run.search.reader.family;
+            run.search.guard.hold(family.memory_of_parents())?;
+            spans.small_integers(field, &family.child_counts(&run.rows))
+        }
+        Intrinsic::TraceRootName => {
+            let codes = root_codes(columns, &columns.names, |root| columns.name[root]);
+            spans.texts(field, Rows::Spans, codes, &columns.names)
+        }
+        Intrinsic::TraceRootService => {
+            let service = |root: usize| resources.service[columns.resource[root] as usize];
+            let codes = root_codes(columns, &resources.services, service);
+            spans.texts(field, Rows::Spans, codes, &resources.services)
+        }
+        Intrinsic::InstrumentationName => {
+            texts(by_scope, &columns.scopes.name, &columns.scopes.names)
+        }
+        Intrinsic::InstrumentationVersion => {
+            texts(by_scope, &columns.scopes.version, &columns.scopes.versions)
+        }
+        other => unreachable!("{other:?} is not compared"),
+    }
+}
+
+/// Returns for each span the code of its trace's root span. A trace without a root has the empty string.
+fn root_codes(
+    columns: &SpanColumns,
+    texts: &Dict,
+    code: impl Fn(usize) -> u32,
+) -> impl Iterator<Item = u32> {
+    let empty = code_of_empty(texts);
+    let traces = columns.trace.iter();
+    traces.map(move |trace| match columns.traces.root[*trace as usize] {
+        NO_ROW => empty,
+        root => code(root as usize),
+    })
+}
+
+/// Returns the code of the empty string, or the code after the last one.
+fn code_of_empty(texts: &Dict) -> u32 {
+    let next = u32::try_from(texts.len()).expect("codes are u32 by construction");
+    texts.find(b"").unwrap_or(next)
 }
 
 /// The matching spans that are in the selection; all others are the baseline.
@@ -99,10 +165,6 @@ fn selection(run: &Run<'_>, compare: &Compare) -> Result<Bitmap, Stopped> {
         let time = starts[row as usize];
         start < time && time <= end
     })
-}
-
-fn keys(table: &AttrTable) -> impl Iterator<Item = &str> {
-    table.iter().map(|(key, _)| key)
 }
 
 /// Places within a step: baseline and selection.
@@ -122,38 +184,21 @@ pub(super) fn series(
     partial: &Partial,
     guard: &Guard<'_>,
 ) -> Result<Vec<Series>, Stopped> {
-    let most = compare.top as usize;
+    let top = compare.top as usize;
     let mut series = Vec::new();
-    for groups in partial
-        .groups
-        .chunk_by(|a, b| a.key.first() == b.key.first())
-    {
-        let Some(Some(Value::String(name))) = groups[0].key.first() else {
-            continue;
-        };
-        let mut crowded = false;
-        for (side, (values, total)) in (0..).zip(SIDES_AS_TYPES) {
-            let mut found: Vec<(&Group, Vec<(u32, f64)>)> = groups
-                .iter()
-                .map(|group| (group, of_side(&group.cells, side)))
-                .filter(|(_, cells)| !cells.is_empty())
-                .collect();
-            let total_of = |cells: &[(u32, f64)]| cells.iter().map(|(_, count)| count).sum::<f64>();
-            // Equally frequent values come in the order of their texts.
-            found.sort_by_cached_key(|(group, cells)| {
-                let value = group.key.get(1).and_then(Option::as_ref);
-                (Descending(total_of(cells)), text(value))
-            });
-            let mut shown = 0;
-            for (group, cells) in found {
-                let value = group.key.get(1).cloned().flatten();
-                let kind = if value.is_some() { values } else { total };
-                shown += usize::from(value.is_some());
-                if value.is_none() || shown <= most {
-                    series.push(labelled(plan, TYPE, kind, name, value, &cells).held(guard)?);
-                }
+    for attribute in partial.comparison.attributes() {
+        let (name, mut crowded) = (attribute.name(), false);
+        for (side, (values, total)) in SIDES_AS_TYPES.into_iter().enumerate() {
+            let totals = of_side(attribute.totals(), side);
+            if !totals.is_empty() {
+                series.push(labelled(plan, TYPE, total, name, None, &totals).held(guard)?);
             }
-            crowded |= shown > most;
+            let (shown, has_more) = most_frequent(attribute, side, top);
+            for found in shown {
+                let (value, counts) = (Some(found.key.decode()), of_side(found.counts, side));
+                series.push(labelled(plan, TYPE, values, name, value, &counts).held(guard)?);
+            }
+            crowded |= has_more;
         }
         if crowded {
             let mut error = labelled(plan, ERROR, "__too_many_values__", name, None, &[]);
@@ -162,6 +207,42 @@ pub(super) fn series(
         }
     }
     Ok(series)
+}
+
+/// A value that occurs on one side.
+struct Occurring<'a> {
+    key: ValueKey<'a>,
+    counts: &'a [ValueCount],
+    /// Its weight on that side, over all steps.
+    sum: f64,
+}
+
+/// Returns the `top` most frequent values of one side, and whether the side has more values.
+fn most_frequent(
+    attribute: &AttributeCounts,
+    side: usize,
+    top: usize,
+) -> (Vec<Occurring<'_>>, bool) {
+    let mut values = Vec::new();
+    for (key, counts) in attribute.values() {
+        let weights = counts.iter().filter(|count| count.side() == side);
+        if let Some(sum) = weights.map(|count| count.weight).reduce(|a, b| a + b) {
+            values.push(Occurring { key, counts, sum });
+        }
+    }
+    if values.len() <= top {
+        return (values, false);
+    }
+    let (_, next, _) = values.select_nth_unstable_by_key(top, |it| Descending(it.sum));
+    let min = next.sum;
+    values.retain(|it| it.sum >= min);
+    // Equally frequent values come in the order of their texts.
+    values.sort_by_cached_key(|it| {
+        let text = text(Some(&it.key.decode())).into_owned();
+        (Descending(it.sum), text, it.key)
+    });
+    values.truncate(top);
+    (values, true)
 }
 
 /// A count, largest first.
@@ -183,12 +264,9 @@ impl Ord for Descending {
 }
 
 /// The counts of one side, by step.
-fn of_side(cells: &Cells, side: u32) -> Vec<(u32, f64)> {
-    let Cells::Counts(counts) = cells else {
-        return Vec::new();
-    };
-    let counts = counts.iter().filter(|(at, _)| at % 2 == side);
-    counts.map(|(at, count)| (at / 2, *count)).collect()
+fn of_side(counts: &[ValueCount], side: usize) -> Vec<(u32, f64)> {
+    let counts = counts.iter().filter(|count| count.side() == side);
+    counts.map(|count| (count.slot(), count.weight)).collect()
 }
 
 fn labelled(

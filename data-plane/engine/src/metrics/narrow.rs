@@ -66,6 +66,7 @@ impl MetricsPlan {
                 Cells::Means(cells) => cells.iter_mut().for_each(|(place, _)| *place += before),
             }
         }
+        partial.comparison.shift(before);
         let (count, most) = self.slots();
         for candidate in &mut partial.exemplars {
             candidate.slot = exemplar::slot(clock.step(candidate.time), clock.steps(), count);

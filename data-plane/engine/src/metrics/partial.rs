@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use takt_model::{SpanId, TraceId};
 use takt_trace::Value;
 
+use super::compare::Comparison;
 use super::exemplar;
 use super::sampling::Sampling;
 use super::sum::Sum;
@@ -12,11 +13,13 @@ use super::sum::Sum;
 /// What some spans contribute to a metrics query: plain data, made by [`crate::accumulate()`].
 ///
 /// Merging is associative and commutative, so any split of the spans gives the same whole (sums of
-/// floats: to the last bits that [`Sum`] keeps). Every list is sorted.
+/// floats: to the last bits that [`Sum`] keeps). Groups and exemplars are sorted.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Partial {
     /// By key.
     pub groups: Vec<Group>,
+    /// The counts of `compare()`, which has no groups.
+    pub comparison: Comparison,
     /// Whether there were more groups than allowed. Those with the smallest keys are kept, and are
     /// complete.
     pub groups_cut: bool,
@@ -33,6 +36,8 @@ pub struct Bounds {
     pub groups: usize,
     /// Within groups that share the first part of their key; only `compare()` bounds these.
     pub groups_per_head: Option<usize>,
+    /// Whether `compare()` limits the values of an attribute by dropping rare ones, instead of by `groups_per_head`.
+    pub drops_rare_values: bool,
     pub exemplars_per_slot: usize,
 }
 
@@ -93,6 +98,27 @@ impl Partial {
         self.groups
             .iter_mut()
             .for_each(|group| group.cells.settle());
+        self.comparison.settle(self.bounds);
+    }
+
+    /// Moves the counts of `compare()` into `groups`, which is the form that processes exchange.
+    #[must_use]
+    pub fn flatten(mut self) -> Self {
+        self.comparison.settle(self.bounds);
+        let comparison = std::mem::take(&mut self.comparison);
+        self.groups.extend(comparison.to_groups());
+        self
+    }
+
+    /// Reverses [`flatten`](Self::flatten).
+    #[must_use]
+    pub fn unflatten(mut self) -> Self {
+        if self.bounds.groups_per_head.is_some() {
+            self.comparison = Comparison::from_groups(&std::mem::take(&mut self.groups));
+            self.cut();
+            self.settle();
+        }
+        self
     }
 
     /// As [`merge`](Self::merge), but that cells must not be looked at until it is [settled](Self::settle). Merging many one by one
@@ -104,6 +130,7 @@ impl Partial {
             |a, b| order_of_keys(&a.key, &b.key),
             |a, b| a.cells.append(b.cells),
         );
+        self.comparison.append(other.comparison);
         self.groups_cut |= other.groups_cut;
         self.bounds = self.bounds.or(other.bounds);
         self.cut();
@@ -114,20 +141,7 @@ impl Partial {
 
     /// Drops the groups beyond the bounds.
     pub(super) fn cut(&mut self) {
-        let most = self.bounds.groups_per_head;
-        if let Some(most) = most.filter(|most| self.groups.len() > *most) {
-            let mut seen = (None::<Value>, 0);
-            let before = self.groups.len();
-            self.groups.retain(|group| {
-                let head = group.key.first().and_then(Option::as_ref);
-                if order_of_values(seen.0.as_ref(), head).is_ne() {
-                    seen = (head.cloned(), 0);
-                }
-                seen.1 += 1;
-                seen.1 <= most
-            });
-            self.groups_cut |= self.groups.len() < before;
-        }
+        self.groups_cut |= self.comparison.cut(self.bounds);
         if self.groups.len() > self.bounds.groups {
             self.groups.truncate(self.bounds.groups);
             self.groups_cut = true;
@@ -139,11 +153,17 @@ impl Partial {
     pub fn memory(&self) -> usize {
         let groups: usize = self.groups.iter().map(Group::memory).sum();
         let exemplars: usize = self.exemplars.iter().map(Candidate::memory).sum();
-        size_of::<Self>() + groups + exemplars
+        size_of::<Self>() + groups + self.comparison.memory() + exemplars
     }
 }
 
 impl Bounds {
+    /// Returns the number of values that `compare()` keeps for each attribute. One of its groups is for the totals.
+    pub(super) fn max_values(self) -> usize {
+        let groups = self.groups_per_head.filter(|_| !self.drops_rare_values);
+        groups.map_or(usize::MAX, |groups| groups - 1)
+    }
+
     /// Those of the plan: an empty partial made by `default()` has none yet.
     fn or(self, other: Self) -> Self {
         if self == Self::default() { other } else { self }
@@ -244,7 +264,7 @@ fn settle<T: Copy>(cells: &mut Vec<(u32, T)>, combine: impl Fn(&mut T, T)) {
 }
 
 /// Two sorted lists as one, with equal elements combined.
-fn merged<T>(
+pub(super) fn merged<T>(
     left: Vec<T>,
     right: Vec<T>,
     order: impl Fn(&T, &T) -> Ordering,

@@ -98,7 +98,7 @@ impl MetricsPlan {
         };
         partial.cut();
         partial.exemplars = self.examples(series);
-        (partial, series.iter().any(Series::is_error))
+        (partial.unflatten(), series.iter().any(Series::is_error))
     }
 
     /// Groups by key, with the samples of their series as cells.

@@ -324,6 +324,7 @@ fn any_split_gives_the_same_partial() {
                     round_sums(partial);
                 }
                 let what = format!("{} in {} parts", case.text, parts.len());
+                let (whole, split) = (whole.flatten(), split.flatten());
                 // Not a number is not equal to itself, but prints the same.
                 assert_eq!(format!("{whole:?}"), format!("{split:?}"), "{what}");
             }

@@ -410,6 +410,7 @@ fn from_key(key: Vec<proto::OptionalValue>) -> Vec<Option<Value>> {
 }
 
 fn accumulated(partial: Partial) -> proto::Accumulated {
+    let partial = partial.flatten();
     proto::Accumulated {
         groups: partial.groups.into_iter().map(group).collect(),
         groups_cut: partial.groups_cut,
@@ -429,7 +430,7 @@ fn accumulated(partial: Partial) -> proto::Accumulated {
 /// `empty` brings the bounds of the plan.
 fn partial(accumulated: proto::Accumulated, empty: Partial) -> Result<Partial, Failure> {
     let sampling = accumulated.sampling.unwrap_or_default();
-    Ok(Partial {
+    let partial = Partial {
         groups: accumulated
             .groups
             .into_iter()
@@ -451,7 +452,8 @@ fn partial(accumulated: proto::Accumulated, empty: Partial) -> Result<Partial, F
             heaviest: sampling.heaviest,
         },
         ..empty
-    })
+    };
+    Ok(partial.unflatten())
 }
 
 fn group(group: Group) -> proto::Group {

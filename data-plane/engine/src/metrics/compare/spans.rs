@@ -1,230 +1,312 @@
-//! Counting for `compare()`. Step and side of each span are found once; a key then costs as much as it has values, not as there are spans.
+//! Counts the dictionary codes of columns for `compare()`.
+//!
+//! The step and side of each span are computed once. An attribute then costs one array increment for each span that has it.
 
-use takt_trace::Value;
+use std::hash::BuildHasher as _;
+use std::ops::AddAssign;
+
+use foldhash::fast::FixedState;
+use hashbrown::HashTable;
+use takt_trace::aggregates::rank;
+use takt_trace::{Dict, KeyColumn, Sparse};
 use takt_traceql::Field;
 
-use super::SIDES;
+use super::counts::{AttributeCounts, ValueCount, starts, sum_duplicates};
+use super::key::{Tag, float_bits, int_bits};
+use super::{SIDES, TRACE_BUCKETS};
 use crate::guard::Guard;
 use crate::metrics::accumulate::Run;
 use crate::metrics::batch::each_batch;
-use crate::metrics::codes::Codes;
-use crate::metrics::partial::{Cells, Group, Partial};
 use crate::{Bitmap, Stopped};
-
-const NOWHERE: u32 = u32::MAX;
 
 /// The matching spans within the interval.
 pub(super) struct Spans<'a> {
     guard: &'a Guard<'a>,
-    pub(super) each: Shares,
-    /// By row: where it is in `each`.
-    positions: Vec<u32>,
-    /// Those of [`Cells`] that any span has, ascending. Shares name them by their position here.
+    /// For each row, its place minus `first_place`. The rows that do not count have `width`, which spares the loops a branch.
     places: Vec<u32>,
+    /// For each row, its weight. `None` if all weigh 1.
+    weights: Option<Vec<f64>>,
+    first_place: u32,
+    /// Number of places from the first used one to the last.
+    width: u32,
 }
 
-/// Spans that have the same place and the values of one row, and what they weigh together.
-pub(super) struct Shares {
-    rows: Vec<u32>,
-    places: Vec<u32>,
-    weights: Vec<f64>,
+/// The spans, summed for each entry of a table that they refer to, such as the resources.
+pub(super) struct Table {
+    /// The code of a count is its entry.
+    counts: Vec<ValueCount>,
+    starts: Vec<usize>,
 }
 
-/// A code, a place and a weight.
-type Coded = (u32, u32, f64);
+/// The meaning of the row numbers of a column.
+#[derive(Clone, Copy)]
+pub(super) enum Rows<'a> {
+    Spans,
+    Entries(&'a Table),
+}
 
 impl<'a> Spans<'a> {
-    pub(super) fn new(run: &Run<'a>, selection: &Bitmap) -> Result<Self, Stopped> {
-        let (guard, rows) = (&run.search.guard, run.search.columns.len());
-        // Also for the sums of one key at a time.
-        guard.hold_many::<(u32, [u32; 2], f64, Coded)>(rows)?;
-        let steps = run.plan.interval.clock().steps();
-        let (mut each, mut positions) =
-            (Shares::with_capacity(run.rows.count()), vec![NOWHERE; rows]);
-        let mut used = Bitmap::none((steps * SIDES) as usize);
+    /// Returns `None` if no span counts.
+    pub(super) fn new(run: &Run<'a>, selection: &Bitmap) -> Result<Option<Self>, Stopped> {
+        let (guard, columns) = (&run.search.guard, run.search.columns);
+        // One more `u32` is for the codes of the column that is being counted.
+        guard.hold_many::<[u32; 2]>(columns.len())?;
+        guard.hold_many::<f64>(run.weights.as_ref().map_or(0, |_| columns.len()))?;
+        let mut places = vec![u32::MAX; columns.len()];
+        let mut weights = run.weights.as_ref().map(|_| vec![0.0; columns.len()]);
+        let (steps, is_ranking) = (run.plan.interval.clock().steps(), run.plan.is_ranking);
+        let bucket = |row: u32| {
+            let id = columns.traces.id[columns.trace[row as usize] as usize];
+            u32::from(rank(id).to_le_bytes()[0]) % TRACE_BUCKETS
+        };
+        let (mut first, mut last) = (u32::MAX, 0);
         each_batch(run, |batch| {
-            for (at, row) in batch
-                .rows
-                .iter()
-                .enumerate()
-                .filter(|(at, _)| batch.steps[*at] < steps)
-            {
-                let place = batch.steps[at] * SIDES + u32::from(selection.has(*row));
-                used.insert(place);
-                positions[*row as usize] = number(each.rows.len());
-                each.push(*row, place, batch.weights[at]);
+            for (&row, &step) in batch.rows.iter().zip(&batch.steps) {
+                if step < steps {
+                    let slot = if is_ranking { bucket(row) } else { step };
+                    let place = slot * SIDES + u32::from(selection.has(row));
+                    places[row as usize] = place;
+                    (first, last) = (first.min(place), last.max(place));
+                }
+            }
+            if let Some(weights) = &mut weights {
+                for (row, weight) in batch.rows.iter().zip(&batch.weights) {
+                    weights[*row as usize] = *weight;
+                }
             }
             Ok(())
         })?;
-        let places: Vec<u32> = used.iter().collect();
-        let first = places.first().copied().unwrap_or(0);
-        let length = places.last().map_or(0, |last| (last - first) as usize + 1);
-        guard.hold_many::<u32>(length)?;
-        let mut numbers = vec![0; length];
-        (0..)
-            .zip(&places)
-            .for_each(|(at, place)| numbers[(place - first) as usize] = at);
-        each.places
-            .iter_mut()
-            .for_each(|place| *place = numbers[(*place - first) as usize]);
-        Ok(Self {
-            guard,
-            each,
-            positions,
-            places,
-        })
-    }
-
-    /// One share for each place and entry of a table that rows refer to.
-    pub(super) fn by(&self, references: &[u32], entries: usize) -> Result<Shares, Stopped> {
-        let (each, mut rows) = (&self.each, vec![0; entries]);
-        let coded =
-            each.rows
-                .iter()
-                .zip(&each.places)
-                .zip(&each.weights)
-                .map(|((row, place), weight)| {
-                    let entry = references[*row as usize];
-                    rows[entry as usize] = *row;
-                    (entry, *place, *weight)
-                });
-        let sums = self.sums(entries, coded, size_of::<u32>() * entries)?;
-        self.guard.hold_many::<Coded>(sums.len())?;
-        let mut shares = Shares::with_capacity(sums.len());
-        for (entry, place, weight) in sums {
-            shares.push(rows[entry as usize], place, weight);
+        if first > last {
+            return Ok(None);
         }
-        Ok(shares)
+        let width = last - first + 1;
+        guard.hold_many::<f64>(width as usize)?;
+        for place in &mut places {
+            *place = (*place - first).min(width);
+        }
+        Ok(Some(Self {
+            guard,
+            places,
+            weights,
+            first_place: first,
+            width,
+        }))
     }
 
-    /// Those of some rows with their codes that are among these spans.
-    pub(super) fn among(
-        &self,
-        coded: impl Iterator<Item = (u32, u32)>,
-    ) -> impl Iterator<Item = Coded> {
-        coded.filter_map(|(row, code)| {
-            let at = self.positions[row as usize] as usize;
-            Some((code, *self.each.places.get(at)?, self.each.weights[at]))
-        })
+    /// Sums the spans by the entry that each refers to.
+    pub(super) fn table(&self, references: &[u32], entries: usize) -> Result<Table, Stopped> {
+        let counts = self.count(Rows::Spans, (0..).zip(references.iter().copied()), entries)?;
+        self.guard.hold_many::<ValueCount>(counts.capacity())?;
+        self.guard.hold_many::<usize>(entries)?;
+        let starts = starts(&counts, entries);
+        Ok(Table { counts, starts })
     }
 
-    /// The counts of all values of a field together, then those of each of the smallest, as many as `partial` may have.
-    pub(super) fn count(
+    /// Counts a field for which every row has a code of `texts`. The code after the last one stands for the empty string.
+    pub(super) fn texts(
         &self,
         field: &Field,
-        codes: &Codes<'_>,
-        coded: impl Iterator<Item = Coded>,
-        partial: &mut Partial,
-    ) -> Result<Vec<Group>, Stopped> {
-        let beside = codes.memory() + 2 * size_of::<u32>() * codes.count() as usize;
-        let sums = self.sums(codes.count() as usize, coded, beside)?;
-        // Code 0 is for spans without a value.
-        let sums = &sums[sums.partition_point(|(code, ..)| *code == 0)..];
-        if sums.is_empty() {
-            return Ok(Vec::new());
-        }
-        let all = sums.iter().map(|(_, place, weight)| (0, *place, *weight));
-        let totals = self.sums(1, all, beside + size_of_val(sums))?;
-        let (mut kept, mut firsts) = (Vec::new(), vec![0; codes.count() as usize]);
-        for (at, (code, ..)) in (0_u32..).zip(sums) {
-            if kept.last() != Some(code) {
-                kept.push(*code);
-                firsts[*code as usize] = at;
+        rows: Rows<'_>,
+        codes: impl Iterator<Item = u32>,
+        texts: &Dict,
+    ) -> Result<AttributeCounts, Stopped> {
+        let counts = self.count(rows, (0..).zip(codes), texts.len() + 1)?;
+        let mut attribute = AttributeCounts::new(field.to_string());
+        attribute.add_values(Tag::String, counts, |code| {
+            match (code as usize) < texts.len() {
+                true => texts.get(code),
+                false => &[],
             }
-        }
-        let most = partial.bounds.groups_per_head.unwrap_or(usize::MAX) - 1;
-        partial.groups_cut |= kept.len() > most;
-        codes.keep_smallest(&mut kept, most);
-        let values = kept.iter().map(|code| {
-            let sums = &sums[firsts[*code as usize] as usize..];
-            let length = sums.iter().take_while(|it| it.0 == *code).count();
-            (codes.value(*code), &sums[..length])
         });
-        let name = Some(Value::String(field.to_string()));
-        let mut groups = Vec::with_capacity(kept.len() + 1);
-        for (value, sums) in [(None, &totals[..])].into_iter().chain(values) {
-            let cells = sums
-                .iter()
-                .map(|(_, place, weight)| (self.places[*place as usize], *weight));
-            let group = Group {
-                key: vec![name.clone(), value],
-                cells: Cells::Counts(cells.collect()),
-            };
-            self.guard.hold(group.memory())?;
-            groups.push(group);
-        }
-        Ok(groups)
+        self.finish(attribute)
     }
 
-    /// What each code below `codes` weighs in each place, in their order, unless that is nothing. The caller holds so many bytes
-    /// `beside` for now.
-    fn sums(
+    /// Counts an enumeration such as the status. Unknown numbers count as 0.
+    pub(super) fn enumeration(
         &self,
-        codes: usize,
-        coded: impl Iterator<Item = Coded>,
-        beside: usize,
-    ) -> Result<Vec<Coded>, Stopped> {
-        /// An array is faster than sorting unless it has more places than so many for each that is filled.
-        const EMPTY_PLACES: usize = 8;
-        let (width, most) = (self.places.len(), coded.size_hint().1.unwrap_or(usize::MAX));
-        let all = codes.saturating_mul(width);
-        let is_dense = all <= most.saturating_mul(EMPTY_PLACES);
-        let array = if is_dense { all } else { 0 };
-        self.guard.check()?;
-        self.guard.hold_for_now(beside + array * size_of::<f64>())?;
-        let mut sums = Vec::new();
-        if is_dense {
-            let mut array = vec![0.0; all];
-            coded.for_each(|(code, place, weight)| {
-                array[code as usize * width + place as usize] += weight;
-            });
-            for (code, weights) in (0..).zip(array.chunks(width.max(1))) {
-                let used = (0..).zip(weights).filter(|(_, weight)| **weight != 0.0);
-                sums.extend(used.map(|(place, weight)| (code, place, *weight)));
+        field: &Field,
+        numbers: &[u8],
+        names: &[&str],
+    ) -> Result<AttributeCounts, Stopped> {
+        let code = |number: &u8| match usize::from(*number) < names.len() {
+            true => u32::from(*number),
+            false => 0,
+        };
+        let coded = (0..).zip(numbers.iter().map(code));
+        let counts = self.count(Rows::Spans, coded, names.len())?;
+        let mut attribute = AttributeCounts::new(field.to_string());
+        attribute.add_values(Tag::String, counts, |code| names[code as usize]);
+        self.finish(attribute)
+    }
+
+    /// Counts a field for which every span has a small integer.
+    pub(super) fn small_integers(
+        &self,
+        field: &Field,
+        numbers: &[u32],
+    ) -> Result<AttributeCounts, Stopped> {
+        let codes = numbers.iter().copied().max().unwrap_or(0) as usize + 1;
+        let counts = self.count(Rows::Spans, (0..).zip(numbers.iter().copied()), codes)?;
+        let mut attribute = AttributeCounts::new(field.to_string());
+        attribute.add_values(Tag::Int, counts, |code| int_bits(code.into()).to_be_bytes());
+        self.finish(attribute)
+    }
+
+    /// Counts the values of an attribute, type by type.
+    pub(super) fn attribute(
+        &self,
+        field: &Field,
+        rows: Rows<'_>,
+        column: &KeyColumn,
+    ) -> Result<AttributeCounts, Stopped> {
+        let mut attribute = AttributeCounts::new(field.to_string());
+        for (tag, codes, values) in [
+            (Tag::String, &column.string, &column.strings),
+            (Tag::Other, &column.other, &column.others),
+        ] {
+            if !codes.is_empty() {
+                let counts = self.count(rows, codes.iter(), values.len())?;
+                attribute.add_values(tag, counts, |code| values.get(code));
             }
-        } else {
-            sums.extend(coded.filter(|(.., weight)| *weight != 0.0));
-            // Sorting takes as much again.
-            self.guard.hold_for_now(beside + size_of_val(&sums[..]))?;
-            // Stable, so that weights are added in the order of their rows either way.
-            sums.sort_by_key(|(code, place, _)| (*code, *place));
-            sums.dedup_by(|next, first| {
-                let is_same = (next.0, next.1) == (first.0, first.1);
-                if is_same {
-                    first.2 += next.2;
+        }
+        self.numbers(&mut attribute, Tag::Int, rows, &column.int, int_bits)?;
+        self.numbers(&mut attribute, Tag::Float, rows, &column.float, float_bits)?;
+        self.numbers(&mut attribute, Tag::Bool, rows, &column.bool, u64::from)?;
+        self.finish(attribute)
+    }
+
+    /// Adds the values of a column without a dictionary. If the numbers are close together, their offsets serve as codes.
+    fn numbers<T: Copy>(
+        &self,
+        attribute: &mut AttributeCounts,
+        tag: Tag,
+        rows: Rows<'_>,
+        column: &Sparse<T>,
+        bits: impl Fn(T) -> u64,
+    ) -> Result<(), Stopped> {
+        if column.is_empty() {
+            return Ok(());
+        }
+        let all = || column.values.iter().map(|number| bits(*number));
+        let (min, max) = all().fold((u64::MAX, 0), |(min, max), it| (min.min(it), max.max(it)));
+        let with_values = column.rows.iter().copied();
+        match u32::try_from(max - min) {
+            Ok(range) if range as usize / 2 <= column.len() => {
+                #[expect(clippy::cast_possible_truncation, reason = "the range has 32 bits")]
+                let coded = with_values.zip(all().map(|number| (number - min) as u32));
+                let counts = self.count(rows, coded, range as usize + 1)?;
+                attribute.add_values(tag, counts, |code| (min + u64::from(code)).to_be_bytes());
+            }
+            _ => {
+                self.guard.hold_for_now(column.len() * DICTIONARY_BYTES)?;
+                let (codes, distinct) = dictionary(all());
+                let counts = self.count(rows, with_values.zip(codes), distinct.len())?;
+                attribute.add_values(tag, counts, |code| distinct[code as usize].to_be_bytes());
+            }
+        }
+        Ok(())
+    }
+
+    fn finish(&self, mut attribute: AttributeCounts) -> Result<AttributeCounts, Stopped> {
+        attribute.add_totals(self.width as usize);
+        attribute.shift(self.first_place);
+        self.guard.hold(attribute.memory())?;
+        Ok(attribute)
+    }
+
+    /// Counts pairs of a row and a code below `codes`. The result is sorted by code and place.
+    fn count(
+        &self,
+        rows: Rows<'_>,
+        coded: impl Iterator<Item = (u32, u32)>,
+        codes: usize,
+    ) -> Result<Vec<ValueCount>, Stopped> {
+        let (places, len) = (self.places.as_slice(), coded.size_hint().0);
+        match (rows, &self.weights) {
+            // Integers are faster to increment than floats.
+            (Rows::Spans, None) => {
+                let items = coded.map(|(row, code)| (code, places[row as usize], 1_u32));
+                self.sum(items, len, codes)
+            }
+            (Rows::Spans, Some(weights)) => {
+                let item = |(row, code)| (code, places[row as usize], weights[row as usize]);
+                self.sum(coded.map(item), len, codes)
+            }
+            (Rows::Entries(table), _) => {
+                let items = coded.flat_map(|(entry, code)| {
+                    let range = table.starts[entry as usize]..table.starts[entry as usize + 1];
+                    let counts = table.counts[range].iter();
+                    counts.map(move |count| (code, count.place, count.weight))
+                });
+                self.sum(items, table.counts.len(), codes)
+            }
+        }
+    }
+
+    /// Sums at most `len` items of a code, a place and a weight. Leaves out the sums that are zero.
+    fn sum<W: Copy + Default + PartialEq + AddAssign + Into<f64>>(
+        &self,
+        items: impl Iterator<Item = (u32, u32, W)>,
+        len: usize,
+        codes: usize,
+    ) -> Result<Vec<ValueCount>, Stopped> {
+        /// An array is faster than sorting unless it has more slots than this for each item.
+        const MAX_SLOTS_PER_ITEM: usize = 8;
+        self.guard.check()?;
+        let (width, stride) = (self.width, self.width as usize + 1);
+        let slots = codes.saturating_mul(stride);
+        let max_counts = len.min(slots);
+        let result_bytes = max_counts * size_of::<ValueCount>();
+        let count = |code, place, weight: W| ValueCount {
+            code,
+            place,
+            weight: weight.into(),
+        };
+        if slots > len.saturating_mul(MAX_SLOTS_PER_ITEM) {
+            let bytes = 2 * result_bytes + codes * size_of::<usize>();
+            self.guard.hold_for_now(bytes)?;
+            let mut counts = Vec::with_capacity(max_counts);
+            items
+                .filter(|(_, place, weight)| *place < width && *weight != W::default())
+                .for_each(|(code, place, weight)| counts.push(count(code, place, weight)));
+            sum_duplicates(&mut counts, codes);
+            return Ok(counts);
+        }
+        let bytes = result_bytes + slots * size_of::<W>();
+        self.guard.hold_for_now(bytes)?;
+        let mut sums = vec![W::default(); slots];
+        items.for_each(|(code, place, weight)| {
+            sums[code as usize * stride + place as usize] += weight;
+        });
+        let mut counts = Vec::with_capacity(max_counts);
+        for (code, sums) in (0..).zip(sums.chunks_exact(stride)) {
+            for (place, weight) in (0..width).zip(sums) {
+                if *weight != W::default() {
+                    counts.push(count(code, place, *weight));
                 }
-                is_same
-            });
+            }
         }
-        Ok(sums)
+        Ok(counts)
     }
 }
 
-impl Shares {
-    fn with_capacity(shares: usize) -> Self {
-        Self {
-            rows: Vec::with_capacity(shares),
-            places: Vec::with_capacity(shares),
-            weights: Vec::with_capacity(shares),
+/// Maximum memory that [`dictionary`] needs for each number.
+const DICTIONARY_BYTES: usize = 64;
+
+/// Returns a code for each number, and the number of each code.
+fn dictionary(numbers: impl Iterator<Item = u64>) -> (Vec<u32>, Vec<u64>) {
+    let state = FixedState::default();
+    let (mut table, mut distinct, mut next) = (HashTable::<(u64, u32)>::new(), Vec::new(), 0);
+    let code = |number: u64| {
+        let hash = state.hash_one(number);
+        if let Some((_, code)) = table.find(hash, |(known, _)| *known == number) {
+            return *code;
         }
-    }
-
-    fn push(&mut self, row: u32, place: u32, weight: f64) {
-        self.rows.push(row);
-        self.places.push(place);
-        self.weights.push(weight);
-    }
-
-    pub(super) fn coded(&self, codes: &Codes<'_>) -> impl Iterator<Item = Coded> + use<'_> {
-        let mut read = vec![0; self.rows.len()];
-        codes.read(&self.rows, &mut read);
-        let shares = self.places.iter().zip(&self.weights);
-        read.into_iter()
-            .zip(shares)
-            .map(|(code, (place, weight))| (code, *place, *weight))
-    }
-}
-
-fn number(count: usize) -> u32 {
-    u32::try_from(count).expect("rows are u32 by construction")
+        table.insert_unique(hash, (number, next), |(known, _)| state.hash_one(*known));
+        distinct.push(number);
+        next += 1;
+        next - 1
+    };
+    let codes = numbers.map(code).collect();
+    (codes, distinct)
 }

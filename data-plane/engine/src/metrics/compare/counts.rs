@@ -1,0 +1,359 @@
+//! The counts of `compare()`, stored as columns.
+//!
+//! An attribute can have a new value on every span, so nothing here allocates or sorts per value. Once an attribute has reached its
+//! limit of values, merging rejects most new ones with a single comparison.
+
+use takt_trace::{Dict, NO_ROW, Value};
+
+use super::SIDES;
+use super::key::{Tag, ValueKey, encode};
+use crate::metrics::partial::{Bounds, Cells, Group, merged};
+
+/// For ranking: the number of values of an attribute above which one row group drops the rare ones.
+const MAX_COUNTED_VALUES: u32 = 4096;
+/// For ranking: the number of values of an attribute above which merged counts drop the rare ones.
+const MAX_MERGED_VALUES: u32 = 16_384;
+
+/// How often each value of each attribute occurs in the selection and in the baseline.
+#[derive(Debug, Clone, Default)]
+pub struct Comparison {
+    /// Sorted by name.
+    attributes: Vec<AttributeCounts>,
+}
+
+/// The counts of one attribute.
+#[derive(Debug, Clone, Default)]
+pub struct AttributeCounts {
+    name: String,
+    /// The counts of all values together, including dropped values. Their code is 0.
+    totals: Vec<ValueCount>,
+    /// The encoded values, in no particular order.
+    keys: Dict,
+    /// Once settled, sorted by code and place, with each pair only once.
+    counts: Vec<ValueCount>,
+    /// The largest key that was kept when the limit was last applied. Larger keys can no longer be among the smallest.
+    cutoff: Option<Vec<u8>>,
+}
+
+/// The weight of the spans that have one value and belong to one side of one step.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub struct ValueCount {
+    pub(super) code: u32,
+    /// See [`Cells`].
+    pub(super) place: u32,
+    pub weight: f64,
+}
+
+impl ValueCount {
+    /// Returns 0 for the baseline and 1 for the selection.
+    #[must_use]
+    pub fn side(self) -> usize {
+        (self.place % SIDES) as usize
+    }
+
+    /// Returns the step, or the bucket of the trace if the plan is [for ranking](crate::MetricsPlan::for_ranking).
+    #[must_use]
+    pub fn slot(self) -> u32 {
+        self.place / SIDES
+    }
+}
+
+impl Comparison {
+    /// Takes the counts of one set of spans. Call [`settle`](Self::settle) afterwards.
+    pub(super) fn new(mut attributes: Vec<AttributeCounts>, bounds: Bounds) -> Self {
+        attributes.retain(|attribute| !attribute.counts.is_empty());
+        attributes.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+        if bounds.drops_rare_values {
+            for attribute in &mut attributes {
+                attribute.drop_rare(MAX_COUNTED_VALUES);
+            }
+        }
+        Self { attributes }
+    }
+
+    /// Returns the attributes, sorted by name.
+    #[must_use]
+    pub fn attributes(&self) -> &[AttributeCounts] {
+        &self.attributes
+    }
+
+    #[must_use]
+    pub fn attribute(&self, name: &str) -> Option<&AttributeCounts> {
+        let at = self.attributes.binary_search_by_key(&name, |it| it.name());
+        at.ok().map(|at| &self.attributes[at])
+    }
+
+    /// Adds the counts of other spans. The result must be [settled](Self::settle) before it is read.
+    pub(in crate::metrics) fn append(&mut self, other: Self) {
+        self.attributes = merged(
+            std::mem::take(&mut self.attributes),
+            other.attributes,
+            |a, b| a.name.cmp(&b.name),
+            AttributeCounts::append,
+        );
+    }
+
+    /// Drops values where there are far too many. Returns whether an attribute exceeds the limit of an exact comparison.
+    pub(in crate::metrics) fn cut(&mut self, bounds: Bounds) -> bool {
+        let (max, mut is_exceeded) = (bounds.max_values(), false);
+        for attribute in &mut self.attributes {
+            is_exceeded |= attribute.keys.len() > max;
+            if bounds.drops_rare_values {
+                attribute.drop_rare(MAX_MERGED_VALUES);
+            } else if attribute.keys.len() / 2 > max {
+                attribute.keep_smallest(max);
+            }
+        }
+        is_exceeded
+    }
+
+    /// Applies the limit of values exactly, and sorts the counts.
+    pub(in crate::metrics) fn settle(&mut self, bounds: Bounds) {
+        for attribute in &mut self.attributes {
+            attribute.keep_smallest(bounds.max_values());
+            sum_duplicates(&mut attribute.counts, attribute.keys.len());
+            sum_duplicates(&mut attribute.totals, 1);
+        }
+    }
+
+    /// Adds `offset` to every place.
+    pub(in crate::metrics) fn shift(&mut self, offset: u32) {
+        for attribute in &mut self.attributes {
+            attribute.shift(offset);
+        }
+    }
+
+    pub(in crate::metrics) fn memory(&self) -> usize {
+        self.attributes.iter().map(AttributeCounts::memory).sum()
+    }
+
+    /// Returns sorted groups whose key is a name and a value. The totals of an attribute have no value.
+    pub(in crate::metrics) fn to_groups(&self) -> Vec<Group> {
+        let mut groups = Vec::new();
+        for attribute in &self.attributes {
+            let group = |value, counts: &[ValueCount]| Group {
+                key: vec![Some(Value::String(attribute.name.clone())), value],
+                cells: Cells::Counts(counts.iter().map(|it| (it.place, it.weight)).collect()),
+            };
+            let mut values = Vec::from_iter(attribute.values());
+            values.sort_unstable_by_key(|(key, _)| *key);
+            groups.push(group(None, &attribute.totals));
+            for (key, counts) in values {
+                groups.push(group(Some(key.decode()), counts));
+            }
+        }
+        groups
+    }
+
+    /// Reverses [`to_groups`](Self::to_groups).
+    pub(in crate::metrics) fn from_groups(groups: &[Group]) -> Self {
+        let mut attributes = Vec::new();
+        for groups in groups.chunk_by(|a, b| a.key.first() == b.key.first()) {
+            let Some(Some(Value::String(name))) = groups[0].key.first() else {
+                continue;
+            };
+            let mut attribute = AttributeCounts::new(name.clone());
+            for group in groups {
+                let Cells::Counts(cells) = &group.cells else {
+                    continue;
+                };
+                let (code, counts) = match group.key.get(1).and_then(Option::as_ref) {
+                    Some(value) => (attribute.keys.intern(&encode(value)), &mut attribute.counts),
+                    None => (0, &mut attribute.totals),
+                };
+                counts.extend(cells.iter().map(|&(place, weight)| ValueCount {
+                    code,
+                    place,
+                    weight,
+                }));
+            }
+            attributes.push(attribute);
+        }
+        Self { attributes }
+    }
+}
+
+impl PartialEq for Comparison {
+    fn eq(&self, other: &Self) -> bool {
+        self.to_groups() == other.to_groups()
+    }
+}
+
+impl AttributeCounts {
+    pub(super) fn new(name: String) -> Self {
+        Self {
+            name,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the name in TraceQL syntax, such as `span.http.method`.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Returns the counts of the spans that have the attribute.
+    #[must_use]
+    pub fn totals(&self) -> &[ValueCount] {
+        &self.totals
+    }
+
+    /// Returns each value with its counts, in no particular order.
+    pub fn values(&self) -> impl Iterator<Item = (ValueKey<'_>, &[ValueCount])> {
+        let values = self.counts.chunk_by(|a, b| a.code == b.code);
+        values.map(|counts| (ValueKey(self.keys.get(counts[0].code)), counts))
+    }
+
+    /// Adds the values of a type that has none yet. `counts` is sorted by code, and `content` returns the value of a code.
+    pub(super) fn add_values<B: AsRef<[u8]>>(
+        &mut self,
+        tag: Tag,
+        mut counts: Vec<ValueCount>,
+        content: impl Fn(u32) -> B,
+    ) {
+        let mut key = vec![tag as u8];
+        for counts in counts.chunk_by_mut(|a, b| a.code == b.code) {
+            key.truncate(1);
+            key.extend_from_slice(content(counts[0].code).as_ref());
+            let code = self.keys.push(&key);
+            counts.iter_mut().for_each(|count| count.code = code);
+        }
+        if self.counts.is_empty() {
+            counts.shrink_to_fit();
+            self.counts = counts;
+        } else {
+            self.counts.append(&mut counts);
+        }
+    }
+
+    /// Computes the totals of the added values, whose places are below `places`.
+    pub(super) fn add_totals(&mut self, places: usize) {
+        let mut totals = vec![0.0; places];
+        for count in &self.counts {
+            totals[count.place as usize] += count.weight;
+        }
+        let used = (0..).zip(totals).filter(|(_, weight)| *weight != 0.0);
+        self.totals.extend(used.map(|(place, weight)| ValueCount {
+            code: 0,
+            place,
+            weight,
+        }));
+    }
+
+    pub(super) fn shift(&mut self, offset: u32) {
+        if offset > 0 {
+            let counts = self.counts.iter_mut().chain(&mut self.totals);
+            counts.for_each(|count| count.place += offset);
+        }
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        let counts = (self.counts.capacity() + self.totals.capacity()) * size_of::<ValueCount>();
+        size_of::<Self>() + self.name.len() + self.keys.memory() + counts
+    }
+
+    fn append(&mut self, mut other: Self) {
+        let code_here = |key: &[u8]| match &self.cutoff {
+            Some(cutoff) if key > cutoff.as_slice() => NO_ROW,
+            _ => self.keys.intern(key),
+        };
+        let codes = Vec::from_iter(other.keys.iter().map(code_here));
+        recode(&mut other.counts, &codes);
+        extend(&mut self.counts, &other.counts, self.keys.len());
+        extend(&mut self.totals, &other.totals, 1);
+    }
+
+    /// Keeps the `max` smallest values, of which any split of the spans has complete counts.
+    fn keep_smallest(&mut self, max: usize) {
+        if self.keys.len() <= max {
+            return;
+        }
+        let mut keys = Vec::from_iter(self.keys.iter());
+        let cutoff = keys.select_nth_unstable(max - 1).1.to_vec();
+        self.retain(|_, key| key <= cutoff.as_slice());
+        self.cutoff = Some(cutoff);
+    }
+
+    /// If there are more than `max` values, drops those that make up less than `4 / max` of both sides. At most half of `max` remain.
+    fn drop_rare(&mut self, max: u32) {
+        if self.keys.len() <= max as usize {
+            return;
+        }
+        let (mut min, mut sums) = ([0.0; 2], vec![[0.0; 2]; self.keys.len()]);
+        for total in &self.totals {
+            min[total.side()] += total.weight * 4.0 / f64::from(max);
+        }
+        for count in &self.counts {
+            sums[count.code as usize][count.side()] += count.weight;
+        }
+        self.retain(|code, _| (0..2).any(|side| sums[code][side] > min[side]));
+    }
+
+    fn retain(&mut self, keep: impl Fn(usize, &[u8]) -> bool) {
+        let mut kept = Dict::default();
+        let new_code = |(code, key): (usize, &[u8])| match keep(code, key) {
+            true => kept.push(key),
+            false => NO_ROW,
+        };
+        let codes = Vec::from_iter(self.keys.iter().enumerate().map(new_code));
+        recode(&mut self.counts, &codes);
+        self.counts.shrink_to_fit();
+        self.keys = kept;
+    }
+}
+
+/// Replaces each code by its entry in `codes`, and removes the counts whose entry is [`NO_ROW`].
+fn recode(counts: &mut Vec<ValueCount>, codes: &[u32]) {
+    counts.retain_mut(|count| {
+        count.code = codes[count.code as usize];
+        count.code != NO_ROW
+    });
+}
+
+/// Appends counts. Sums the duplicates before the vector grows, so that its size follows the number of distinct counts.
+fn extend(counts: &mut Vec<ValueCount>, more: &[ValueCount], codes: usize) {
+    if counts.len() + more.len() > counts.capacity() {
+        sum_duplicates(counts, codes);
+        counts.reserve_exact(counts.len() / 2 + more.len());
+    }
+    counts.extend_from_slice(more);
+}
+
+/// Sorts by code and place, and sums the counts that agree in both, in their original order. All codes are below `codes`.
+pub(super) fn sum_duplicates(counts: &mut Vec<ValueCount>, codes: usize) {
+    if counts.is_sorted_by(|a, b| (a.code, a.place) < (b.code, b.place)) {
+        return;
+    }
+    // A counting sort by code.
+    let mut next = starts(counts, codes);
+    let mut sorted = vec![ValueCount::default(); counts.len()];
+    for count in counts.iter() {
+        let at = &mut next[count.code as usize];
+        sorted[*at] = *count;
+        *at += 1;
+    }
+    for of_code in sorted.chunk_by_mut(|a, b| a.code == b.code) {
+        of_code.sort_by_key(|count| count.place);
+    }
+    sorted.dedup_by(|next, first| {
+        let is_same = (next.code, next.place) == (first.code, first.place);
+        if is_same {
+            first.weight += next.weight;
+        }
+        is_same
+    });
+    *counts = sorted;
+}
+
+/// Returns the position at which each code starts when `counts` is sorted by code, followed by the length of `counts`.
+pub(super) fn starts(counts: &[ValueCount], codes: usize) -> Vec<usize> {
+    let mut starts = vec![0; codes + 1];
+    for count in counts {
+        starts[count.code as usize + 1] += 1;
+    }
+    for code in 0..codes {
+        starts[code + 1] += starts[code];
+    }
+    starts
+}
