@@ -3,6 +3,7 @@
 mod chart;
 pub(crate) mod client;
 mod compare;
+mod differences;
 mod heatmap;
 pub(crate) mod json;
 mod metrics;
@@ -109,6 +110,8 @@ enum Command {
     },
     /// List the values of an attribute or intrinsic, such as `resource.service.name`, `.http.method` or `name`.
     Values { name: String },
+    /// Rank the attribute values that set a selection of spans apart from the other spans.
+    Differences(differences::Args),
 }
 
 /// One question, ready to be asked.
@@ -126,6 +129,7 @@ enum Kind {
     Trace(String),
     Tags,
     Values,
+    Differences,
 }
 
 /// Asks, and prints the answer to standard output; what is to be said about it goes to standard error.
@@ -168,6 +172,7 @@ fn question(args: &Args) -> anyhow::Result<Question> {
             Command::Trace { id } => (format!("api/v2/traces/{id}"), Kind::Trace(id.clone())),
             Command::Tags { .. } => ("api/v2/search/tags".to_owned(), Kind::Tags),
             Command::Values { .. } => ("api/v2/search/tag".to_owned(), Kind::Values),
+            Command::Differences(_) => ("api/differences".to_owned(), Kind::Differences),
         },
         (Some(query), Some(_)) => bail!(
             "unexpected argument `{query}` before the subcommand: give either a query or a subcommand"
@@ -175,7 +180,12 @@ fn question(args: &Args) -> anyhow::Result<Question> {
         (None, None) => bail!("a query or a subcommand is required; see `--help`"),
     };
     let mut path: Vec<String> = path.split('/').map(str::to_owned).collect();
+    let mut own_params = Vec::new();
     let scope = match &args.command {
+        Some(Command::Differences(differences)) => {
+            own_params = differences.params();
+            None
+        }
         Some(Command::Values { name }) => {
             path.extend([name.clone(), "values".to_owned()]);
             None
@@ -196,6 +206,7 @@ fn question(args: &Args) -> anyhow::Result<Question> {
     ];
     let params = params
         .into_iter()
+        .chain(own_params)
         .filter_map(|(name, value)| Some((name, value?)))
         .collect();
     Ok(Question { path, params, kind })
@@ -221,6 +232,7 @@ fn render(kind: &Kind, body: &Value, screen: &Screen) -> anyhow::Result<String> 
         }
         Kind::Tags => tags::names(body),
         Kind::Values => tags::values(body),
+        Kind::Differences => differences::draw(body, screen),
     })
 }
 

@@ -36,6 +36,7 @@ const PAGES: &[(&str, Rule)] = &[
     ("/api/search/tag/*", READS),
     ("/api/v2/search/tags", READS),
     ("/api/v2/search/tag/*", READS),
+    ("/api/differences", MEASURES),
     ("/api/metrics/query", MEASURES),
     ("/api/metrics/query_range", MEASURES),
     ("/api/sampling/explain/*", READS),

@@ -1,5 +1,6 @@
 //! The routes of Tempo's HTTP API.
 
+mod differences;
 mod queries;
 mod sampling;
 mod status;
@@ -72,6 +73,7 @@ pub fn pages_router(state: ApiState) -> Router {
 /// Returns the query routes.
 pub(crate) fn api() -> Router<ApiState> {
     queries::router()
+        .merge(differences::router())
         .merge(sampling::router())
         .merge(traces::router())
 }

@@ -1,6 +1,7 @@
 //! Parses and validates the parameters of Tempo's API into the requests of `takt-query`.
 
 pub(crate) mod diff;
+pub(crate) mod differences;
 mod logfmt;
 pub mod metrics;
 pub mod search;

@@ -8,6 +8,8 @@ use takt_traceql::{Hint, Query, Static};
 pub(crate) const EXTRAPOLATE: &str = "extrapolate";
 /// Reads the traces that sampling dropped instead of the kept ones.
 pub(crate) const DROPPED: &str = "dropped";
+/// Makes queriers count `compare()` for a ranking of differences. Only Takt itself sets this hint.
+pub(crate) const RANKING: &str = "takt_ranking";
 /// Evaluates a fraction of the traces and scales the counts up.
 const SAMPLE: &str = "sample";
 /// Warnings have to fit into a response header.
@@ -36,7 +38,7 @@ pub(crate) fn normalize(query: &mut Query) -> Vec<String> {
             ));
             return false;
         }
-        !(name == SAMPLE && matches!(value, Static::Bool(_)))
+        name != RANKING && !(name == SAMPLE && matches!(value, Static::Bool(_)))
     });
     warnings.truncate(MAX_WARNINGS);
     warnings

@@ -14,6 +14,7 @@ mod answer;
 mod bill;
 mod cells;
 mod context;
+mod differences;
 mod dropped;
 mod executor;
 mod failure;
@@ -39,6 +40,7 @@ pub mod work;
 
 pub use answer::{Answer, FoundTrace, NEXT_PAGE_HEADER, PARTIAL_HEADER, WARNING_HEADER};
 pub use context::{CellScope, RequestContext};
+pub use differences::{Differences, DifferencesRequest, find_differences};
 pub use executor::{Dropped, Executor, Parts};
 pub use failure::{Failure, Invalid};
 pub use metrics::Metrics;

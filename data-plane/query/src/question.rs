@@ -10,7 +10,7 @@ use takt_traceql::{
 };
 
 use crate::failure::{Failure, Invalid};
-use crate::hints::EXTRAPOLATE;
+use crate::hints::{EXTRAPOLATE, RANKING};
 use crate::tags::List;
 use crate::work::QueryHandle;
 
@@ -113,8 +113,11 @@ impl Metrics {
             .into());
         };
         let plans = plans(expr, interval, options);
-        let plans =
+        let mut plans =
             plans.map_err(|refusal| Invalid::rule(format!("invalid TraceQL query: {refusal}")))?;
+        if query.hint(RANKING).is_some() {
+            plans = plans.into_iter().map(MetricsPlan::for_ranking).collect();
+        }
         Ok(Self {
             text: query.to_string(),
             seen: None,

@@ -13,6 +13,7 @@ mod candidates;
 mod dispatch;
 pub(crate) mod gather;
 pub(crate) mod job;
+mod pieces;
 mod places;
 mod prefetch;
 mod schedule;
@@ -46,6 +47,7 @@ use crate::trace_index::Number;
 use crate::work::{Lease, QueryHandle, RunningQuery};
 
 pub(crate) use dispatch::Dispatch;
+pub(crate) use pieces::RowGroup;
 pub(crate) use places::{Place, Source};
 pub(crate) use splits::Split;
 
@@ -304,12 +306,18 @@ impl Run {
         }
     }
 
-    fn take(&mut self, done: Done) -> Result<(), Failure> {
-        self.progress.cost += done.cost;
+    /// Counts the work of a job, and fails if the query has read more than it may.
+    fn add_cost(&mut self, cost: Cost) -> Result<(), Failure> {
+        self.progress.cost += cost;
         if self.most_bytes > 0 && self.progress.cost.bytes > self.most_bytes {
             return Err(Failure::ReadsTooMuch(self.most_bytes));
         }
         self.progress.completed_jobs += 1;
+        Ok(())
+    }
+
+    fn take(&mut self, done: Done) -> Result<(), Failure> {
+        self.add_cost(done.cost)?;
         match (&mut self.sum, done.found) {
             (Sum::Search(best), Found::Search(mut hits)) => {
                 let mut parts = Vec::new();
@@ -427,14 +435,8 @@ impl Run {
         let (context, question) = (self.context.clone(), Arc::clone(&self.question));
         let handle = self.handle.clone();
         let live = async move {
-            let done = match &recent.place {
-                recent::Place::Here(segment) => {
-                    ask_segment(&context, segment, question, skip, &handle).await?
-                }
-                recent::Place::There(remote) => remote.run(&question, &skip, &handle).await?,
-            };
             Ok(Step {
-                done,
+                done: ask_recent(&context, &recent, question, skip, &handle).await?,
                 of: Piece::Live,
             })
         };
@@ -460,11 +462,8 @@ impl Run {
             let (context, handle) = (self.context.clone(), self.handle.clone());
             let newest_left = (at + 1 == count).then(|| newest_left.unwrap_or(UnixNano::MIN));
             let stored = async move {
-                let (block, nothing) = (job.meta.key(), Done::nothing(&job.question));
-                let dispatch = &context.executor().shared().dispatch;
-                let done = dispatch.run(&context, job, &handle).await;
                 Ok(Step {
-                    done: handle.given(block, done)?.unwrap_or(nothing),
+                    done: ask_stored(&context, job, &handle).await?,
                     of: Piece::Stored { place, newest_left },
                 })
             };
@@ -539,6 +538,32 @@ fn parts(meta: &Meta, target: u64) -> Vec<Range<usize>> {
         .step_by(at_once)
         .map(|first: usize| first..groups.min(first.saturating_add(at_once)))
         .collect()
+}
+
+/// Runs a job on stored spans. If its block cannot be read, the job finds nothing and the query is partial.
+async fn ask_stored(
+    context: &RequestContext,
+    job: Job,
+    handle: &QueryHandle,
+) -> Result<Done, Failure> {
+    let (block, nothing) = (job.meta.key(), Done::nothing(&job.question));
+    let dispatch = &context.executor().shared().dispatch;
+    let done = dispatch.run(context, job, handle).await;
+    Ok(handle.given(block, done)?.unwrap_or(nothing))
+}
+
+/// Evaluates a query on recent spans, in the process that has them.
+async fn ask_recent(
+    context: &RequestContext,
+    recent: &recent::Recent,
+    question: Arc<Question>,
+    skip: Arc<Vec<Number>>,
+    handle: &QueryHandle,
+) -> Result<Done, Failure> {
+    match &recent.place {
+        recent::Place::Here(segment) => ask_segment(context, segment, question, skip, handle).await,
+        recent::Place::There(remote) => remote.run(&question, &skip, handle).await,
+    }
 }
 
 /// Asks a live segment.

@@ -172,7 +172,7 @@ pub(crate) fn enable_extrapolation(executor: &Executor, tenants: &[TenantId], qu
 }
 
 /// Returns the warnings about extrapolated values. Rejects a `bound` hint whose result would be wrong.
-fn extrapolation_warnings(
+pub(crate) fn extrapolation_warnings(
     executor: &Executor,
     tenants: &[TenantId],
     query: &Query,

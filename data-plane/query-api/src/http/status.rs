@@ -56,7 +56,7 @@ pub struct BuildInfo {
 }
 
 /// The routes that exist, in the order `/status/endpoints` lists them, with Tempo's names for metrics.
-const ROUTES: [(&str, &str); 25] = [
+const ROUTES: [(&str, &str); 26] = [
     ("/api/traces/{id}", "api_traces_traceid"),
     ("/api/v2/traces/{id}", "api_v2_traces_traceid"),
     ("/api/v2/traces/diff", "api_v2_traces_diff"),
@@ -70,6 +70,7 @@ const ROUTES: [(&str, &str); 25] = [
     ),
     ("/api/metrics/query_range", "api_metrics_query_range"),
     ("/api/metrics/query", "api_metrics_query"),
+    ("/api/differences", "api_differences"),
     ("/api/mcp", "api_mcp"),
     ("/api/echo", "api_echo"),
     ("/api/status/buildinfo", "api_status_buildinfo"),

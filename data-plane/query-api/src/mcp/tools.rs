@@ -23,6 +23,7 @@ named! {
         MetricsRange => "traceql-metrics-range",
         GetTrace => "get-trace",
         TraceDiff => "trace-diff",
+        Differences => "find-differences",
         AttributeNames => "get-attribute-names",
         AttributeValues => "get-attribute-values",
         DocsTraceql => "docs-traceql",
@@ -50,6 +51,7 @@ impl Tool {
             Self::MetricsRange => ("metrics-range", "1"),
             Self::GetTrace => ("trace", "2"),
             Self::TraceDiff => ("trace-diff", "2"),
+            Self::Differences => ("differences", "1"),
             Self::AttributeNames => ("attribute-names", "2"),
             Self::AttributeValues => ("attribute-values", "2"),
             Self::DocsTraceql | Self::DocsConfig => ("documentation", "1"),
@@ -70,6 +72,9 @@ impl Tool {
             Self::GetTrace => "Get all spans of one trace by its id.",
             Self::TraceDiff => {
                 "Compare two complete traces. Returns a summary, plus the full list of changes if it is at most 64 KiB. Use the format trace-patch-v0 to get all changes regardless of size."
+            }
+            Self::Differences => {
+                "Find what a selection of spans, such as the errors or the slow requests, has in common. Returns the attribute values that are more frequent in the selection than in the other spans, largest difference first, with 95 % confidence intervals and a TraceQL condition for each. A large time range is sampled."
             }
             Self::AttributeNames => {
                 "List attribute names by scope. Call this before you write a query with attributes that you have not seen yet."
@@ -135,6 +140,15 @@ impl Tool {
                 Argument::optional("format", "The output format. Defaults to the composed format: a summary with the changes attached.")
                     .one_of(Format::ALL.map(Format::name)),
             ],
+            Self::Differences => vec![
+                Argument::required("selection", "A spanset filter that selects the spans, such as { duration > 2s }."),
+                Argument::optional("query", "A TraceQL search that matches all spans to compare, such as { kind = server }. Defaults to all spans."),
+                Argument::optional("start", START),
+                Argument::optional("end", END),
+                Argument::optional("selection_start", "Select only spans that start after this time, in RFC 3339 format. Requires selection_end."),
+                Argument::optional("selection_end", "Select only spans that start at or before this time, in RFC 3339 format. Requires selection_start."),
+                Argument::optional("sample_spans", "Approximate number of stored spans to read. Defaults to 1000000; 0 reads all."),
+            ],
             Self::AttributeNames => vec![Argument::optional(
                 "scope",
                 "One of span, resource, event, link, instrumentation, intrinsic. Defaults to all scopes.",
@@ -195,6 +209,7 @@ impl Tool {
                 get(&format!("/api/v2/traces/{id}"), &[])
             }
             Self::TraceDiff => given.diff(),
+            Self::Differences => given.differences(),
             Self::AttributeNames => {
                 let scope = given
                     .text("scope")?
@@ -331,6 +346,22 @@ impl<'a> Given<'a> {
             &format!("/api/v2/search/tag/{name}/values"),
             filter.as_slice(),
         )
+    }
+
+    fn differences(&self) -> Result<Step, String> {
+        let mut parameters = vec![("selection", self.required("selection")?.to_owned())];
+        for (argument, parameter) in [("query", "q"), ("sample_spans", "sampleSpans")] {
+            parameters.extend(self.text(argument)?.map(|it| (parameter, it.to_owned())));
+        }
+        for (argument, parameter) in [
+            ("start", "start"),
+            ("end", "end"),
+            ("selection_start", "selectionStart"),
+            ("selection_end", "selectionEnd"),
+        ] {
+            parameters.extend(self.moment(argument)?.map(|it| (parameter, rfc3339(it))));
+        }
+        get("/api/differences", &parameters)
     }
 
     fn diff(&self) -> Result<Step, String> {

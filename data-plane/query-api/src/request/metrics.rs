@@ -82,7 +82,11 @@ fn query(params: &Params, settings: &Settings) -> Result<String, Invalid> {
         .ok_or_else(|| Invalid::rule("please provide a query in `q`"))
 }
 
-fn window(params: &Params, now: UnixNano, longest: Duration) -> Result<TimeRange, Invalid> {
+pub(crate) fn window(
+    params: &Params,
+    now: UnixNano,
+    longest: Duration,
+) -> Result<TimeRange, Invalid> {
     let end = params.moment("end")?.unwrap_or(now);
     let start = match (params.moment("start")?, params.duration("since")?) {
         (Some(start), _) => start,

@@ -8,6 +8,7 @@
 mod broken;
 mod clients;
 mod damage;
+mod differences;
 mod differential;
 mod fixture;
 mod growth;

@@ -90,6 +90,7 @@ async fn a_client_is_greeted_and_told_what_there_is() {
             "traceql-metrics-range",
             "get-trace",
             "trace-diff",
+            "find-differences",
             "get-attribute-names",
             "get-attribute-values",
             "docs-traceql",

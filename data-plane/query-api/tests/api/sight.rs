@@ -12,6 +12,7 @@
 
 mod ask;
 mod cases;
+mod differences;
 mod indexed;
 mod sampled;
 mod tenants;

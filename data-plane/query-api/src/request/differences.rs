@@ -1,0 +1,62 @@
+//! The parameters of `/api/differences`.
+
+use std::time::Duration;
+
+use takt_model::{TimeRange, UnixNano};
+use takt_query::{DifferencesRequest, Invalid, Settings};
+
+use super::{expression, metrics, within};
+use crate::params::Params;
+
+const DEFAULT_SAMPLE_SPANS: u32 = 1_000_000;
+const DEFAULT_LIMIT: u32 = 20;
+const MAX_LIMIT: u32 = 1000;
+const ALL_SPANS: &str = "{ }";
+
+pub(crate) fn parse(
+    params: &Params,
+    settings: &Settings,
+    now: UnixNano,
+    max_duration: Duration,
+) -> Result<DifferencesRequest, Invalid> {
+    let max_bytes = settings.max_query_expression_size_bytes;
+    let selection = within(params.get("selection"), max_bytes)?;
+    let selection_window = selection_window(params)?;
+    if selection.is_none() && selection_window.is_none() {
+        return Err(Invalid::rule(
+            "select spans with `selection`, such as `{ status = error }`, or with `selectionStart` and `selectionEnd`",
+        ));
+    }
+    let limit = params.count("limit")?.unwrap_or(DEFAULT_LIMIT);
+    if !(1..=MAX_LIMIT).contains(&limit) {
+        let reason = format!("`{limit}` is not between 1 and {MAX_LIMIT}");
+        return Err(Invalid::parameter("limit", reason));
+    }
+    let sample_spans = params.count("sampleSpans")?.unwrap_or(DEFAULT_SAMPLE_SPANS);
+    Ok(DifferencesRequest {
+        query: expression(params, max_bytes)?
+            .unwrap_or(ALL_SPANS)
+            .to_owned(),
+        selection: selection.unwrap_or(ALL_SPANS).to_owned(),
+        window: metrics::window(params, now, max_duration)?,
+        selection_window,
+        sample_spans: (sample_spans > 0).then_some(sample_spans.into()),
+        limit: limit as usize,
+    })
+}
+
+fn selection_window(params: &Params) -> Result<Option<TimeRange>, Invalid> {
+    match (
+        params.moment("selectionStart")?,
+        params.moment("selectionEnd")?,
+    ) {
+        (None, None) => Ok(None),
+        (Some(start), Some(end)) if start < end => Ok(Some(TimeRange { start, end })),
+        (Some(_), Some(_)) => Err(Invalid::rule(
+            "`selectionEnd` must be after `selectionStart`",
+        )),
+        _ => Err(Invalid::rule(
+            "`selectionStart` and `selectionEnd` must be set together",
+        )),
+    }
+}

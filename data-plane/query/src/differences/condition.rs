@@ -1,0 +1,108 @@
+//! Describes a property of spans for people and as a TraceQL condition.
+
+use opentelemetry_proto::tonic::common::v1::AnyValue;
+use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
+use serde::Serialize;
+use takt_engine::Value;
+use takt_traceql::Static;
+
+use crate::search::respond::any_value;
+
+/// A value of an attribute, or the presence or absence of the attribute.
+#[derive(Debug, Clone, Serialize)]
+pub(super) struct Property {
+    pub(super) attribute: String,
+    #[serde(rename = "match")]
+    kind: Match,
+    /// The value as text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) value: Option<String>,
+    /// Matches the spans with the property. It can match others too if TraceQL has no literal for the value, as for an array.
+    condition: String,
+}
+
+#[derive(Debug, Clone, Copy, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Match {
+    Value,
+    Present,
+    Absent,
+}
+
+impl Property {
+    pub(super) fn value(attribute: &str, value: Value) -> Self {
+        let value = any_value(value);
+        let literals = match &value.value {
+            // These two have keywords instead of strings.
+            Some(Any::StringValue(keyword)) if ["kind", "status"].contains(&attribute) => {
+                vec![keyword.clone()]
+            }
+            // A condition on an array is true if it is true for any element.
+            Some(Any::ArrayValue(array)) => array.values.iter().filter_map(literal).collect(),
+            _ => literal(&value).into_iter().collect(),
+        };
+        let mut property = Self {
+            kind: Match::Value,
+            value: Some(text(&value)),
+            ..Self::present(attribute)
+        };
+        if !literals.is_empty() {
+            let equalities = literals.iter().map(|it| format!("{attribute} = {it}"));
+            property.condition = Vec::from_iter(equalities).join(" && ");
+        }
+        property
+    }
+
+    pub(super) fn present(attribute: &str) -> Self {
+        Self {
+            attribute: attribute.to_owned(),
+            kind: Match::Present,
+            value: None,
+            condition: format!("{attribute} != nil"),
+        }
+    }
+
+    pub(super) fn absent(attribute: &str) -> Self {
+        Self {
+            attribute: attribute.to_owned(),
+            kind: Match::Absent,
+            value: None,
+            condition: format!("{attribute} = nil"),
+        }
+    }
+}
+
+fn literal(value: &AnyValue) -> Option<String> {
+    Some(match value.value.as_ref()? {
+        Any::StringValue(text) if !text.contains(['"', '\\', '\n', '\r']) => format!("\"{text}\""),
+        Any::StringValue(text) => Static::String(text.clone()).to_string(),
+        Any::IntValue(number) => Static::Int(*number).to_string(),
+        Any::DoubleValue(number) if number.is_finite() => Static::Float(*number).to_string(),
+        Any::BoolValue(flag) => flag.to_string(),
+        _ => return None,
+    })
+}
+
+fn text(value: &AnyValue) -> String {
+    match &value.value {
+        Some(Any::StringValue(text)) => text.clone(),
+        Some(Any::IntValue(number)) => number.to_string(),
+        Some(Any::DoubleValue(number)) => number.to_string(),
+        Some(Any::BoolValue(flag)) => flag.to_string(),
+        Some(Any::BytesValue(bytes)) => format!("{bytes:02x?}"),
+        Some(Any::ArrayValue(array)) => {
+            format!(
+                "[{}]",
+                Vec::from_iter(array.values.iter().map(text)).join(", ")
+            )
+        }
+        Some(Any::KvlistValue(map)) => {
+            let entries = map.values.iter().map(|entry| {
+                let value = entry.value.as_ref().map(text).unwrap_or_default();
+                format!("{}: {value}", entry.key)
+            });
+            format!("{{{}}}", Vec::from_iter(entries).join(", "))
+        }
+        _ => String::new(),
+    }
+}

@@ -1,0 +1,149 @@
+//! Estimates the fraction of spans that have a property, with a confidence interval.
+//!
+//! Spans are not independent. Those of one trace share most attributes, and those of one row group share a time and often a service.
+//! So the variance comes from how much the fraction varies between hash buckets of traces, plus how much it varies between subsamples
+//! of row groups (the random groups method, applied to a linearized ratio). That variance gives an effective sample size, and the
+//! interval is Wilson's for that size.
+
+use serde::Serialize;
+use takt_engine::metrics::{TRACE_BUCKETS, ValueCount};
+
+use super::sample::SUBSAMPLES;
+
+const BUCKETS: usize = TRACE_BUCKETS as usize;
+/// The standard normal quantile of a 95 % confidence interval.
+pub(super) const Z_95: f64 = 1.96;
+/// The same quantile of Student's t distribution for 32 buckets and for 8 subsamples, whose variance is itself an estimate.
+const T_BUCKETS: f64 = 2.04;
+const T_SUBSAMPLES: f64 = 2.365;
+/// Smaller weights are rounding errors.
+const EPSILON: f64 = 1e-6;
+
+/// A fraction of spans with its confidence interval.
+#[derive(Debug, Clone, Copy, Serialize)]
+pub(super) struct Fraction {
+    pub(super) fraction: f64,
+    pub(super) low: f64,
+    pub(super) high: f64,
+}
+
+/// The position of a subsample, and the number of spans that each of its spans stands for.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Origin {
+    pub(super) stratum: usize,
+    pub(super) subsample: usize,
+    pub(super) scale: f64,
+}
+
+/// The estimated number of spans of one side that have some property, broken down in two ways.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Tally {
+    by_bucket: [f64; BUCKETS],
+    /// By stratum, and then by subsample.
+    by_subsample: Vec<[f64; SUBSAMPLES]>,
+}
+
+impl Tally {
+    /// Returns empty tallies for the baseline and the selection.
+    pub(super) fn pair(strata: usize) -> [Self; 2] {
+        [(); 2].map(|()| Self {
+            by_subsample: vec![[0.0; SUBSAMPLES]; strata],
+            ..Self::default()
+        })
+    }
+
+    /// Adds each count to the tally of its side.
+    pub(super) fn add(pair: &mut [Self; 2], counts: &[ValueCount], origin: Origin) {
+        for count in counts {
+            let (tally, weight) = (&mut pair[count.side()], count.weight * origin.scale);
+            tally.by_bucket[count.slot() as usize % BUCKETS] += weight;
+            tally.by_subsample[origin.stratum][origin.subsample] += weight;
+        }
+    }
+
+    /// Returns the tally of the spans of `all` that do not have the property.
+    pub(super) fn complement(&self, all: &Self) -> Self {
+        let strata = all.by_subsample.iter().zip(&self.by_subsample);
+        Self {
+            by_bucket: residuals(&all.by_bucket, &self.by_bucket, 1.0),
+            by_subsample: Vec::from_iter(strata.map(|(all, own)| residuals(all, own, 1.0))),
+        }
+    }
+
+    pub(super) fn total(&self) -> f64 {
+        self.by_bucket.iter().sum()
+    }
+
+    /// Returns a lower limit for the number of traces.
+    pub(super) fn min_traces(&self) -> usize {
+        self.by_bucket.iter().filter(|it| **it > EPSILON).count()
+    }
+
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        let mut buckets = self.by_bucket.iter().zip(&other.by_bucket);
+        buckets.all(|(a, b)| (a - b).abs() < EPSILON)
+    }
+
+    /// Estimates which fraction of `all` has the property. `scales` has the scale of each stratum.
+    pub(super) fn estimate(&self, all: &Self, scales: &[f64]) -> Estimate {
+        let total = all.total();
+        let fraction = (self.total() / total).clamp(0.0, 1.0);
+        let by_bucket = residuals(&self.by_bucket, &all.by_bucket, fraction);
+        let mut variance = variance_of_sum(&by_bucket) * (T_BUCKETS / Z_95).powi(2);
+        for ((own, all), scale) in self.by_subsample.iter().zip(&all.by_subsample).zip(scales) {
+            let unread = 1.0 - 1.0 / scale;
+            let between = variance_of_sum(&residuals(own, all, fraction));
+            variance += unread * between * (T_SUBSAMPLES / Z_95).powi(2);
+        }
+        // A fraction near 0 or 1 hardly varies, so the size is also limited by the effective number of traces (Kish's formula).
+        let traces = (total * total / variance_of_sum(&all.by_bucket)).min(total);
+        let spread = fraction * (1.0 - fraction);
+        let size = match spread > EPSILON {
+            true => traces.min(spread * total * total / variance),
+            false => traces,
+        };
+        Estimate { fraction, size }
+    }
+}
+
+/// Returns `a - factor * b` for each element.
+fn residuals<const N: usize>(a: &[f64; N], b: &[f64; N], factor: f64) -> [f64; N] {
+    std::array::from_fn(|at| a[at] - factor * b[at])
+}
+
+/// Estimates the variance of the sum of independent terms with the same distribution.
+fn variance_of_sum(terms: &[f64]) -> f64 {
+    let count = terms.len() as f64;
+    let mean = terms.iter().sum::<f64>() / count;
+    let squares: f64 = terms.iter().map(|term| (term - mean).powi(2)).sum();
+    squares * count / (count - 1.0)
+}
+
+/// A fraction, and the number of independent observations that would measure it equally well.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Estimate {
+    pub(super) fraction: f64,
+    size: f64,
+}
+
+impl Estimate {
+    /// Returns Wilson's score interval for the standard normal quantile `z`.
+    pub(super) fn interval(self, z: f64) -> Fraction {
+        let Self { fraction, size } = self;
+        let ratio = z * z / size;
+        let centre = (fraction + ratio / 2.0) / (1.0 + ratio);
+        let margin = (ratio * (fraction * (1.0 - fraction) + ratio / 4.0)).sqrt() / (1.0 + ratio);
+        Fraction {
+            fraction,
+            low: (centre - margin).clamp(0.0, fraction),
+            high: (centre + margin).clamp(fraction, 1.0),
+        }
+    }
+
+    /// Returns the lower confidence limit of the difference to `other`, by Newcombe's method.
+    pub(super) fn min_lead_over(self, other: Self, z: f64) -> f64 {
+        let below = self.fraction - self.interval(z).low;
+        let above = other.interval(z).high - other.fraction;
+        self.fraction - other.fraction - below.hypot(above)
+    }
+}

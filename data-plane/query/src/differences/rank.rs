@@ -1,0 +1,197 @@
+//! Picks the properties that are clearly more frequent in the selection, and orders them by the difference of their fractions.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use takt_engine::metrics::{Comparison, ValueKey};
+use takt_traceql::{Field, Filter, Scope, What};
+
+use super::condition::Property;
+use super::estimate::{Estimate, Origin, Tally, Z_95};
+use super::sample::{BASELINE, SELECTION, Sample, Stratum, all_spans};
+use super::{Difference, Differences};
+
+/// A difference is reported only if it is at least this large even at the lower end of a strict confidence interval.
+const MIN_DIFFERENCE: f64 = 0.02;
+/// The standard normal quantile of that interval. Hundreds of values are tested, so the usual 95 % would let some pass by chance.
+const Z_STRICT: f64 = 3.5;
+/// A value that occurs in fewer selected traces identifies those traces, and is no pattern.
+const MIN_TRACES: usize = 3;
+const MAX_VALUES_PER_ATTRIBUTE: usize = 3;
+/// Among equivalent properties, these are the easiest to recognize.
+const PREFERRED: [&str; 3] = ["resource.service.name", "name", "rootName"];
+
+/// A property that passed the test.
+struct Finding {
+    property: Property,
+    tallies: [Tally; 2],
+    selection: Estimate,
+    baseline: Estimate,
+}
+
+/// The counts of a sample, and the totals of both sides.
+struct Counts<'a> {
+    subsamples: Vec<(Origin, &'a Comparison)>,
+    scales: Vec<f64>,
+    all: [Tally; 2],
+}
+
+pub(super) fn differences(sample: Sample, selection: &Filter, limit: usize) -> Differences {
+    let counts = Counts::new(&sample.strata);
+    let [baseline_spans, selection_spans] = counts.all.each_ref().map(Tally::total);
+    let mut findings = Vec::new();
+    if baseline_spans > 0.0 && selection_spans > 0.0 {
+        let mut names = counts.attribute_names();
+        for name in selecting_attributes(selection) {
+            names.remove(name.as_str());
+        }
+        findings.extend(names.into_iter().flat_map(|name| counts.findings(name)));
+    }
+    Differences {
+        differences: ranked(findings, limit),
+        selection_spans: selection_spans.round(),
+        baseline_spans: baseline_spans.round(),
+        sample: sample.size(),
+    }
+}
+
+/// Returns the attributes that define the selection. That they differ is no news.
+fn selecting_attributes(selection: &Filter) -> Vec<String> {
+    let mut names = Vec::new();
+    if let Some(expr) = &selection.expr {
+        expr.for_each_field(&mut |field: &Field| match &field.what {
+            What::Attribute(Scope::Any, key) if !field.parent => {
+                let scopes = [Scope::Span, Scope::Resource, Scope::Instrumentation];
+                names.extend(scopes.map(|scope| Field::attribute(scope, key.as_str()).to_string()));
+            }
+            _ => names.push(field.to_string()),
+        });
+    }
+    names
+}
+
+/// Merges the findings that have the same counts, and returns the largest differences.
+fn ranked(mut findings: Vec<Finding>, limit: usize) -> Vec<Difference> {
+    findings.sort_by_key(|Finding { property, .. }| {
+        let preferred = PREFERRED.iter().position(|it| *it == property.attribute);
+        let preference = preferred.unwrap_or(PREFERRED.len());
+        (
+            property.value.is_none(),
+            preference,
+            property.attribute.len(),
+        )
+    });
+    let mut distinct: Vec<(Finding, Vec<Property>)> = Vec::new();
+    for finding in findings {
+        match distinct.iter_mut().find(|(it, _)| it.is_same(&finding)) {
+            Some((_, equivalent)) => equivalent.push(finding.property),
+            None => distinct.push((finding, Vec::new())),
+        }
+    }
+    distinct.sort_by(|(a, _), (b, _)| b.difference().total_cmp(&a.difference()));
+    distinct.truncate(limit);
+    let difference = |(finding, equivalent): (Finding, Vec<Property>)| Difference {
+        property: finding.property,
+        selection: finding.selection.interval(Z_95),
+        baseline: finding.baseline.interval(Z_95),
+        equivalent,
+    };
+    distinct.into_iter().map(difference).collect()
+}
+
+impl Finding {
+    fn difference(&self) -> f64 {
+        self.selection.fraction - self.baseline.fraction
+    }
+
+    fn is_same(&self, other: &Self) -> bool {
+        let mut sides = self.tallies.iter().zip(&other.tallies);
+        sides.all(|(a, b)| a.is_same(b))
+    }
+}
+
+impl<'a> Counts<'a> {
+    fn new(strata: &'a [Stratum]) -> Self {
+        let scales = Vec::from_iter(strata.iter().map(Stratum::scale));
+        let (mut subsamples, mut all) = (Vec::new(), Tally::pair(strata.len()));
+        for (stratum, scale) in scales.iter().copied().enumerate() {
+            for (subsample, comparison) in strata[stratum].subsamples().enumerate() {
+                let origin = Origin {
+                    stratum,
+                    subsample,
+                    scale,
+                };
+                Tally::add(&mut all, all_spans(comparison), origin);
+                subsamples.push((origin, comparison));
+            }
+        }
+        Self {
+            subsamples,
+            scales,
+            all,
+        }
+    }
+
+    fn attribute_names(&self) -> BTreeSet<&'a str> {
+        let attributes = self.subsamples.iter().flat_map(|(_, it)| it.attributes());
+        attributes.map(|attribute| attribute.name()).collect()
+    }
+
+    /// Returns the values of an attribute that stand out. If none does, tests whether its presence or absence does.
+    fn findings(&self, name: &str) -> Vec<Finding> {
+        let (mut values, mut present) = (self.candidates(name), Tally::pair(self.scales.len()));
+        for (origin, comparison) in &self.subsamples {
+            let Some(attribute) = comparison.attribute(name) else {
+                continue;
+            };
+            Tally::add(&mut present, attribute.totals(), *origin);
+            for (key, counts) in attribute.values() {
+                if let Some(tallies) = values.get_mut(&key) {
+                    Tally::add(tallies, counts, *origin);
+                }
+            }
+        }
+        let mut findings = Vec::new();
+        for (key, tallies) in values {
+            findings.extend(self.test(Property::value(name, key.decode()), tallies));
+        }
+        findings.sort_by(|a, b| b.difference().total_cmp(&a.difference()));
+        findings.truncate(MAX_VALUES_PER_ATTRIBUTE);
+        if findings.is_empty() {
+            let absent =
+                [BASELINE, SELECTION].map(|side| present[side].complement(&self.all[side]));
+            findings.extend(self.test(Property::present(name), present));
+            findings.extend(self.test(Property::absent(name), absent));
+        }
+        findings
+    }
+
+    /// Returns empty tallies for the values that are frequent enough in the selection to pass the test.
+    fn candidates(&self, name: &str) -> BTreeMap<ValueKey<'a>, [Tally; 2]> {
+        let mut weights = HashMap::<ValueKey<'a>, f64>::new();
+        for &(origin, comparison) in &self.subsamples {
+            let attribute = comparison.attribute(name);
+            for (key, counts) in attribute.into_iter().flat_map(|it| it.values()) {
+                for count in counts.iter().filter(|count| count.side() == SELECTION) {
+                    *weights.entry(key).or_default() += count.weight * origin.scale;
+                }
+            }
+        }
+        let min = MIN_DIFFERENCE * self.all[SELECTION].total();
+        let frequent = weights.into_iter().filter(|(_, weight)| *weight >= min);
+        let tallies = frequent.map(|(key, _)| (key, Tally::pair(self.scales.len())));
+        tallies.collect()
+    }
+
+    fn test(&self, property: Property, tallies: [Tally; 2]) -> Option<Finding> {
+        let estimate = |side: usize| tallies[side].estimate(&self.all[side], &self.scales);
+        let (selection, baseline) = (estimate(SELECTION), estimate(BASELINE));
+        let stands_out = tallies[SELECTION].min_traces() >= MIN_TRACES
+            && selection.min_lead_over(baseline, Z_STRICT) >= MIN_DIFFERENCE;
+        stands_out.then_some(Finding {
+            property,
+            tallies,
+            selection,
+            baseline,
+        })
+    }
+}

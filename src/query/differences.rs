@@ -1,0 +1,70 @@
+//! `takt query differences`: the attribute values that set a selection of spans apart.
+
+use console::Alignment;
+use serde_json::Value;
+
+use super::json::{float, items, text};
+use super::screen::Screen;
+use super::table::Table;
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Args {
+    /// Spanset filter that selects the spans, such as `{ status = error }`.
+    selection: String,
+    /// TraceQL search that matches all spans to compare. By default, every span is compared.
+    #[arg(long, value_name = "QUERY")]
+    among: Option<String>,
+    /// Select only spans that start after this time (Unix seconds or RFC 3339).
+    #[arg(long, requires = "selection_end", value_name = "TIME")]
+    selection_start: Option<String>,
+    /// Select only spans that start at or before this time (Unix seconds or RFC 3339).
+    #[arg(long, requires = "selection_start", value_name = "TIME")]
+    selection_end: Option<String>,
+    /// Approximate number of stored spans to read; 0 reads all. By default, the server reads one million.
+    #[arg(long, value_name = "N")]
+    sample_spans: Option<u32>,
+}
+
+impl Args {
+    pub(super) fn params(&self) -> Vec<(&'static str, Option<String>)> {
+        vec![
+            ("selection", Some(self.selection.clone())),
+            ("q", self.among.clone()),
+            ("selectionStart", self.selection_start.clone()),
+            ("selectionEnd", self.selection_end.clone()),
+            ("sampleSpans", self.sample_spans.map(|it| it.to_string())),
+        ]
+    }
+}
+
+pub(super) fn draw(body: &Value, screen: &Screen) -> String {
+    let (selection, baseline) = (float(body, "selectionSpans"), float(body, "baselineSpans"));
+    let mut summary = format!("{selection} selected spans, {baseline} other spans");
+    if let Some(sample) = body.get("sample") {
+        let percent = 100.0 * float(sample, "spans") / float(sample, "totalSpans");
+        summary += &format!(", estimated from {percent:.1}% of the stored spans");
+    }
+    let differences = items(body, "differences");
+    if differences.is_empty() {
+        return format!("{summary}\nNo attribute value is clearly more frequent in the selection.");
+    }
+    let headings = [
+        ("SELECTION", Alignment::Right),
+        ("95% CI", Alignment::Right),
+        ("BASELINE", Alignment::Right),
+        ("95% CI", Alignment::Right),
+        ("CONDITION", Alignment::Left),
+    ];
+    let mut table = Table::new(headings.map(|(name, it)| (name.to_owned(), it)).to_vec());
+    for difference in differences {
+        let mut row = Vec::new();
+        for side in ["selection", "baseline"] {
+            let percent = |key| 100.0 * float(&difference[side], key);
+            row.push(format!("{:.1}%", percent("fraction")));
+            row.push(format!("{:.1}-{:.1}", percent("low"), percent("high")));
+        }
+        row.push(text(difference, "condition").to_owned());
+        table.push(row, None);
+    }
+    format!("{}{summary}", table.draw(screen))
+}
