@@ -58,6 +58,8 @@ const PAGES = {
   whose: "traces",
   "wrong-query": "traces?tenant=alder-bank&q={ span.foo = }",
   compare: "traces/d1/against/d0?tenant=alder-bank",
+  "choose-selection": "differences?tenant=alder-bank",
+  differences: "differences?tenant=alder-bank&selection={ status = error }",
   "explain-any": "explain",
   "no-trace": "explain/bad?tenant=alder-bank",
   "no-tenant": "tenants/nobody",

@@ -1,0 +1,110 @@
+import { useMutation } from "@tanstack/react-query";
+import { useNavigate } from "@tanstack/react-router";
+import { type FormEvent, useState } from "react";
+import { Refused } from "../../api/tempo";
+import { periodIn } from "../../format/zone";
+import { differences as route } from "../../routes";
+import { Bare, Button } from "../../ui/controls";
+import page from "../../ui/Page.module.css";
+import { useZone } from "../../ui/useZone";
+import { RangePicker } from "../traces/RangePicker";
+import { type Range, rangeOf } from "../traces/range";
+import { OfTenant, Whose } from "../traces/Whose";
+import css from "./Differences.module.css";
+import { Ranking } from "./Ranking";
+import type { DifferencesSearch } from "./search";
+import { errors, type Selection, slowestRequests } from "./selections";
+
+type Change = (change: DifferencesSearch) => void;
+
+const ANY_TIME = { selectionFrom: undefined, selectionTo: undefined };
+
+/** Shows which attribute values set a selection of spans apart from the other spans of a query. */
+export function Differences() {
+  const search = route.useSearch();
+  const { tenant, selection, selectionFrom } = search;
+  const navigate = useNavigate({ from: "/differences" });
+  const change: Change = (changed) => void navigate({ search: (old) => ({ ...old, ...changed }) });
+  const select = (selected: Selection) => change({ ...selected, ...ANY_TIME });
+  const setRange = (range: Range) => change({ since: undefined, from: undefined, to: undefined, ...range });
+  const slowest = useMutation({ mutationFn: slowestRequests });
+  const selectSlowest = () => slowest.mutate(search, { onSuccess: select });
+  const error = slowest.variables === search ? slowest.error : null;
+  if (error instanceof Refused && error.wantsTenant) return <Whose onChoose={(tenant) => change({ tenant })} />;
+  const hasSelection = selection !== undefined || selectionFrom !== undefined;
+  const key = JSON.stringify(search);
+  return (
+    <div className={page.page}>
+      <header className={page.head}>
+        <h1>What is different?</h1>
+        <OfTenant tenant={tenant} onLeave={() => change({ tenant: undefined })} />
+        <RangePicker range={rangeOf(search)} onChange={setRange} tenant={tenant} />
+      </header>
+      <Filters key={key} search={search} onChange={change} />
+      <div className={`${page.body} ${css.body}`}>
+        {error && (
+          <p role="alert" className={css.error}>
+            {error.message}
+          </p>
+        )}
+        {hasSelection ? (
+          <Ranking key={key} search={search} onTenant={(tenant) => change({ tenant })} />
+        ) : (
+          <section className={css.choices} aria-labelledby="choices">
+            <h2 id="choices">Choose the spans to explain</h2>
+            <p>Takt compares them with the other spans, and ranks the attribute values that set them apart.</p>
+            <button type="button" onClick={() => select(errors(search))}>
+              <b>Errors</b> What do the failed spans have in common?
+            </button>
+            <button type="button" aria-busy={slowest.isPending} onClick={selectSlowest}>
+              <b>Slowest requests</b> What do the slowest 5 % of the requests have in common?
+            </button>
+          </section>
+        )}
+      </div>
+    </div>
+  );
+}
+
+/** Edits the selection and the query that it is a part of. */
+function Filters({ search, onChange }: { search: DifferencesSearch; onChange: Change }) {
+  const zone = useZone();
+  const [selection, setSelection] = useState(search.selection ?? "");
+  const [q, setQuery] = useState(search.q ?? "");
+  const { selectionFrom, selectionTo } = search;
+  const submit = (event: FormEvent) => {
+    event.preventDefault();
+    onChange({ q: q.trim() || undefined, selection: selection.trim() || undefined });
+  };
+  const field = (label: string, placeholder: string, value: string, set: (value: string) => void) => (
+    <label>
+      {label}
+      <input
+        type="search"
+        spellCheck={false}
+        autoComplete="off"
+        placeholder={placeholder}
+        value={value}
+        onChange={(event) => set(event.target.value)}
+      />
+    </label>
+  );
+  return (
+    <form className={css.filters} onSubmit={submit}>
+      {field("Selection", "{ duration > 2s }", selection, setSelection)}
+      {selectionFrom !== undefined && selectionTo !== undefined && (
+        <span className={css.period}>
+          {periodIn(selectionFrom, selectionTo, zone)}
+          <Bare label="Select spans at any time" icon="close" onClick={() => onChange(ANY_TIME)} />
+        </span>
+      )}
+      {field("Among", "All spans", q, setQuery)}
+      <Button main type="submit">
+        Compare
+      </Button>
+      {(search.selection ?? selectionFrom) !== undefined && (
+        <Button onClick={() => onChange({ selection: undefined, ...ANY_TIME })}>Clear selection</Button>
+      )}
+    </form>
+  );
+}

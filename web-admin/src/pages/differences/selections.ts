@@ -1,0 +1,50 @@
+// The selections that the page offers, and the searches that its results link to.
+
+import { ask } from "../../api/tempo";
+import { addConditions, conditions, withValues } from "../../traceql/filter";
+import { matching, measured, parse, print } from "../../traceql/query";
+import { bounds, rangeOf, readSearch, type TracesSearch } from "../traces/range";
+import type { DifferencesSearch } from "./search";
+
+export type Selection = { q: string; selection: string };
+
+/** Returns the part of the page's query that matches spans. */
+export const spansOf = ({ q = "{ }" }: DifferencesSearch) => matching(parse(q));
+
+/** Removes a condition on the status from the query, because the errors need other spans to be compared with. */
+export const errors = (search: DifferencesSearch): Selection => ({
+  q: print(withValues(spansOf(search), "status", [])),
+  selection: "{ status = error }",
+});
+
+/**
+ * Selects the slowest 5 % of the requests: the root spans, or the server spans if the query matches no roots.
+ * A comparison of all spans would only show that requests take longer than the calls that they make.
+ */
+export async function slowestRequests(search: DifferencesSearch): Promise<Selection> {
+  const spans = spansOf(search);
+  for (const requests of [addConditions(spans, "nestedSetParent < 0"), addConditions(spans, "kind = server"), spans]) {
+    const params = { q: measured(requests, "quantile_over_time(duration, 0.95)"), ...bounds(rangeOf(search)) };
+    const { series } = await ask<{ series?: { value?: number }[] }>("metrics/query", params, search.tenant);
+    const seconds = series?.[0]?.value;
+    if (!seconds) continue;
+    const [scale, unit] = seconds >= 1 ? [1, "s"] : seconds >= 1e-3 ? [1e3, "ms"] : [1e6, "us"];
+    return { q: print(requests), selection: `{ duration > ${Number((seconds * scale).toPrecision(2))}${unit} }` };
+  }
+  throw new Error("No spans match. Widen the time range or remove a filter.");
+}
+
+/** Returns the search for all compared spans that meet `condition`. */
+export const tracesWith = (search: DifferencesSearch, condition: string): TracesSearch => ({
+  ...readSearch(search),
+  q: print(addConditions(spansOf(search), condition)),
+});
+
+/** Returns the search for the selected spans that meet `condition`. */
+export function selectedTracesWith(search: DifferencesSearch, condition: string): TracesSearch {
+  const { selection = "{ }", selectionFrom: from, selectionTo: to } = search;
+  return {
+    ...readSearch(from === undefined ? search : { ...search, from, to }),
+    q: print(addConditions(spansOf(search), ...conditions(parse(selection)), condition)),
+  };
+}
