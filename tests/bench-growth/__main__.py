@@ -7,6 +7,9 @@ steps:
   price     compares stored bytes, CPU time and repeated queries with the binary in --before
   scans     compares first scans of 1.8 million shop spans with DuckDB
   simulate  runs `query` with a catalogue and indexes that are extended to --simulated-traces; not part of `all`
+  differences
+            times the first ranking of differences in 100 million spans, and compare() against --before if that
+            is set; not part of `all`
   all       runs query, growth for both data sets, scans, and price if --before is set
 
 Stores are kept in --dir, and a step fills the stores that are missing. `all` also replaces the stores that a
@@ -21,6 +24,7 @@ import sys
 from pathlib import Path
 
 from compare import print_growth, print_price
+from differences import measure_first_ranking, measure_speedup
 from fill import DATASETS, FillOptions, Store, fill, print_fill
 from measure import Measurement, QueryOptions, measure_all, print_queries
 from report import Report
@@ -30,6 +34,9 @@ from slow_s3 import Bucket
 from takt import BenchmarkError, Binary
 
 DEFAULT_TRACES = {"two-span": 100_000_000, "shop": 10 * SCAN_TRACES}
+# Each of these is about 100 million spans.
+DIFFERENCES_TRACES = {"two-span": 50_000_000, "shop": 5_560_000}
+STEPS = ["fill", "query", "growth", "price", "scans", "simulate", "differences", "all"]
 
 
 def count(text: str) -> int:
@@ -57,9 +64,9 @@ def executable(text: str) -> Path:
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser("bench-growth", description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     add = parser.add_argument
-    add("step", nargs="?", default="all", choices=["fill", "query", "growth", "price", "scans", "simulate", "all"])
+    add("step", nargs="?", default="all", choices=STEPS)
     add("--takt", type=executable, required=True, metavar="BINARY", help="binary to measure")
-    add("--before", type=executable, metavar="BINARY", help="earlier binary, for `price`")
+    add("--before", type=executable, metavar="BINARY", help="earlier binary, for `price` and `differences`")
     add("--dir", type=Path, required=True, help="directory for the stores")
     add("--data", choices=DATASETS, default="two-span", help="data set of a single step (default: two-span)")
     add("--traces", type=count, metavar="N", help="traces of that data set (default: 100M two-span, 1020k shop)")
@@ -132,6 +139,13 @@ class Benchmark:
         old, new = self.store(before, data, traces), self.store(self.binary, data, traces)
         print_price(old, self.query(before, old), new, self.query(self.binary, new), self.report)
 
+    def differences(self, data: str, traces: int) -> None:
+        store, runs = self.store(self.binary, data, traces), max(1, self.arguments.repeats)
+        measure_first_ranking(self.binary, store, runs, self.report)
+        if self.arguments.before:
+            before = Binary(self.arguments.before, {})
+            measure_speedup(before, self.store(before, data, traces), self.binary, store, runs, self.report)
+
     def run(self) -> None:
         step, data = self.arguments.step, self.arguments.data
         sizes = DEFAULT_TRACES | ({data: self.arguments.traces} if self.arguments.traces else {})
@@ -149,6 +163,8 @@ class Benchmark:
         if step == "simulate":
             store = self.store(self.binary, data, sizes[data])
             simulate(self.binary, store, self.arguments.simulated_traces, self.query_options, self.report)
+        if step == "differences":
+            self.differences(data, self.arguments.traces or DIFFERENCES_TRACES[data])
         if step in ("price", "all") and self.arguments.before:
             self.price(data, sizes[data])
 
