@@ -1,0 +1,19 @@
+import { faults } from "./faults";
+import { expect, test } from "./server";
+import { sendSample } from "./spans";
+
+test("one click shows what the slow requests have in common", async ({ page, start }) => {
+  const takt = await start();
+  await sendSample(takt.otlp);
+  await page.goto(takt.console);
+  await page.getByRole("link", { name: "What is different?" }).click();
+  await page.getByRole("button", { name: /Slowest requests/ }).click();
+  const rows = page.getByRole("table", { name: "Differences" }).getByRole("row");
+  await expect(rows.nth(1)).toContainText(/checkout/i);
+  await expect(rows.nth(1).getByRole("img", { name: /confidence interval/ })).toHaveCount(2);
+  await expect(page.getByRole("status").filter({ hasText: "selected spans" })).toContainText("All spans were read.");
+  expect(await faults(page)).toEqual([]);
+  await rows.nth(1).getByRole("link").first().click();
+  await expect(page).toHaveURL(/\/traces\?.*checkout/i);
+  await expect(page.getByRole("table", { name: "Traces" }).getByRole("row").nth(1)).toContainText(/checkout/i);
+});
