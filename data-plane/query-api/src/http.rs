@@ -1,6 +1,7 @@
 //! The routes of Tempo's HTTP API.
 
 mod differences;
+mod latency;
 mod queries;
 mod sampling;
 mod status;
@@ -74,6 +75,7 @@ pub fn pages_router(state: ApiState) -> Router {
 pub(crate) fn api() -> Router<ApiState> {
     queries::router()
         .merge(differences::router())
+        .merge(latency::router())
         .merge(sampling::router())
         .merge(traces::router())
 }

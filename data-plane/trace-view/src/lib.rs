@@ -1,11 +1,14 @@
 //! What is done with a trace once it is whole: filtered, pruned, compared, put in a form that suits
 //! language models. Pure.
 
+pub mod analysis;
+pub mod critical_path;
 pub mod diff;
 pub mod filter;
 pub mod llm;
 pub mod outline;
 pub mod pruning;
+pub mod span_tree;
 mod value;
 
 use prost::Message as _;

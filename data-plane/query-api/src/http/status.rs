@@ -56,10 +56,12 @@ pub struct BuildInfo {
 }
 
 /// The routes that exist, in the order `/status/endpoints` lists them, with Tempo's names for metrics.
-const ROUTES: [(&str, &str); 26] = [
+const ROUTES: &[(&str, &str)] = &[
     ("/api/traces/{id}", "api_traces_traceid"),
     ("/api/v2/traces/{id}", "api_v2_traces_traceid"),
     ("/api/v2/traces/diff", "api_v2_traces_diff"),
+    ("/api/v2/traces/{id}/analysis", "api_v2_traces_analysis"),
+    ("/api/latency/compare", "api_latency_compare"),
     ("/api/search", "api_search"),
     ("/api/search/tags", "api_search_tags"),
     ("/api/v2/search/tags", "api_v2_search_tags"),

@@ -1,0 +1,62 @@
+//! Latency analysis: runs the algorithms of `takt-trace-view` on stored traces.
+
+use serde::Serialize;
+use takt_model::TenantId;
+use takt_trace_view::analysis::TraceAnalysis;
+
+use crate::answer::Answer;
+use crate::context::RequestContext;
+use crate::failure::Failure;
+use crate::request::TraceById;
+use crate::trace_by_id::find_trace;
+
+/// Memory to reserve for the decoded spans, their tree and the result, as a multiple of the trace's encoded size.
+const ANALYSIS_EXPANSION: usize = 10;
+
+/// A result with the fields that mark it as partial.
+#[derive(Serialize)]
+struct Document<T> {
+    #[serde(flatten)]
+    result: T,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    status: Option<&'static str>,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    message: String,
+}
+
+/// Encodes a result as JSON. `missing` lists the reasons why it is partial.
+fn encode(result: impl Serialize, missing: &[String]) -> Result<Vec<u8>, Failure> {
+    let document = Document {
+        result,
+        status: (!missing.is_empty()).then_some("PARTIAL"),
+        message: missing.join("; "),
+    };
+    serde_json::to_vec(&document)
+        .map_err(|error| Failure::Internal(format!("cannot encode the response as JSON: {error}")))
+}
+
+/// Returns the [`TraceAnalysis`] of a trace as JSON, or `None` if the trace was not found.
+///
+/// # Errors
+/// As [`find_trace`], and when the query runs out of memory.
+pub async fn analyze_trace(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    request: &TraceById,
+) -> Result<Answer<Option<Vec<u8>>>, Failure> {
+    let found = find_trace(context, tenants, request).await?;
+    if !found.is_found() {
+        return Ok(Answer::new(None, found.trace.missing));
+    }
+    let trace = found.trace;
+    let running = context.begin(tenants);
+    let mut held = running.handle().lease();
+    held.hold(trace.proto.len().saturating_mul(ANALYSIS_EXPANSION))?;
+    let analyze = move |_: &_| {
+        let _held = held;
+        let spans = takt_trace_view::decoded(&trace.proto)?;
+        let document = encode(TraceAnalysis::new(&spans), &trace.missing)?;
+        Ok(Answer::new(Some(document), trace.missing))
+    };
+    context.workers().run(running.handle(), analyze).await
+}
