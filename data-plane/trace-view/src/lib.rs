@@ -8,6 +8,7 @@ pub mod filter;
 pub mod llm;
 pub mod outline;
 pub mod pruning;
+pub mod slowdown;
 pub mod span_tree;
 mod value;
 

@@ -6,6 +6,7 @@ use std::ops::Range;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
 use takt_model::SpanId;
+use takt_trace::SpanColumns;
 
 /// The identity and timing of a span.
 #[derive(Debug, Clone, Copy, Default)]
@@ -33,6 +34,20 @@ impl<'a> TimedSpan<'a> {
             kind: span.kind(),
             start: span.start_time_unix_nano,
             end: span.end_time_unix_nano,
+        }
+    }
+
+    #[must_use]
+    pub fn from_row(columns: &'a SpanColumns, row: u32) -> Self {
+        let index = row as usize;
+        Self {
+            id: columns.span_id[index],
+            parent_id: columns.parent_id[index],
+            service: columns.service(row),
+            name: columns.names.text(columns.name[index]),
+            kind: SpanKind::try_from(i32::from(columns.kind[index])).unwrap_or_default(),
+            start: columns.start[index],
+            end: columns.start[index].saturating_add(columns.duration[index]),
         }
     }
 
@@ -121,6 +136,32 @@ impl<'a> SpanTree<'a> {
             let span = &self.spans[index];
             (span.parent_id.is_zero(), span.duration())
         })
+    }
+
+    /// Moves each server span of another service into its caller's span, if it fits there. Its descendants move with it.
+    ///
+    /// A synchronous call cannot start before its request or end after its response, so such a difference comes from the clocks.
+    pub(crate) fn correct_clock_skew(&mut self) {
+        let mut offsets = vec![0_i64; self.spans.len()];
+        for &index in &self.top_down {
+            let Some(parent) = self.parents[index] else {
+                continue;
+            };
+            let (caller, span) = (self.spans[parent], self.spans[index]);
+            let mut start = span.start.saturating_add_signed(offsets[parent]);
+            let is_call = caller.service != span.service
+                && matches!(caller.kind, SpanKind::Client | SpanKind::Unspecified)
+                && matches!(span.kind, SpanKind::Server | SpanKind::Unspecified);
+            if is_call && span.duration() <= caller.duration() {
+                start = start.clamp(caller.start, caller.end - span.duration());
+            }
+            offsets[index] = start.wrapping_sub(span.start).cast_signed();
+            self.spans[index].start = start;
+            self.spans[index].end = start.saturating_add(span.duration());
+        }
+        for children in &mut self.children {
+            children.sort_by_key(|&child| self.spans[child].start);
+        }
     }
 
     /// Returns the time from the earliest start to the latest end.

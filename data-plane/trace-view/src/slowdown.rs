@@ -1,0 +1,240 @@
+//! Compares two samples of traces, and attributes the added latency to services.
+//!
+//! 1. [`profile`] reduces each trace to the time that it spent in each operation, and in each gap between a caller and a callee.
+//! 2. [`request_types`] groups the traces. Traces are compared only within a group, so a changed mix of requests is no slowdown.
+//! 3. [`measure`] tests each *part* of the system: the operations of one service, or the gaps between two services.
+//! 4. [`causes`] assigns the parts that changed to services, and ranks the services.
+//!
+//! `docs/latency-analysis.md` describes the method for users.
+
+mod causes;
+mod measure;
+mod profile;
+mod request_types;
+mod statistics;
+
+use serde::Serialize;
+
+pub use causes::{Cause, Change, Contribution, Example, Usage};
+pub use profile::TraceProfile;
+use request_types::RequestType;
+
+/// With fewer comparable traces on either side, the result is [`Verdict::InsufficientData`].
+const MIN_TRACES: usize = 10;
+/// The target for the probability of reporting any change between two samples of the same traffic.
+const FALSE_ALARM_RATE: f64 = 0.01;
+/// A change is ignored if it is smaller than this fraction of the duration of the requests that it affects.
+const MIN_RELATIVE_CHANGE: f64 = 0.05;
+/// Maximum number of request types in a result.
+const MAX_REQUEST_TYPES: usize = 10;
+
+/// A value for each of the two samples.
+#[derive(Debug, Clone, Copy, Default, Serialize)]
+pub struct Pair<T> {
+    pub baseline: T,
+    pub current: T,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Side {
+    Baseline,
+    Current,
+}
+
+impl<T> Pair<T> {
+    fn sides(&self) -> [(Side, &T); 2] {
+        [
+            (Side::Baseline, &self.baseline),
+            (Side::Current, &self.current),
+        ]
+    }
+
+    fn side_mut(&mut self, side: Side) -> &mut T {
+        match side {
+            Side::Baseline => &mut self.baseline,
+            Side::Current => &mut self.current,
+        }
+    }
+
+    fn map<'a, U>(&'a self, convert: impl Fn(&'a T) -> U) -> Pair<U> {
+        Pair {
+            baseline: convert(&self.baseline),
+            current: convert(&self.current),
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Verdict {
+    Slower,
+    Faster,
+    Unchanged,
+    InsufficientData,
+}
+
+/// The result of a comparison. All times are weighted means per request, unless their name says otherwise.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Comparison<'a> {
+    pub verdict: Verdict,
+    #[serde(flatten)]
+    pub samples: Pair<SampleSummary>,
+    /// The change in duration between requests of the same type.
+    pub added_nanos: f64,
+    /// The rest of the change in mean duration, which comes from a different mix of request types.
+    pub mix_nanos: f64,
+    /// The most likely cause first. Empty unless the verdict is [`Verdict::Slower`].
+    pub causes: Vec<Cause<'a>>,
+    /// The types that take the most time in either sample.
+    pub request_types: Vec<RequestTypeSummary<'a>>,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SampleSummary {
+    pub sampled_traces: usize,
+    /// The sampled traces whose request type occurs in both samples.
+    pub compared_traces: usize,
+    /// The number of requests that the sample represents.
+    pub estimated_traces: f64,
+    pub mean_nanos: f64,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RequestTypeSummary<'a> {
+    pub service: &'a str,
+    /// Absent for the group of rare root operations.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<&'a str>,
+    /// The first operation that the request calls in another service, if the root's name does not identify the type.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_call: Option<&'a str>,
+    #[serde(flatten)]
+    pub traffic: Pair<Traffic>,
+}
+
+/// The requests of one type in one sample.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Traffic {
+    pub fraction: f64,
+    pub mean_nanos: f64,
+}
+
+/// Compares two samples. Every trace must have a positive weight.
+#[must_use]
+pub fn compare<'a>(baseline: &'a [TraceProfile], current: &'a [TraceProfile]) -> Comparison<'a> {
+    let all_types = request_types::group(Pair { baseline, current });
+    let types: Vec<&RequestType<'_>> = all_types.iter().filter(|it| it.is_in_both()).collect();
+    let samples = Pair {
+        baseline: summarize(baseline, types.iter().map(|it| it.traces.baseline.len())),
+        current: summarize(current, types.iter().map(|it| it.traces.current.len())),
+    };
+    let added_by_type = types.iter().map(|it| {
+        let mean = it.traces.map(|traces| mean_duration(traces));
+        weight(&it.traces.current) * (mean.current - mean.baseline)
+    });
+    let added_nanos = ratio(added_by_type.sum(), samples.current.estimated_traces);
+    let (verdict, causes) = judge(&types, &samples, added_nanos);
+    let change = samples.current.mean_nanos - samples.baseline.mean_nanos;
+    let has_both = !baseline.is_empty() && !current.is_empty();
+    Comparison {
+        verdict,
+        added_nanos,
+        mix_nanos: if has_both { change - added_nanos } else { 0.0 },
+        causes,
+        request_types: summarize_types(&all_types, &samples),
+        samples,
+    }
+}
+
+fn judge<'a>(
+    types: &[&RequestType<'a>],
+    samples: &Pair<SampleSummary>,
+    added_nanos: f64,
+) -> (Verdict, Vec<Cause<'a>>) {
+    let Pair { baseline, current } = samples;
+    if baseline.compared_traces.min(current.compared_traces) < MIN_TRACES {
+        return (Verdict::InsufficientData, Vec::new());
+    }
+    let parts = measure::parts(types, current.estimated_traces);
+    // Bonferroni's correction, for two tests of each part and two of the whole duration.
+    let max_p_value = FALSE_ALARM_RATE / (2 * parts.len() + 2) as f64;
+    let duration = measure::duration_shift(types);
+    let is_large = added_nanos.abs() >= MIN_RELATIVE_CHANGE * (current.mean_nanos - added_nanos);
+    let is_slower = is_large && added_nanos > 0.0 && duration.p_value <= max_p_value;
+    let is_faster = is_large && added_nanos < 0.0 && 1.0 - duration.p_value <= max_p_value;
+
+    let mut causes = causes::rank(&parts, current.estimated_traces);
+    // If requests are slower as a whole, a service also matters if it has a noticeable share in that.
+    causes.retain(|cause| {
+        let has_share = is_slower && cause.added_nanos >= MIN_RELATIVE_CHANGE * added_nanos;
+        cause.p_value <= max_p_value && (cause.relative_change >= MIN_RELATIVE_CHANGE || has_share)
+    });
+    let verdict = if is_slower || !causes.is_empty() {
+        Verdict::Slower
+    } else if is_faster {
+        Verdict::Faster
+    } else {
+        Verdict::Unchanged
+    };
+    (verdict, causes)
+}
+
+fn summarize(traces: &[TraceProfile], compared: impl Iterator<Item = usize>) -> SampleSummary {
+    let traces: Vec<&TraceProfile> = traces.iter().collect();
+    SampleSummary {
+        sampled_traces: traces.len(),
+        compared_traces: compared.sum(),
+        estimated_traces: weight(&traces),
+        mean_nanos: mean_duration(&traces),
+    }
+}
+
+fn summarize_types<'a>(
+    types: &[RequestType<'a>],
+    samples: &Pair<SampleSummary>,
+) -> Vec<RequestTypeSummary<'a>> {
+    let traffic = |traces: &[&TraceProfile], sample: &SampleSummary| Traffic {
+        fraction: ratio(weight(traces), sample.estimated_traces),
+        mean_nanos: mean_duration(traces),
+    };
+    let mut summaries: Vec<_> = (types.iter())
+        .map(|it| RequestTypeSummary {
+            service: it.key.service,
+            name: it.key.name,
+            first_call: it.key.first_call.map(|call| call.name.as_str()),
+            traffic: Pair {
+                baseline: traffic(&it.traces.baseline, &samples.baseline),
+                current: traffic(&it.traces.current, &samples.current),
+            },
+        })
+        .collect();
+    let time = |summary: &RequestTypeSummary<'_>| {
+        let time = summary.traffic.map(|it| it.fraction * it.mean_nanos);
+        time.baseline.max(time.current)
+    };
+    summaries.sort_by(|a, b| time(b).total_cmp(&time(a)));
+    summaries.truncate(MAX_REQUEST_TYPES);
+    summaries
+}
+
+fn weight(traces: &[&TraceProfile]) -> f64 {
+    traces.iter().fold(0.0, |sum, trace| sum + trace.weight)
+}
+
+fn mean_duration(traces: &[&TraceProfile]) -> f64 {
+    let durations = traces.iter().map(|trace| trace.weight * trace.duration);
+    ratio(durations.sum(), weight(traces))
+}
+
+/// Divides, and returns zero for a mean of nothing.
+fn ratio(sum: f64, count: f64) -> f64 {
+    if count > 0.0 && sum != 0.0 {
+        sum / count
+    } else {
+        0.0
+    }
+}

@@ -1,0 +1,165 @@
+//! Reduces a trace to the time that it spent in each operation and gap.
+
+use std::collections::BTreeMap;
+use std::ops::AddAssign;
+
+use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
+use takt_model::TraceId;
+
+use crate::critical_path::critical_path;
+use crate::span_tree::{SpanTree, TimedSpan};
+
+/// The unit of statistical testing: all operations of one service, or all gaps between one caller and one callee.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Part<'a> {
+    /// For gaps, this is the callee.
+    pub(super) service: &'a str,
+    /// Set for gaps only.
+    pub(super) caller: Option<&'a str>,
+}
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Operation {
+    pub(super) service: String,
+    pub(super) name: String,
+}
+
+/// The spans of one operation in a trace, or the gaps around the calls to it from one service.
+#[derive(Debug)]
+pub(super) struct Component {
+    pub(super) operation: Operation,
+    caller: Option<String>,
+    pub(super) times: Times,
+}
+
+impl Component {
+    pub(super) fn part(&self) -> Part<'_> {
+        Part {
+            service: &self.operation.service,
+            caller: self.caller.as_deref(),
+        }
+    }
+}
+
+/// Sums over spans.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Times {
+    pub(super) calls: f64,
+    pub(super) self_nanos: f64,
+    /// The part of the time that is on the critical path.
+    pub(super) critical_nanos: f64,
+}
+
+impl Times {
+    pub(super) fn scaled(self, factor: f64) -> Self {
+        Self {
+            calls: self.calls * factor,
+            self_nanos: self.self_nanos * factor,
+            critical_nanos: self.critical_nanos * factor,
+        }
+    }
+
+    /// Returns the times of `calls` calls of average length. There must be at least one call.
+    pub(super) fn for_calls(self, calls: f64) -> Self {
+        self.scaled(calls / self.calls)
+    }
+}
+
+impl AddAssign for Times {
+    fn add_assign(&mut self, other: Self) {
+        self.calls += other.calls;
+        self.self_nanos += other.self_nanos;
+        self.critical_nanos += other.critical_nanos;
+    }
+}
+
+/// The summary of a trace that a comparison needs.
+#[derive(Debug)]
+pub struct TraceProfile {
+    pub(super) id: TraceId,
+    /// The number of requests that the trace represents.
+    pub(super) weight: f64,
+    /// The duration of the root span, in nanoseconds.
+    pub(super) duration: f64,
+    pub(super) root: Operation,
+    /// The earliest span of another service than the root's.
+    pub(super) first_call: Option<Operation>,
+    /// The components of one part are adjacent.
+    pub(super) components: Vec<Component>,
+}
+
+impl TraceProfile {
+    /// Returns `None` for a trace without spans. `weight` is the number of requests that the trace represents.
+    #[must_use]
+    pub fn new(id: TraceId, weight: f64, spans: Vec<TimedSpan<'_>>) -> Option<Self> {
+        let mut tree = SpanTree::new(spans);
+        tree.correct_clock_skew();
+        let spans = tree.spans();
+        let root = &spans[tree.root()?];
+        let mut critical_nanos = vec![0; spans.len()];
+        for segment in critical_path(&tree) {
+            critical_nanos[segment.span] += segment.end - segment.start;
+        }
+        let mut sums = BTreeMap::<(Part<'_>, &str), Times>::new();
+        for &index in tree.top_down() {
+            let span = &spans[index];
+            let (named, caller) = match callee(&tree, index) {
+                Some(callee) => (callee, Some(span.service)),
+                None => (span, None),
+            };
+            let service = named.service;
+            let key = (Part { service, caller }, named.name);
+            *sums.entry(key).or_default() += Times {
+                calls: 1.0,
+                self_nanos: tree.self_time(index) as f64,
+                critical_nanos: critical_nanos[index] as f64,
+            };
+        }
+        let operation = |service: &str, name: &str| Operation {
+            service: service.to_owned(),
+            name: name.to_owned(),
+        };
+        let components = sums.into_iter().map(|((part, name), times)| Component {
+            operation: operation(part.service, name),
+            caller: part.caller.map(str::to_owned),
+            times,
+        });
+        let remote = tree.top_down().iter().map(|&index| &spans[index]);
+        let remote = remote.filter(|span| span.service != root.service);
+        let first_call = remote.min_by_key(|span| span.start);
+        Some(Self {
+            id,
+            weight,
+            duration: root.duration() as f64,
+            root: operation(root.service, root.name),
+            first_call: first_call.map(|span| operation(span.service, span.name)),
+            components: components.collect(),
+        })
+    }
+
+    /// Returns the approximate number of bytes that the profile uses.
+    #[must_use]
+    pub fn memory(&self) -> usize {
+        let texts = self.components.iter().map(|component| {
+            let Operation { service, name } = &component.operation;
+            service.len() + name.len() + component.caller.as_ref().map_or(0, String::len)
+        });
+        size_of::<Self>() + size_of_val(&*self.components) + texts.sum::<usize>()
+    }
+}
+
+/// Returns the span of another service that `index` calls, if `index` is the client span of that call.
+///
+/// The self time of a client span is the gap between caller and callee: the network, connection pools, queues and serialization.
+fn callee<'t, 'a>(tree: &'t SpanTree<'a>, index: usize) -> Option<&'t TimedSpan<'a>> {
+    let (spans, children) = (tree.spans(), tree.children(index));
+    let span = &spans[index];
+    let is_local = |other: usize| spans[other].service == span.service;
+    let is_client = match span.kind {
+        SpanKind::Client => true,
+        SpanKind::Unspecified => children.len() == 1 && tree.parent(index).is_some_and(is_local),
+        _ => false,
+    };
+    let remote = children.iter().find(|&&child| !is_local(child));
+    remote.filter(|_| is_client).map(|&child| &spans[child])
+}

@@ -1,0 +1,83 @@
+//! Groups traces by the type of request that they serve.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Pair;
+use super::profile::{Operation, TraceProfile};
+
+/// A name with fewer traces in both samples together defines no request type. Such names often contain IDs.
+const MIN_TRACES_PER_NAME: usize = 3;
+
+/// The words of span names such as `GET` and `HTTP POST`.
+const HTTP_METHODS: [&str; 8] = [
+    "GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "HTTP",
+];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct RequestTypeKey<'a> {
+    pub(super) service: &'a str,
+    /// `None` for the group of rare names.
+    pub(super) name: Option<&'a str>,
+    pub(super) first_call: Option<&'a Operation>,
+}
+
+#[derive(Debug)]
+pub(super) struct RequestType<'a> {
+    pub(super) key: RequestTypeKey<'a>,
+    pub(super) traces: Pair<Vec<&'a TraceProfile>>,
+}
+
+impl RequestType<'_> {
+    pub(super) fn is_in_both(&self) -> bool {
+        !self.traces.baseline.is_empty() && !self.traces.current.is_empty()
+    }
+}
+
+/// Groups traces by their root operation, and those with a catch-all root also by their first call to another service.
+pub(super) fn group(samples: Pair<&[TraceProfile]>) -> Vec<RequestType<'_>> {
+    let catch_all = catch_all_roots(samples.baseline);
+    let mut counts = BTreeMap::<&Operation, usize>::new();
+    for trace in samples.baseline.iter().chain(samples.current) {
+        for operation in trace.first_call.iter().chain([&trace.root]) {
+            *counts.entry(operation).or_default() += 1;
+        }
+    }
+    let is_common = |operation: &Operation| counts[operation] >= MIN_TRACES_PER_NAME;
+    let mut types = BTreeMap::<_, Pair<Vec<_>>>::new();
+    for (side, &traces) in samples.sides() {
+        for trace in traces {
+            let root = &trace.root;
+            let key = RequestTypeKey {
+                service: &root.service,
+                name: is_common(root).then_some(root.name.as_str()),
+                first_call: (trace.first_call.as_ref())
+                    .filter(|call| catch_all.contains(root) && is_common(call)),
+            };
+            types.entry(key).or_default().side_mut(side).push(trace);
+        }
+    }
+    let types = types.into_iter();
+    types
+        .map(|(key, traces)| RequestType { key, traces })
+        .collect()
+}
+
+/// Returns the root operations that serve several types of request, as those of proxies and gateways do.
+///
+/// Such a root has a name that says nothing (an HTTP method, or the only name in its service), and its traces start with different
+/// calls. Only the baseline counts, because a new first call in the current sample is a change to report.
+fn catch_all_roots(baseline: &[TraceProfile]) -> BTreeSet<&Operation> {
+    let mut names = BTreeMap::<&str, BTreeSet<&str>>::new();
+    let mut first_calls = BTreeMap::<&Operation, BTreeSet<&Operation>>::new();
+    for trace in baseline {
+        let root = &trace.root;
+        names.entry(&root.service).or_default().insert(&root.name);
+        let calls = first_calls.entry(root).or_default();
+        calls.extend(&trace.first_call);
+    }
+    first_calls.retain(|root, calls| {
+        let is_method = (root.name.split(' ')).all(|word| HTTP_METHODS.contains(&word));
+        calls.len() > 1 && (is_method || names[root.service.as_str()].len() == 1)
+    });
+    first_calls.into_keys().collect()
+}

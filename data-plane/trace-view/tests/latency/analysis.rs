@@ -1,0 +1,98 @@
+//! Serial calls and token totals.
+
+use opentelemetry_proto::tonic::trace::v1::TracesData;
+use serde_json::{Value, json};
+use takt_trace_view::analysis::TraceAnalysis;
+use takt_wire::tempopb::Trace;
+
+use crate::test_data;
+
+fn analyze(otlp_json: &str) -> Value {
+    let TracesData { resource_spans } = serde_json::from_str(otlp_json).unwrap();
+    serde_json::to_value(TraceAnalysis::new(&Trace { resource_spans })).unwrap()
+}
+
+fn analyze_spans(spans: &[Value]) -> Value {
+    analyze(&json!({"resourceSpans": [{"scopeSpans": [{"spans": spans}]}]}).to_string())
+}
+
+fn span(id: u64, parent: u64, start: u64, end: u64) -> Value {
+    json!({
+        "traceId": format!("{:032x}", 1),
+        "spanId": format!("{id:016x}"),
+        "parentSpanId": format!("{parent:016x}"),
+        "name": "call",
+        "startTimeUnixNano": start.to_string(),
+        "endTimeUnixNano": end.to_string(),
+    })
+}
+
+fn serial_calls(analysis: &Value) -> Vec<String> {
+    let groups = analysis["serialCalls"].as_array().unwrap().iter();
+    let describe = |it: &Value| format!("{} x {}", it["count"], it["name"].as_str().unwrap());
+    groups.map(describe).collect()
+}
+
+#[test]
+fn hotrod_route_calls_are_reported_only_when_they_are_serial() {
+    let serial = analyze(&test_data("hotrod-serial.json"));
+    assert_eq!(serial_calls(&serial), ["11 x HTTP GET", "13 x GetDriver"]);
+    let routes = &serial["serialCalls"][0];
+    assert_eq!(routes["parentSpanId"], "9c3834fb5a6fea99");
+    assert_eq!(routes["spanIds"].as_array().unwrap().len(), 11);
+    assert_eq!(routes["totalNanos"].as_u64().unwrap() / 1_000_000, 871);
+
+    // The driver service has a real N+1 in both traces.
+    let concurrent = analyze(&test_data("hotrod-concurrent.json"));
+    assert_eq!(serial_calls(&concurrent), ["13 x GetDriver"]);
+}
+
+#[test]
+fn serial_calls_need_five_repetitions_and_tolerate_rounded_times() {
+    let found = |count: u64, length: u64| {
+        let calls = (0..count).map(|n| span(n + 2, 1, 100 * n, 100 * n + length));
+        let spans: Vec<Value> = calls.chain([span(1, 0, 0, 2000)]).collect();
+        serial_calls(&analyze_spans(&spans))
+    };
+    assert_eq!(found(5, 100), ["5 x call"]);
+    assert_eq!(found(5, 105), ["5 x call"]);
+    assert!(found(4, 100).is_empty());
+    assert!(found(10, 150).is_empty());
+    assert!(found(10, 0).is_empty());
+}
+
+#[test]
+fn tokens_that_a_parent_repeats_count_once() {
+    let llm = |id, parent, keys: [&str; 2], values: [Value; 2]| {
+        let mut span = span(id, parent, 0, 1);
+        let attributes = keys.into_iter().zip(values);
+        span["attributes"] = attributes
+            .map(|(key, value)| json!({"key": key, "value": value}))
+            .collect();
+        span
+    };
+    let ints = |counts: [u64; 2]| counts.map(|count| json!({"intValue": count.to_string()}));
+    let gen_ai = ["gen_ai.usage.input_tokens", "gen_ai.usage.output_tokens"];
+    let open_inference = ["llm.token_count.prompt", "llm.token_count.completion"];
+    let untyped = [
+        json!({"stringValue": "1000"}),
+        json!({"doubleValue": 100.0}),
+    ];
+    let spans = [
+        span(1, 0, 0, 1),
+        // An agent with the sum of two calls, one of which is wrapped twice.
+        llm(2, 1, gen_ai, ints([30, 3])),
+        span(3, 2, 0, 1),
+        llm(4, 3, gen_ai, ints([10, 1])),
+        llm(5, 4, open_inference, ints([10, 1])),
+        llm(6, 2, gen_ai, ints([20, 2])),
+        // An agent of which one call is missing.
+        llm(7, 1, gen_ai, ints([500, 50])),
+        llm(8, 7, gen_ai, ints([200, 20])),
+        // An orphan.
+        llm(9, 99, open_inference, untyped),
+    ];
+    let tokens = json!({"input": 1530, "output": 153});
+    assert_eq!(analyze_spans(&spans)["tokens"], tokens);
+    assert_eq!(analyze_spans(&spans[..1]).get("tokens"), None);
+}

@@ -1,0 +1,367 @@
+//! Compares simulated traffic before and after a known change.
+
+use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
+use takt_model::TraceId;
+use takt_trace_view::slowdown::{Change, Comparison, TraceProfile, Verdict, compare};
+use takt_trace_view::span_tree::TimedSpan;
+
+use crate::{Random, span};
+
+const MS: u64 = 1_000_000;
+const TRACES: u64 = 200;
+
+/// A frontend with two endpoints. `/cart` calls `cart`, and then `price` and `stock` concurrently. `/report` calls `cart` and `report`.
+/// All times are in milliseconds.
+#[derive(Clone, Copy)]
+struct Shop {
+    report_percent: u64,
+    /// Replaces the names of both endpoints.
+    root_name: Option<&'static str>,
+    /// The database queries of `cart` for `/cart`. For `/report`, it makes one query that takes five times as long.
+    queries: u64,
+    query: u64,
+    price: u64,
+    stock: u64,
+    report: u64,
+    is_concurrent: bool,
+    /// The gap around the calls to `cart`, and around all other calls.
+    cart_gap: u64,
+    other_gaps: u64,
+    /// The time by which the clock of `cart` is ahead.
+    cart_skew: u64,
+    calls_fraud: bool,
+}
+
+const HEALTHY: Shop = Shop {
+    report_percent: 10,
+    root_name: None,
+    queries: 2,
+    query: 10,
+    price: 60,
+    stock: 30,
+    report: 400,
+    is_concurrent: true,
+    cart_gap: 2,
+    other_gaps: 2,
+    cart_skew: 0,
+    calls_fraud: false,
+};
+
+struct Builder<'r> {
+    spans: Vec<TimedSpan<'static>>,
+    random: &'r mut Random,
+}
+
+impl Builder<'_> {
+    /// Returns nanoseconds within 25 % of `millis`.
+    fn about(&mut self, millis: u64) -> u64 {
+        millis * MS * (750 + self.random.below(501)) / 1000
+    }
+
+    fn push(&mut self, span: TimedSpan<'static>, label: (&'static str, &'static str, SpanKind)) {
+        let (service, name, kind) = label;
+        self.spans.push(TimedSpan {
+            service,
+            name,
+            kind,
+            ..span
+        });
+    }
+
+    /// Adds a call from the root to a service that makes one query for each of `queries`. Returns the end of the call.
+    fn call(&mut self, service: &'static str, start: u64, gap: u64, queries: &[u64]) -> u64 {
+        let (client, gap) = (self.spans.len() as u64 + 2, self.about(gap) / 2);
+        let mut now = start + gap;
+        for (id, &millis) in (client + 2..).zip(queries) {
+            let end = now + self.about(millis);
+            let query = span(id, client + 1, now, end);
+            self.push(query, (service, "SELECT", SpanKind::Client));
+            now = end;
+        }
+        let server = span(client + 1, client, start + gap, now);
+        self.push(server, (service, "handle", SpanKind::Server));
+        let call = span(client, 1, start, now + gap);
+        self.push(call, ("frontend", "POST", SpanKind::Client));
+        call.end
+    }
+}
+
+impl Shop {
+    fn trace(self, random: &mut Random) -> Vec<TimedSpan<'static>> {
+        let is_report = random.below(100) < self.report_percent;
+        let spans = Vec::new();
+        let mut trace = Builder { spans, random };
+        let mut now = MS;
+        if is_report {
+            now = trace.call("report", now, self.other_gaps, &[self.report]);
+            now = trace.call("cart", now, self.cart_gap, &[5 * self.query]);
+        } else {
+            let queries = Vec::from_iter((0..self.queries).map(|_| self.query));
+            now = trace.call("cart", now, self.cart_gap, &queries);
+            let priced = trace.call("price", now, self.other_gaps, &[self.price]);
+            let start = if self.is_concurrent { now } else { priced };
+            now = priced.max(trace.call("stock", start, self.other_gaps, &[self.stock]));
+        }
+        if self.calls_fraud {
+            now = trace.call("fraud", now, self.other_gaps, &[40]);
+        }
+        let name = if is_report { "/report" } else { "/cart" };
+        let label = ("frontend", self.root_name.unwrap_or(name), SpanKind::Server);
+        trace.push(span(1, 0, 0, now + MS), label);
+        for span in trace.spans.iter_mut().filter(|it| it.service == "cart") {
+            span.start += self.cart_skew * MS;
+            span.end += self.cart_skew * MS;
+        }
+        trace.spans
+    }
+
+    /// Returns traces whose IDs start with the seed.
+    fn sample(self, seed: u64, count: u64, weight: f64) -> Vec<TraceProfile> {
+        let random = &mut Random(seed);
+        let profiles = (0..count).map(|number| {
+            let id = TraceId((u128::from(seed) << 120 | u128::from(number)).to_be_bytes());
+            TraceProfile::new(id, weight, self.trace(random)).unwrap()
+        });
+        profiles.collect()
+    }
+}
+
+fn check(before: Shop, after: Shop, check: impl FnOnce(Comparison<'_>)) {
+    let (baseline, current) = (before.sample(1, TRACES, 1.0), after.sample(2, TRACES, 1.0));
+    check(compare(&baseline, &current));
+}
+
+fn services<'a>(comparison: &Comparison<'a>) -> Vec<&'a str> {
+    comparison.causes.iter().map(|it| it.service).collect()
+}
+
+#[track_caller]
+fn assert_about(nanos: f64, millis: f64) {
+    let actual = nanos / MS as f64;
+    assert!((actual / millis - 1.0).abs() < 0.15, "{actual} ms");
+}
+
+#[test]
+fn a_slower_operation_is_named_with_its_time_and_examples() {
+    let after = Shop {
+        price: 160,
+        ..HEALTHY
+    };
+    check(HEALTHY, after, |result| {
+        assert_eq!(result.verdict, Verdict::Slower);
+        assert_eq!(services(&result), ["price"]);
+        let cause = &result.causes[0];
+        // Nine of ten requests wait 100 ms longer.
+        assert_about(result.added_nanos, 90.0);
+        assert_about(cause.added_nanos, 90.0);
+        assert!((0.85..0.95).contains(&cause.affected_fraction));
+        let query = &cause.contributions[0];
+        assert_eq!((query.name, query.change), ("SELECT", Change::SlowerCalls));
+        assert_about(query.usage.baseline.self_nanos_per_call, 60.0);
+        assert_about(query.usage.current.self_nanos_per_call, 160.0);
+        assert_eq!(cause.examples.len(), 3);
+        assert!(cause.examples[0].trace_id.starts_with("02"));
+        let typical = cause.baseline_example.as_ref().unwrap();
+        assert!(typical.trace_id.starts_with("01"));
+    });
+}
+
+#[test]
+fn a_slowdown_off_the_critical_path_is_no_cause() {
+    let after = Shop {
+        stock: 34,
+        ..HEALTHY
+    };
+    let before = Shop {
+        stock: 5,
+        ..HEALTHY
+    };
+    check(before, after, |it| {
+        assert_eq!(it.verdict, Verdict::Unchanged)
+    });
+}
+
+#[test]
+fn a_call_that_enters_the_critical_path_because_another_became_faster_is_no_cause() {
+    let after = Shop {
+        price: 5,
+        ..HEALTHY
+    };
+    check(HEALTHY, after, |it| assert_eq!(it.verdict, Verdict::Faster));
+}
+
+#[test]
+fn one_slower_gap_belongs_to_the_callee_and_many_to_the_caller() {
+    let delayed = Shop {
+        cart_gap: 52,
+        ..HEALTHY
+    };
+    check(HEALTHY, delayed, |result| {
+        assert_eq!(services(&result), ["cart"]);
+        let gap = &result.causes[0].contributions[0];
+        assert_eq!((gap.caller, gap.service), (Some("frontend"), "cart"));
+        assert_about(gap.added_nanos, 50.0);
+    });
+    let starved = Shop {
+        other_gaps: 52,
+        ..delayed
+    };
+    check(HEALTHY, starved, |it| {
+        assert_eq!(services(&it), ["frontend"])
+    });
+}
+
+#[test]
+fn more_calls_new_calls_and_lost_concurrency_are_told_apart() {
+    for (after, service, change, millis) in [
+        (
+            Shop {
+                queries: 12,
+                ..HEALTHY
+            },
+            "cart",
+            Change::MoreCalls,
+            90.0,
+        ),
+        (
+            Shop {
+                calls_fraud: true,
+                ..HEALTHY
+            },
+            "fraud",
+            Change::NewCalls,
+            42.0,
+        ),
+        (
+            Shop {
+                is_concurrent: false,
+                ..HEALTHY
+            },
+            "stock",
+            Change::LessConcurrency,
+            29.0,
+        ),
+    ] {
+        check(HEALTHY, after, |result| {
+            assert_eq!(services(&result), [service]);
+            assert_eq!(result.causes[0].contributions[0].change, change);
+            assert_about(result.causes[0].added_nanos, millis);
+        });
+    }
+}
+
+#[test]
+fn a_changed_mix_of_request_types_is_no_slowdown() {
+    for root_name in [None, Some("HTTP GET"), Some("ingress")] {
+        let before = Shop {
+            root_name,
+            ..HEALTHY
+        };
+        let after = Shop {
+            report_percent: 70,
+            ..before
+        };
+        check(before, after, |result| {
+            assert_eq!(result.verdict, Verdict::Unchanged, "{root_name:?}");
+            // A report takes 370 ms longer than a cart.
+            assert_about(result.mix_nanos, 0.6 * 370.0);
+            assert!(result.request_types[0].traffic.current.fraction > 0.6);
+        });
+        // Nor does it hide a real slowdown.
+        let slower = Shop {
+            price: 160,
+            ..after
+        };
+        check(before, slower, |it| assert_eq!(services(&it), ["price"]));
+    }
+}
+
+#[test]
+fn clock_skew_neither_causes_nor_moves_a_slowdown() {
+    let skewed = Shop {
+        cart_skew: 500,
+        ..HEALTHY
+    };
+    check(HEALTHY, skewed, |it| {
+        assert_eq!(it.verdict, Verdict::Unchanged)
+    });
+    check(
+        HEALTHY,
+        Shop {
+            query: 40,
+            ..skewed
+        },
+        |result| {
+            assert_eq!(services(&result), ["cart"]);
+            assert_eq!(result.causes[0].contributions[0].name, "SELECT");
+        },
+    );
+}
+
+#[test]
+fn a_slowdown_of_few_requests_is_found() {
+    let mut current = HEALTHY.sample(2, 2 * TRACES, 1.0);
+    current.extend(
+        Shop {
+            price: 2000,
+            ..HEALTHY
+        }
+        .sample(3, 25, 1.0),
+    );
+    let baseline = HEALTHY.sample(1, 2 * TRACES, 1.0);
+    let result = compare(&baseline, &current);
+    assert_eq!(services(&result), ["price"]);
+    let mut examples = result.causes[0].examples.iter();
+    assert!(examples.all(|it| it.trace_id.starts_with("03")));
+}
+
+#[test]
+fn weights_undo_a_sampler_that_prefers_slow_traces() {
+    // One request in ten is slow. The baseline has all requests, and the current sample has all slow ones and a ninth of the others.
+    let slow = Shop {
+        price: 600,
+        ..HEALTHY
+    };
+    let mut baseline = HEALTHY.sample(1, 360, 1.0);
+    baseline.extend(slow.sample(2, 40, 1.0));
+    for (weight, verdict) in [(9.0, Verdict::Unchanged), (1.0, Verdict::Slower)] {
+        let mut current = HEALTHY.sample(3, 100, weight);
+        current.extend(slow.sample(4, 100, 1.0));
+        assert_eq!(compare(&baseline, &current).verdict, verdict);
+    }
+}
+
+#[test]
+fn two_samples_of_the_same_traffic_are_unchanged() {
+    // A heavy tail, without which the threshold for the size of a change would decide every trial.
+    let sample = |seed| {
+        let outliers = Random(seed).below(4);
+        let mut traces = HEALTHY.sample(seed, 40, 1.0);
+        traces.extend(
+            Shop {
+                query: 300,
+                ..HEALTHY
+            }
+            .sample(seed + 1, outliers, 1.0),
+        );
+        traces
+    };
+    let verdicts = (0..60).map(|n| compare(&sample(4 * n), &sample(4 * n + 2)).verdict);
+    let unchanged = verdicts.filter(|it| *it == Verdict::Unchanged).count();
+    assert!(unchanged >= 59, "{unchanged} of 60");
+}
+
+#[test]
+fn too_few_comparable_traces_give_no_verdict() {
+    let only = |report_percent| Shop {
+        report_percent,
+        ..HEALTHY
+    };
+    check(only(0), only(100), |result| {
+        assert_eq!(result.verdict, Verdict::InsufficientData);
+        assert_eq!(result.samples.current.compared_traces, 0);
+    });
+    let few = HEALTHY.sample(1, 9, 1.0);
+    assert_eq!(compare(&few, &few).verdict, Verdict::InsufficientData);
+    assert_eq!(compare(&[], &[]).verdict, Verdict::InsufficientData);
+}
