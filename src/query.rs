@@ -6,6 +6,7 @@ mod compare;
 mod differences;
 mod heatmap;
 pub(crate) mod json;
+mod latency;
 mod metrics;
 pub(crate) mod screen;
 mod search;
@@ -102,6 +103,10 @@ pub(crate) enum Output {
 enum Command {
     /// Show one trace as a tree.
     Trace { id: String },
+    /// Show where one trace spent its time: critical path, self time, serial calls and LLM tokens.
+    Analyze { id: String },
+    /// Explain why requests are slower than in a baseline. `--limit` sets the sample size.
+    Slower(latency::Slower),
     /// List the names of attributes and intrinsics.
     Tags {
         /// List only this scope: `span`, `resource`, `event`, `link`, `instrumentation` or `intrinsic`.
@@ -127,6 +132,8 @@ enum Kind {
     Range(MetricsExpr),
     Instant(MetricsExpr),
     Trace(String),
+    Analysis,
+    Slower,
     Tags,
     Values,
     Differences,
@@ -170,6 +177,8 @@ fn question(args: &Args) -> anyhow::Result<Question> {
         },
         (None, Some(command)) => match command {
             Command::Trace { id } => (format!("api/v2/traces/{id}"), Kind::Trace(id.clone())),
+            Command::Analyze { id } => (format!("api/v2/traces/{id}/analysis"), Kind::Analysis),
+            Command::Slower(slower) => return Ok(slower.question(args)),
             Command::Tags { .. } => ("api/v2/search/tags".to_owned(), Kind::Tags),
             Command::Values { .. } => ("api/v2/search/tag".to_owned(), Kind::Values),
             Command::Differences(_) => ("api/differences".to_owned(), Kind::Differences),
@@ -191,6 +200,7 @@ fn question(args: &Args) -> anyhow::Result<Question> {
             None
         }
         Some(Command::Tags { scope }) => scope.clone(),
+        Some(Command::Analyze { .. } | Command::Slower(_)) => None,
         Some(Command::Trace { .. }) | None => None,
     };
     let params = [
@@ -230,6 +240,8 @@ fn render(kind: &Kind, body: &Value, screen: &Screen) -> anyhow::Result<String> 
             anyhow::ensure!(!spans.is_empty(), "no span of trace {id} was found");
             tree::draw(&spans)
         }
+        Kind::Analysis => latency::analysis(body, screen),
+        Kind::Slower => latency::comparison(body, screen),
         Kind::Tags => tags::names(body),
         Kind::Values => tags::values(body),
         Kind::Differences => differences::draw(body, screen),

@@ -31,6 +31,7 @@ const PAGES: &[(&str, Rule)] = &[
     ("/api/status/buildinfo", Rule::Open),
     ("/api/traces/*", READS),
     ("/api/v2/traces/*", READS),
+    ("/api/latency/compare", READS),
     ("/api/search", READS),
     ("/api/search/tags", READS),
     ("/api/search/tag/*", READS),

@@ -2,6 +2,7 @@
 
 pub(crate) mod diff;
 pub(crate) mod differences;
+pub(crate) mod latency;
 mod logfmt;
 pub mod metrics;
 pub mod search;

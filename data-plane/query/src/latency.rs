@@ -1,13 +1,17 @@
 //! Latency analysis: runs the algorithms of `takt-trace-view` on stored traces.
 
+mod sample;
+
+use futures::future::try_join;
 use serde::Serialize;
 use takt_model::TenantId;
 use takt_trace_view::analysis::TraceAnalysis;
+use takt_trace_view::slowdown;
 
 use crate::answer::Answer;
 use crate::context::RequestContext;
 use crate::failure::Failure;
-use crate::request::TraceById;
+use crate::request::{LatencyComparison, TraceById};
 use crate::trace_by_id::find_trace;
 
 /// Memory to reserve for the decoded spans, their tree and the result, as a multiple of the trace's encoded size.
@@ -59,4 +63,35 @@ pub async fn analyze_trace(
         Ok(Answer::new(Some(document), trace.missing))
     };
     context.workers().run(running.handle(), analyze).await
+}
+
+/// Compares samples of two sets of traces, and returns the [`slowdown::Comparison`] as JSON.
+///
+/// # Errors
+/// When a query is invalid, no block can be read, or the request exceeds a limit.
+#[tracing::instrument(level = "debug", skip_all)]
+pub async fn compare_latency(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    request: &LatencyComparison,
+) -> Result<Answer<Vec<u8>>, Failure> {
+    let running = context.begin(tenants);
+    let sampler = sample::TraceSampler::new(tenants, request.sample_size, running.handle());
+    let (baseline, current) = try_join(
+        Box::pin(sampler.sample(context, &request.baseline)),
+        Box::pin(sampler.sample(context, &request.current)),
+    )
+    .await?;
+    let missing = running.missing()?;
+    let compare = move |_: &_| {
+        let comparison = slowdown::compare(&baseline.profiles, &current.profiles);
+        let mut answer = Answer::new(encode(comparison, &missing)?, missing);
+        for warning in baseline.warnings.into_iter().chain(current.warnings) {
+            if !answer.warnings.contains(&warning) {
+                answer.warnings.push(warning);
+            }
+        }
+        Ok(answer)
+    };
+    context.workers().run(running.handle(), compare).await
 }

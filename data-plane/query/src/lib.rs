@@ -44,7 +44,7 @@ pub use context::{CellScope, RequestContext};
 pub use differences::{Differences, DifferencesRequest, find_differences};
 pub use executor::{Dropped, Executor, Parts};
 pub use failure::{Failure, Invalid};
-pub use latency::analyze_trace;
+pub use latency::{analyze_trace, compare_latency};
 pub use metrics::Metrics;
 pub use recent::LiveService;
 pub use remote::QuerierService;

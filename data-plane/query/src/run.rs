@@ -42,7 +42,7 @@ use crate::failure::Failure;
 use crate::question::Question;
 use crate::recent;
 use crate::slowest::Timer;
-use crate::sources::sources_for;
+use crate::sources::{Sources, sources_for};
 use crate::trace_index::Number;
 use crate::work::{Lease, QueryHandle, RunningQuery};
 
@@ -161,10 +161,20 @@ impl Run {
         question: Question,
     ) -> Result<Self, Failure> {
         let question = Arc::new(question);
-        let executor = context.executor();
-        let timer = executor.metrics().slowest.time(tenants, &question);
-        let window = question.window();
-        let (mut sources, running) = sources_for(context, tenants, &question).await?;
+        let timer = (context.executor().metrics().slowest).time(tenants, &question);
+        let listed = sources_for(context, tenants, &question).await?;
+        Ok(Self::over(context, tenants, question, listed, timer))
+    }
+
+    /// Plans the query over sources that are listed already.
+    pub(crate) fn over(
+        context: &RequestContext,
+        tenants: &[TenantId],
+        question: Arc<Question>,
+        (mut sources, running): (Sources, RunningQuery),
+        timer: Timer,
+    ) -> Self {
+        let (executor, window) = (context.executor(), question.window());
         if question.never_matches() {
             sources.recent.clear();
             sources.blocks.clear();
@@ -194,7 +204,7 @@ impl Run {
             partitions: sources.partitions,
             may_settle: matches!(&sum, Sum::Search(best) if best.may_settle()),
         };
-        Ok(Self {
+        Self {
             context: context.clone(),
             tenants: tenants.to_vec(),
             // Whoever sees a part of what is read must not learn how much that is.
@@ -222,7 +232,7 @@ impl Run {
             question,
             progress,
             _timer: timer,
-        })
+        }
     }
 
     pub(crate) fn question(&self) -> &Arc<Question> {

@@ -10,7 +10,9 @@ use super::queries::{Op, Query, QueryRequest};
 use crate::{request, response};
 
 pub(super) fn router() -> Router<ApiState> {
-    Router::new().route("/api/v2/traces/{id}/analysis", any(analysis))
+    Router::new()
+        .route("/api/v2/traces/{id}/analysis", any(analysis))
+        .route("/api/latency/compare", any(compare))
 }
 
 async fn analysis(Path(id): Path<String>, query: Query) -> Response {
@@ -25,6 +27,26 @@ async fn analysis(Path(id): Path<String>, query: Query) -> Response {
             let write = move |_| {
                 let document = response::json(document);
                 Ok(response::with_missing(document, &found.missing))
+            };
+            asked.write(size, write).await
+        })
+        .await
+}
+
+async fn compare(query: Query) -> Response {
+    query
+        .answer(Op::Search, async |asked: QueryRequest| {
+            let longest = asked.limits().max_search_duration;
+            let request =
+                request::latency::parse(&asked.params, asked.settings(), asked.now(), longest)?;
+            let compared = takt_query::compare_latency(&asked.context, &asked.tenants, &request);
+            let found = Box::pin(compared).await?;
+            let size = found.message.len();
+            let write = move |_| {
+                let remarks = response::remarks(&found);
+                let mut document = response::json(found.message);
+                document.headers_mut().extend(remarks);
+                Ok(document)
             };
             asked.write(size, write).await
         })

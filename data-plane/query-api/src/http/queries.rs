@@ -144,7 +144,7 @@ impl QueryRequest {
         self.context.executor().now()
     }
 
-    fn limits(&self) -> Limits {
+    pub(super) fn limits(&self) -> Limits {
         self.context.executor().limits(&self.tenants)
     }
 

@@ -24,6 +24,8 @@ named! {
         GetTrace => "get-trace",
         TraceDiff => "trace-diff",
         Differences => "find-differences",
+        AnalyzeTrace => "analyze-trace",
+        CompareLatency => "compare-latency",
         AttributeNames => "get-attribute-names",
         AttributeValues => "get-attribute-values",
         DocsTraceql => "docs-traceql",
@@ -52,6 +54,8 @@ impl Tool {
             Self::GetTrace => ("trace", "2"),
             Self::TraceDiff => ("trace-diff", "2"),
             Self::Differences => ("differences", "1"),
+            Self::AnalyzeTrace => ("trace-analysis", "1"),
+            Self::CompareLatency => ("latency-comparison", "1"),
             Self::AttributeNames => ("attribute-names", "2"),
             Self::AttributeValues => ("attribute-values", "2"),
             Self::DocsTraceql | Self::DocsConfig => ("documentation", "1"),
@@ -75,6 +79,11 @@ impl Tool {
             }
             Self::Differences => {
                 "Find what a selection of spans, such as the errors or the slow requests, has in common. Returns the attribute values that are more frequent in the selection than in the other spans, largest difference first, with 95 % confidence intervals and a TraceQL condition for each. A large time range is sampled."
+            Self::AnalyzeTrace => {
+                "Find out where one trace spent its time. Returns the critical path, the self time of each span, statistics by operation, serial repeated calls (N+1) and LLM token totals."
+            }
+            Self::CompareLatency => {
+                "Find out why requests became slower. Compares a sample of traces with a baseline, and returns a verdict and the responsible services, ranked, with the time that each adds and example traces. The default baseline is the period just before."
             }
             Self::AttributeNames => {
                 "List attribute names by scope. Call this before you write a query with attributes that you have not seen yet."
@@ -130,6 +139,15 @@ impl Tool {
         match self {
             Self::Search | Self::MetricsInstant | Self::MetricsRange => queried(),
             Self::GetTrace => vec![Argument::required("trace_id", ID)],
+            Self::AnalyzeTrace => vec![Argument::required("trace_id", ID)],
+            Self::CompareLatency => vec![
+                Argument::optional("query", "A TraceQL search that selects the traces. Defaults to all traces."),
+                Argument::optional("start", START),
+                Argument::optional("end", END),
+                Argument::optional("baseline_query", "A TraceQL search that selects the baseline's traces. If set, the baseline's time range defaults to the same range."),
+                Argument::optional("baseline_start", "Start of the baseline's time range, in RFC 3339 format. Requires baseline_end."),
+                Argument::optional("baseline_end", "End of the baseline's time range, in RFC 3339 format. Requires baseline_start."),
+            ],
             Self::TraceDiff => vec![
                 Argument::required("base_trace_id", ID),
                 Argument::required("compare_trace_id", ID),
@@ -210,6 +228,11 @@ impl Tool {
             }
             Self::TraceDiff => given.diff(),
             Self::Differences => given.differences(),
+            Self::AnalyzeTrace => {
+                let id = escape(given.required("trace_id")?);
+                get(&format!("/api/v2/traces/{id}/analysis"), &[])
+            }
+            Self::CompareLatency => given.compare_latency(),
             Self::AttributeNames => {
                 let scope = given
                     .text("scope")?
@@ -362,6 +385,22 @@ impl<'a> Given<'a> {
             parameters.extend(self.moment(argument)?.map(|it| (parameter, rfc3339(it))));
         }
         get("/api/differences", &parameters)
+    fn compare_latency(&self) -> Result<Step, String> {
+        let hour_ago = self.now.minus(std::time::Duration::from_secs(3600));
+        let times = [
+            ("start", self.moment("start")?.or(Some(hour_ago))),
+            ("end", self.moment("end")?.or(Some(self.now))),
+            ("baselineStart", self.moment("baseline_start")?),
+            ("baselineEnd", self.moment("baseline_end")?),
+        ];
+        let queries = [
+            ("q", self.text("query")?),
+            ("baselineQ", self.text("baseline_query")?),
+        ];
+        let times = times.map(|(name, time)| Some((name, rfc3339(time?))));
+        let queries = queries.map(|(name, query)| Some((name, query?.to_owned())));
+        let parameters: Vec<_> = times.into_iter().chain(queries).flatten().collect();
+        get("/api/latency/compare", &parameters)
     }
 
     fn diff(&self) -> Result<Step, String> {

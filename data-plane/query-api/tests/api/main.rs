@@ -12,6 +12,7 @@ mod differences;
 mod differential;
 mod fixture;
 mod growth;
+mod latency;
 mod mcp;
 mod orders;
 mod placements;

@@ -91,6 +91,8 @@ async fn a_client_is_greeted_and_told_what_there_is() {
             "get-trace",
             "trace-diff",
             "find-differences",
+            "analyze-trace",
+            "compare-latency",
             "get-attribute-names",
             "get-attribute-values",
             "docs-traceql",

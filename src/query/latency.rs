@@ -1,0 +1,162 @@
+//! `takt query slower` and `takt query analyze`.
+
+use console::Alignment::{self, Left, Right};
+use serde_json::Value;
+
+use super::json::{float, items, number, text};
+use super::screen::{Ink, Screen};
+use super::table::Table;
+use super::units::{Unit, duration};
+use super::{Args, Kind, Question};
+
+/// Options of `takt query slower`.
+#[derive(Debug, clap::Args)]
+pub(super) struct Slower {
+    /// TraceQL search that selects the traces. By default, all traces are compared.
+    filter: Option<String>,
+    /// TraceQL search that selects the baseline's traces. The baseline then has the same time range by default.
+    #[arg(long, value_name = "FILTER")]
+    baseline: Option<String>,
+    /// Start of the baseline (Unix seconds or RFC 3339). By default, the baseline is the period just before the time range.
+    #[arg(long, requires = "baseline_end")]
+    baseline_start: Option<String>,
+    /// End of the baseline (Unix seconds or RFC 3339).
+    #[arg(long, requires = "baseline_start")]
+    baseline_end: Option<String>,
+}
+
+impl Slower {
+    pub(super) fn question(&self, args: &Args) -> Question {
+        let last_hour = args.start.is_none().then(|| "1h".to_owned());
+        let params = [
+            ("q", self.filter.clone()),
+            ("since", args.since.clone().or(last_hour)),
+            ("start", args.start.clone()),
+            ("end", args.end.clone()),
+            ("limit", args.limit.map(|limit| limit.to_string())),
+            ("baselineQ", self.baseline.clone()),
+            ("baselineStart", self.baseline_start.clone()),
+            ("baselineEnd", self.baseline_end.clone()),
+        ];
+        let params = params.into_iter();
+        Question {
+            path: ["api", "latency", "compare"].map(str::to_owned).into(),
+            params: Vec::from_iter(params.filter_map(|(name, value)| Some((name, value?)))),
+            kind: Kind::Slower,
+        }
+    }
+}
+
+/// Draws the verdict of a comparison, and a table of its causes.
+pub(super) fn comparison(body: &Value, screen: &Screen) -> String {
+    let verdict = match text(body, "verdict") {
+        "slower" => "Requests are slower.",
+        "faster" => "Requests are faster.",
+        "unchanged" => "Nothing has changed.",
+        _ => "There are too few comparable traces. Widen the time range or the filter.",
+    };
+    let (baseline, current) = (&body["baseline"], &body["current"]);
+    let mut out = format!(
+        "{verdict}\nMean duration: {} in the baseline ({} traces), {} now ({} traces).\nChange: {} for the same requests, {} from the mix of request types.\n",
+        time(baseline, "meanNanos"),
+        number(baseline, "sampledTraces"),
+        time(current, "meanNanos"),
+        number(current, "sampledTraces"),
+        change(body, "addedNanos"),
+        change(body, "mixNanos"),
+    );
+    let mut causes = table(&[("CAUSE", Left), ("PER REQUEST", Right), ("EVIDENCE", Left)]);
+    for cause in items(body, "causes") {
+        let mut evidence = format!(
+            "{:.1} times the time in {:.0}% of requests",
+            float(cause, "slowdownFactor"),
+            100.0 * float(cause, "affectedFraction"),
+        );
+        if let Some(example) = items(cause, "examples").first() {
+            evidence = format!("{evidence}, such as {}", text(example, "traceId"));
+        }
+        let service = text(cause, "service").to_owned();
+        let cells = vec![service, change(cause, "addedNanos"), evidence];
+        causes.push(cells, Some(Ink::Strong));
+        for contribution in items(cause, "contributions") {
+            causes.push(contribution_row(contribution), None);
+        }
+    }
+    if !items(body, "causes").is_empty() {
+        out = format!("{out}\n{}", causes.draw(screen));
+    }
+    out
+}
+
+fn contribution_row(contribution: &Value) -> Vec<String> {
+    let (service, name) = (text(contribution, "service"), text(contribution, "name"));
+    let place = match contribution["caller"].as_str() {
+        Some(caller) => format!("  gap {caller} -> {service}: {name}"),
+        None => format!("  {name}"),
+    };
+    let (baseline, current) = (&contribution["baseline"], &contribution["current"]);
+    let evidence = match text(contribution, "change") {
+        "slowerCalls" => format!(
+            "{} -> {} per call",
+            time(baseline, "selfNanosPerCall"),
+            time(current, "selfNanosPerCall")
+        ),
+        "lessConcurrency" => "the calls overlap less with other work".to_owned(),
+        _ => format!(
+            "{:.2} -> {:.2} calls per request",
+            float(baseline, "callsPerRequest"),
+            float(current, "callsPerRequest")
+        ),
+    };
+    vec![place, change(contribution, "addedNanos"), evidence]
+}
+
+/// Draws the operations of one trace, followed by its serial calls and tokens.
+pub(super) fn analysis(body: &Value, screen: &Screen) -> String {
+    let mut operations = table(&[
+        ("SERVICE", Left),
+        ("OPERATION", Left),
+        ("SPANS", Right),
+        ("ERRORS", Right),
+        ("CRITICAL PATH", Right),
+        ("SELF TIME", Right),
+        ("TOTAL", Right),
+    ]);
+    for operation in items(body, "operations") {
+        let names = ["service", "name"].map(|key| text(operation, key).to_owned());
+        let counts = ["count", "errors"].map(|key| number(operation, key).to_string());
+        let times = ["criticalNanos", "selfNanos", "totalNanos"];
+        let times = times.map(|key| duration(number(operation, key)));
+        operations.push([&names[..], &counts, &times].concat(), None);
+    }
+    let mut lines = vec![operations.draw(screen)];
+    lines.extend(items(body, "serialCalls").iter().map(|calls| {
+        format!(
+            "Serial calls (N+1): {} calls of `{}` in {} take {}.",
+            number(calls, "count"),
+            text(calls, "name"),
+            text(calls, "service"),
+            duration(number(calls, "totalNanos")),
+        )
+    }));
+    lines.extend(body.get("tokens").map(|tokens| {
+        let [input, output] = ["input", "output"].map(|key| number(tokens, key));
+        format!("LLM tokens: {input} input, {output} output.")
+    }));
+    lines.join("\n")
+}
+
+fn table(headings: &[(&str, Alignment)]) -> Table {
+    let owned = |&(name, alignment): &(&str, Alignment)| (name.to_owned(), alignment);
+    Table::new(headings.iter().map(owned).collect())
+}
+
+/// Formats the size of a time in nanoseconds, without its sign.
+fn time(value: &Value, key: &str) -> String {
+    Unit::Seconds.show(float(value, key).abs() / 1e9)
+}
+
+fn change(value: &Value, key: &str) -> String {
+    let sign = if float(value, key) < 0.0 { '-' } else { '+' };
+    format!("{sign}{}", time(value, key))
+}
