@@ -159,6 +159,11 @@ bench-sampling: $(if $(NEZHA),$(TAIL_SAMPLING)) ## measures sampling decisions a
 	cargo build --locked --release --workspace --bin takt --example sampling
 	$(CARGO_TARGET_DIR)/release/examples/sampling $(CARGO_TARGET_DIR)/release/takt $(if $(NEZHA),$(NEZHA) $(TAIL_SAMPLING))
 
+.PHONY: bench-root-cause
+bench-root-cause: ## measures how often "Why is it slower?" names the faulty service; NEZHA=DIR is a checkout of that data set, and DAYS selects its days
+	$(if $(NEZHA),,$(error set NEZHA to a checkout of https://github.com/IntelligentDDS/Nezha))
+	cargo run --locked --release --package takt-trace-view --example root_cause -- $(NEZHA) $(or $(DAYS),2022-08-22 2023-01-29)
+
 compare-imports: $(TAIL_SAMPLING) ## compares the policies imported from a Collector's CONFIG=FILE with the Collector's own processor on TRACES=FILE
 	cargo build --locked --workspace --example imports
 	$(CARGO_TARGET_DIR)/debug/examples/imports $< $(or $(CONFIG),data-plane/sampling/examples/imports/collector.yaml) $(or $(TRACES),tests/golden/shop-3k/shop-3k.otlp.zst)
