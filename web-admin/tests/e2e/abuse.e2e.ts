@@ -145,7 +145,7 @@ test("a token that may only read traces of a tenant sees those and nothing else"
   await expect(page.getByText("token:ada")).toBeVisible();
   await expect(page.getByRole("alert")).toContainText("your token does not allow you to read tenant");
   const links = page.getByRole("navigation", { name: "Main" }).getByRole("link");
-  await expect(links).toHaveText(["Takt", "Attention", "Search", "Dropped traces"]);
+  await expect(links).toHaveText(["Takt", "Attention", "Search", "Why is it slower?", "Dropped traces"]);
   // Pages that are not offered have an address all the same.
   for (const path of [
     "history",

@@ -6,6 +6,7 @@ import { TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { adminOf } from "./admin";
 import { seed } from "./seed";
 import { test } from "./server";
+import { sendSlowdown } from "./slowdown";
 import { sendOutage, sendSample, sendTrace } from "./spans";
 import { stage } from "./stage";
 import { troubles, vendor } from "./troubles";
@@ -60,6 +61,7 @@ const PAGES = {
   compare: "traces/d1/against/d0?tenant=alder-bank",
   "choose-selection": "differences?tenant=alder-bank",
   differences: "differences?tenant=alder-bank&selection={ status = error }",
+  slower: "slower?tenant=baltic-logistics&since=900",
   "explain-any": "explain",
   "no-trace": "explain/bad?tenant=alder-bank",
   "no-tenant": "tenants/nobody",
@@ -138,6 +140,7 @@ test("pictures of every page", async ({ page, start }) => {
   await stage(takt);
   await sendSample(takt.otlp, "alder-bank");
   await sendOutage(takt.otlp, "delta-retail");
+  await sendSlowdown(takt.otlp, "baltic-logistics");
   const calls = [
     { name: "GET /accounts", took: 140 },
     { name: "SELECT accounts", parent: 0, service: "ledger" },

@@ -1,0 +1,94 @@
+import { Link } from "@tanstack/react-router";
+import { count, part } from "../../format/quantity";
+import { duration } from "../../format/time";
+import { Plain } from "../../ui/Plain";
+import type { Column } from "../../ui/Table";
+import { type Cause, type Contribution, evidence, signed } from "./comparison";
+import css from "./Slower.module.css";
+import type { SlowerSearch } from "./search";
+
+type Props = {
+  cause: Cause;
+  rank: number;
+  /** The nanoseconds that fill a bar. */
+  scale: number;
+  search: SlowerSearch;
+};
+
+/** One service that makes requests slower: where the time goes, the evidence, and example traces. */
+export function CauseDetails({ cause, rank, scale, search: { q, since, from, to, tenant } }: Props) {
+  const { service, examples, baselineExample, traces } = cause;
+  const search = { q, since, from, to, tenant };
+  const spansOf = ({ service, name }: Contribution) =>
+    `{ resource.service.name = ${JSON.stringify(service)} && span:name = ${JSON.stringify(name)} }`;
+  const columns: Column<Contribution>[] = [
+    {
+      name: "Where",
+      width: "auto",
+      cell: (row) => (
+        <>
+          <Link to="/traces" search={{ ...search, q: spansOf(row) }} className={css.link}>
+            {row.name}
+          </Link>
+          {row.caller !== undefined && (
+            <small>
+              Gap between {row.caller} and {row.service}: network, queue or connection pool
+            </small>
+          )}
+        </>
+      ),
+    },
+    { name: "What changed", width: "280px", cell: evidence },
+    {
+      name: "Added per request",
+      width: "240px",
+      cell: ({ addedNanos }) => (
+        <span className={css.added}>
+          <span>{signed(addedNanos)}</span>
+          <i style={{ width: `${(100 * addedNanos) / scale}%` }} />
+        </span>
+      ),
+    },
+  ];
+  const [first] = examples;
+  return (
+    <section className={css.cause} aria-label={`Cause ${rank}: ${service}`}>
+      <header>
+        <h3>
+          <span>{rank}</span> {service}
+        </h3>
+        <b>{signed(cause.addedNanos)} per request</b>
+      </header>
+      <p>
+        Typically takes {cause.slowdownFactor.toFixed(cause.slowdownFactor < 10 ? 1 : 0)} times as long, and is used by{" "}
+        {part(cause.affectedFraction)} of requests. Based on {count(traces.current)} current and{" "}
+        {count(traces.baseline)} baseline traces.
+      </p>
+      <Plain
+        label={`Added time in ${service}`}
+        columns={columns}
+        rows={cause.contributions}
+        id={({ caller, service, name, change }) => JSON.stringify([caller, service, name, change])}
+        empty="The added time is spread over many operations."
+      />
+      <footer>
+        {first && <span>Example traces</span>}
+        {examples.map(({ traceId, durationNanos }) => (
+          <Link key={traceId} to="/traces/$trace" params={{ trace: traceId }} search={search} className={css.link}>
+            <code>{traceId.replace(/^0+/, "").slice(0, 8)}</code> {duration(durationNanos)}
+          </Link>
+        ))}
+        {first && baselineExample && (
+          <Link
+            to="/traces/$trace/against/$other"
+            params={{ trace: first.traceId, other: baselineExample.traceId }}
+            search={search}
+            className={css.link}
+          >
+            Compare with a baseline trace
+          </Link>
+        )}
+      </footer>
+    </section>
+  );
+}

@@ -1,0 +1,105 @@
+import { duration } from "../../format/time";
+
+type Pair<T> = { baseline: T; current: T };
+export type Example = { traceId: string; durationNanos: number };
+
+export type Contribution = Pair<{ callsPerRequest: number; selfNanosPerCall: number }> & {
+  service: string;
+  name: string;
+  /** Present for the gap between this caller and the operation. */
+  caller?: string;
+  change: "slowerCalls" | "lessConcurrency" | "moreCalls" | "newCalls";
+  addedNanos: number;
+};
+
+export type Cause = {
+  service: string;
+  addedNanos: number;
+  affectedFraction: number;
+  slowdownFactor: number;
+  pValue: number;
+  traces: Pair<number>;
+  contributions: Contribution[];
+  examples: Example[];
+  baselineExample?: Example;
+};
+
+export type RequestType = Pair<{ fraction: number; meanNanos: number }> & {
+  service: string;
+  name?: string;
+  firstCall?: string;
+};
+
+/** The response of `/api/latency/compare`. */
+export type Comparison = Pair<{
+  sampledTraces: number;
+  comparedTraces: number;
+  estimatedTraces: number;
+  meanNanos: number;
+}> & {
+  verdict: "slower" | "faster" | "unchanged" | "insufficientData";
+  addedNanos: number;
+  mixNanos: number;
+  causes: Cause[];
+  requestTypes: RequestType[];
+};
+
+/** A change of the mix is mentioned from this fraction of the baseline's mean duration. */
+const NOTABLE_MIX = 0.1;
+
+export const signed = (nanos: number) => `${nanos < 0 ? "−" : "+"}${duration(Math.abs(nanos))}`;
+
+/** Returns the verdict as a heading and an explanation. */
+export function conclusion(comparison: Comparison): { heading: string; detail: string } {
+  const { verdict, causes, addedNanos, mixNanos, baseline, current } = comparison;
+  const mix =
+    Math.abs(mixNanos) >= NOTABLE_MIX * baseline.meanNanos
+      ? ` A different mix of request types changed the mean duration by ${signed(mixNanos)}.`
+      : "";
+  const [first] = causes;
+  if (first) {
+    const affected = duration(first.addedNanos / first.affectedFraction);
+    return {
+      heading: `The likely cause is ${first.service}`,
+      detail: `It adds ${affected} on average to the requests that it affects.${mix}`,
+    };
+  }
+  switch (verdict) {
+    case "slower":
+      return {
+        heading: `Requests are ${duration(addedNanos)} slower`,
+        detail: `No single service explains the change.${mix}`,
+      };
+    case "faster":
+      return { heading: `Requests are ${duration(-addedNanos)} faster`, detail: `No service became slower.${mix}` };
+    case "unchanged":
+      return {
+        heading: "Nothing has changed",
+        detail: `Requests of the same type are not measurably slower than in the baseline.${mix}`,
+      };
+    case "insufficientData":
+      return { heading: "Too few traces to compare", detail: shortage(baseline.sampledTraces, current.sampledTraces) };
+  }
+}
+
+function shortage(baseline: number, current: number): string {
+  if (current === 0) return "No traces match in this time range. Widen the time range or remove a filter.";
+  if (baseline === 0) return "The baseline has no traces. Choose another baseline, or a shorter time range.";
+  return "Each side needs at least 10 traces of request types that both have. Widen the time range or remove a filter.";
+}
+
+/** Describes what changed about an operation or a gap. */
+export function evidence({ change, baseline, current }: Contribution): string {
+  const calls = (number: number) => String(Number(number.toPrecision(2)));
+  const each = duration(current.selfNanosPerCall);
+  switch (change) {
+    case "slowerCalls":
+      return `${duration(baseline.selfNanosPerCall)} → ${each} per call`;
+    case "lessConcurrency":
+      return `Overlaps less with other work; ${each} per call`;
+    case "moreCalls":
+      return `${calls(baseline.callsPerRequest)} → ${calls(current.callsPerRequest)} calls per request`;
+    case "newCalls":
+      return `New; ${calls(current.callsPerRequest)} calls per request of ${each} each`;
+  }
+}

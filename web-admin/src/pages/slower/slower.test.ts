@@ -1,0 +1,30 @@
+import { expect, test } from "vitest";
+import { type Comparison, conclusion } from "./comparison";
+import { periodsOf, readSlowerSearch } from "./search";
+
+test("the baseline is the period before, unless the URL names another", () => {
+  const baseline = (more: object) => periodsOf(readSlowerSearch({ from: "1000", to: "1100", ...more })).baseline;
+  expect(baseline({})).toEqual({ start: 900, end: 1000 });
+  expect(baseline({ baselineOffset: "500" })).toEqual({ start: 500, end: 600 });
+  expect(baseline({ baselineQ: "{ }" })).toEqual({ start: 1000, end: 1100 });
+  expect(baseline({ baselineFrom: "10", baselineTo: "20", baselineOffset: "500" })).toEqual({ start: 10, end: 20 });
+  expect(baseline({ baselineFrom: "20", baselineTo: "10" })).toEqual({ start: 900, end: 1000 });
+});
+
+test("a changed mix is explained, and an empty side is named", () => {
+  const sample = { sampledTraces: 50, comparedTraces: 50, estimatedTraces: 50, meanNanos: 100e6 };
+  const same: Comparison = {
+    verdict: "unchanged",
+    baseline: sample,
+    current: sample,
+    addedNanos: 0,
+    mixNanos: 1e6,
+    causes: [],
+    requestTypes: [],
+  };
+  expect(conclusion(same).detail).not.toContain("mix");
+  expect(conclusion({ ...same, mixNanos: 40e6 }).detail).toContain("changed the mean duration by +40.0 ms");
+  expect(conclusion({ ...same, verdict: "faster", addedNanos: -30e6 }).heading).toBe("Requests are 30.0 ms faster");
+  const empty = conclusion({ ...same, verdict: "insufficientData", baseline: { ...sample, sampledTraces: 0 } });
+  expect(empty.detail).toContain("The baseline has no traces");
+});
