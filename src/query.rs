@@ -4,6 +4,7 @@ mod chart;
 pub(crate) mod client;
 mod compare;
 mod differences;
+mod find;
 mod heatmap;
 pub(crate) mod json;
 mod latency;
@@ -107,6 +108,8 @@ enum Command {
     Analyze { id: String },
     /// Explain why requests are slower than in a baseline. `--limit` sets the sample size.
     Slower(latency::Slower),
+    /// Find a trace ID, or a value in any attribute, such as an order ID.
+    Find { value: String },
     /// List the names of attributes and intrinsics.
     Tags {
         /// List only this scope: `span`, `resource`, `event`, `link`, `instrumentation` or `intrinsic`.
@@ -134,6 +137,7 @@ enum Kind {
     Trace(String),
     Analysis,
     Slower,
+    Find,
     Tags,
     Values,
     Differences,
@@ -179,6 +183,7 @@ fn question(args: &Args) -> anyhow::Result<Question> {
             Command::Trace { id } => (format!("api/v2/traces/{id}"), Kind::Trace(id.clone())),
             Command::Analyze { id } => (format!("api/v2/traces/{id}/analysis"), Kind::Analysis),
             Command::Slower(slower) => return Ok(slower.question(args)),
+            Command::Find { .. } => ("api/v2/find".to_owned(), Kind::Find),
             Command::Tags { .. } => ("api/v2/search/tags".to_owned(), Kind::Tags),
             Command::Values { .. } => ("api/v2/search/tag".to_owned(), Kind::Values),
             Command::Differences(_) => ("api/differences".to_owned(), Kind::Differences),
@@ -202,6 +207,12 @@ fn question(args: &Args) -> anyhow::Result<Question> {
         Some(Command::Tags { scope }) => scope.clone(),
         Some(Command::Analyze { .. } | Command::Slower(_)) => None,
         Some(Command::Trace { .. }) | None => None,
+        Some(Command::Trace { .. } | Command::Find { .. }) | None => None,
+    };
+    let value = if let Some(Command::Find { value }) = &args.command {
+        Some(value.clone())
+    } else {
+        None
     };
     let params = [
         ("q", args.query.clone()),
@@ -213,6 +224,7 @@ fn question(args: &Args) -> anyhow::Result<Question> {
         ("page", args.page.clone()),
         ("step", args.step.clone()),
         ("scope", scope),
+        ("value", value),
     ];
     let params = params
         .into_iter()
@@ -242,6 +254,7 @@ fn render(kind: &Kind, body: &Value, screen: &Screen) -> anyhow::Result<String> 
         }
         Kind::Analysis => latency::analysis(body, screen),
         Kind::Slower => latency::comparison(body, screen),
+        Kind::Find => find::matches(body, screen),
         Kind::Tags => tags::names(body),
         Kind::Values => tags::values(body),
         Kind::Differences => differences::draw(body, screen),

@@ -33,6 +33,7 @@ const PAGES: &[(&str, Rule)] = &[
     ("/api/v2/traces/*", READS),
     ("/api/latency/compare", READS),
     ("/api/search", READS),
+    ("/api/v2/find", READS),
     ("/api/search/tags", READS),
     ("/api/search/tag/*", READS),
     ("/api/v2/search/tags", READS),

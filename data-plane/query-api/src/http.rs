@@ -2,6 +2,7 @@
 
 mod differences;
 mod latency;
+mod find;
 mod queries;
 mod sampling;
 mod status;
@@ -76,6 +77,7 @@ pub(crate) fn api() -> Router<ApiState> {
     queries::router()
         .merge(differences::router())
         .merge(latency::router())
+        .merge(find::router())
         .merge(sampling::router())
         .merge(traces::router())
 }

@@ -63,6 +63,7 @@ const ROUTES: &[(&str, &str)] = &[
     ("/api/v2/traces/{id}/analysis", "api_v2_traces_analysis"),
     ("/api/latency/compare", "api_latency_compare"),
     ("/api/search", "api_search"),
+    ("/api/v2/find", "api_v2_find"),
     ("/api/search/tags", "api_search_tags"),
     ("/api/v2/search/tags", "api_v2_search_tags"),
     ("/api/search/tag/{*rest}", "api_search_tag_tagname_values"),

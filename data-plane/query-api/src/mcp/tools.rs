@@ -21,6 +21,7 @@ named! {
         Search => "traceql-search",
         MetricsInstant => "traceql-metrics-instant",
         MetricsRange => "traceql-metrics-range",
+        FindValue => "find-value",
         GetTrace => "get-trace",
         TraceDiff => "trace-diff",
         Differences => "find-differences",
@@ -51,6 +52,7 @@ impl Tool {
             Self::Search => ("search-results", "1"),
             Self::MetricsInstant => ("metrics-instant", "1"),
             Self::MetricsRange => ("metrics-range", "1"),
+            Self::FindValue => ("find-results", "1"),
             Self::GetTrace => ("trace", "2"),
             Self::TraceDiff => ("trace-diff", "2"),
             Self::Differences => ("differences", "1"),
@@ -72,6 +74,9 @@ impl Tool {
             }
             Self::MetricsRange => {
                 "Compute time series from a TraceQL metrics query. Use this to see when something changed."
+            }
+            Self::FindValue => {
+                "Find a trace ID, or an exact value in any attribute, such as an order ID or an e-mail address. Returns the matching traces and the attributes that have the value."
             }
             Self::GetTrace => "Get all spans of one trace by its id.",
             Self::TraceDiff => {
@@ -138,6 +143,11 @@ impl Tool {
         };
         match self {
             Self::Search | Self::MetricsInstant | Self::MetricsRange => queried(),
+            Self::FindValue => vec![
+                Argument::required("value", "The trace ID or attribute value."),
+                Argument::optional("start", SEARCHED),
+                Argument::optional("end", SEARCHED),
+            ],
             Self::GetTrace => vec![Argument::required("trace_id", ID)],
             Self::AnalyzeTrace => vec![Argument::required("trace_id", ID)],
             Self::CompareLatency => vec![
@@ -222,6 +232,7 @@ impl Tool {
                 }
                 given.over_time(path, query.text)
             }
+            Self::FindValue => given.find(),
             Self::GetTrace => {
                 let id = escape(given.required("trace_id")?);
                 get(&format!("/api/v2/traces/{id}"), &[])
@@ -353,6 +364,14 @@ impl<'a> Given<'a> {
             ("end", rfc3339(end)),
         ];
         get(path, &parameters)
+    }
+
+    fn find(&self) -> Result<Step, String> {
+        let mut parameters = vec![("value", self.required("value")?.to_owned())];
+        for name in ["start", "end"] {
+            parameters.extend(self.moment(name)?.map(|moment| (name, rfc3339(moment))));
+        }
+        get("/api/v2/find", &parameters)
     }
 
     fn values(&self, longest: usize) -> Result<Step, String> {

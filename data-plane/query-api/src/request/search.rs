@@ -160,7 +160,7 @@ fn legacy(
     })
 }
 
-fn limit(params: &Params, default: u32, max: u32) -> Result<u32, Invalid> {
+pub(crate) fn limit(params: &Params, default: u32, max: u32) -> Result<u32, Invalid> {
     match params.count("limit")? {
         None => Ok(default),
         Some(0) => Err(Invalid::rule("invalid limit: must be a positive number")),

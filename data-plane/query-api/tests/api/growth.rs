@@ -104,6 +104,11 @@ impl Shop {
 
     /// Runs one query in a new process, and checks that its result is complete.
     async fn first_query(&self, path: &str) -> (Asked, Usage) {
+        self.first_query_with_lookups(path, 1).await
+    }
+
+    /// Like [`first_query`](Self::first_query), for a query that looks up several values in each partition.
+    async fn first_query_with_lookups(&self, path: &str, lookups: usize) -> (Asked, Usage) {
         let process = self
             .fixture
             .start_process_with_latency(Settings::default(), LATENCY);
@@ -122,7 +127,7 @@ impl Shop {
         };
         let (block_requests, block_bytes) = total(ObjectRead::is_of_block);
         let (partition_requests, partition_bytes) = total(ObjectRead::is_of_partition);
-        let max_requests = MAX_PARTITION_REQUESTS * self.partitions;
+        let max_requests = MAX_PARTITION_REQUESTS * self.partitions * lookups;
         assert!(partition_requests <= max_requests, "{path}: {reads:#?}");
         let usage = Usage {
             stripes: process.opened_stripes(),
@@ -173,6 +178,15 @@ impl Shop {
             assert_eq!(usage.block_requests, 0, "{field}");
             usage.assert_round_trips(MAX_SEARCH_ROUND_TRIPS);
         }
+
+        let path = format!("/api/v2/find?value=order-{order}");
+        let (response, usage) = self.first_query(&path).await;
+        assert_eq!(response.json()["traces"][0]["matched"], 1);
+        assert_eq!(usage.stripes, 1);
+        // This value is looked up as a trace ID, as a string and as a number.
+        let path = "/api/v2/find?value=987654321";
+        let (response, usage) = self.first_query_with_lookups(path, 3).await;
+        assert_eq!((response.status, usage.block_requests), (200, 0));
         bytes
     }
 

@@ -10,6 +10,7 @@ mod clients;
 mod damage;
 mod differences;
 mod differential;
+mod find;
 mod fixture;
 mod growth;
 mod latency;

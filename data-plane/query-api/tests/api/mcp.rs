@@ -88,6 +88,7 @@ async fn a_client_is_greeted_and_told_what_there_is() {
             "traceql-search",
             "traceql-metrics-instant",
             "traceql-metrics-range",
+            "find-value",
             "get-trace",
             "trace-diff",
             "find-differences",

@@ -13,6 +13,7 @@
 mod ask;
 mod cases;
 mod differences;
+pub(crate) mod cases;
 mod indexed;
 mod sampled;
 mod tenants;

@@ -65,7 +65,7 @@ async fn of_a_trace_that_is_seen_in_part_the_rest_is_bare_gone_or_the_trace_is()
 }
 
 /// The pages for somebody who sees what a selector selects, or all but that.
-pub(super) fn seeing(fixture: &Fixture, allow: &[&str], deny: &[&str]) -> Router {
+pub(crate) fn seeing(fixture: &Fixture, allow: &[&str], deny: &[&str]) -> Router {
     let selectors = |texts: &[&str]| {
         let texts = texts.iter();
         texts.map(|text| Selector::parse(text).unwrap()).collect()
@@ -81,7 +81,7 @@ pub(super) fn seeing(fixture: &Fixture, allow: &[&str], deny: &[&str]) -> Router
     for_caller(&fixture.executor, vec![rule], redaction)
 }
 
-pub(super) const RED: &str = "{ resource.service.name = \"red\" }";
+pub(crate) const RED: &str = "{ resource.service.name = \"red\" }";
 
 /// Also for many who ask at once, though it takes work to find out that a trace must not be seen.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
