@@ -7,6 +7,7 @@ mod cache;
 mod canary;
 mod cluster;
 mod compaction;
+mod console;
 mod control;
 mod cors;
 mod generator;
@@ -50,6 +51,7 @@ use super::fields::Fields;
 pub(crate) struct Settings {
     pub(crate) target: Target,
     pub(crate) server: Server,
+    pub(crate) console: console::Console,
     pub(crate) gateway: takt_gateway::Settings,
     pub(crate) multitenancy: Multitenancy,
     pub(crate) routing: takt_cells::Settings,
@@ -154,6 +156,7 @@ impl Settings {
             control,
             overrides,
             default_block_format,
+            console: console::Console::read(fields),
             telemetry: Telemetry::read(fields),
         }
     }

@@ -280,6 +280,11 @@ pub(super) fn router(
         http_port: settings.receivers.http.port(),
         tls: settings.receivers.tls.is_some(),
     }));
+    let console = axum::Json(serde_json::json!({ "logsUrl": settings.console.logs_url }));
+    let http = http.route(
+        "/console/settings.json",
+        axum::routing::get(async || console),
+    );
     // Browsers ask whether they may ask, without credentials.
     let http = http.layer(door);
     let http = match settings.server.cors.as_ref().map(cors::layer) {
