@@ -4,13 +4,14 @@ import css from "./Keys.module.css";
 import { letters } from "./useKeys";
 
 const keys: readonly (readonly [keys: string, what: string])[] = [
-  ["Ctrl K", "Go to a page, a tenant or a trace"],
+  ["Ctrl K", "Find a trace ID or any value, or go to a page or a tenant"],
   ...Object.entries(letters).map(([letter, [, name]]) => [`g ${letter}`, name] as const),
   ["/", "Focus the search field"],
   ["j k", "Move down or up in a list"],
   ["Enter", "Open the selected row"],
   ["x Space", "Include or exclude a draft invoice"],
   ["Esc", "Close"],
+  ["/ Enter", "In a trace: find, then go to the next match"],
   ["e", "In a trace: next error"],
   ["← →", "In a trace: collapse or expand a span"],
   ["z", "In a trace: zoom to the selected span"],

@@ -12,7 +12,7 @@ export type Span = {
   status?: { code?: string | number; message?: string };
 };
 export type Event = { name?: string; timeUnixNano?: string; attributes?: Attribute[] };
-type Value = {
+export type Value = {
   stringValue?: string;
   intValue?: string;
   doubleValue?: number;
@@ -33,24 +33,35 @@ export type Otlp = {
 export const hexId = (id = "") =>
   Array.from(atob(id), (byte) => byte.charCodeAt(0).toString(16).padStart(2, "0")).join("");
 
-/** What a span said, where it ran, and which library told of it. */
-export type Said = { span: Span; resource: Attribute[]; library: string };
+/** A span with the attributes of its resource, and the name and version of its instrumentation library. */
+export type SpanWithResource = { span: Span; resource: Attribute[]; library: string };
 
-export function first({ resourceSpans = [] }: Otlp): Said | undefined {
-  for (const { resource, scopeSpans = [] } of resourceSpans)
-    for (const { scope, spans = [] } of scopeSpans)
-      for (const span of spans)
-        return {
-          span,
-          resource: resource?.attributes ?? [],
-          library: [scope?.name, scope?.version].filter(Boolean).join(" "),
-        };
-  return undefined;
+export const spansOf = ({ resourceSpans = [] }: Otlp): SpanWithResource[] =>
+  resourceSpans.flatMap(({ resource, scopeSpans = [] }) =>
+    scopeSpans.flatMap(({ scope, spans = [] }) => {
+      const library = [scope?.name, scope?.version].filter(Boolean).join(" ");
+      return spans.map((span) => ({ span, resource: resource?.attributes ?? [], library }));
+    }),
+  );
+
+/** Converts a value to plain JavaScript. An integer stays a string if a number would lose digits. */
+export function plain(value: Value | undefined): unknown {
+  if (value?.arrayValue) return (value.arrayValue.values ?? []).map(plain);
+  if (value?.kvlistValue)
+    return Object.fromEntries((value.kvlistValue.values ?? []).map(({ key = "", value }) => [key, plain(value)]));
+  const integer = Number(value?.intValue);
+  return Number.isSafeInteger(integer) ? integer : Object.values(value ?? {})[0];
 }
 
+/** Returns a value as text. A list of scalars is separated by commas, and nested values are JSON. */
 export function text(value: Value | undefined): string {
-  if (value?.arrayValue) return (value.arrayValue.values ?? []).map(text).join(", ");
-  if (value?.kvlistValue)
-    return (value.kvlistValue.values ?? []).map(({ key = "", value }) => `${key}: ${text(value)}`).join(", ");
-  return String(Object.values(value ?? {})[0] ?? "");
+  const content = plain(value) ?? "";
+  const items = Array.isArray(content) ? content : [content];
+  return items.some((item) => typeof item === "object") ? JSON.stringify(content) : items.join(", ");
+}
+
+/** Returns the keys whose values Takt truncated in a span, its events or its links. */
+export function truncatedKeys({ attributes }: Span): Set<string> {
+  const marker = attributes?.find(({ key }) => key === "takt.truncated_attributes");
+  return new Set(marker?.value?.arrayValue?.values?.map(text));
 }

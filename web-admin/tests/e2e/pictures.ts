@@ -8,6 +8,7 @@ import { seed } from "./seed";
 import { test } from "./server";
 import { sendSlowdown } from "./slowdown";
 import { sendOutage, sendSample, sendTrace } from "./spans";
+import { sendData, sendOutage, sendSample, sendTrace } from "./spans";
 import { stage } from "./stage";
 import { troubles, vendor } from "./troubles";
 
@@ -62,6 +63,8 @@ const PAGES = {
   "choose-selection": "differences?tenant=alder-bank",
   differences: "differences?tenant=alder-bank&selection={ status = error }",
   slower: "slower?tenant=baltic-logistics&since=900",
+  find: "find?tenant=alder-bank&value=payment",
+  operations: "traces/d1?tenant=alder-bank&view=operations",
   "explain-any": "explain",
   "no-trace": "explain/bad?tenant=alder-bank",
   "no-tenant": "tenants/nobody",
@@ -179,6 +182,11 @@ test("pictures of every page", async ({ page, start }) => {
       await page.getByRole("treegrid", { name: "Spans" }).press("e");
     },
   );
+  await sendData(takt.otlp, "agent-helm.json.gz", "agents");
+  await take("conversation", "find?tenant=agents&value=helm-agent", async () => {
+    await page.getByRole("table", { name: "Matching traces" }).getByRole("row").nth(1).click();
+    await button(/^Conversation$/).click();
+  });
   await take("explain", `explain/${dropped}?tenant=alder-bank`, () => button("Restore trace").waitFor());
   await take("tenant-sampling", "tenants/alder-bank/sampling", async () => {
     await button("1 hour").click();

@@ -6,9 +6,15 @@ import { each } from "../../src/api/each";
 const SAMPLE = fileURLToPath(new URL("../../../tests/golden/shop-3k/shop-3k.otlp.zst", import.meta.url));
 
 /** The sample of `make demo`, as if it happened now. */
-export const sendSample = (otlp: string, tenant?: string) =>
+export const sendSample = (otlp: string, tenant?: string) => sendFile(otlp, SAMPLE, tenant);
+
+/** Sends a file of `tests/data`, as if it happened now. */
+export const sendData = (otlp: string, name: string, tenant?: string) =>
+  sendFile(otlp, fileURLToPath(new URL(`../../../tests/data/${name}`, import.meta.url)), tenant);
+
+const sendFile = (otlp: string, file: string, tenant: string | undefined) =>
   promisify(execFile)(process.env.TAKT ?? "", [
-    ...["send", SAMPLE, "--now", "--endpoint", otlp],
+    ...["send", file, "--now", "--endpoint", otlp],
     ...(tenant ? ["--tenant", tenant] : []),
   ]);
 
@@ -22,9 +28,18 @@ export type Made = {
   /** What its status says, if it failed. */
   says?: string;
   attributes?: Record<string, string>;
+  /** The keys to list in `takt.truncated_attributes`. */
+  truncated?: string[];
+  /** `span` is the index of a span in that trace. */
+  links?: { trace: number; span: number }[];
 };
 
 const hex = (value: number | bigint, digits: number) => value.toString(16).padStart(digits, "0");
+
+const truncationMarker = (keys: string[]) => ({
+  key: "takt.truncated_attributes",
+  value: { arrayValue: { values: keys.map((stringValue) => ({ stringValue })) } },
+});
 
 /** One trace; `parent` is the place of another span. Times are milliseconds since it began. */
 export async function sendTrace(
@@ -47,17 +62,23 @@ export async function sendTrace(
     resource: { attributes: [{ key: "service.name", value: { stringValue: service } }] },
     scopeSpans: [
       {
-        spans: all.map(({ at, name, parent, start = 0, took = 10, failed, says = "no answer", attributes = {} }) => ({
-          traceId: hex(id, 32),
-          spanId: hex(at + 1, 16),
-          ...(parent !== undefined && { parentSpanId: hex(parent + 1, 16) }),
-          name,
-          kind: 2,
-          startTimeUnixNano: nanos(start),
-          endTimeUnixNano: nanos(start + took),
-          attributes: Object.entries(attributes).map(([key, stringValue]) => ({ key, value: { stringValue } })),
-          ...(failed && { status: { code: 2, message: says } }),
-        })),
+        spans: all.map(
+          ({ at, name, parent, start = 0, took = 10, failed, says = "no answer", attributes = {}, ...more }) => ({
+            traceId: hex(id, 32),
+            spanId: hex(at + 1, 16),
+            ...(parent !== undefined && { parentSpanId: hex(parent + 1, 16) }),
+            name,
+            kind: 2,
+            startTimeUnixNano: nanos(start),
+            endTimeUnixNano: nanos(start + took),
+            attributes: [
+              ...Object.entries(attributes).map(([key, stringValue]) => ({ key, value: { stringValue } })),
+              ...(more.truncated ? [truncationMarker(more.truncated)] : []),
+            ],
+            links: more.links?.map(({ trace, span }) => ({ traceId: hex(trace, 32), spanId: hex(span + 1, 16) })),
+            ...(failed && { status: { code: 2, message: says } }),
+          }),
+        ),
       },
     ],
   }));

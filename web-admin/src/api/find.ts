@@ -1,0 +1,28 @@
+import { useQuery } from "@tanstack/react-query";
+import { bounds, type Range } from "../pages/traces/range";
+import { ask } from "./tempo";
+
+export type MatchingTrace = {
+  traceId: string;
+  rootServiceName: string;
+  rootTraceName: string;
+  startTimeUnixNano: string;
+  durationMs: number;
+  /** The number of spans with the value. `spans` lists the first few. */
+  matched: number;
+  spans: { spanId: string; service: string; name: string; attributes: string[] }[];
+};
+
+/** The response of `/api/v2/find`. `traceId` is set if a trace has the value as its ID. */
+export type FindResponse = { traceId?: string; traces: MatchingTrace[]; dropped: boolean; query: string };
+
+const LIMIT = 100;
+
+/** Finds a value as a trace ID and in any attribute. Without a range, it searches all stored traces. */
+export const useFind = (value: string, range: Range | undefined, tenant: string | undefined) =>
+  useQuery({
+    queryKey: ["find", value, range, tenant],
+    queryFn: ({ signal }) =>
+      ask<FindResponse>("v2/find", { value, limit: LIMIT, ...(range && bounds(range)) }, tenant, { signal }),
+    enabled: value !== "",
+  });

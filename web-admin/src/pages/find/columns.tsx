@@ -1,0 +1,46 @@
+import type { MatchingTrace } from "../../api/find";
+import { count } from "../../format/quantity";
+import { millis } from "../../format/time";
+import { momentIn, type Zone, zoneName } from "../../format/zone";
+import { OperationName } from "../../trace/Name";
+import page from "../../ui/Page.module.css";
+import type { Column } from "../../ui/Table";
+
+export const columnsFor = (zone: Zone): Column<MatchingTrace>[] => [
+  {
+    name: "Trace",
+    width: "minmax(160px, 3fr)",
+    small: "minmax(0, 1fr)",
+    cell: (trace) => <OperationName service={trace.rootServiceName} name={trace.rootTraceName} />,
+  },
+  {
+    name: "Matched attribute",
+    width: "minmax(120px, 2fr)",
+    small: "minmax(0, 1fr)",
+    cell: ({ spans }) => <code>{[...new Set(spans.flatMap((span) => span.attributes))].join(", ")}</code>,
+  },
+  {
+    name: "In span",
+    width: "minmax(120px, 3fr)",
+    small: false,
+    cell: ({ spans: [span] }) => span && <OperationName service={span.service} name={span.name} />,
+  },
+  {
+    name: "Matches",
+    hint: "Number of spans with the value",
+    width: "56px",
+    small: false,
+    number: true,
+    cell: (trace) => count(trace.matched),
+  },
+  { name: "Duration", width: "64px", number: true, cell: (trace) => millis(trace.durationMs) },
+  {
+    name: `Start (${zoneName(zone)})`,
+    width: "112px",
+    small: false,
+    number: true,
+    cell: ({ startTimeUnixNano }) => (
+      <span className={page.faint}>{momentIn(Number(startTimeUnixNano) / 1e9, zone)}</span>
+    ),
+  },
+];

@@ -1,0 +1,58 @@
+import { Link } from "@tanstack/react-router";
+import { Fragment } from "react";
+import { equalsFilter, type Scope } from "../../trace/filters";
+import { LongText, Truncated } from "../../trace/LongText";
+import { type Attribute, text } from "../../trace/span";
+import { Bare } from "../../ui/controls";
+import { copy } from "../../ui/copy";
+import { Icon } from "../../ui/icons";
+import type { TracesSearch } from "./range";
+import css from "./Trace.module.css";
+
+type Props = {
+  title?: string;
+  /** Without a scope, the rows are not attributes that TraceQL can filter by. */
+  scope?: Scope;
+  of: Attribute[];
+  /** The keys whose values Takt truncated. */
+  truncated?: ReadonlySet<string>;
+  search: TracesSearch;
+};
+
+/** Lists attributes. Each value can be copied, or used to search for other traces. */
+export const Attributes = ({ title, scope, of, truncated, search }: Props) => (
+  <>
+    {title && <h3>{title}</h3>}
+    <dl>
+      {of.map(({ key = "", value }, at) => {
+        const q = scope && equalsFilter(scope, key, value);
+        const isTruncated = truncated?.has(key) ?? false;
+        const filter = `Search for traces with this ${key}`;
+        return (
+          <div key={at}>
+            <dt>
+              {key.split(/(?<=\.)/).map((part, at) => (
+                <Fragment key={at}>
+                  <wbr />
+                  {part}
+                </Fragment>
+              ))}{" "}
+              {isTruncated && <Truncated />}
+            </dt>
+            <dd>
+              <LongText text={text(value)} isTruncated={isTruncated} />
+            </dd>
+            <dd className={css.actions}>
+              <Bare label={`Copy ${key}`} icon="copy" onClick={() => copy(text(value))} />
+              {q && (
+                <Link to="/traces" search={{ ...search, q }} aria-label={filter} title={filter} preload={false}>
+                  <Icon name="search" />
+                </Link>
+              )}
+            </dd>
+          </div>
+        );
+      })}
+    </dl>
+  </>
+);

@@ -1,0 +1,53 @@
+import { spanId, type Trace } from "./columns";
+import { groupBy } from "./groupBy";
+
+export type Operation = {
+  service: string;
+  name: string;
+  count: number;
+  errors: number;
+  totalNanos: number;
+  selfNanos: number;
+  criticalNanos: number;
+  maxNanos: number;
+};
+type Segment = { spanId: string; startNanos: number; durationNanos: number };
+export type SerialCalls = { service: string; name: string; count: number; totalNanos: number; spanIds: string[] };
+
+/** The response of `/api/v2/traces/{id}/analysis`. */
+export type Analysis = {
+  criticalPath: Segment[];
+  spans: { spanId: string; selfNanos: number; criticalNanos: number }[];
+  operations: Operation[];
+  serialCalls: SerialCalls[];
+  tokens?: { input: number; output: number };
+};
+
+/** An analysis whose figures for spans are indexed by the rows of the trace. Times are nanoseconds. */
+export type RowAnalysis = Pick<Analysis, "operations" | "serialCalls" | "tokens"> & {
+  self: Float64Array;
+  critical: Float64Array;
+  /** The parts of each span that are on the critical path, in time order. */
+  segments: Map<number, Segment[]>;
+  /** 1 for the spans on the critical path, and for their ancestors. */
+  onPath: Uint8Array;
+};
+
+export function byRow(trace: Trace, { spans, criticalPath, ...totals }: Analysis): RowAnalysis {
+  // Backwards, so that the first row wins if spans share an ID.
+  const rows = new Map<string, number>();
+  for (let row = trace.length - 1; row >= 0; row--) rows.set(spanId(trace, row), row);
+  const self = new Float64Array(trace.length);
+  const critical = new Float64Array(trace.length);
+  for (const span of spans) {
+    // A span has no row if it arrived after the outline was loaded.
+    const row = rows.get(span.spanId);
+    if (row === undefined) continue;
+    self[row]! += span.selfNanos;
+    critical[row]! += span.criticalNanos;
+  }
+  const segments = groupBy(criticalPath, (segment) => rows.get(segment.spanId) ?? -1);
+  const onPath = new Uint8Array(trace.length);
+  for (let row of segments.keys()) for (; row >= 0 && !onPath[row]; row = trace.parent[row]!) onPath[row] = 1;
+  return { ...totals, self, critical, segments, onPath };
+}

@@ -1,0 +1,31 @@
+import type { Value } from "./span";
+
+export type Scope = "span" | "resource" | "event" | "link";
+
+/** Longer values make a URL that some servers reject. */
+const MAX_VALUE_LENGTH = 1000;
+
+/** Returns the TraceQL filter for spans with this attribute value, unless TraceQL cannot compare the value. */
+export function equalsFilter(scope: Scope, key: string, value: Value | undefined): string | undefined {
+  const literal = literalOf(value ?? {});
+  if (!key || literal === undefined || literal.length > MAX_VALUE_LENGTH) return undefined;
+  const name = /^[\w.-]+$/.test(key) ? key : `"${key.replace(/["\\]/g, "\\$&")}"`;
+  return `{ ${scope}.${name} = ${literal} }`;
+}
+
+function literalOf({ stringValue, intValue, doubleValue, boolValue }: Value): string | undefined {
+  if (stringValue !== undefined) return JSON.stringify(stringValue);
+  if (Number.isFinite(doubleValue)) return String(doubleValue);
+  return (intValue ?? boolValue)?.toString();
+}
+
+/** Returns the filter for spans whose name or any attribute contains `text`, ignoring case. */
+export function containsFilter(text: string): string {
+  const pattern = JSON.stringify(`(?is).*${text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&")}.*`);
+  const number = /^-?\d{1,18}$/.test(text) ? ` || anyAttribute = ${BigInt(text)}` : "";
+  return `{ name =~ ${pattern} || anyAttribute =~ ${pattern}${number} }`;
+}
+
+/** Returns the filter for spans that link to a trace, or only to one of its spans. */
+export const linksTo = (trace: string, span?: string) =>
+  `{ link:traceID = ${JSON.stringify(trace)}${span ? ` && link:spanID = "${span}"` : ""} }`;

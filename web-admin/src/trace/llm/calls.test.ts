@@ -1,0 +1,119 @@
+import { expect, test } from "vitest";
+import type { Attribute, Span } from "../span";
+import { callOf, type Message } from "./calls";
+import { conversation } from "./conversation";
+
+type Fields = Record<string, unknown>;
+
+const attributes = (fields: Fields): Attribute[] =>
+  Object.entries(fields).map(([key, value]) => ({
+    key,
+    value: { stringValue: typeof value === "string" ? value : JSON.stringify(value) },
+  }));
+const span = (fields: Fields, events: [string, Fields][] = []): Span => ({
+  spanId: "AAAAAAAAAAE=",
+  attributes: attributes(fields),
+  events: events.map(([name, fields]) => ({ name, attributes: attributes(fields) })),
+});
+const line = ({ role, parts }: Message) =>
+  `${role}: ${parts.map(({ label, text }) => (label ? `[${label}] ${text}` : text)).join(" ")}`;
+function lines(span: Span) {
+  const call = callOf(span);
+  return call && [...call.input.map(line), "->", ...call.output.map(line)];
+}
+
+const QUESTION = ["system: Be brief.", "user: Weather?", "->", 'assistant: [Tool call weather] {"city":"Oslo"}'];
+const ARGUMENTS = '{"city":"Oslo"}';
+const OPENAI_CALL = { role: "assistant", tool_calls: [{ function: { name: "weather", arguments: ARGUMENTS } }] };
+const STRUCTURED = {
+  "gen_ai.system_instructions": [{ type: "text", content: "Be brief." }],
+  "gen_ai.input.messages": [{ role: "user", parts: [{ type: "text", content: "Weather?" }] }],
+  "gen_ai.output.messages": [
+    { role: "assistant", parts: [{ type: "tool_call", name: "weather", arguments: { city: "Oslo" } }] },
+  ],
+};
+
+test.each<[string, Span]>([
+  ["message attributes", span(STRUCTURED)],
+  ["the event with operation details", span({}, [["gen_ai.client.inference.operation.details", STRUCTURED]])],
+  [
+    "one event for each message",
+    span({}, [
+      ["gen_ai.system.message", { "gen_ai.event.content": { content: "Be brief." } }],
+      ["gen_ai.user.message", { content: "Weather?" }],
+      ["gen_ai.choice", { message: OPENAI_CALL }],
+    ]),
+  ],
+  [
+    "prompt and completion events",
+    span({}, [
+      [
+        "gen_ai.content.prompt",
+        { "gen_ai.prompt": [{ role: "system", content: "Be brief." }, { content: "Weather?" }] },
+      ],
+      ["gen_ai.content.completion", { "gen_ai.completion": [OPENAI_CALL] }],
+    ]),
+  ],
+  [
+    "indexed attributes",
+    span({
+      "gen_ai.prompt.10.content": "Weather?",
+      "gen_ai.prompt.9.role": "system",
+      "gen_ai.prompt.9.content": "Be brief.",
+      "gen_ai.completion.0.tool_calls.0.name": "weather",
+      "gen_ai.completion.0.tool_calls.0.arguments": ARGUMENTS,
+    }),
+  ],
+  [
+    "OpenInference",
+    span({
+      "openinference.span.kind": "LLM",
+      "input.value": "the whole request",
+      "llm.input_messages.0.message.role": "system",
+      "llm.input_messages.0.message.content": "Be brief.",
+      "llm.input_messages.1.message.contents.0.message_content.type": "text",
+      "llm.input_messages.1.message.contents.0.message_content.text": "Weather?",
+      "llm.output_messages.0.message.tool_calls.0.tool_call.function.name": "weather",
+      "llm.output_messages.0.message.tool_calls.0.tool_call.function.arguments": ARGUMENTS,
+    }),
+  ],
+])("messages are read from %s", (_, span) => expect(lines(span)).toEqual(QUESTION));
+
+test("a tool shows its arguments and result, and a span without messages is no call", () => {
+  const tool = span({ "gen_ai.tool.call.arguments": ARGUMENTS, "gen_ai.tool.call.result": "rain" });
+  expect(lines(tool)).toEqual([`arguments: ${ARGUMENTS}`, "->", "result: rain"]);
+  expect(lines(span({ "openinference.span.kind": "CHAIN", "input.value": "x" }))).toBeUndefined();
+  expect(lines(span({ "gen_ai.request.model": "m" }))).toBeUndefined();
+});
+
+test("messages that are truncated or have an unknown form are shown as they were stored", () => {
+  const start = '[{"role":"user","parts":[{"type":"te';
+  const truncated = span({ "gen_ai.input.messages": start, "gen_ai.output.messages": [null, 5] });
+  const keys = { arrayValue: { values: [{ stringValue: "gen_ai.input.messages" }] } };
+  truncated.attributes?.push({ key: "takt.truncated_attributes", value: keys });
+  expect(callOf(truncated)).toMatchObject({
+    input: [{ parts: [{ text: start }], isTruncated: true }],
+    output: [{ parts: [{ text: "[null,5]" }], isTruncated: false }],
+  });
+  const odd = [{ role: 7, parts: [null, { type: "uri", uri: "a.png" }] }];
+  expect(lines(span({ "gen_ai.input.messages": odd }))).toEqual([
+    'user: null [uri] {"type":"uri","uri":"a.png"}',
+    "->",
+  ]);
+});
+
+test("a conversation is in time order, and counts the history that each call repeats", () => {
+  const call = (start: number, input: string[], output: string): Span => ({
+    ...span({
+      "gen_ai.input.messages": input.map((content, at) => ({ role: at % 2 ? "assistant" : "user", content })),
+      "gen_ai.output.messages": [{ role: "assistant", content: output }],
+    }),
+    startTimeUnixNano: String(start),
+  });
+  const turns = conversation([call(20, ["a", "b", "c"], "d"), call(100, ["a"], "e"), call(3, ["a"], "b")]);
+  expect(turns.map(({ output, repeated }) => [output.map(line).join(), repeated])).toEqual([
+    ["assistant: b", 0],
+    ["assistant: d", 2],
+    ["assistant: e", 0],
+  ]);
+});

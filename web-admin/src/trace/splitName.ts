@@ -1,0 +1,11 @@
+const MAX_END = 24;
+const END_WITHOUT_SEPARATOR = 10;
+
+/** Splits a name into its start and the end that must stay visible. It splits at a separator if there is one. */
+export function splitName(name: string): [start: string, end: string] {
+  if (name.length <= MAX_END / 2) return [name, ""];
+  const last = Array.from(name.slice(-Math.min(MAX_END, Math.floor((name.length * 2) / 3))));
+  const separator = last.findIndex((character) => /[\s/.:_-]/.test(character));
+  const end = last.slice(separator >= 0 ? separator : -END_WITHOUT_SEPARATOR).join("");
+  return [name.slice(0, -end.length), end];
+}

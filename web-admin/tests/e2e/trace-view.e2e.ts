@@ -1,0 +1,155 @@
+import { readFileSync } from "node:fs";
+import type { Page } from "@playwright/test";
+import { faults } from "./faults";
+import { expect, test } from "./server";
+import { type Made, sendData, sendSample, sendTrace } from "./spans";
+
+/** Uses the search box of the navigation: one step. */
+async function find(page: Page, value: string) {
+  await page.getByRole("button", { name: "Find or go to" }).click();
+  await page.getByRole("dialog").getByRole("combobox").fill(value);
+  await page.keyboard.press("Enter");
+}
+
+const matches = (page: Page) => page.getByRole("table", { name: "Matching traces" }).getByRole("row");
+const tree = (page: Page) => page.getByRole("treegrid", { name: "Spans" });
+const panel = (page: Page) => page.getByRole("complementary", { name: "Span" });
+
+test("an order is found by its ID in two steps, although the ID looks like a trace ID", async ({ page, start }) => {
+  const takt = await start();
+  await sendSample(takt.otlp);
+  const values = await fetch(`${takt.url}/api/v2/search/tag/span.app.order_id/values?limit=1`);
+  const order = ((await values.json()) as { tagValues: { value: string }[] }).tagValues[0]!.value;
+  expect(order).toMatch(/^[0-9a-f]{16,32}$/);
+  await page.goto(takt.console);
+  await find(page, order);
+  await expect(matches(page).nth(1)).toContainText("app.order_id");
+  expect(await faults(page)).toEqual([]);
+  await matches(page).nth(1).click();
+  await expect(panel(page)).toContainText(order);
+  await expect(tree(page).getByRole("row", { selected: true })).toBeInViewport();
+
+  await test.step("the value leads to a search for it", async () => {
+    await panel(page).getByRole("link", { name: "Search for traces with this app.order_id" }).click();
+    await expect(page.getByRole("textbox", { name: "TraceQL query" })).toHaveText(`{ span.app.order_id = "${order}" }`);
+  });
+});
+
+test("a trace ID opens its trace, unless an attribute has the same value", async ({ page, takt }) => {
+  const id = await sendTrace(takt.otlp, 0xf1d, [{ name: "GET /by-id" }]);
+  await page.goto("tenants");
+  await find(page, id);
+  await expect(page.getByRole("heading", { level: 1 })).toContainText("GET /by-id");
+  const other = await sendTrace(takt.otlp, 0xf1e, [{ name: "GET /first-try" }]);
+  await sendTrace(takt.otlp, 0xf1f, [{ name: "GET /second-try", attributes: { "retry.of": other } }]);
+  await find(page, other);
+  await expect(matches(page).nth(1)).toContainText("retry.of");
+  await expect(page.getByRole("link", { name: "Open that trace" })).toHaveAttribute("href", new RegExp(other));
+  await find(page, "second-try");
+  await page.getByRole("link", { name: "Search for names and attributes that contain it" }).click();
+  await expect(page.getByRole("row", { name: /second-try/ }).first()).toBeVisible();
+});
+
+test("what an agent said and how many tokens it used is shown in three steps", async ({ page, start }) => {
+  const takt = await start(`control: { auth: { anonymous: admin } }
+overrides: { defaults: { ingestion: { max_attribute_bytes: 262144 } } }`);
+  await sendData(takt.otlp, "agent-helm.json.gz");
+  await sendData(takt.otlp, "agent-rag.otlp.jsonl.gz");
+  await page.goto(takt.console);
+  await find(page, "helm-agent");
+  await matches(page).nth(1).click();
+  await page.getByRole("button", { name: "Conversation", exact: true }).click();
+  const conversation = page.getByRole("region", { name: "Conversation" });
+  await expect(conversation.getByText("There are two Helm releases currently deployed")).toBeVisible();
+  await expect(conversation.getByText("3 messages from earlier calls")).toBeVisible();
+  // Three layers of instrumentation report each of the two model calls.
+  await expect(page.getByText("4,777 (4,648 input, 129 output)")).toBeVisible();
+  expect(await faults(page)).toEqual([]);
+
+  await test.step("OpenInference, with JSON in a panel that can be resized", async () => {
+    await find(page, "gpt-3.5-turbo");
+    await matches(page).nth(1).click();
+    await expect(page.getByText("648 (629 input, 19 output)")).toBeVisible();
+    await expect(panel(page).getByText("revenue in Q4 2023 was $40.1 billion.").first()).toBeVisible();
+    expect(await panel(page).textContent()).toContain('{\n  "model": "gpt-3.5-turbo",\n');
+    const before = (await panel(page).boundingBox())!;
+    await page.getByRole("separator", { name: "Width of the span details" }).hover();
+    await page.mouse.down();
+    await page.mouse.move(before.x - 200, before.y + 100);
+    await page.mouse.up();
+    await page.reload();
+    await expect.poll(async () => (await panel(page).boundingBox())?.width).toBeCloseTo(before.width + 200, -1);
+  });
+});
+
+test("a slow trace shows its critical path, its serial calls and its operations", async ({ page, start }) => {
+  const takt = await start(`control: { auth: { anonymous: admin } }
+console: { logs_url: "https://logs.example/?trace={traceId}&service={service}" }`);
+  const query = (_: unknown, at: number): Made => ({
+    name: "SELECT item",
+    service: "db",
+    parent: 0,
+    start: 20 + 30 * at,
+    took: 30,
+    attributes: { "db.row": `item-${at}.` },
+  });
+  const id = await sendTrace(takt.otlp, 0x5e, [
+    { name: "GET /cart", took: 400 },
+    { name: "prefetch", parent: 0, start: 25, took: 10 },
+    ...Array.from({ length: 12 }, query),
+  ]);
+  await page.goto(`${takt.console}traces/${id}`);
+  await expect(panel(page)).toContainText("Self time 40.0 ms, 40.0 ms on the critical path");
+  await expect(page.getByRole("region", { name: "Serial calls" })).toContainText(
+    "db SELECT item ran 12 times in sequence, for 360 ms (90 % of the trace)",
+  );
+  await page.getByRole("searchbox", { name: "Find in this trace" }).fill("ITEM-7.");
+  await expect(page.getByText("1 span", { exact: true })).toBeVisible();
+  await page.keyboard.press("Enter");
+  await expect(panel(page)).toContainText("item-7.");
+  await expect(tree(page).getByRole("row", { selected: true })).toBeVisible();
+  await expect(panel(page).getByRole("link", { name: "Open logs" })).toHaveAttribute(
+    "href",
+    `https://logs.example/?trace=${id}&service=db`,
+  );
+  expect(await faults(page)).toEqual([]);
+
+  await page.getByRole("button", { name: "Critical path only" }).click();
+  await expect(tree(page)).toHaveAttribute("aria-rowcount", "13");
+  await expect(tree(page)).not.toContainText("prefetch");
+
+  await page.getByRole("button", { name: "Operations" }).click();
+  const slowest = page.getByRole("table", { name: "Operations" }).getByRole("row").nth(1).getByRole("cell");
+  await expect(slowest).toHaveText(["db SELECT item", "12", "", "360 ms", "30.0 ms", "30.0 ms", "360 ms", "360 ms"]);
+  expect(await faults(page)).toEqual([]);
+
+  const download = page.waitForEvent("download");
+  await page.getByRole("button", { name: "Download" }).click();
+  const saved = readFileSync(await (await download).path(), "utf8");
+  expect(saved.match(/"SELECT item"/g)).toHaveLength(12);
+});
+
+test("span links lead in both directions, and a truncated value is marked", async ({ page, context, takt }) => {
+  const orders = await sendTrace(takt.otlp, 0x11a, [
+    { name: "POST /orders", attributes: { body: '{"items":["te' }, truncated: ["body"] },
+    { name: "publish", parent: 0 },
+  ]);
+  const links = [
+    { trace: 0x11c, span: 0 },
+    { trace: 0x11a, span: 1 },
+  ];
+  await sendTrace(takt.otlp, 0x11b, [{ name: "consume", service: "mailer", links }]);
+  await page.goto(`traces/${orders}`);
+  await expect(page.getByRole("link", { name: "1 trace" })).toBeVisible();
+  await expect(panel(page).getByRole("term").filter({ hasText: "body" })).toHaveText("body truncated");
+  await context.grantPermissions(["clipboard-read", "clipboard-write"]);
+  await panel(page).getByRole("button", { name: "Copy body" }).click();
+  expect(await page.evaluate(() => navigator.clipboard.readText())).toBe('{"items":["te');
+  await expect(panel(page)).not.toContainText("Linked from");
+
+  await tree(page).getByText("publish").click();
+  await panel(page).getByRole("link", { name: "mailer consume" }).click();
+  await expect(page.getByRole("heading", { level: 1 })).toContainText("mailer consume");
+  await panel(page).getByRole("link", { name: orders }).click();
+  await expect(tree(page).getByRole("row", { selected: true })).toContainText("publish");
+});
