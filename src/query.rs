@@ -205,9 +205,13 @@ fn question(args: &Args) -> anyhow::Result<Question> {
             None
         }
         Some(Command::Tags { scope }) => scope.clone(),
-        Some(Command::Analyze { .. } | Command::Slower(_)) => None,
-        Some(Command::Trace { .. }) | None => None,
-        Some(Command::Trace { .. } | Command::Find { .. }) | None => None,
+        Some(
+            Command::Trace { .. }
+            | Command::Find { .. }
+            | Command::Analyze { .. }
+            | Command::Slower(_),
+        )
+        | None => None,
     };
     let value = if let Some(Command::Find { value }) = &args.command {
         Some(value.clone())

@@ -1,8 +1,8 @@
 //! The routes of Tempo's HTTP API.
 
 mod differences;
-mod latency;
 mod find;
+mod latency;
 mod queries;
 mod sampling;
 mod status;

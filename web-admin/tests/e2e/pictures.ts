@@ -7,7 +7,6 @@ import { adminOf } from "./admin";
 import { seed } from "./seed";
 import { test } from "./server";
 import { sendSlowdown } from "./slowdown";
-import { sendOutage, sendSample, sendTrace } from "./spans";
 import { sendData, sendOutage, sendSample, sendTrace } from "./spans";
 import { stage } from "./stage";
 import { troubles, vendor } from "./troubles";

@@ -15,7 +15,7 @@ use super::documents::Document;
 use crate::request;
 
 named! {
-    /// Tempo's tools, by Tempo's names.
+    /// The MCP tools. Those that Tempo also has use its names.
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
     pub(super) enum Tool {
         Search => "traceql-search",
@@ -84,6 +84,7 @@ impl Tool {
             }
             Self::Differences => {
                 "Find what a selection of spans, such as the errors or the slow requests, has in common. Returns the attribute values that are more frequent in the selection than in the other spans, largest difference first, with 95 % confidence intervals and a TraceQL condition for each. A large time range is sampled."
+            }
             Self::AnalyzeTrace => {
                 "Find out where one trace spent its time. Returns the critical path, the self time of each span, statistics by operation, serial repeated calls (N+1) and LLM token totals."
             }
@@ -148,8 +149,7 @@ impl Tool {
                 Argument::optional("start", SEARCHED),
                 Argument::optional("end", SEARCHED),
             ],
-            Self::GetTrace => vec![Argument::required("trace_id", ID)],
-            Self::AnalyzeTrace => vec![Argument::required("trace_id", ID)],
+            Self::GetTrace | Self::AnalyzeTrace => vec![Argument::required("trace_id", ID)],
             Self::CompareLatency => vec![
                 Argument::optional("query", "A TraceQL search that selects the traces. Defaults to all traces."),
                 Argument::optional("start", START),
@@ -404,6 +404,8 @@ impl<'a> Given<'a> {
             parameters.extend(self.moment(argument)?.map(|it| (parameter, rfc3339(it))));
         }
         get("/api/differences", &parameters)
+    }
+
     fn compare_latency(&self) -> Result<Step, String> {
         let hour_ago = self.now.minus(std::time::Duration::from_secs(3600));
         let times = [

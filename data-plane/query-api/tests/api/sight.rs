@@ -11,9 +11,8 @@
 //! where there is nothing hidden.
 
 mod ask;
-mod cases;
-mod differences;
 pub(crate) mod cases;
+mod differences;
 mod indexed;
 mod sampled;
 mod tenants;
