@@ -1,12 +1,13 @@
-import { useQuery } from "@tanstack/react-query";
+import { useQuery, useQueryClient } from "@tanstack/react-query";
 import { useNavigate } from "@tanstack/react-router";
 import { useCallback, useMemo, useState } from "react";
-import { ask, names, Refused } from "../../api/tempo";
+import { ask, Refused } from "../../api/tempo";
 import { capital } from "../../format/text";
 import { slower as route } from "../../routes";
 import { Editor } from "../../traceql/Editor";
 import { Empty } from "../../ui/Empty";
 import page from "../../ui/Page.module.css";
+import { completions } from "../traces/explore/fields";
 import { RangePicker } from "../traces/RangePicker";
 import { rangeOf, rangeParams } from "../traces/range";
 import { OfTenant, Whose } from "../traces/Whose";
@@ -36,7 +37,8 @@ export function Slower() {
       return ask<Comparison>("latency/compare", { q, ...periods.current, ...baseline }, tenant, { signal });
     },
   });
-  const completion = useMemo(() => names(tenant), [tenant]);
+  const cache = useQueryClient();
+  const completion = useMemo(() => completions(cache, tenant), [cache, tenant]);
   const select = useCallback(
     (from: number, to: number) => update(rangeParams({ from: Math.floor(from), to: Math.ceil(to) })),
     [update],
