@@ -27,6 +27,7 @@ const EXAMPLES: &[&str] = &[
     "query trace 5b8efff798038103d269b633813fc60c",
     "query values resource.service.name",
     "query tags",
+    "query services --since 1h",
     "sampling explain 5b8efff798038103d269b633813fc60c",
     "sampling simulate policies.yaml",
     "sampling anomalies",

@@ -11,6 +11,7 @@ mod latency;
 mod metrics;
 pub(crate) mod screen;
 mod search;
+mod services;
 pub(crate) mod table;
 mod tags;
 mod tree;
@@ -120,6 +121,14 @@ enum Command {
     Values { name: String },
     /// Rank the attribute values that set a selection of spans apart from the other spans.
     Differences(differences::Args),
+    /// List services with their request rate, errors and latency.
+    Services {
+        /// Show this service with its operations, callers and callees.
+        name: Option<String>,
+        /// List the calls between services, databases and queues instead.
+        #[arg(long, conflicts_with = "name")]
+        calls: bool,
+    },
 }
 
 /// One question, ready to be asked.
@@ -141,6 +150,7 @@ enum Kind {
     Tags,
     Values,
     Differences,
+    Services(services::View),
 }
 
 /// Asks, and prints the answer to standard output; what is to be said about it goes to standard error.
@@ -187,6 +197,10 @@ fn question(args: &Args) -> anyhow::Result<Question> {
             Command::Tags { .. } => ("api/v2/search/tags".to_owned(), Kind::Tags),
             Command::Values { .. } => ("api/v2/search/tag".to_owned(), Kind::Values),
             Command::Differences(_) => ("api/differences".to_owned(), Kind::Differences),
+            Command::Services { name, calls } => {
+                let view = services::View::new(name.as_deref(), *calls);
+                ("api/services".to_owned(), Kind::Services(view))
+            }
         },
         (Some(query), Some(_)) => bail!(
             "unexpected argument `{query}` before the subcommand: give either a query or a subcommand"
@@ -209,14 +223,15 @@ fn question(args: &Args) -> anyhow::Result<Question> {
             Command::Trace { .. }
             | Command::Find { .. }
             | Command::Analyze { .. }
-            | Command::Slower(_),
+            | Command::Slower(_)
+            | Command::Services { .. },
         )
         | None => None,
     };
-    let value = if let Some(Command::Find { value }) = &args.command {
-        Some(value.clone())
-    } else {
-        None
+    let (value, service) = match &args.command {
+        Some(Command::Find { value }) => (Some(value.clone()), None),
+        Some(Command::Services { name, .. }) => (None, name.clone()),
+        _ => (None, None),
     };
     let params = [
         ("q", args.query.clone()),
@@ -229,6 +244,7 @@ fn question(args: &Args) -> anyhow::Result<Question> {
         ("step", args.step.clone()),
         ("scope", scope),
         ("value", value),
+        ("service", service),
     ];
     let params = params
         .into_iter()
@@ -262,6 +278,7 @@ fn render(kind: &Kind, body: &Value, screen: &Screen) -> anyhow::Result<String> 
         Kind::Tags => tags::names(body),
         Kind::Values => tags::values(body),
         Kind::Differences => differences::draw(body, screen),
+        Kind::Services(view) => services::render(body, view, screen),
     })
 }
 

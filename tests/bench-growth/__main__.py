@@ -3,6 +3,7 @@
 steps:
   fill      sends the data set to a new store; reports CPU time, peak memory and stored bytes
   query     runs each query in a new process, over an S3 server with 20 ms of latency; checks results and limits
+  services  like `query`, for the requests of the console's Services page and service map over 24 hours
   growth    compares the queries on a tenth of the traces with the queries on all of them
   price     compares stored bytes, CPU time and repeated queries with the binary in --before
   scans     compares first scans of 1.8 million shop spans with DuckDB
@@ -10,7 +11,7 @@ steps:
   differences
             times the first ranking of differences in 100 million spans, and compare() against --before if that
             is set; not part of `all`
-  all       runs query, growth for both data sets, scans, and price if --before is set
+  all       runs query, services, growth for both data sets, scans, and price if --before is set
 
 Stores are kept in --dir, and a step fills the stores that are missing. `all` also replaces the stores that a
 different build has filled. The exit status is 1 if a result is wrong or a limit is exceeded.
@@ -26,9 +27,10 @@ from pathlib import Path
 from compare import print_growth, print_price
 from differences import measure_first_ranking, measure_speedup
 from fill import DATASETS, FillOptions, Store, fill, print_fill
-from measure import Measurement, QueryOptions, measure_all, print_queries
+from measure import Measurement, QueryOptions, measure_all, measure_each, print_queries
 from report import Report
 from scans import SCAN_TRACES, compare_scans
+from services import service_queries
 from simulate import simulate
 from slow_s3 import Bucket
 from takt import BenchmarkError, Binary
@@ -36,7 +38,7 @@ from takt import BenchmarkError, Binary
 DEFAULT_TRACES = {"two-span": 100_000_000, "shop": 10 * SCAN_TRACES}
 # Each of these is about 100 million spans.
 DIFFERENCES_TRACES = {"two-span": 50_000_000, "shop": 5_560_000}
-STEPS = ["fill", "query", "growth", "price", "scans", "simulate", "differences", "all"]
+STEPS = ["fill", "query", "services", "growth", "price", "scans", "simulate", "differences", "all"]
 
 
 def count(text: str) -> int:
@@ -130,6 +132,11 @@ class Benchmark:
             print_queries(store.directory.name, self.measurements[store], report, check_limits)
         return self.measurements[store]
 
+    def services(self, store: Store) -> None:
+        queries = service_queries(store.dataset)
+        measurements = measure_each(self.binary, store, Bucket(store.objects), queries, self.query_options)
+        print_queries(f"services, {store.directory.name}", measurements, self.report, check_limits=True)
+
     def growth(self, data: str, traces: int) -> None:
         small, large = (self.query(self.binary, self.store(self.binary, data, size)) for size in (traces // 10, traces))
         print_growth(data, small, large, self.report)
@@ -153,6 +160,8 @@ class Benchmark:
             self.store(self.binary, data, sizes[data])
         if step in ("query", "all"):
             self.query(self.binary, self.store(self.binary, data, sizes[data]), check_limits=True)
+        if step in ("services", "all"):
+            self.services(self.store(self.binary, data, sizes[data]))
         if step in ("growth", "all"):
             for name in DATASETS if step == "all" else [data]:
                 self.growth(name, sizes[name])

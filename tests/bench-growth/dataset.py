@@ -24,6 +24,8 @@ class Spans:
     service: Integers
     """Position in `Dataset.services`."""
     is_error: NDArray[np.bool_]
+    is_request: NDArray[np.bool_]
+    """Whether the span is a server, consumer or root span."""
 
 
 @dataclass(frozen=True)

@@ -91,6 +91,12 @@ def print_requests(measurement: Measurement) -> None:
 
 def measure_all(binary: Binary, store: Store, bucket: Bucket, options: QueryOptions) -> list[Measurement]:
     queries = lookups(store.dataset) + dashboards(store.dataset, store.directory / "expected.npy")
+    return measure_each(binary, store, bucket, queries, options)
+
+
+def measure_each(
+    binary: Binary, store: Store, bucket: Bucket, queries: list[Query], options: QueryOptions
+) -> list[Measurement]:
     queries = [query for query in queries if re.search(options.only, query.name, re.IGNORECASE)]
     if not queries:
         raise BenchmarkError(f"no query name matches `{options.only}`")

@@ -15,7 +15,8 @@ from protobuf_wire import fields, find
 CORPUS = Path(__file__).resolve().parents[1] / "golden/shop-3k/shop-3k.otlp.zst"
 ADVANCE = 120 * SECOND
 # Field numbers of OTLP's `Span`.
-TRACE_ID, SPAN_ID, PARENT_ID, START, END, EVENTS, LINKS, STATUS = 1, 2, 4, 7, 8, 11, 13, 15
+TRACE_ID, SPAN_ID, PARENT_ID, KIND, START, END, EVENTS, LINKS, STATUS = 1, 2, 4, 6, 7, 8, 11, 13, 15
+SERVER, CONSUMER = b"\x02", b"\x05"
 
 
 @dataclass(frozen=True)
@@ -26,6 +27,7 @@ class CorpusSpan:
     end: int
     service: str
     is_error: bool
+    is_request: bool
 
 
 class CorpusRequest:
@@ -61,8 +63,15 @@ class CorpusRequest:
     def decode_span(self, span: dict[int, list[slice]], service: str) -> CorpusSpan:
         trace_id, span_id, start, end = (self.data[span[number][0]] for number in (TRACE_ID, SPAN_ID, START, END))
         codes = [self.data[code] for status in span[STATUS] for code in find(self.data, status, 3)]
+        is_root = not any(self.data[parent] for parent in span[PARENT_ID])
         return CorpusSpan(
-            trace_id, span_id, int.from_bytes(start, "little"), int.from_bytes(end, "little"), service, b"\x02" in codes
+            trace_id,
+            span_id,
+            int.from_bytes(start, "little"),
+            int.from_bytes(end, "little"),
+            service,
+            is_error=b"\x02" in codes,
+            is_request=is_root or any(self.data[kind] in (SERVER, CONSUMER) for kind in span[KIND]),
         )
 
     def encode(self, masks: Words, shift: int) -> bytes:
@@ -152,4 +161,5 @@ class Shop:
             duration=np.array([span.end - span.start for span in spans]),
             service=np.array([self.services.index(span.service) for span in spans]),
             is_error=np.array([span.is_error for span in spans]),
+            is_request=np.array([span.is_request for span in spans]),
         )

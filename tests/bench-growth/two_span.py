@@ -133,8 +133,9 @@ class TwoSpan:
         child_duration = duration * (256 + 2 * bits(timing, 56, 8)) // 1024
         # The child fails in 1 % of the traces, and the root fails with it in half of those.
         failure = bits(shape, 32, 31) % 200
-        roots = Spans(numbers, start, start, duration, ROOT_SERVICE[routes], failure < 1)
-        children = Spans(numbers, start, child_start, child_duration, CHILD_SERVICE[routes], failure < 2)
+        is_request = np.ones(len(numbers), np.bool_)
+        roots = Spans(numbers, start, start, duration, ROOT_SERVICE[routes], failure < 1, is_request)
+        children = Spans(numbers, start, child_start, child_duration, CHILD_SERVICE[routes], failure < 2, is_request)
         return routes, roots, children
 
     def request(self, number: int) -> bytes:

@@ -67,6 +67,7 @@ fn best(columns: &SpanColumns, query: &str, exemplars: usize) -> f64 {
         extrapolate: false,
         sample: None,
         bound: None,
+        precise: false,
     };
     let mut plans = Vec::new();
     expr.for_each_query(&mut |query| {

@@ -28,6 +28,7 @@ mod plan;
 mod projection;
 mod row;
 mod search;
+pub mod services;
 mod shown;
 mod smallest;
 mod spansets;

@@ -46,6 +46,7 @@ pub use evaluate::evaluate;
 pub use interval::Interval;
 pub use narrow::narrowed;
 pub use partial::{Bounds, Candidate, Cells, Group, Mean, Partial};
+pub use quantile::fine_quantile;
 pub use rollup::accumulate_rollup;
 pub use sampling::Sampling;
 pub use series::{Exemplar, Series};
@@ -54,8 +55,9 @@ pub use told::parts;
 
 use std::collections::BTreeSet;
 
+use takt_trace::rollup::FINE_PER_POWER;
 use takt_trace::{Column, Projection};
-use takt_traceql::{Field, Function, Hint, MetricsQuery, Static};
+use takt_traceql::{Field, Function, Hint, Intrinsic, MetricsQuery, Static};
 
 /// One metrics query over one interval.
 #[derive(Debug, Clone)]
@@ -79,6 +81,8 @@ pub struct MetricsOptions {
     pub sample: Option<f64>,
     /// With `extrapolate`: one end of the confidence interval of each sample, instead of its estimate.
     pub bound: Option<Bound>,
+    /// Whether quantiles and histograms use 16 buckets for each power of two, instead of Tempo's one.
+    pub precise: bool,
 }
 
 /// Why a metrics query is not run.
@@ -92,6 +96,10 @@ pub enum Refusal {
         "the `bound` hint works only with `rate`, `count_over_time`, `histogram_over_time` and `quantile_over_time`, and cannot be combined with the `sample` hint"
     )]
     Bound,
+    #[error(
+        "the `precise` hint works only with quantiles and histograms of `duration` in at most 2^20 steps, and cannot be combined with the `bound` hint"
+    )]
+    Precise,
     #[error(transparent)]
     Pipeline(#[from] crate::search::Refusal),
 }
@@ -100,9 +108,12 @@ pub enum Refusal {
 /// versions pass it on to queriers and scale their counts by this fraction, so the value must not change.
 const SAMPLE: f64 = 0.1;
 
+/// The places of all fine buckets in this many steps fit into 30 bits.
+const MAX_PRECISE_STEPS: usize = 1 << 20;
+
 impl MetricsOptions {
     /// With what a query's hints ask for: `exemplars` as a number (not more than before) or a bool,
-    /// `sample` as a ratio or a bool, `extrapolate` as a bool, `bound` as a string. Hints of other types mean nothing.
+    /// `sample` as a ratio or a bool, `extrapolate` and `precise` as bools, `bound` as a string. Hints of other types mean nothing.
     #[must_use]
     pub fn with_hints(mut self, hints: &[Hint]) -> Self {
         for hint in hints {
@@ -114,6 +125,7 @@ impl MetricsOptions {
                 }
                 ("bound", Static::String(name)) => self.bound = Bound::named(name),
                 ("extrapolate", Static::Bool(flag)) => self.extrapolate = *flag,
+                ("precise", Static::Bool(flag)) => self.precise = *flag,
                 ("sample", Static::Bool(flag)) => self.sample = flag.then_some(SAMPLE),
                 ("sample", Static::Float(ratio)) if *ratio > 0.0 && *ratio < 1.0 => {
                     self.sample = Some(*ratio);
@@ -150,12 +162,43 @@ impl MetricsPlan {
         if !interval.is_usable() {
             return Err(Refusal::Interval);
         }
-        Ok(Self {
+        let plan = Self {
             query: query.clone(),
             interval,
             options,
             is_ranking: false,
-        })
+        };
+        if plan.is_precise()
+            && (measured(&query.function) != Some(&Field::intrinsic(Intrinsic::Duration))
+                || options.bound.is_some()
+                || interval.steps() > MAX_PRECISE_STEPS)
+        {
+            return Err(Refusal::Precise);
+        }
+        Ok(plan)
+    }
+
+    /// Whether the plan counts in fine buckets. It then needs the detail of a rollup, and cannot use aggregates.
+    #[must_use]
+    pub fn is_precise(&self) -> bool {
+        let has_buckets = matches!(
+            self.query.function,
+            Function::QuantileOverTime(..) | Function::HistogramOverTime(_)
+        );
+        self.options.precise && has_buckets
+    }
+
+    /// Returns the number of buckets in each power of two.
+    fn buckets_per_power(&self) -> u32 {
+        match self.is_precise() {
+            true => FINE_PER_POWER.into(),
+            false => 1,
+        }
+    }
+
+    /// Returns the number of places for the buckets of one step.
+    fn buckets(&self) -> u32 {
+        kernel::BUCKETS * self.buckets_per_power()
     }
 
     /// Makes `compare()` count for a ranking of attribute values. The partials of such a plan must not be [evaluated](evaluate()).

@@ -41,6 +41,7 @@ const PAGES: &[(&str, Rule)] = &[
     ("/api/differences", MEASURES),
     ("/api/metrics/query", MEASURES),
     ("/api/metrics/query_range", MEASURES),
+    ("/api/services", MEASURES),
     ("/api/sampling/explain/*", READS),
     ("/api/sampling/simulate", READS),
     ("/api/sampling/anomalies", READS),

@@ -5,6 +5,7 @@ mod find;
 mod latency;
 mod queries;
 mod sampling;
+mod services;
 mod status;
 mod traces;
 
@@ -79,6 +80,7 @@ pub(crate) fn api() -> Router<ApiState> {
         .merge(latency::router())
         .merge(find::router())
         .merge(sampling::router())
+        .merge(services::router())
         .merge(traces::router())
 }
 

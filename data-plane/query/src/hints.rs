@@ -12,6 +12,8 @@ pub(crate) const DROPPED: &str = "dropped";
 pub(crate) const RANKING: &str = "takt_ranking";
 /// Evaluates a fraction of the traces and scales the counts up.
 const SAMPLE: &str = "sample";
+/// Computes quantiles and histograms from fine buckets.
+const PRECISE: &str = "precise";
 /// Warnings have to fit into a response header.
 const MAX_WARNINGS: usize = 3;
 
@@ -23,6 +25,9 @@ pub(crate) fn normalize(query: &mut Query) -> Vec<String> {
     let (mut first, mut warnings) = (BTreeMap::<String, Static>::new(), Vec::new());
     query.hints.retain(|hint| {
         let Hint { name, value } = hint;
+        if crate::services::INTERNAL_HINTS.contains(&name.as_str()) {
+            return false;
+        }
         if let Some(used) = first.get(name) {
             if used != value {
                 warnings.push(format!(
@@ -47,9 +52,11 @@ pub(crate) fn normalize(query: &mut Query) -> Vec<String> {
 /// Describes the valid values of a hint that changes the result, if its value is not one of them.
 fn expected(hint: &Hint) -> Option<&'static str> {
     match (hint.name.as_str(), &hint.value) {
-        (DROPPED | EXTRAPOLATE | SAMPLE, Static::Bool(_)) | (SAMPLE, Static::Int(1)) => None,
+        (DROPPED | EXTRAPOLATE | PRECISE | SAMPLE, Static::Bool(_)) | (SAMPLE, Static::Int(1)) => {
+            None
+        }
         (SAMPLE, Static::Float(fraction)) if *fraction > 0.0 && *fraction <= 1.0 => None,
-        (DROPPED | EXTRAPOLATE, _) => Some("true or false"),
+        (DROPPED | EXTRAPOLATE | PRECISE, _) => Some("true or false"),
         (SAMPLE, _) => Some("true, false or a fraction between 0 and 1"),
         _ => None,
     }

@@ -30,6 +30,7 @@ pub mod request;
 mod run;
 mod search;
 mod series;
+mod services;
 mod settings;
 mod sight;
 mod slowest;
@@ -52,6 +53,7 @@ pub use recent::LiveService;
 pub use remote::QuerierService;
 pub use search::{SearchRun, plan_search, search};
 pub use series::{MetricsRun, plan_metrics, query_instant, query_range, to_instant};
+pub use services::{ServiceReport, ServicesRequest, service_report};
 pub use settings::{
     Metrics as MetricsSettings, Search as SearchSettings, Settings, TraceById as TraceByIdSettings,
 };

@@ -11,6 +11,7 @@ use takt_traceql::{
 
 use crate::failure::{Failure, Invalid};
 use crate::hints::{EXTRAPOLATE, RANKING};
+use crate::services::ServiceCounter;
 use crate::tags::List;
 use crate::work::QueryHandle;
 
@@ -59,6 +60,8 @@ pub(crate) struct Metrics {
     pub(crate) plans: Vec<MetricsPlan>,
     pub(crate) interval: Interval,
     pub(crate) options: MetricsOptions,
+    /// Set if the query is for a service report. This counter then evaluates the spans in place of the plans.
+    pub(crate) services: Option<ServiceCounter>,
 }
 
 impl Search {
@@ -125,11 +128,15 @@ impl Metrics {
             plans,
             interval,
             options,
+            services: ServiceCounter::of(query, interval, options),
         })
     }
 
     /// The same about the steps alone in which some spans start, if it has them all.
     pub(crate) fn narrowed(&self, starts: TimeRange) -> Option<Self> {
+        if self.services.is_some() {
+            return None;
+        }
         let (interval, options) =
             takt_engine::metrics::narrowed(self.interval, self.options, starts)?;
         Some(Self {
@@ -139,11 +146,16 @@ impl Metrics {
             plans: plans(&self.expr, interval, options).ok()?,
             interval,
             options,
+            services: None,
         })
     }
 
     /// See [`Question::is_span_local`].
     pub(crate) fn is_span_local(&self) -> bool {
+        // A call consists of two spans.
+        if self.services.is_some() {
+            return false;
+        }
         // Those know that a root is told by itself alone.
         if self.seen.is_none() && self.plans.iter().all(MetricsPlan::reads_aggregated_fields) {
             return true;
@@ -216,7 +228,10 @@ impl Question {
     /// The plans, if the aggregates of a block can answer them all.
     pub(crate) fn on_aggregates(&self, block: &Meta) -> Option<&[MetricsPlan]> {
         let Self::Metrics(Metrics {
-            plans, seen: None, ..
+            plans,
+            seen: None,
+            services: None,
+            ..
         }) = self
         else {
             return None;
@@ -231,13 +246,21 @@ impl Question {
     /// Returns the plans if the rollup of a block or stripe can answer them all.
     pub(crate) fn on_rollups(&self, block: &Meta) -> Option<&[MetricsPlan]> {
         let Self::Metrics(Metrics {
-            plans, seen: None, ..
+            plans,
+            seen: None,
+            services: None,
+            ..
         }) = self
         else {
             return None;
         };
         let starts = block.takt.starts?;
         (plans.iter().all(|plan| plan.fits_rollups(starts))).then_some(plans)
+    }
+
+    /// Whether the query needs the detail of a rollup in addition to its counts.
+    pub(crate) fn needs_rollup_detail(&self) -> bool {
+        matches!(self, Self::Metrics(metrics) if metrics.plans.iter().any(MetricsPlan::is_precise))
     }
 
     /// Returns lists of hashes for the value index. Each trace of the result has a value with at least one hash of each list.
@@ -302,6 +325,12 @@ impl Question {
                 .plans
                 .iter()
                 .map(MetricsPlan::columns)
+                .chain(
+                    metrics
+                        .services
+                        .iter()
+                        .map(|_| takt_engine::services::columns()),
+                )
                 .reduce(Projection::union)
                 .unwrap_or(Projection::All),
         }

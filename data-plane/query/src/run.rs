@@ -15,7 +15,7 @@ pub(crate) mod gather;
 pub(crate) mod job;
 mod pieces;
 mod places;
-mod prefetch;
+pub(crate) mod prefetch;
 mod schedule;
 mod splits;
 mod unindexed;
@@ -326,7 +326,7 @@ impl Run {
         Ok(())
     }
 
-    fn take(&mut self, done: Done) -> Result<(), Failure> {
+    pub(crate) fn take(&mut self, done: Done) -> Result<(), Failure> {
         self.add_cost(done.cost)?;
         match (&mut self.sum, done.found) {
             (Sum::Search(best), Found::Search(mut hits)) => {

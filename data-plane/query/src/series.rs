@@ -205,7 +205,7 @@ pub(crate) fn extrapolation_warnings(
 }
 
 /// Chooses the cells to query. If cells have copies of the same spans, only those that receive new spans are queried.
-fn route_metrics(
+pub(crate) fn route_metrics(
     context: &RequestContext,
     tenants: &[TenantId],
     missing: &mut Vec<String>,
@@ -274,6 +274,7 @@ fn metrics_options(
         extrapolate: false,
         sample: None,
         bound: None,
+        precise: false,
     };
     options.with_hints(&query.hints)
 }

@@ -51,7 +51,10 @@ impl Digest {
         values.shrink_to_fit();
         Self {
             hashes: [traces, values],
-            rollup: Rollup::of(spans, spans.len() / SPANS_PER_SHARED_CELL + EXTRA_CELLS),
+            rollup: takt_engine::services::rollup(
+                spans,
+                spans.len() / SPANS_PER_SHARED_CELL + EXTRA_CELLS,
+            ),
             decisions: DecisionBounds::of(spans),
             spans: spans.len(),
         }

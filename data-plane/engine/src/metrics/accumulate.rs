@@ -12,7 +12,7 @@ use super::compare;
 use super::confidence;
 use super::exemplar::Examples;
 use super::first::First;
-use super::kernel::{Buckets, Count, Counts, Greatest, Least, Means};
+use super::kernel::{Buckets, Count, Counts, FineBuckets, Greatest, Least, Means};
 use super::matching;
 use super::measure::Measure;
 use super::partial::Partial;
@@ -105,6 +105,10 @@ impl Run<'_> {
         also: &mut dyn FnMut(&Batch),
         partial: &mut Partial,
     ) -> Result<(), Stopped> {
+        if self.plan.is_precise() {
+            let kernel = FineBuckets::<C>(&self.search.columns.duration, PhantomData);
+            return tally(self, &kernel, also, partial);
+        }
         match &self.plan.query.function {
             Function::Rate | Function::CountOverTime => {
                 tally(self, &Counts::<C>(PhantomData), also, partial)

@@ -41,8 +41,8 @@ impl MetricsPlan {
     /// Whether [`accumulate_aggregates`] will do for spans that start within `starts`.
     #[must_use]
     pub fn fits_aggregates(&self, starts: TimeRange) -> bool {
-        // Aggregates store neither weights nor the variances that bounds need.
-        !self.weighs() && self.fits_cells(starts)
+        // Aggregates store neither weights nor the variances that bounds need, nor fine buckets.
+        !self.weighs() && !self.is_precise() && self.fits_cells(starts)
     }
 
     /// Whether counts by minute give the result of a scan, apart from sample weights, for spans that start within `starts`.

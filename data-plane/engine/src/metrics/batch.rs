@@ -19,6 +19,7 @@ pub(super) struct Batch {
     /// What the function measures, as one of these.
     pub(super) numbers: Vec<f64>,
     pub(super) buckets: Vec<u8>,
+    pub(super) fine_buckets: Vec<u16>,
 }
 
 /// Calls `visit` with all matching rows, their steps and weights.
@@ -34,6 +35,7 @@ pub(super) fn each_batch(
         weights: vec![1.0; ROWS],
         numbers: Vec::new(),
         buckets: Vec::new(),
+        fine_buckets: Vec::new(),
     };
     let starts = run.search.columns.start.as_slice();
     for (at, words) in run.rows.words().chunks(ROWS / 64).enumerate() {

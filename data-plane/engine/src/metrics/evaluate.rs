@@ -5,11 +5,10 @@ use takt_traceql::{BinaryOp, Function, MetricsExpr};
 
 use super::MetricsPlan;
 use super::confidence::{self, Bound, Margin};
-use super::kernel::BUCKETS;
 use super::measure::{SECOND, is_duration};
 use super::operators::{Operand, binary, stage};
 use super::partial::{Candidate, Cells, Group, Mean, Partial, order_of_keys};
-use super::quantile::quantile;
+use super::quantile::{fine_quantile, quantile};
 use super::series::{Exemplar, NAME, Series, sort};
 use crate::guard::Guard;
 use crate::{Scope, Stopped};
@@ -238,13 +237,14 @@ fn resolved<'a>(
 }
 
 /// Places of buckets as (exponent, count), step by step.
-fn by_step(cells: &Cells) -> Vec<(u32, Vec<(u32, f64)>)> {
+fn by_step(plan: &MetricsPlan, cells: &Cells) -> Vec<(u32, Vec<(u32, f64)>)> {
+    let width = plan.buckets();
     let (counts, _) = confidence::split(cells);
     counts
-        .chunk_by(|a, b| a.0 / BUCKETS == b.0 / BUCKETS)
+        .chunk_by(|a, b| a.0 / width == b.0 / width)
         .map(|step| {
-            let buckets = step.iter().map(|(at, count)| (at % BUCKETS, *count));
-            (step[0].0 / BUCKETS, buckets.collect())
+            let buckets = step.iter().map(|(at, count)| (at % width, *count));
+            (step[0].0 / width, buckets.collect())
         })
         .collect()
 }
@@ -257,21 +257,26 @@ fn quantile_series(
     unit: f64,
     guard: &Guard<'_>,
 ) -> Result<Vec<Series>, Stopped> {
-    let overall = overall(&groups);
+    let quantile = if plan.is_precise() {
+        fine_quantile
+    } else {
+        quantile
+    };
+    let overall = overall(plan, &groups);
     let levels: Vec<f64> = quantiles
         .iter()
         .map(|fraction| quantile(*fraction, &overall) / unit)
         .collect();
     let mut series = Vec::new();
     for (group, examples) in groups {
-        let steps = by_step(&group.cells);
+        let steps = by_step(plan, &group.cells);
         for (at, fraction) in quantiles.iter().enumerate() {
             let mut samples = vec![bound.map_or(0.0, |_| f64::NAN); plan.interval.steps()];
             for (step, buckets) in &steps {
                 let value = match bound {
                     None => quantile(*fraction, buckets),
                     Some(bound) => {
-                        bound.of_quantile(*fraction, buckets, &group.cells, step * BUCKETS)
+                        bound.of_quantile(*fraction, buckets, &group.cells, step * plan.buckets())
                     }
                 };
                 samples[*step as usize] = value / unit;
@@ -292,10 +297,10 @@ fn quantile_series(
 }
 
 /// The buckets of all groups and steps together.
-fn overall(groups: &[Told<'_>]) -> Vec<(u32, f64)> {
+fn overall(plan: &MetricsPlan, groups: &[Told<'_>]) -> Vec<(u32, f64)> {
     let mut all = std::collections::BTreeMap::<u32, f64>::new();
     for (group, _) in groups {
-        for (exponent, count) in by_step(&group.cells).into_iter().flat_map(|(_, b)| b) {
+        for (exponent, count) in by_step(plan, &group.cells).into_iter().flat_map(|(_, b)| b) {
             *all.entry(exponent).or_default() += count;
         }
     }
@@ -317,18 +322,20 @@ fn histogram_series(
     unit: f64,
     guard: &Guard<'_>,
 ) -> Result<Vec<Series>, Stopped> {
+    let per_power = f64::from(plan.buckets_per_power());
     let mut series = Vec::new();
     for (group, examples) in groups {
         let mut buckets = std::collections::BTreeMap::<u32, Vec<(u32, f64)>>::new();
         let bounded = bound.map(|bound| bound.of_counts(&group.cells));
-        for (step, counts) in by_step(bounded.as_ref().unwrap_or(&group.cells)) {
+        for (step, counts) in by_step(plan, bounded.as_ref().unwrap_or(&group.cells)) {
             for (exponent, count) in counts {
                 buckets.entry(exponent).or_default().push((step, count));
             }
         }
         for (exponent, counts) in buckets {
-            let upper = f64::from(exponent).exp2() / unit;
-            let within = |value: f64| value <= upper && value > upper / 2.0;
+            let upper = (f64::from(exponent) / per_power).exp2() / unit;
+            let lower = upper / per_power.recip().exp2();
+            let within = |value: f64| value <= upper && value > lower;
             let mut labels = labels(plan, &group.key, false);
             labels.push((BUCKET.to_owned(), Some(Value::Float(upper))));
             let none = bound.map_or(0.0, Margin::of_nothing);

@@ -2,6 +2,8 @@
 
 use std::marker::PhantomData;
 
+use takt_trace::rollup::{FINE_PER_POWER, fine_bucket};
+
 use super::batch::Batch;
 use super::cells::{Extreme, Number};
 use super::measure::Measure;
@@ -64,6 +66,8 @@ pub(super) struct Least<'a>(pub(super) Measure<'a>);
 pub(super) struct Greatest<'a>(pub(super) Measure<'a>);
 pub(super) struct Means<'a>(pub(super) Measure<'a>);
 pub(super) struct Buckets<'a, C>(pub(super) Measure<'a>, pub(super) PhantomData<C>);
+/// Counts the durations of a column in fine buckets.
+pub(super) struct FineBuckets<'a, C>(pub(super) &'a [u64], pub(super) PhantomData<C>);
 
 /// Log2 buckets of a step; the first one is for rows that have nothing to add.
 pub(super) const BUCKETS: u32 = 64;
@@ -195,6 +199,37 @@ impl<C: Count> Kernel for Buckets<'_, C> {
 
     fn memory(&self) -> usize {
         self.0.memory()
+    }
+}
+
+impl<C: Count> Kernel for FineBuckets<'_, C> {
+    type Number = C;
+    const WIDTH: u32 = BUCKETS * FINE_PER_POWER as u32;
+
+    fn read(&self, batch: &mut Batch) {
+        let durations = batch.rows.iter().map(|row| self.0[*row as usize]);
+        batch.fine_buckets.clear();
+        batch.fine_buckets.extend(durations.map(fine_bucket));
+    }
+
+    fn has(_: &Batch, _: usize) -> bool {
+        true
+    }
+
+    fn place(batch: &Batch, at: usize) -> u32 {
+        u32::from(batch.fine_buckets[at])
+    }
+
+    fn add(count: &mut C, batch: &Batch, at: usize) {
+        count.add(batch, at);
+    }
+
+    fn cells(numbers: Vec<(u32, C)>) -> Cells {
+        counts(numbers)
+    }
+
+    fn memory(&self) -> usize {
+        0
     }
 }
 

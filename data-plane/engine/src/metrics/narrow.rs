@@ -5,7 +5,6 @@ use takt_model::TimeRange;
 use takt_traceql::Function;
 
 use super::compare::SIDES;
-use super::kernel::BUCKETS;
 use super::partial::{Cells, Partial};
 use super::{Interval, MetricsOptions, MetricsPlan, exemplar, slots};
 
@@ -52,7 +51,7 @@ impl MetricsPlan {
     /// Makes what spans contribute to the same query over a [`narrowed`] interval what they contribute to this plan.
     pub fn widen(&self, partial: &mut Partial, narrow: Interval) {
         let width = match self.query.function {
-            Function::QuantileOverTime(..) | Function::HistogramOverTime(_) => BUCKETS,
+            Function::QuantileOverTime(..) | Function::HistogramOverTime(_) => self.buckets(),
             Function::Compare(_) => SIDES,
             _ => 1,
         };

@@ -51,7 +51,7 @@ pub struct Group {
 
 /// Numbers by place, ascending. Places without spans are left out.
 ///
-/// A place is a step; with buckets it is `step * 64 + log2 bucket`; for `compare()` it is `step * 2`,
+/// A place is a step; with buckets it is `step * 64 + log2 bucket`, or `step * 1024 + fine bucket`; for `compare()` it is `step * 2`,
 /// plus one for the selection.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Cells {

@@ -1,4 +1,6 @@
-//! Quantiles of counts in log2 buckets.
+//! Quantiles of counts in log2 buckets and in fine buckets.
+
+use takt_trace::rollup::fine_duration;
 
 /// The value below which the fraction `quantile` of what was counted lies; 0 without any.
 ///
@@ -28,6 +30,23 @@ pub(super) fn quantile(quantile: f64, buckets: &[(u32, f64)]) -> f64 {
     }
     // Weights need not be whole, so the fraction rounded up may be more than there is.
     lower.unwrap_or_default().exp2()
+}
+
+/// Returns a quantile of durations in nanoseconds, or 0 without any. `buckets` has ascending fine buckets with their counts.
+///
+/// The result is within 2.2 % of the shortest duration that at least the fraction `quantile` of the spans do not exceed.
+#[must_use]
+pub fn fine_quantile(quantile: f64, buckets: &[(u32, f64)]) -> f64 {
+    /// Keeps a product such as 0.07 × 100, which rounds to slightly more than 7, from selecting the next span.
+    const TOLERANCE: f64 = 1.0 - 1e-12;
+    let total: f64 = buckets.iter().map(|(_, count)| count).sum();
+    let (wanted, mut counted) = (quantile * total * TOLERANCE, 0.0);
+    let found = buckets.iter().find(|(_, count)| {
+        counted += count;
+        counted > 0.0 && counted >= wanted
+    });
+    let index = found.and_then(|(index, _)| u16::try_from(*index).ok());
+    index.map_or(0.0, fine_duration)
 }
 
 #[cfg(test)]

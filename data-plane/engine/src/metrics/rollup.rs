@@ -1,8 +1,9 @@
 //! Evaluates metrics queries on a rollup instead of on spans. `docs/rollup-format.md` states how exact the result is.
 
 use takt_model::TimeRange;
+use takt_trace::SpanColumns;
 use takt_trace::aggregates::{EXAMPLES, Key};
-use takt_trace::rollup::{PEER_GROUPINGS, Rollup, RollupCell, peer_groups};
+use takt_trace::rollup::{PEER_GROUPINGS, Rollup, RollupCell, fine_duration, peer_groups};
 
 use super::accumulate::accumulate;
 use super::aggregated::fill_groups;
@@ -28,7 +29,8 @@ impl MetricsPlan {
 
 /// Returns the groups and exemplars that [`accumulate`] returns for the spans of a rollup.
 ///
-/// The plan must [fit](MetricsPlan::fits_rollups), and the scope must not skip traces. If the plan weighs spans,
+/// The plan must [fit](MetricsPlan::fits_rollups), and the scope must not skip traces. A
+/// [precise](MetricsPlan::is_precise) plan needs a rollup with its detail. If the plan weighs spans,
 /// [`Sampling::variance`] is an upper bound of the scan's value. [`Sampling::squares`] stays 0, because only plans that do not fit
 /// use it.
 ///
@@ -53,7 +55,10 @@ pub fn accumulate_rollup(
     }
     // Rows with a weight of 0 stay: like their spans in a scan, they count towards the limit on groups.
     let pick = |count: u64, weight: f64| if plan.weighs() { weight } else { count as f64 };
-    let histograms = cells.iter().map(|entry| &entry.1.powers);
+    let histograms = cells.iter().map(|(_, cell)| match plan.is_precise() {
+        true => &cell.fine,
+        false => &cell.powers,
+    });
     let by_duration = measured(&plan.query.function).is_some();
     let counts: Vec<f64> = if by_duration {
         let buckets = histograms.flat_map(|it| &it.buckets);
@@ -62,7 +67,9 @@ pub fn accumulate_rollup(
         histograms.map(|it| pick(it.count(), it.weight())).collect()
     };
     with_rows(scope, counts.len(), |scope| {
-        let columns = if by_duration {
+        let columns = if plan.is_precise() {
+            fine_bucket_rows(rollup, &cells)
+        } else if by_duration {
             rollup.bucket_rows(&cells)
         } else {
             rollup.cell_rows(&cells)
@@ -73,6 +80,25 @@ pub fn accumulate_rollup(
         partial.sampling = sampling_of(&cells);
     }
     Ok(partial)
+}
+
+/// Returns one row for each bucket of [`RollupCell::fine`] in `cells`, with a duration in that bucket.
+fn fine_bucket_rows(rollup: &Rollup, cells: &[&KeyedCell]) -> SpanColumns {
+    let (mut rows, mut durations) = (Vec::new(), Vec::new());
+    for entry in cells {
+        for bucket in &entry.1.fine.buckets {
+            rows.push(*entry);
+            #[expect(
+                clippy::cast_possible_truncation,
+                clippy::cast_sign_loss,
+                reason = "a duration is between 0 and 2^63"
+            )]
+            durations.push(fine_duration(bucket.index).round() as u64);
+        }
+    }
+    let mut columns = rollup.cell_rows(&rows);
+    columns.duration = durations;
+    columns
 }
 
 /// Returns the cells that lie in the plan's interval and pass its filters.

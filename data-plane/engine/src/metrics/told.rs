@@ -12,7 +12,6 @@ use super::MetricsPlan;
 use super::compare::{SIDES_AS_TYPES, TYPE};
 use super::evaluate::{BUCKET, unit};
 use super::exemplar::keep_lowest;
-use super::kernel::BUCKETS;
 use super::measure::is_duration;
 use super::partial::{Candidate, Cells, Group, Mean, Partial, order_of_keys};
 use super::series::{Exemplar, Series};
@@ -164,7 +163,10 @@ impl MetricsPlan {
                 clippy::cast_sign_loss,
                 reason = "what is no exponent is left out"
             )]
-            Some(upper) => (BUCKETS, upper.log2().round() as u32),
+            Some(upper) => {
+                let bucket = upper.log2() * f64::from(self.buckets_per_power());
+                (self.buckets(), bucket.round() as u32)
+            }
             None => (1, 0),
         };
         (place < width).then(|| (key.collect(), width, place))

@@ -25,6 +25,7 @@ pub(crate) fn ask(
         extrapolate: false,
         sample: None,
         bound: None,
+        precise: false,
     };
     let mut plans = Vec::new();
     expr.for_each_query(&mut |query| plans.push(MetricsPlan::new(query, interval, options)));

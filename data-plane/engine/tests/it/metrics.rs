@@ -20,6 +20,7 @@ const OPTIONS: MetricsOptions = MetricsOptions {
     extrapolate: false,
     sample: None,
     bound: None,
+    precise: false,
 };
 
 /// Traces and a query that the engine can run.

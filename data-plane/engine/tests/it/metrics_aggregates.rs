@@ -80,6 +80,7 @@ fn plan(text: &str, (start, end, step): (u64, u64, u64), max_groups: usize) -> M
         extrapolate: false,
         sample: None,
         bound: None,
+        precise: false,
     };
     let (interval, options) = (
         Interval { start, end, step },

@@ -56,6 +56,7 @@ fn series(columns: &SpanColumns, query: &str, bound: Option<Bound>, steps: u64) 
         extrapolate: true,
         sample: None,
         bound,
+        precise: false,
     };
     let (mut plans, scope) = (Vec::new(), Scope::new(TimeRange::ALL, &|| true));
     expr.for_each_query(&mut |query| plans.push(MetricsPlan::new(query, window, options).unwrap()));

@@ -37,6 +37,7 @@ const OPTIONS: MetricsOptions = MetricsOptions {
     extrapolate: false,
     sample: None,
     bound: None,
+    precise: false,
 };
 
 /// The answer over all of the sources, each with the whole of its traces.

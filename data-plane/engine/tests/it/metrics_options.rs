@@ -31,6 +31,7 @@ const OPTIONS: MetricsOptions = MetricsOptions {
     extrapolate: false,
     sample: None,
     bound: None,
+    precise: false,
 };
 
 fn query(text: &str) -> Query {

@@ -74,6 +74,7 @@ const ROUTES: &[(&str, &str)] = &[
     ("/api/metrics/query_range", "api_metrics_query_range"),
     ("/api/metrics/query", "api_metrics_query"),
     ("/api/differences", "api_differences"),
+    ("/api/services", "api_services"),
     ("/api/mcp", "api_mcp"),
     ("/api/echo", "api_echo"),
     ("/api/status/buildinfo", "api_status_buildinfo"),
@@ -143,7 +144,7 @@ pub(super) fn router() -> Router<ApiState> {
 async fn home(State(state): State<ApiState>, headers: HeaderMap) -> Response {
     let accepted = headers.get(ACCEPT).and_then(|value| value.to_str().ok());
     if accepted.is_some_and(|accepted| accepted.contains("text/html")) {
-        return Redirect::to("/console/traces").into_response();
+        return Redirect::to("/console/").into_response();
     }
     let links = [
         "/status",

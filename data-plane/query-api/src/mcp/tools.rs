@@ -29,6 +29,7 @@ named! {
         CompareLatency => "compare-latency",
         AttributeNames => "get-attribute-names",
         AttributeValues => "get-attribute-values",
+        Services => "get-services",
         DocsTraceql => "docs-traceql",
         DocsConfig => "docs-config",
     }
@@ -60,6 +61,7 @@ impl Tool {
             Self::CompareLatency => ("latency-comparison", "1"),
             Self::AttributeNames => ("attribute-names", "2"),
             Self::AttributeValues => ("attribute-values", "2"),
+            Self::Services => ("services", "1"),
             Self::DocsTraceql | Self::DocsConfig => ("documentation", "1"),
         }
     }
@@ -96,6 +98,9 @@ impl Tool {
             }
             Self::AttributeValues => {
                 "List the values of one attribute. Include the scope in the name: for example, resource.service.name lists all services."
+            }
+            Self::Services => {
+                "List the services with their request rate, errors and latency percentiles, the same values for the period before, and the calls between services, databases and queues. Unhealthy services come first. Start here to find which service has a problem, or which services call another."
             }
             Self::DocsTraceql => {
                 "Read the TraceQL documentation: basic for searches, aggregates for pipelines, structural for relationships between spans, metrics for time series."
@@ -191,6 +196,11 @@ impl Tool {
                     "Return only values from spans that match this filter. Must be one spanset filter, which may use && and ||, such as { resource.service.name = \"cart\" }.",
                 ),
             ],
+            Self::Services => vec![
+                Argument::optional("service", "Return only this service, with its operations, callers and callees."),
+                Argument::optional("start", START),
+                Argument::optional("end", END),
+            ],
             Self::DocsTraceql => vec![
                 Argument::required("name", "The name of the document to read.")
                     .one_of(Document::TRACEQL.map(|(name, _)| name)),
@@ -251,6 +261,7 @@ impl Tool {
                 get("/api/v2/search/tags", scope.as_slice())
             }
             Self::AttributeValues => given.values(longest_query),
+            Self::Services => given.services(),
             Self::DocsTraceql => given.document(&Document::TRACEQL),
             Self::DocsConfig => given.document(&Document::CONFIG),
         }
@@ -422,6 +433,15 @@ impl<'a> Given<'a> {
         let queries = queries.map(|(name, query)| Some((name, query?.to_owned())));
         let parameters: Vec<_> = times.into_iter().chain(queries).flatten().collect();
         get("/api/latency/compare", &parameters)
+    }
+
+    fn services(&self) -> Result<Step, String> {
+        let mut parameters = Vec::new();
+        parameters.extend(self.text("service")?.map(|it| ("service", it.to_owned())));
+        for name in ["start", "end"] {
+            parameters.extend(self.moment(name)?.map(|it| (name, rfc3339(it))));
+        }
+        get("/api/services", &parameters)
     }
 
     fn diff(&self) -> Result<Step, String> {

@@ -21,6 +21,7 @@ mod queriers;
 mod queries;
 mod results;
 mod sampling;
+mod services;
 mod sight;
 mod streams;
 mod tenants;

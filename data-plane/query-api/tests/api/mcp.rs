@@ -13,7 +13,7 @@ const HEADERS: [(&str, &str); 4] = [
     ("host", "takt.example:3200"),
 ];
 
-fn enabled() -> Settings {
+pub(crate) fn enabled() -> Settings {
     Settings {
         mcp_server_enabled: true,
         ..Settings::default()
@@ -96,6 +96,7 @@ async fn a_client_is_greeted_and_told_what_there_is() {
             "compare-latency",
             "get-attribute-names",
             "get-attribute-values",
+            "get-services",
             "docs-traceql",
             "docs-config",
         ]

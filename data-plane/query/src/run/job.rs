@@ -4,7 +4,6 @@ use std::cell::RefCell;
 use std::ops::Range;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use futures::{FutureExt as _, TryStreamExt as _};
 use takt_block::{Meta, Reader, Rows, TraceFilter};
 use takt_engine::metrics::{accumulate_aggregates, accumulate_rollup};
@@ -14,11 +13,12 @@ use takt_engine::{
 use takt_model::{TimeRange, TraceId};
 use takt_trace::{Projection, SpanColumns};
 
+use super::prefetch::EncodedRollup;
 use crate::context::RequestContext;
 use crate::failure::Failure;
 
 use crate::prune;
-use crate::question::Question;
+use crate::question::{Metrics, Question};
 use crate::tags::Listed;
 use crate::trace_index::Number;
 use crate::work::{Lease, QueryHandle, in_order};
@@ -35,7 +35,7 @@ pub(crate) struct Job {
     /// Traces that lie elsewhere too and are asked there as one, in order.
     pub(crate) skip: Arc<Vec<Number>>,
     /// The encoded rollup of all groups, if that answers the question. Such a job runs in the process that has read it.
-    pub(crate) rollup: Option<Bytes>,
+    pub(crate) rollup: Option<EncodedRollup>,
 }
 
 /// What a piece of a query found.
@@ -158,6 +158,10 @@ pub(crate) fn ask(
                     NEWEST_FIRST,
                 ))
             }
+            Question::Metrics(Metrics {
+                services: Some(counter),
+                ..
+            }) => Found::Metrics(vec![counter.count_spans(columns, scope)?]),
             Question::Metrics(metrics) => Found::Metrics(
                 metrics
                     .plans
@@ -292,11 +296,11 @@ impl Job {
         Ok(done)
     }
 
-    fn count_rollup(&self, encoded: &[u8], handle: &QueryHandle) -> Result<Done, Failure> {
+    fn count_rollup(&self, encoded: &EncodedRollup, handle: &QueryHandle) -> Result<Done, Failure> {
         let plans = self.question.on_rollups(&self.meta);
         let plans =
             plans.ok_or_else(|| Failure::Internal("the query cannot use a rollup".into()))?;
-        let (rollup, mut held) = (takt_block::rollup::decode(encoded)?, handle.lease());
+        let (rollup, mut held) = (encoded.decode()?, handle.lease());
         held.hold(rollup.memory())?;
         let partials = with_scope(TimeRange::ALL, None, handle, |scope| {
             let each = |plan| accumulate_rollup(&rollup, plan, scope);
@@ -306,7 +310,7 @@ impl Job {
             found: Found::Metrics(partials),
             cost: Cost {
                 jobs: 1,
-                bytes: encoded.len() as u64,
+                bytes: encoded.size() as u64,
                 spans: self.meta.takt.spans,
                 traces: self.meta.traces,
                 ..Cost::default()

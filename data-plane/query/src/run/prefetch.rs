@@ -5,13 +5,34 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use takt_block::partition::{Partition, PartitionId, SplitTrace, decode_splits};
+use takt_block::partition::{IndexedBlock, Partition, PartitionId, SplitTrace, decode_splits};
 use takt_block::{BlockKey, Extent, Meta, StripeKey};
 use takt_model::TenantId;
 use takt_store::{Error, Store};
+use takt_trace::rollup::Rollup;
 
 use super::splits::Wanted;
 use crate::stripes::TenantPartitions;
+
+/// A rollup as it is stored.
+#[derive(Debug, Clone)]
+pub(crate) struct EncodedRollup {
+    counts: Bytes,
+    detail: Option<Bytes>,
+}
+
+impl EncodedRollup {
+    pub(crate) fn size(&self) -> usize {
+        self.counts.len() + self.detail.as_ref().map_or(0, Bytes::len)
+    }
+
+    pub(crate) fn decode(&self) -> Result<Rollup, takt_block::Error> {
+        match &self.detail {
+            Some(detail) => takt_block::rollup::decode_with_detail(&self.counts, detail),
+            None => takt_block::rollup::decode(&self.counts),
+        }
+    }
+}
 
 /// The parts that are wanted of one partition, each with the block that it is about.
 struct Request<'a> {
@@ -104,15 +125,36 @@ pub(super) async fn split_lists(
 }
 
 /// Returns the rollups of whole blocks. Those that cannot be read are left out.
-pub(super) async fn block_rollups(
+pub(crate) async fn block_rollups(
     store: &Store,
     blocks: &[Arc<Meta>],
     partitions: &TenantPartitions,
+    with_detail: bool,
+) -> HashMap<BlockKey, EncodedRollup> {
+    let (counts, mut details) = futures::join!(
+        block_parts(store, blocks, partitions, |indexed| indexed.rollup),
+        block_parts(store, blocks, partitions, |indexed| indexed
+            .rollup_detail
+            .filter(|_| with_detail)),
+    );
+    let rollups = counts.into_iter().filter_map(|(block, counts)| {
+        let detail = details.remove(&block);
+        (detail.is_some() == with_detail).then_some((block, EncodedRollup { counts, detail }))
+    });
+    rollups.collect()
+}
+
+/// Reads one part of each block's rollup from the block's partition.
+async fn block_parts(
+    store: &Store,
+    blocks: &[Arc<Meta>],
+    partitions: &TenantPartitions,
+    part: impl Fn(&IndexedBlock) -> Option<Extent>,
 ) -> HashMap<BlockKey, Bytes> {
     let mut requests = Requests::default();
     for meta in blocks {
         if let Some((partition, indexed)) = partitions.of(meta)
-            && let Some(extent) = indexed.rollup
+            && let Some(extent) = part(indexed)
         {
             requests.add(partition, meta, extent);
         }
@@ -129,7 +171,7 @@ pub(super) async fn block_rollups(
 pub(super) async fn stripe_rollups(
     store: &Store,
     stripes: &[Arc<Meta>],
-) -> HashMap<StripeKey, Bytes> {
+) -> HashMap<StripeKey, EncodedRollup> {
     let mut reads = Vec::new();
     for of_block in stripes.chunk_by(|one, next| one.key() == next.key()) {
         let extent =
@@ -137,7 +179,12 @@ pub(super) async fn stripe_rollups(
         let (keys, extents): (Vec<_>, Vec<_>) = of_block.iter().filter_map(extent).unzip();
         reads.push(async move {
             let parts = store.index_parts(&of_block[0], &extents).await;
-            keys.into_iter().zip(parts.unwrap_or_default())
+            let rollups = parts.unwrap_or_default().into_iter();
+            let rollups = rollups.map(|counts| EncodedRollup {
+                counts,
+                detail: None,
+            });
+            keys.into_iter().zip(rollups)
         });
     }
     join_all(reads).await.into_iter().flatten().collect()

@@ -6,13 +6,13 @@
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
-use bytes::Bytes;
 use takt_block::partition::{Compared, PartitionId, SplitTrace};
 use takt_block::{BlockKey, Meta};
 use takt_model::{TenantId, TimeRange, UnixNano};
 
 use super::candidates::Candidates;
 use super::places::{Place, Places, Source};
+use super::prefetch::EncodedRollup;
 use super::splits::{Split, Splits, Wanted};
 use super::unindexed::{Coverage, Unindexed};
 use super::{gather, prefetch};
@@ -54,7 +54,7 @@ pub(super) struct Task {
 #[derive(Debug)]
 pub(super) enum Work {
     Scan(Place),
-    Rollup(Bytes),
+    Rollup(EncodedRollup),
     /// None of its spans match, but its split traces may match elsewhere.
     FindSplits(Place),
 }
@@ -254,7 +254,12 @@ impl Schedule {
                 &self.ignored,
                 wanted
             )),
-            Box::pin(prefetch::block_rollups(store, &whole, partitions)),
+            Box::pin(prefetch::block_rollups(
+                store,
+                &whole,
+                partitions,
+                question.needs_rollup_detail()
+            )),
             Box::pin(list_stripes(context.store(), &scanned, &|_| true)),
         );
         if !lists.unreadable.is_empty() {
@@ -337,7 +342,10 @@ impl Schedule {
         stripes.retain(|meta| meta.overlaps(window) || self.splits.wanted() == Wanted::All);
         let places = Vec::from_iter(stripes.iter().map(|meta| self.places.add(meta)));
         let countable = stripes.iter().zip(&places).filter(|(meta, place)| {
-            question.on_rollups(meta).is_some() && !self.splits.has_any_at(**place)
+            // The rollup of a stripe has no detail.
+            question.on_rollups(meta).is_some()
+                && !question.needs_rollup_detail()
+                && !self.splits.has_any_at(**place)
         });
         let countable = Vec::from_iter(countable.map(|(meta, _)| Arc::clone(meta)));
         let mut rollups = prefetch::stripe_rollups(input.context.store(), &countable).await;
@@ -416,7 +424,7 @@ impl Schedule {
     /// Returns the bytes of memory held, roughly.
     pub(super) fn memory(&self) -> usize {
         let rollups = self.ready.iter().map(|task| match &task.work {
-            Work::Rollup(rollup) => rollup.len(),
+            Work::Rollup(rollup) => rollup.size(),
             Work::Scan(_) | Work::FindSplits(_) => 0,
         });
         48 * self.places.sources().len() + self.splits.memory() + rollups.sum::<usize>()

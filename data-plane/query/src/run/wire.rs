@@ -163,6 +163,7 @@ fn metrics_question(metrics: &proto::MetricsQuestion) -> Result<Question, Failur
         extrapolate: false,
         sample: None,
         bound: None,
+        precise: false,
     };
     // Who asks has applied the hint, and may want more for a job of a few steps.
     let options = MetricsOptions {

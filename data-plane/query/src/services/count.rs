@@ -1,0 +1,272 @@
+//! Counts the spans or the rollup of one source for a service report.
+//!
+//! The result is the [`Partial`] of a metrics query, so it can be merged, cached and sent between processes. Each [`Subject`] is a
+//! group. A place in a group is `slot * PLACES + bucket`. Slot 0 is the period before, and the other slots are the steps.
+
+use std::collections::BTreeMap;
+
+use hashbrown::HashMap;
+use takt_engine::{
+    Cells, Group, Interval, MetricsOptions, Partial, Scope, Stopped, Value, services,
+};
+use takt_trace::aggregates::MINUTE;
+use takt_trace::rollup::{DurationHistogram, Rollup};
+use takt_trace::{Kind, SpanColumns, Status, reorder};
+use takt_traceql::{Body, Expr, Filter, Hint, MetricsExpr, Query, Spansets, Stage, Static};
+
+/// Marks the query of a service report. Its value is the minute at which the period before ends.
+const START_HINT: &str = "takt_services_start";
+/// Names the only service of the report.
+const SERVICE_HINT: &str = "takt_services_name";
+/// The hints that only the frontend may set. It removes them from the queries of clients.
+pub(crate) const INTERNAL_HINTS: [&str; 2] = [START_HINT, SERVICE_HINT];
+
+/// Number of places in a slot.
+pub(super) const PLACES: u32 = 1024;
+/// The place of a slot that counts errors. The fine buckets come before it.
+pub(super) const ERRORS: u32 = PLACES - 1;
+
+/// OpenTelemetry's name for a service that has no `service.name`.
+const UNKNOWN_SERVICE: &str = "unknown_service";
+const CONSUMER: Kind = Kind(5);
+/// Estimated peak memory for counting one span.
+const BYTES_PER_SPAN: usize = 128;
+
+/// The spans or calls that one group counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum Subject<'a> {
+    /// The server, consumer and root spans of a service.
+    Requests(&'a str),
+    /// The remaining spans of a service.
+    OtherSpans(&'a str),
+    Calls {
+        caller: &'a str,
+        callee: &'a str,
+    },
+    Operation {
+        name: &'a str,
+        kind: &'a str,
+    },
+    /// Spans that a rollup cannot count.
+    Uncountable,
+}
+
+impl<'a> Subject<'a> {
+    /// Returns the group's key. The limit on groups keeps the smallest keys, so the most important subjects sort first.
+    fn key(self) -> [&'a str; 3] {
+        match self {
+            Self::Uncountable => ["0", "", ""],
+            Self::Requests(service) => ["1", service, ""],
+            Self::OtherSpans(service) => ["2", service, ""],
+            Self::Calls { caller, callee } => ["3", caller, callee],
+            Self::Operation { name, kind } => ["4", name, kind],
+        }
+    }
+
+    /// Returns `None` for the group of a process that does not know service reports.
+    pub(super) fn of(group: &'a Group) -> Option<Self> {
+        let text = |at: usize| match group.key.get(at)? {
+            Some(Value::String(text)) => Some(text.as_str()),
+            _ => None,
+        };
+        Some(match [text(0)?, text(1)?, text(2)?] {
+            ["0", ..] => Self::Uncountable,
+            ["1", service, _] => Self::Requests(service),
+            ["2", service, _] => Self::OtherSpans(service),
+            ["3", caller, callee] => Self::Calls { caller, callee },
+            ["4", name, kind] => Self::Operation { name, kind },
+            _ => return None,
+        })
+    }
+}
+
+/// The parameters with which every source is counted. Times are minutes since the Unix epoch.
+#[derive(Debug, Clone)]
+pub(crate) struct ServiceCounter {
+    filter: Filter,
+    service: Option<String>,
+    previous_start: u64,
+    start: u64,
+    end: u64,
+    step: u64,
+    is_weighted: bool,
+}
+
+impl ServiceCounter {
+    /// Returns the hints that turn `{ filter } | count_over_time()` into the query of a service report.
+    pub(super) fn hints(start: u32, service: Option<&str>) -> Vec<Hint> {
+        let hint = |name: &str, value| Hint {
+            name: name.to_owned(),
+            value,
+        };
+        let mut hints = vec![hint(START_HINT, Static::Int(start.into()))];
+        hints.extend(service.map(|name| hint(SERVICE_HINT, Static::String(name.to_owned()))));
+        hints
+    }
+
+    /// Returns the counter of a query that has the [hints](Self::hints).
+    pub(crate) fn of(query: &Query, interval: Interval, options: MetricsOptions) -> Option<Self> {
+        let (Static::Int(start), Body::Metrics(MetricsExpr::Query(counted))) =
+            (query.hint(START_HINT)?, &query.body)
+        else {
+            return None;
+        };
+        let [Stage::Spansets(Spansets::Filter(filter))] = &counted.pipeline.stages[..] else {
+            return None;
+        };
+        Some(Self {
+            filter: filter.clone(),
+            service: match query.hint(SERVICE_HINT) {
+                Some(Static::String(name)) => Some(name.clone()),
+                _ => None,
+            },
+            previous_start: interval.start / MINUTE,
+            start: u64::try_from(*start).ok()?,
+            end: interval.end / MINUTE,
+            step: interval.step.div_ceil(MINUTE),
+            is_weighted: options.extrapolate,
+        })
+    }
+
+    /// Whether the report has no filter.
+    pub(super) fn counts_all_spans(&self) -> bool {
+        matches!(
+            self.filter.expr,
+            None | Some(Expr::Static(Static::Bool(true)))
+        )
+    }
+
+    /// Counts the spans that match the filter, except those of the traces that the scope skips.
+    pub(crate) fn count_spans(
+        &self,
+        spans: &SpanColumns,
+        scope: &Scope<'_>,
+    ) -> Result<Partial, Stopped> {
+        let matching = takt_engine::find(spans, &self.filter, scope)?;
+        let (rows, uncountable): (Vec<u32>, Vec<u32>) =
+            (matching.iter()).partition(|row| services::is_countable(spans, *row as usize));
+        let is_all = rows.len() == spans.len();
+        let copy_bytes = if is_all { 0 } else { spans.memory() };
+        if !(scope.may_hold)(copy_bytes + rows.len() * BYTES_PER_SPAN) {
+            return Err(Stopped::OverBudget);
+        }
+        let picked = (!is_all).then(|| reorder::pick(spans, &rows));
+        let rollup = services::rollup(picked.as_ref().unwrap_or(spans), usize::MAX);
+        let rollup = rollup.expect("all spans are countable");
+        let mut counts = self.tally(&rollup);
+        for row in uncountable {
+            if self
+                .slot(spans.start[row as usize].div_ceil(MINUTE))
+                .is_some()
+            {
+                counts.add(Subject::Uncountable, 0, [], 1.0);
+            }
+        }
+        Ok(counts.into_partial())
+    }
+
+    /// Counts a rollup, which must have its detail.
+    pub(super) fn count_rollup(&self, rollup: &Rollup) -> Partial {
+        self.tally(rollup).into_partial()
+    }
+
+    fn tally<'a>(&self, rollup: &'a Rollup) -> Counts<'a> {
+        let name = |code: u32| rollup.service(code).unwrap_or(UNKNOWN_SERVICE);
+        let is_wanted = |name: &str| self.service.as_deref().is_none_or(|it| it == name);
+        let mut counts = Counts::default();
+        for (key, cell) in &rollup.cells {
+            let service = name(key.service);
+            let Some(slot) = self.slot(key.minute.into()).filter(|_| is_wanted(service)) else {
+                continue;
+            };
+            let errors = match key.status == Status::ERROR.0 {
+                true => self.amount(cell.fine.count(), cell.fine.weight()),
+                false => 0.0,
+            };
+            let subject = match key.is_root || [Kind::SERVER.0, CONSUMER.0].contains(&key.kind) {
+                true => Subject::Requests(service),
+                false => Subject::OtherSpans(service),
+            };
+            counts.add(subject, slot, self.buckets(&cell.fine), errors);
+            if self.service.is_some() {
+                let operation = Subject::Operation {
+                    name: rollup.names.text(key.name),
+                    kind: Kind::NAMES
+                        .get(usize::from(key.kind))
+                        .unwrap_or(&Kind::NAMES[0]),
+                };
+                counts.add(operation, slot, self.buckets(&cell.fine), errors);
+            }
+        }
+        for (key, edge) in &rollup.edges {
+            let (caller, callee) = (name(key.caller), name(key.callee));
+            let slot = self.slot(key.minute.into());
+            let Some(slot) = slot.filter(|_| is_wanted(caller) || is_wanted(callee)) else {
+                continue;
+            };
+            let errors = self.amount(edge.errors.into(), edge.error_weight);
+            // Calls have no series, so all steps share one slot.
+            let (subject, slot) = (Subject::Calls { caller, callee }, slot.min(1));
+            counts.add(subject, slot, self.buckets(&edge.calls), errors);
+        }
+        counts
+    }
+
+    /// Returns the slot of the minute that ends at `minute`, or `None` if it is outside both periods.
+    fn slot(&self, minute: u64) -> Option<u32> {
+        let slot = minute.saturating_sub(self.start).div_ceil(self.step);
+        let is_within = self.previous_start < minute && minute <= self.end;
+        u32::try_from(slot).ok().filter(|_| is_within)
+    }
+
+    fn amount(&self, count: u64, weight: f64) -> f64 {
+        if self.is_weighted {
+            weight
+        } else {
+            count as f64
+        }
+    }
+
+    fn buckets(&self, histogram: &DurationHistogram) -> impl Iterator<Item = (u32, f64)> {
+        let buckets = histogram.buckets.iter();
+        buckets.map(|it| (it.index.into(), self.amount(it.count.into(), it.weight)))
+    }
+}
+
+/// The amounts of each subject, by place.
+#[derive(Default)]
+struct Counts<'a>(HashMap<Subject<'a>, HashMap<u32, f64>>);
+
+impl<'a> Counts<'a> {
+    fn add(
+        &mut self,
+        subject: Subject<'a>,
+        slot: u32,
+        buckets: impl IntoIterator<Item = (u32, f64)>,
+        errors: f64,
+    ) {
+        let places = self.0.entry(subject).or_default();
+        for (bucket, amount) in buckets.into_iter().chain([(ERRORS, errors)]) {
+            if amount > 0.0 {
+                *places.entry(slot * PLACES + bucket).or_default() += amount;
+            }
+        }
+    }
+
+    fn into_partial(self) -> Partial {
+        let subjects = self.0.into_iter().filter(|(_, places)| !places.is_empty());
+        let sorted: BTreeMap<_, _> = subjects.map(|(it, places)| (it.key(), places)).collect();
+        let groups = sorted.into_iter().map(|(key, places)| {
+            let mut cells = Vec::from_iter(places);
+            cells.sort_unstable_by_key(|(place, _)| *place);
+            Group {
+                key: key.map(|text| Some(Value::String(text.to_owned()))).into(),
+                cells: Cells::Counts(cells),
+            }
+        });
+        Partial {
+            groups: groups.collect(),
+            ..Partial::default()
+        }
+    }
+}
