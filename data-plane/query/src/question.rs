@@ -61,7 +61,7 @@ pub(crate) struct Metrics {
     pub(crate) interval: Interval,
     pub(crate) options: MetricsOptions,
     /// Set if the query is for a service report. This counter then evaluates the spans in place of the plans.
-    pub(crate) services: Option<ServiceCounter>,
+    pub(crate) services: Option<Box<ServiceCounter>>,
 }
 
 impl Search {
@@ -128,7 +128,7 @@ impl Metrics {
             plans,
             interval,
             options,
-            services: ServiceCounter::of(query, interval, options),
+            services: ServiceCounter::of(query, interval, options).map(Box::new),
         })
     }
 

@@ -155,7 +155,7 @@ async fn count_rollups(
         has_copies: false,
     };
     let counter = match &**question {
-        Question::Metrics(metrics) => metrics.services.as_ref(),
+        Question::Metrics(metrics) => metrics.services.as_deref(),
         _ => None,
     };
     let Some(counter) = counter.filter(|it| it.counts_all_spans()) else {

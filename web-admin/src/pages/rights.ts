@@ -31,7 +31,7 @@ export function offered(page: string, who: Who): boolean {
 export const maySomewhere = (right: string, { may, tenants }: Who) =>
   may.includes(right) || tenants.some((one) => one.may.includes(right));
 
-/** What it takes to change what a page is about, by its path. The first page retries jobs. */
+/** What it takes to change what a page is about, by its path. The Attention page retries jobs. */
 export function toChange(path: string): string {
   const page = `/${path.split("/")[1]}`;
   return needs[page]?.right.replace(":read", ":write") ?? "job:write";

@@ -4,6 +4,9 @@ import { staying } from "./places";
 
 /** Where `g` and a letter lead. */
 export const letters: Record<string, readonly [to: string, name: string]> = {
+  v: ["/services", "Services"],
+  m: ["/map", "Service map"],
+  a: ["/attention", "Attention"],
   s: ["/traces", "Search"],
   t: ["/tenants", "Tenants"],
   p: ["/sampling", "Sampling"],

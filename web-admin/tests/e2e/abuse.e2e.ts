@@ -145,7 +145,16 @@ test("a token that may only read traces of a tenant sees those and nothing else"
   await expect(page.getByText("token:ada")).toBeVisible();
   await expect(page.getByRole("alert")).toContainText("your token does not allow you to read tenant");
   const links = page.getByRole("navigation", { name: "Main" }).getByRole("link");
-  await expect(links).toHaveText(["Takt", "Attention", "Search", "Why is it slower?", "Dropped traces"]);
+  await expect(links).toHaveText([
+    "Takt",
+    "Attention",
+    "Services",
+    "Service map",
+    "Search",
+    "What is different?",
+    "Why is it slower?",
+    "Dropped traces",
+  ]);
   // Pages that are not offered have an address all the same.
   for (const path of [
     "history",
@@ -163,7 +172,7 @@ test("a token that may only read traces of a tenant sees those and nothing else"
       await expect(page.getByRole("alert").first()).toContainText("your token does not allow you");
       await expect(page.getByRole("row")).toHaveCount(0);
     });
-  await page.goto(takt.console);
+  await page.goto(`${takt.console}attention`);
   await expect(page.getByText("Nothing needs attention.")).toBeVisible();
   await page.goto(`${takt.console}traces?tenant=bank`);
   await expect(page.getByRole("alert")).toBeVisible();
@@ -171,7 +180,7 @@ test("a token that may only read traces of a tenant sees those and nothing else"
   await test.step("who sees several tenants changes between them on every page of traces", async () => {
     const both = { scopes: ["traces:read", "usage:read"], realms: [{ tenant: "shop" }, { tenant: "bank" }] };
     await createClient(AccessPolicyService, admin).updateAccessPolicy({ name: "shoppers", spec: both });
-    for (const path of ["traces", "traces/bad", "traces/bad/against/bed"]) {
+    for (const path of ["services", "map", "traces", "traces/bad", "traces/bad/against/bed"]) {
       await page.goto(takt.console + path);
       for (const tenant of ["shop", "bank"]) {
         await expect(page.getByRole("heading", { name: "Choose a tenant" })).toBeVisible();

@@ -16,12 +16,12 @@ const NODE = "control: { node: takt-1, zone: zone-a, auth: { anonymous: admin } 
 
 const api = ({ url }: Takt) => createGrpcWebTransport({ baseUrl: url });
 
-test("an empty first page is the good news, and a tenant whose traces are all dropped is not", async ({
+test("an empty Attention page is the good news, and a tenant whose traces are all dropped is not", async ({
   page,
   start,
 }) => {
   const takt = await start();
-  await page.goto(takt.console);
+  await page.goto(`${takt.console}attention`);
   await expect(page.getByText("Nothing needs attention.")).toBeVisible();
   expect(await faults(page)).toEqual([]);
   await createClient(TenantService, api(takt)).createTenant({ tenant: "bank" });
@@ -41,6 +41,10 @@ storage: { backend: local, local: { path: "${blocks}" } }`;
   await start(config);
   const second = await start(config);
   await page.goto(second.console);
+  await expect(
+    page.getByRole("navigation", { name: "Main" }).getByRole("link", { name: /^Attention \d/ }),
+  ).toBeVisible();
+  await page.getByRole("link", { name: /needs? attention/ }).click();
   const problem = page.getByRole("listitem").filter({ hasText: "The store belongs to another installation" });
   await expect(problem.getByRole("code").filter({ hasText: /^takt / })).toBeVisible();
   await expect(problem).not.toContainText("`");
@@ -120,7 +124,7 @@ test("the control log is kept as a file", async ({ page }) => {
   expect(await faults(page)).toEqual([]);
 });
 
-test("a bad day stands on the first page, each thing with its way out", async ({ page, start }, { outputDir }) => {
+test("a bad day stands on the Attention page, each thing with its way out", async ({ page, start }, { outputDir }) => {
   mkdirSync(outputDir, { recursive: true });
   const key = `${outputDir}/vendor.key`;
   const takt = await start(`multitenancy: { enabled: true }
@@ -128,7 +132,7 @@ compaction: { enabled: false }
 control: { node: takt-1, ${vendor(key)}, auth: { anonymous: admin } }`);
   await seed(takt.url, takt.token, 2);
   await troubles(takt, key);
-  await page.goto(takt.console);
+  await page.goto(`${takt.console}attention`);
   const need = (hasText: RegExp) => page.getByRole("listitem").filter({ hasText });
   await expect(need(/invoices are drafts/)).toBeVisible();
   await expect(need(/Licence shop-1/).getByRole("link", { name: "Licences" })).toBeVisible();

@@ -7,7 +7,7 @@ import { adminOf } from "./admin";
 import { seed } from "./seed";
 import { test } from "./server";
 import { sendSlowdown } from "./slowdown";
-import { sendData, sendOutage, sendSample, sendTrace } from "./spans";
+import { sendData, sendFailedPayments, sendOutage, sendSample, sendTrace } from "./spans";
 import { stage } from "./stage";
 import { troubles, vendor } from "./troubles";
 
@@ -18,7 +18,11 @@ const only = process.env.ONLY?.split(",");
 const LONG = "Northern Mutual Insurance and Reinsurance Company of the Outer Islands, claims and settlements";
 const LONG_ID = LONG.toLowerCase().replace(/\W+/g, "-");
 const PAGES = {
-  attention: "",
+  attention: "attention",
+  services: "services?tenant=alder-bank&since=900",
+  service: "services/orders?tenant=alder-bank&since=900",
+  map: "map?tenant=alder-bank&since=900",
+  "map-focus": "map?tenant=alder-bank&since=900&focus=service:orders",
   tenants: "tenants",
   tenant: "tenants/alder-bank",
   limits: "tenants/alder-bank/limits",
@@ -89,7 +93,7 @@ const DIALOGS = {
   finalise: ["invoices", "Finalise"],
 } as const;
 const TROUBLED = {
-  attention: "",
+  attention: "attention",
   lanes: "lanes",
   jobs: "jobs",
   nodes: "nodes",
@@ -103,10 +107,22 @@ const TROUBLED = {
   usage: "usage",
   invoices: "invoices?order=total",
 };
-const EMPTY = ["", "traces", "tenants", "sampling", "ring", "jobs", "access", "usage", "invoices", "rate-cards"];
+const EMPTY = [
+  "attention",
+  "services",
+  "traces",
+  "tenants",
+  "sampling",
+  "ring",
+  "jobs",
+  "access",
+  "usage",
+  "invoices",
+  "rate-cards",
+];
 const REFUSED = ["tenants", "tenants/bank", "nodes", "history", "invoices", "signed-in"];
 const WIDTHS = { wide: 1440, narrow: 1024, telephone: 390 };
-const ON_TELEPHONES = /^(attention|(long-)?(tenant|trace)|tenant-.*|limits|search|explain)$/;
+const ON_TELEPHONES = /^(attention|services?|(long-)?(tenant|trace)|tenant-.*|limits|search|explain)$/;
 
 /** The page at `url`, as `then` leaves it. */
 async function picture(page: Page, name: string, url: string, then?: () => Promise<void>) {
@@ -141,6 +157,7 @@ test("pictures of every page", async ({ page, start }) => {
   await seed(takt.url, takt.token, Number(process.env.TENANTS ?? 300));
   await stage(takt);
   await sendSample(takt.otlp, "alder-bank");
+  await sendFailedPayments(takt.otlp, "alder-bank");
   await sendOutage(takt.otlp, "delta-retail");
   await sendSlowdown(takt.otlp, "baltic-logistics");
   const calls = [
@@ -210,7 +227,7 @@ test("picture of the quick start", async ({ page, start }) => {
   await fetch(`${takt.otlp}/v1/traces`, { method: "POST", headers: { "content-type": "application/json" }, body });
   await page.setViewportSize({ width: 1280, height: 480 });
   await page.emulateMedia({ colorScheme: "dark" });
-  await page.goto(takt.url);
+  await page.goto(`${takt.console}traces`);
   await page.getByRole("row", { name: /checkout/ }).click();
   await page.getByRole("treegrid", { name: "Spans" }).getByText("charge card").click();
   await page.getByText("card declined").waitFor();
@@ -236,7 +253,7 @@ control: { node: takt-1, auth: { anonymous: admin }, ${vendor(key)} }`);
 });
 
 test("pictures of a server that has nothing", async ({ page, takt }) => {
-  for (const path of EMPTY) await picture(page, `empty-${path || "attention"}`, takt.console + path);
+  for (const path of EMPTY) await picture(page, `empty-${path}`, takt.console + path);
 });
 
 test("pictures of what somebody without rights sees", async ({ page, start }) => {
@@ -245,8 +262,8 @@ test("pictures of what somebody without rights sees", async ({ page, start }) =>
   const spec = { scopes: ["traces:read"], realms: [{ tenant: "*" }] };
   await createClient(AccessPolicyService, admin).createAccessPolicy({ name: "readers", spec });
   const { secret } = await createClient(TokenService, admin).createToken({ name: "ada", policy: "readers" });
-  await picture(page, "sign-in", takt.console);
-  await page.goto(takt.console);
+  await picture(page, "sign-in", `${takt.console}attention`);
+  await page.goto(`${takt.console}attention`);
   await page.getByLabel("Token", { exact: true }).fill(secret);
   await page.getByRole("button", { name: "Sign in" }).click();
   await page.getByText("token:ada").waitFor();

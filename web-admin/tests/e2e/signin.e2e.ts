@@ -66,7 +66,7 @@ test("people sign in with a provider, and are where they wanted to go", async ({
   await expect(page.getByRole("alert")).toHaveText("Sign-in was not started in this tab. Sign in again.");
   await page.getByLabel("Token", { exact: true }).fill(takt.token);
   await page.keyboard.press("Enter");
-  await expect(page.getByRole("heading", { name: "Attention" })).toBeVisible();
+  await expect(page.getByRole("heading", { name: "No spans yet" })).toBeVisible();
   issuer.stop();
 });
 
@@ -74,7 +74,12 @@ test("where nothing is configured, traces need no sign-in and the control plane 
   const takt = await start("");
   await sendTrace(takt.otlp, 1, [{ name: "GET /open" }]);
   await page.goto(takt.url);
-  await page.getByRole("row", { name: /GET \/open/ }).click();
+  await page.getByRole("row", { name: /^shop/ }).click();
+  await page.getByRole("link", { name: "GET /open" }).click();
+  await page
+    .getByRole("table", { name: "Traces" })
+    .getByRole("row", { name: /GET \/open/ })
+    .click();
   await expect(page.getByRole("treegrid", { name: "Spans" })).toBeVisible();
   await page.getByRole("link", { name: "Tenants" }).click();
   await expect(page.getByRole("heading", { name: "Sign in to Takt" })).toBeVisible();
@@ -121,7 +126,7 @@ for (const tenant of [undefined, "shop"])
       await page.getByLabel("Tenant", { exact: true }).fill(tenant);
       await page.keyboard.press("Enter");
     }
-    await expect(page.getByRole("row", { name: /GET \/closed/ })).toBeVisible();
+    await expect(page.getByRole("table", { name: "Services" }).getByRole("row", { name: /^shop/ })).toBeVisible();
 
     await test.step("the admin is still signed in", async () => {
       await page.getByRole("navigation", { name: "Main" }).getByRole("link", { name: "Access" }).click();

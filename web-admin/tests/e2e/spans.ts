@@ -119,6 +119,17 @@ export const sendMany = (otlp: string, from: number, length: number, span: Made,
     await sendTrace(otlp, BigInt(from + at) * 0x9e3779b97f4a7dn, [span], undefined, tenant);
   });
 
+/** An incident in the sample's shop: payments fail, and the errors reach the callers. */
+export const sendFailedPayments = (otlp: string, tenant?: string) =>
+  each(Array.from({ length: 40 }), 8, async (_, at) => {
+    const spans = [
+      { name: "POST /api/checkout", service: "api-gateway", took: 940, failed: true },
+      { name: "orders.Orders/Place", service: "orders", parent: 0, took: 920, failed: true },
+      { name: "payment.Payment/Charge", service: "payment", parent: 1, took: 900, failed: true },
+    ];
+    await sendTrace(otlp, 0xfa1100 + at, spans, Date.now() - 5_000 - 1_000 * at, tenant);
+  });
+
 /** An operation that goes well for long enough to be learned, and then fails. */
 export async function sendOutage(otlp: string, tenant?: string) {
   const span = { name: "POST /transfers", service: "ledger" };

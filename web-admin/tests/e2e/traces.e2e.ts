@@ -2,14 +2,14 @@ import { faults } from "./faults";
 import { expect, test } from "./server";
 import { type Made, sendImport, sendSample, sendTrace } from "./spans";
 
-test("the first span turns the page into the search", async ({ page, start }) => {
+test("the first span turns the first page into the list of services", async ({ page, start }) => {
   const takt = await start();
   await page.goto(takt.url);
   await expect(page.getByRole("heading", { name: "No spans yet" })).toBeVisible();
   await expect(page.getByText(`OTEL_EXPORTER_OTLP_ENDPOINT=http://`)).toBeVisible();
   expect(await faults(page)).toEqual([]);
   await sendTrace(takt.otlp, 1, [{ name: "GET /first" }]);
-  await expect(page.getByRole("row", { name: /GET \/first/ })).toBeVisible();
+  await expect(page.getByRole("table", { name: "Services" }).getByRole("row", { name: /^shop/ })).toBeVisible();
 });
 
 test("the page without spans names the right URL for spans that were sent to the API port", async ({ page, start }) => {
@@ -50,7 +50,7 @@ test("a query that is none says where", async ({ page }) => {
 });
 
 test("pages that are always of now say so where a revision is looked at", async ({ page }) => {
-  for (const path of ["?at=1", "traces?at=1"]) {
+  for (const path of ["attention?at=1", "traces?at=1"]) {
     await page.goto(path);
     const bar = page.getByRole("complementary", { name: "Revision" });
     await expect(bar).toContainText("always shows current data, not revision 1");

@@ -24,7 +24,7 @@ export function Attention() {
       <header className={page.head}>
         <h1>Attention</h1>
       </header>
-      {lacksTraces && <TraceAccess onDone={() => navigate({ to: "/traces" })} />}
+      {lacksTraces && <TraceAccess onDone={() => navigate({ to: "/services" })} />}
       {error && <Refusal error={error} />}
       {data && data.needs.length > 0 && (
         <ul className={css.needs} aria-label="Items that need attention">
@@ -36,8 +36,8 @@ export function Attention() {
       {data?.needs.length === 0 && (
         <p className={css.good}>
           <b>Nothing needs attention.</b>
-          <Link to="/traces" className={css.go}>
-            Search traces
+          <Link to="/services" className={css.go}>
+            View services
           </Link>
         </p>
       )}

@@ -29,7 +29,7 @@ export function useAny(nothingFound: boolean, tenant: string | undefined) {
   useEffect(() => {
     if (isEmpty !== false) return;
     // What was asked before the first span came is old, and with the first one others are on their way.
-    const again = () => [["search"], ["over"]].map((queryKey) => queries.invalidateQueries({ queryKey }));
+    const again = () => [["search"], ["over"], ["services"]].map((queryKey) => queries.invalidateQueries({ queryKey }));
     const turns = FOLLOWING.map((ms) => setTimeout(again, ms));
     return () => turns.forEach(clearTimeout);
   }, [isEmpty, queries]);

@@ -1,0 +1,110 @@
+import { useEffect, useMemo, useRef, useState } from "react";
+import type { Graph, GraphEdge, GraphNode } from "./graph";
+import { layOut, layOutGrid, neighbourhood, type Point, pathOf } from "./layout";
+import css from "./Map.module.css";
+import { latency, percent, perSecond } from "./measures";
+import { isFailing, type Totals } from "./report";
+
+/** A map with more nodes is a grid of names. It draws only the failing calls and those of the highlighted node. */
+const MAX_DETAILED = 40;
+const GRID_ROWS = 26;
+const DETAILED = { width: 156, height: 44 };
+
+type Props = { graph: Graph; selected: string | undefined; onSelect: (id: string) => void };
+
+const summary = ({ rate, errors, requests, p95 }: Totals) =>
+  `${perSecond(rate)}, ${percent(errors / requests)} errors, p95 ${latency(p95)}`;
+
+/** Draws a graph at a fixed text size. Pointing at a node or focusing it highlights its calls. */
+export function Diagram({ graph: { nodes, edges }, selected, onSelect }: Props) {
+  const isCompact = nodes.length > MAX_DETAILED;
+  const { size, layout } = useMemo(() => {
+    const ids = nodes.map(({ id }) => id);
+    if (!isCompact) return { size: DETAILED, layout: layOut(ids, edges, DETAILED) };
+    const longest = Math.max(...nodes.map(({ name }) => name.length));
+    const size = { width: Math.min(DETAILED.width, 24 + 7 * longest), height: 24 };
+    return { size, layout: layOutGrid(ids, edges, size, GRID_ROWS) };
+  }, [nodes, edges, isCompact]);
+  const [pointed, point] = useState<string>();
+  const active = [pointed, isCompact ? selected : undefined].find((id) => id !== undefined && layout.nodes.has(id));
+  const near = active === undefined ? undefined : neighbourhood(active, edges, 1);
+  const maxRate = Math.max(...edges.map(({ current }) => current?.rate ?? 0));
+
+  // A large map starts at the selected node, or else at the leftmost one.
+  const map = useRef<HTMLDivElement>(null);
+  const anchor = selected ?? nodes.find(({ id }) => layout.nodes.get(id)?.x === 0)?.id;
+  useEffect(() => {
+    map.current?.querySelector("[data-anchor]")?.scrollIntoView({ block: "center", inline: "nearest" });
+  }, [anchor, nodes.length]);
+
+  const inReadingOrder = nodes
+    .map((node) => ({ node, at: layout.nodes.get(node.id) ?? { x: 0, y: 0 } }))
+    .sort((a, b) => a.at.x - b.at.x || a.at.y - b.at.y);
+  return (
+    <div
+      ref={map}
+      className={`${css.map} ${isCompact ? css.compact : ""} ${near ? css.dimmed : ""}`}
+      style={{ width: layout.width, height: layout.height }}
+    >
+      <svg width={layout.width} height={layout.height} aria-hidden="true">
+        {edges.map((edge, at) => (
+          <Call
+            key={`${edge.from} ${edge.to}`}
+            edge={edge}
+            route={layout.routes[at] ?? []}
+            pointsLeft={(layout.nodes.get(edge.from)?.x ?? 0) > (layout.nodes.get(edge.to)?.x ?? 0)}
+            width={1 + 2 * Math.sqrt((edge.current?.rate ?? 0) / maxRate)}
+            isActive={edge.from === active || edge.to === active}
+          />
+        ))}
+      </svg>
+      <ul aria-label="Services, databases and queues">
+        {inReadingOrder.map(({ node, at }) => (
+          <li key={node.id} style={{ left: at.x, top: at.y, ...size }}>
+            <button
+              type="button"
+              className={css.node}
+              data-kind={node.kind}
+              data-problem={node.service?.problems[0]}
+              data-near={near?.has(node.id) || undefined}
+              data-anchor={node.id === anchor || undefined}
+              aria-pressed={node.id === selected}
+              title={node.service?.current ? `${node.name}: ${summary(node.service.current)}` : node.name}
+              onClick={() => {
+                point(undefined);
+                onSelect(node.id);
+              }}
+              onPointerMove={() => point(node.id)}
+              onPointerLeave={() => point(undefined)}
+              onFocus={() => point(node.id)}
+              onBlur={() => point(undefined)}
+            >
+              <b>{node.name}</b> <small className={isCompact ? "unseen" : undefined}>{caption(node)}</small>
+            </button>
+          </li>
+        ))}
+      </ul>
+    </div>
+  );
+}
+
+function caption({ kind, service }: GraphNode): string {
+  const totals = service?.current;
+  if (!totals) return service ? "silent" : kind;
+  if (service.problems[0] === "failing") return `failing: ${percent(totals.errors / totals.requests)} errors`;
+  if (service.problems[0] === "slower") return `slower: p95 ${latency(totals.p95)}`;
+  return `${perSecond(totals.rate)}, p95 ${latency(totals.p95)}`;
+}
+
+type CallProps = { edge: GraphEdge; route: Point[]; pointsLeft: boolean; width: number; isActive: boolean };
+
+function Call({ edge, route, pointsLeft, width, isActive }: CallProps) {
+  const tip = route.at(pointsLeft ? 0 : -1);
+  return (
+    <g className={css.call} data-failing={isFailing(edge.current) || undefined} data-active={isActive || undefined}>
+      <title>{`${edge.caller.name} → ${edge.callee.name}: ${edge.current && summary(edge.current)}`}</title>
+      <path d={pathOf(route)} strokeWidth={width} />
+      {tip && <path className={css.tip} d={`M${tip.x} ${tip.y}l${pointsLeft ? 7 : -7} -4v8z`} />}
+    </g>
+  );
+}

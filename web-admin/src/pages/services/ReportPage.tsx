@@ -1,0 +1,93 @@
+import { keepPreviousData, useQuery } from "@tanstack/react-query";
+import { Link, useNavigate } from "@tanstack/react-router";
+import { type ReactNode, useCallback } from "react";
+import { ask, Refused } from "../../api/tempo";
+import { capital } from "../../format/text";
+import page from "../../ui/Page.module.css";
+import { Prose } from "../../ui/Prose";
+import { FirstSpans, useAny } from "../traces/FirstSpans";
+import { RangePicker } from "../traces/RangePicker";
+import { bounds, type Range, rangeOf, type TracesSearch } from "../traces/range";
+import { OfTenant, Whose } from "../traces/Whose";
+import type { Report } from "./report";
+import css from "./Services.module.css";
+
+const REFRESH_MS = 60_000;
+
+type Props = {
+  title: ReactNode;
+  search: TracesSearch;
+  /** Further parameters of `/api/services`. */
+  params: { points: number; service?: string };
+  /** Shown above the page, also before a tenant is chosen or a span has arrived. */
+  notice?: ReactNode;
+  children: (report: Report) => ReactNode;
+};
+
+/** Returns a function that changes the time range of the current page. */
+export function useSetRange() {
+  const navigate = useNavigate();
+  return useCallback(
+    (range: Range) =>
+      navigate({
+        to: ".",
+        search: (search) => ({ ...search, since: undefined, from: undefined, to: undefined, ...range }),
+      }),
+    [navigate],
+  );
+}
+
+/** Loads a service report, and shows what all its pages share: the tenant, time range, filter, errors and warnings. */
+export function ReportPage({ title, search, params, notice, children }: Props) {
+  const { q, tenant } = search;
+  const range = rangeOf(search);
+  const navigate = useNavigate();
+  const setRange = useSetRange();
+  const set = (change: TracesSearch) => navigate({ to: ".", search: (search) => ({ ...search, ...change }) });
+  const { data, failureReason, isPlaceholderData } = useQuery({
+    queryKey: ["services", tenant, params, q, range],
+    queryFn: ({ signal }) => ask<Report>("services", { q, ...bounds(range), ...params }, tenant, { signal }),
+    placeholderData: keepPreviousData,
+    refetchInterval: "since" in range && REFRESH_MS,
+  });
+  const { isEmpty } = useAny(data?.services.length === 0, tenant);
+  const whose = <OfTenant tenant={tenant} onLeave={() => set({ tenant: undefined })} />;
+  const needsTenant = failureReason instanceof Refused && failureReason.wantsTenant;
+  if (needsTenant || isEmpty)
+    return (
+      <>
+        {notice}
+        {needsTenant ? <Whose onChoose={(tenant) => set({ tenant })} /> : <FirstSpans tenant={tenant} whose={whose} />}
+      </>
+    );
+  return (
+    <div className={page.page} aria-busy={isPlaceholderData}>
+      {notice}
+      <header className={page.head}>
+        <h1>{title}</h1>
+        {whose}
+        <RangePicker range={range} onChange={setRange} tenant={tenant} />
+      </header>
+      {q && (
+        <p className={css.remark}>
+          Only spans that match <code>{q}</code>{" "}
+          <Link to="." search={(search) => ({ ...search, q: undefined })} className={css.link}>
+            Remove filter
+          </Link>
+        </p>
+      )}
+      {failureReason && (
+        <p role="alert" className={page.refusal}>
+          {failureReason.message}
+        </p>
+      )}
+      {data?.message && (
+        <p role="status" className={css.remark}>
+          {data.status === "PARTIAL" && <b>Partial result. </b>}
+          <Prose>{capital(data.message)}</Prose>
+        </p>
+      )}
+      {data && children(data)}
+    </div>
+  );
+}

@@ -1,0 +1,146 @@
+import { Link } from "@tanstack/react-router";
+import { useCallback, useMemo, useState } from "react";
+import { count } from "../../format/quantity";
+import { service as route } from "../../routes";
+import { Chart, type Line } from "../../ui/Chart";
+import { Crumb } from "../../ui/Crumb";
+import { Button } from "../../ui/controls";
+import { Empty } from "../../ui/Empty";
+import { Plain } from "../../ui/Plain";
+import { Facts, Section, Sections } from "../../ui/Section";
+import type { TracesSearch } from "../traces/range";
+import { Calls } from "./Calls";
+import { Errors, latency, measureColumns, Percentile, Problems, percent, perSecond, Rate } from "./measures";
+import { ReportPage, useSetRange } from "./ReportPage";
+import { equals, narrowed, nodeId, type Operation, type Report, type Series, type Service, shared } from "./report";
+import css from "./Services.module.css";
+
+const FIRST_OPERATIONS = 50;
+const FAILED = "status = error";
+
+/** One service with its charts, callers, callees and operations. */
+export function ServicePage() {
+  const { service: name } = route.useParams();
+  const search = route.useSearch();
+  const title = (
+    <>
+      <Crumb to="/services" search={shared(search)} activeOptions={{ exact: true }}>
+        Services
+      </Crumb>
+      {name}
+    </>
+  );
+  return (
+    // The key keeps the report of one service from being shown while that of the next one loads.
+    <ReportPage key={name} title={title} search={search} params={{ service: name, points: 60 }}>
+      {(report) =>
+        report.services[0] ? (
+          <Details service={report.services[0]} report={report} search={search} />
+        ) : (
+          <Empty>
+            <b>This service has no spans in this time range.</b> Widen the time range.
+          </Empty>
+        )
+      }
+    </ReportPage>
+  );
+}
+
+function Details({ service, report, search }: { service: Service; report: Report; search: TracesSearch }) {
+  const own = equals("resource.service.name", service.name);
+  const id = nodeId({ kind: "service", name: service.name });
+  const hasErrors = report.operations.some(({ current }) => current?.errors);
+  return (
+    <Sections>
+      <div className={css.summary}>
+        <Facts
+          of={[
+            ["Status", <Problems key="status" of={service.problems} />],
+            ["Rate", <Rate key="rate" of={service} />],
+            ["Errors", <Errors key="errors" of={service} />],
+            ...(["p50", "p95", "p99"] as const).map(
+              (name) => [name, <Percentile key={name} of={service} name={name} />] as const,
+            ),
+          ]}
+        />
+        <nav aria-label="Investigate" className={css.actions}>
+          <Link to="/traces" search={narrowed(search, own)}>
+            Traces
+          </Link>
+          {hasErrors && (
+            <>
+              <Link to="/traces" search={narrowed(search, own, FAILED)}>
+                Failed traces
+              </Link>
+              <Link to="/differences" search={{ ...narrowed(search, own), selection: `{ ${FAILED} }` }}>
+                What is different about the errors?
+              </Link>
+            </>
+          )}
+          <Link to="/slower" search={narrowed(search, own)}>
+            Why is it slower?
+          </Link>
+          <Link to="/map" search={{ ...shared(search), focus: id }}>
+            Show on map
+          </Link>
+        </nav>
+      </div>
+      {service.series && <Charts series={service.series} report={report} />}
+      <Calls of={id} edges={report.edges} search={search} />
+      <Operations operations={report.operations} own={own} search={search} />
+    </Sections>
+  );
+}
+
+function Charts({ series, report: { start, end, stepSeconds } }: { series: Series; report: Report }) {
+  const setRange = useSetRange();
+  const zoom = useCallback(
+    (from: number, to: number) => setRange({ from: Math.floor(from), to: Math.ceil(to) }),
+    [setRange],
+  );
+  const { times, rate, errors, percentiles } = useMemo(() => {
+    const line = (name: string, colour: string, values: Line["values"]): Line => ({ name, colour, values });
+    return {
+      times: series.rate.map((_, at) => Math.min(end, start + (at + 1) * stepSeconds)),
+      rate: [line("requests", "--service-1", series.rate)],
+      errors: [line("failed requests", "--bad", series.errorRatio)],
+      percentiles: (["p50", "p95", "p99"] as const).map((name, at) => line(name, `--service-${at + 1}`, series[name])),
+    };
+  }, [series, start, end, stepSeconds]);
+  return (
+    <div className={css.charts}>
+      <Chart title="Rate" times={times} lines={rate} format={perSecond} onRange={zoom} />
+      <Chart title="Errors" times={times} lines={errors} format={percent} onRange={zoom} />
+      <Chart title="Latency" times={times} lines={percentiles} format={latency} onRange={zoom} />
+    </div>
+  );
+}
+
+function Operations({ operations, own, search }: { operations: Operation[]; own: string; search: TracesSearch }) {
+  const [showsAll, showAll] = useState(false);
+  const traces = ({ name, kind }: Operation) => (
+    <Link to="/traces" search={narrowed(search, own, equals("name", name), `kind = ${kind}`)} className={css.link}>
+      {name || "(no name)"}
+    </Link>
+  );
+  const more = !showsAll && operations.length > FIRST_OPERATIONS && (
+    <Button onClick={() => showAll(true)}>Show all {count(operations.length)} operations</Button>
+  );
+  return (
+    <Section title="Operations" act={more}>
+      <div className={css.measures}>
+        <Plain
+          label="Operations"
+          rows={showsAll ? operations : operations.slice(0, FIRST_OPERATIONS)}
+          id={({ name, kind }) => `${kind} ${name}`}
+          empty="No operations."
+          columns={[
+            { name: "Operation", width: "auto", cell: traces },
+            { name: "Kind", width: "96px", cell: ({ kind }) => kind },
+            ...measureColumns<Operation>(),
+          ]}
+        />
+      </div>
+    </Section>
+  );
+}

@@ -1,0 +1,120 @@
+import { Link } from "@tanstack/react-router";
+import { useMemo, useState } from "react";
+import { several } from "../../format/quantity";
+import { serviceMap as route } from "../../routes";
+import { Choice, Search } from "../../ui/controls";
+import { Empty } from "../../ui/Empty";
+import page from "../../ui/Page.module.css";
+import { Calls } from "./Calls";
+import { Diagram } from "./Diagram";
+import { type Graph, graphOf, subgraph } from "./graph";
+import { neighbourhood } from "./layout";
+import css from "./Map.module.css";
+import { ReportPage } from "./ReportPage";
+import { type Report, shared } from "./report";
+import services from "./Services.module.css";
+
+const DEPTHS = [
+  ["direct", "Direct calls"],
+  ["all", "All upstream and downstream"],
+] as const;
+const SCOPES = [
+  ["all", "All"],
+  ["unhealthy", "Unhealthy"],
+] as const;
+
+/** The calls between services, databases and queues. A selected node, a name or the health narrows the map. */
+export function ServiceMap() {
+  const search = route.useSearch();
+  return (
+    <ReportPage title="Service map" search={search} params={{ points: 0 }}>
+      {(report) => <Explorer report={report} />}
+    </ReportPage>
+  );
+}
+
+function Explorer({ report }: { report: Report }) {
+  const search = route.useSearch();
+  const navigate = route.useNavigate();
+  const { focus, depth, only } = search;
+  const [text, setText] = useState("");
+  const whole = useMemo(() => graphOf(report), [report]);
+  const selected = whole.nodes.find(({ id }) => id === focus);
+  const shown = useMemo((): Graph => {
+    if (selected && depth) return subgraph(whole, neighbourhood(selected.id, whole.edges, Number.POSITIVE_INFINITY));
+    if (selected) {
+      const edges = whole.edges.filter(({ from, to }) => from === selected.id || to === selected.id);
+      return subgraph({ ...whole, edges }, neighbourhood(selected.id, edges, 1));
+    }
+    const wanted = text.trim().toLowerCase();
+    const matching = whole.nodes.filter(
+      ({ name, service }) => name.toLowerCase().includes(wanted) && (!only || service?.problems.length),
+    );
+    return subgraph(whole, new Set(matching.map(({ id }) => id)));
+  }, [whole, selected, depth, text, only]);
+  const set = (change: typeof search) => navigate({ search: { ...search, ...change } });
+  if (whole.nodes.length === 0)
+    return (
+      <Empty>
+        <b>No spans in this time range.</b> Widen the time range.
+      </Empty>
+    );
+  return (
+    <>
+      <div className={page.bar}>
+        {selected ? (
+          <>
+            <h2>{selected.name}</h2>
+            <Choice
+              label="Calls to show"
+              of={DEPTHS}
+              value={depth ?? "direct"}
+              onChoose={(depth) => set({ depth: depth === "all" ? depth : undefined })}
+            />
+            {selected.service && (
+              <Link
+                to="/services/$service"
+                params={{ service: selected.name }}
+                search={shared(search)}
+                className={services.link}
+              >
+                Open service
+              </Link>
+            )}
+            <Link to="/map" search={{ ...search, focus: undefined }} className={services.link}>
+              Show whole map
+            </Link>
+          </>
+        ) : (
+          <>
+            <Search label="Filter by name" width={240} value={text} onChange={(event) => setText(event.target.value)} />
+            <Choice
+              label="Services to show"
+              of={SCOPES}
+              value={only ?? "all"}
+              onChoose={(only) => set({ only: only === "all" ? undefined : only })}
+            />
+            <span className={page.faint}>
+              {focus && "The selected node has no calls in this time range. "}
+              {several(report.services.length, "service")}. Point at a node to see its calls, or select it for details.
+            </span>
+          </>
+        )}
+      </div>
+      <div className={`${page.body} ${css.canvas}`}>
+        {shown.nodes.length > 0 ? (
+          <Diagram graph={shown} selected={selected?.id} onSelect={(focus) => set({ focus })} />
+        ) : (
+          <Empty>
+            <b>No service matches.</b>
+          </Empty>
+        )}
+      </div>
+      {selected && (
+        <div className={css.details}>
+          <Calls of={selected.id} edges={report.edges} search={search} />
+        </div>
+      )}
+    </>
+  );
+}

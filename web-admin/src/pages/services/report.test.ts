@@ -1,0 +1,17 @@
+import { expect, test } from "vitest";
+import { change, equals, narrowed, pointChange } from "./report";
+
+test("changes are relative, and small ones are left out", () => {
+  expect([112, 50, 350, 103].map((now) => change(now, 100))).toEqual(["+12 %", "−50 %", "3.5×", undefined]);
+  expect(change(1, undefined)).toBeUndefined();
+  expect([0.12, 0, 0.0204].map((now) => pointChange(now, 0.02))).toEqual(["+10 pt", "−2 pt", undefined]);
+});
+
+test("a link keeps the filter of its page", () => {
+  const service = equals("resource.service.name", 'a"b');
+  expect(narrowed({ q: "{ }" }, service).q).toBe('{ resource.service.name = "a\\"b" }');
+  expect(narrowed({ q: "{ .a || .b }", since: "900" }, "kind = server")).toMatchObject({
+    q: "{ kind = server && (.a || .b) }",
+    since: "900",
+  });
+});

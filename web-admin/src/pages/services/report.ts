@@ -1,0 +1,61 @@
+import type { TracesSearch } from "../traces/range";
+
+/** The rate is per second, and the percentiles are in seconds. */
+export type Totals = { requests: number; errors: number; rate: number; p50: number; p95: number; p99: number };
+export type Series = Record<"rate" | "errorRatio" | "p50" | "p95" | "p99", (number | null)[]>;
+/** A period without requests has no totals. */
+export type Measures = { current?: Totals; previous?: Totals; series?: Series };
+export type Problem = "failing" | "slower" | "silent";
+export type Service = Measures & { name: string; problems: Problem[]; failingCallee?: Node };
+export type Operation = Measures & { name: string; kind: string };
+export type Node = { name: string; kind: "service" | "database" | "queue" };
+export type Edge = Measures & { caller: Node; callee: Node };
+
+/** The response of `/api/services`. */
+export type Report = {
+  start: number;
+  end: number;
+  stepSeconds: number;
+  services: Service[];
+  operations: Operation[];
+  edges: Edge[];
+  status: "COMPLETE" | "PARTIAL";
+  message?: string;
+};
+
+/** Identifies a node in the URL. A database and a service can have the same name. */
+export const nodeId = ({ kind, name }: Node) => `${kind}:${name}`;
+
+export const errorRatio = (totals: Totals | undefined) => totals && totals.errors / totals.requests;
+
+/** Whether the error ratio deserves the colour of errors. The server applies the same rule to services. */
+export const isFailing = (totals: Totals | undefined) =>
+  totals !== undefined && totals.errors >= 3 && totals.errors >= 0.02 * totals.requests;
+
+/** Describes a relative change, such as `+12 %` or `3.5×`. Returns nothing for a change below 5 %. */
+export function change(now: number | undefined, before: number | undefined): string | undefined {
+  if (now === undefined || !before) return undefined;
+  const factor = now / before;
+  if (Math.abs(factor - 1) < 0.05) return undefined;
+  if (factor >= 2) return `${Number(factor.toPrecision(2))}×`;
+  return `${factor > 1 ? "+" : "−"}${Math.round(Math.abs(factor - 1) * 100)} %`;
+}
+
+/** Describes the change of a ratio in percentage points. Returns nothing for a change below 0.1 points. */
+export function pointChange(now: number | undefined, before: number | undefined): string | undefined {
+  if (now === undefined || before === undefined) return undefined;
+  const points = 100 * (now - before);
+  if (Math.abs(points) < 0.1) return undefined;
+  return `${points > 0 ? "+" : "−"}${Number(Math.abs(points).toFixed(Math.abs(points) < 10 ? 1 : 0))} pt`;
+}
+
+export const equals = (field: string, value: string) => `${field} = ${JSON.stringify(value)}`;
+
+/** Returns the search parameters of a page, with more conditions in its filter. */
+export function narrowed(search: TracesSearch, ...conditions: string[]): TracesSearch {
+  const own = search.q?.trim().slice(1, -1).trim();
+  return { ...shared(search), q: `{ ${[...conditions, ...(own ? [`(${own})`] : [])].join(" && ")} }` };
+}
+
+/** Returns the search parameters that all trace pages share. */
+export const shared = ({ tenant, q, since, from, to }: TracesSearch): TracesSearch => ({ tenant, q, since, from, to });
