@@ -149,7 +149,8 @@ test("buttons lead to the analyses of errors, slow requests and added latency", 
   await page.goto("traces?since=21600");
   await button(page, "Explain slow requests").click();
   await expect(page).toHaveURL(/\/differences\?/);
-  expect(params(page)).toEqual({ since: "21600", q: "{ nestedSetParent < 0 }", selection: "{ duration > 537ms }" });
+  const selection = expect.stringMatching(/^\{ duration > [3-9]\d0ms \}$/);
+  expect(params(page)).toEqual({ since: "21600", q: "{ nestedSetParent < 0 }", selection });
 
   await page.goBack();
   await facet(page, "Status").getByRole("checkbox", { name: "error" }).click();

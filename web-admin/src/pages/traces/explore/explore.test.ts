@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { regionBetween } from "../../../ui/heat";
 import { compareFields } from "./compare";
 import { selectedValue, toRows } from "./rows";
-import { durationLiteral, seriesName, slowThreshold, stepEnds, toGrid, valuesAt } from "./series";
+import { durationLiteral, seriesName, stepEnds, toGrid, valuesAt } from "./series";
 
 const label = (key: string, stringValue: string) => ({ key, value: { stringValue } });
 const bucket = (doubleValue: number) => [{ key: "__bucket", value: { doubleValue } }];
@@ -40,11 +40,7 @@ test("a heat map has a row for each bucket, including the empty ones between the
   expect(region).toEqual({ from: 60, to: 120, min: 1, max: 8, count: 8 });
 });
 
-test("the slow requests are those above the bound that is closest to the slowest 5 %", () => {
-  const histogram = (...counts: number[]) => counts.map((value, at) => ({ labels: bucket(2 ** at), value }));
-  expect(slowThreshold(histogram(700, 240, 50, 10))).toBe(2);
-  expect(slowThreshold(histogram(50, 0, 50))).toBe(2);
-  expect(slowThreshold(histogram(0, 100))).toBeUndefined();
+test("a duration is written with three digits and a unit", () => {
   expect([0.134217728, 2.147483648, 0.000065536].map(durationLiteral)).toEqual(["134ms", "2.15s", "65.5us"]);
 });
 

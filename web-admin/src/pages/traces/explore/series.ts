@@ -77,17 +77,3 @@ export function durationLiteral(seconds: number): string {
   const [scale, unit] = seconds >= 1 ? [1, "s"] : seconds >= 1e-3 ? [1e3, "ms"] : [1e6, "us"];
   return `${Number((seconds * scale).toPrecision(3))}${unit}`;
 }
-
-const SLOW_FRACTION = 0.05;
-
-/** Returns the bucket bound above which the fraction of spans is closest to 5 %. One bucket alone has no such bound. */
-export function slowThreshold(histogram: { labels?: Attribute[]; value?: number }[]): number | undefined {
-  const buckets = histogram.filter(({ value }) => value).toSorted((a, b) => bucketOf(b) - bucketOf(a));
-  const total = buckets.reduce((sum, { value = 0 }) => sum + value, 0);
-  let above = 0;
-  const candidates = buckets.slice(0, -1).map((bucket) => {
-    above += bucket.value ?? 0;
-    return { bound: bucketOf(bucket) / 2, distance: Math.abs(Math.log(above / total / SLOW_FRACTION)) };
-  });
-  return candidates.sort((a, b) => a.distance - b.distance)[0]?.bound;
-}
