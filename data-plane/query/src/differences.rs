@@ -170,6 +170,7 @@ fn compile(context: &RequestContext, query: Query, window: TimeRange) -> Result<
         extrapolate: false,
         sample: None,
         bound: None,
+        precise: false,
     };
     let options = options.with_hints(&query.hints);
     let metrics = question::Metrics::new(&takt_traceql::optimise(query), interval, options)?;
