@@ -230,18 +230,20 @@ impl Value for TenantId {
 
 /// One of a few words: the variants with how they are written.
 macro_rules! words {
-    ($type:ty, $unit:literal: $($variant:expr => $word:literal),+) => {
+    ($type:ty, $unit:literal: $($($path:ident)::+ $(($($inner:tt)+))? => $word:literal),+ $(; _ => $other:literal)?) => {
         impl $crate::config::value::Value for $type {
             const UNIT: &'static str = $unit;
             fn parse(text: &str) -> Result<Self, String> {
                 match text {
-                    $($word => Ok($variant),)+
+                    $($word => Ok($($path)::+ $(($($inner)+))?),)+
                     _ => Err(format!("`{text}` is not one of {}", [$(concat!("`", $word, "`")),+].join(", "))),
                 }
             }
             fn print(&self) -> String {
-                let found = [$(($variant, $word)),+].into_iter().find(|(value, _)| value == self);
-                found.expect("only parsed values are printed").1.to_owned()
+                match self {
+                    $($($path)::+ $(($($inner)+))? => $word.to_owned(),)+
+                    $(_ => $other.to_owned(),)?
+                }
             }
         }
     };

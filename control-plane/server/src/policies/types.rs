@@ -33,7 +33,6 @@ fn fields(
     around.push(message.clone());
     let told = message.fields().map(|field| {
         let kind = field.kind();
-        // A synthetic oneof stands for the word `optional`.
         let oneof = field.containing_oneof();
         let (values, inner) = match &kind {
             Kind::Enum(one) => (values(one), Vec::new()),
@@ -46,6 +45,7 @@ fn fields(
             name: field.name().to_owned(),
             r#type: type_name(&field, &kind),
             repeated: field.is_list(),
+            // A synthetic oneof stands for the word `optional`.
             optional: field.supports_presence() && oneof.is_none_or(|it| it.is_synthetic()),
             description: field_doc(&field),
             values,

@@ -72,8 +72,22 @@ pub(crate) fn page(
             let ids = |book: &Arc<Book>| book.invoices.keys().map(Uuid::to_string).collect();
             of_each(resource, books(), ids, after, tenant, limit)
         }
-        // The other kinds belong to no tenant.
-        _ if tenant.is_some() => Vec::new(),
+        // These kinds belong to no tenant.
+        Resource::Ring
+        | Resource::Partition
+        | Resource::AccessPolicy
+        | Resource::Token
+        | Resource::OidcIssuer
+        | Resource::Licence
+        | Resource::RateCard
+        | Resource::Job
+        | Resource::Node
+        | Resource::Lease
+        | Resource::Cluster
+            if tenant.is_some() =>
+        {
+            Vec::new()
+        }
         Resource::Ring => named(resource, state.ring.by_purpose.keys(), after, limit),
         Resource::Partition => {
             let rings = state.ring.by_purpose.iter();
