@@ -258,8 +258,8 @@ impl Question {
         (plans.iter().all(|plan| plan.fits_rollups(starts))).then_some(plans)
     }
 
-    /// Whether the query needs the detail of a rollup in addition to its counts.
-    pub(crate) fn needs_rollup_detail(&self) -> bool {
+    /// Whether the query counts in fine buckets. It then needs the detail of a rollup in addition to its counts.
+    pub(crate) fn is_precise(&self) -> bool {
         matches!(self, Self::Metrics(metrics) if metrics.plans.iter().any(MetricsPlan::is_precise))
     }
 

@@ -148,8 +148,9 @@ impl QuerierService {
         let context = RequestContext::new(&self.0);
         let running = context.begin_part(&job.meta.tenant);
         let handle = job.question.handle_for_jobs(running.handle());
+        let question = Arc::clone(&job.question);
         let done = job.run(&context, &handle).await?;
-        Ok(wire::response(done, handle.cpu_nanoseconds()))
+        Ok(wire::response(done, &question, handle.cpu_nanoseconds()))
     }
 }
 

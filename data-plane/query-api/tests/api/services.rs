@@ -8,6 +8,7 @@ use takt_model::TenantId;
 use takt_policy::selector::Selector;
 use takt_policy::sight::{Redaction, Rule, Sight};
 use takt_query::{QuerierService, Settings};
+use takt_wire::takt::query::v1 as proto;
 use tonic::service::Routes;
 
 use crate::fixture::{Fixture, Random, Span, Where, ask_of, pages_of, span, stripes_of};
@@ -399,5 +400,56 @@ async fn precise_percentiles_are_close_to_the_true_values() {
     let counts = histogram["series"].as_array().unwrap().iter();
     let counts = Vec::from_iter(counts.map(|series| series["value"].as_f64().unwrap()));
     assert_eq!((counts.len(), counts.iter().sum::<f64>()), (4, 125.0));
+    fixture.close().await;
+}
+
+/// A querier that ignores the `precise` hint, as earlier releases do.
+struct OldQuerier(QuerierService);
+
+#[tonic::async_trait]
+impl proto::querier_service_server::QuerierService for OldQuerier {
+    async fn run(
+        &self,
+        mut request: tonic::Request<proto::RunRequest>,
+    ) -> Result<tonic::Response<proto::RunResponse>, tonic::Status> {
+        if let Some(proto::run_request::Question::Metrics(metrics)) =
+            &mut request.get_mut().question
+        {
+            metrics.query = metrics.query.replace("precise", "unknown");
+        }
+        self.0.run(request).await
+    }
+}
+
+#[tokio::test]
+async fn precise_percentiles_fail_if_a_querier_ignores_the_hint() {
+    let fixture = Fixture::open(Settings::default());
+    fixture
+        .fill(&[order(0, 650, 100, false)], Where::Blocks)
+        .await;
+    // The condition on the duration rules out aggregates and rollups.
+    let query = "{ duration > 4s } | quantile_over_time(duration, .5) with (precise=true)";
+    let path = instant_query(query, "start=600&end=720");
+    let ask = async |querier: Routes| {
+        let frontend = fixture.another(Settings {
+            queriers: vec![fixture.serve(querier).await],
+            ..Settings::default()
+        });
+        ask_of(&pages_of(&frontend), &path).await
+    };
+
+    let old = OldQuerier(QuerierService::new(fixture.executor.clone()));
+    let old = proto::querier_service_server::QuerierServiceServer::new(old);
+    let response = ask(Routes::new(old)).await;
+    assert_ne!(response.status, 200, "{}", response.text());
+    assert!(
+        response.text().contains("`precise` hint"),
+        "{}",
+        response.text()
+    );
+
+    let current = QuerierService::new(fixture.executor.clone()).server();
+    let response = ask(Routes::new(current)).await;
+    assert_close(&response.json()["series"][0]["value"], 5.0);
     fixture.close().await;
 }

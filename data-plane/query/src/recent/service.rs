@@ -153,9 +153,11 @@ impl LiveService {
             Ask::Run(request) => {
                 let (question, skip) = run::wire::question(request)?;
                 let handle = question.handle_for_jobs(running.handle());
-                let done = ask_segment(context, segment, question, skip, &handle).await?;
+                let done =
+                    ask_segment(context, segment, Arc::clone(&question), skip, &handle).await?;
                 Ok(Answer::Run(run::wire::response(
                     done,
+                    &question,
                     handle.cpu_nanoseconds(),
                 )))
             }

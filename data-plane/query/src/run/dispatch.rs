@@ -118,7 +118,11 @@ impl Dispatch {
         }
         let done = self.tried(context, &job, handle).await?;
         self.metrics.job_cache_misses.inc();
-        let encoded = || wire::response(done.clone(), 0).encode_to_vec().into();
+        let encoded = || {
+            wire::response(done.clone(), &job.question, 0)
+                .encode_to_vec()
+                .into()
+        };
         let shared = context.store().shared();
         shared.put(key.shared(&job.meta), encoded);
         if done.found.memory() < context.settings().job_cache_bytes {

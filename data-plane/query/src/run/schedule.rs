@@ -258,7 +258,7 @@ impl Schedule {
                 store,
                 &whole,
                 partitions,
-                question.needs_rollup_detail()
+                question.is_precise()
             )),
             Box::pin(list_stripes(context.store(), &scanned, &|_| true)),
         );
@@ -344,7 +344,7 @@ impl Schedule {
         let countable = stripes.iter().zip(&places).filter(|(meta, place)| {
             // The rollup of a stripe has no detail.
             question.on_rollups(meta).is_some()
-                && !question.needs_rollup_detail()
+                && !question.is_precise()
                 && !self.splits.has_any_at(**place)
         });
         let countable = Vec::from_iter(countable.map(|(meta, _)| Arc::clone(meta)));

@@ -222,15 +222,34 @@ fn list_question(asked: proto::ListQuestion) -> Result<Question, Failure> {
     Ok(Question::List(list))
 }
 
+/// Returns the number of empty entries that follow the partials in a response.
+///
+/// Earlier releases ignore the `precise` hint and number their buckets differently. The extra entry makes a frontend reject a response
+/// unless both processes know the hint, instead of misreading the buckets.
+fn marker_entries(question: &Question) -> usize {
+    usize::from(question.is_precise())
+}
+
 /// What a job found, as a message.
-pub(crate) fn response(done: Done, cpu_nanoseconds: u64) -> proto::RunResponse {
+pub(crate) fn response(
+    done: Done,
+    question: &Question,
+    cpu_nanoseconds: u64,
+) -> proto::RunResponse {
     let found = match done.found {
         Found::Search(hits) => run_response::Found::Search(proto::SearchFound {
             traces: hits.into_iter().map(trace).collect(),
         }),
-        Found::Metrics(partials) => run_response::Found::Metrics(proto::MetricsFound {
-            accumulated: partials.into_iter().map(accumulated).collect(),
-        }),
+        Found::Metrics(partials) => {
+            let marker = vec![proto::Accumulated::default(); marker_entries(question)];
+            run_response::Found::Metrics(proto::MetricsFound {
+                accumulated: partials
+                    .into_iter()
+                    .map(accumulated)
+                    .chain(marker)
+                    .collect(),
+            })
+        }
         Found::List(listed) => run_response::Found::List(proto::ListFound {
             cut: listed.cut,
             entries: listed.into_entries().flat_map(entries).collect(),
@@ -257,7 +276,7 @@ pub(crate) fn done(response: proto::RunResponse, question: &Question) -> Result<
             Found::Search(found.traces.into_iter().map(hit).collect())
         }
         (Some(run_response::Found::Metrics(found)), Question::Metrics(metrics))
-            if found.accumulated.len() == metrics.plans.len() =>
+            if found.accumulated.len() == metrics.plans.len() + marker_entries(question) =>
         {
             let partials = found.accumulated.into_iter().zip(&metrics.plans);
             Found::Metrics(
@@ -265,6 +284,11 @@ pub(crate) fn done(response: proto::RunResponse, question: &Question) -> Result<
                     .map(|(accumulated, plan)| partial(accumulated, plan.empty()))
                     .collect::<Result<_, _>>()?,
             )
+        }
+        (Some(run_response::Found::Metrics(_)), _) if question.is_precise() => {
+            return Err(Failure::Querier(
+                "a process of the cluster runs an older version of Takt, which does not support the `precise` hint; remove the hint until all processes are upgraded".to_owned(),
+            ));
         }
         (Some(run_response::Found::List(found)), Question::List(list)) => {
             let mut listed = list.nothing();
