@@ -68,3 +68,42 @@ pub(super) fn draw(body: &Value, screen: &Screen) -> String {
     }
     format!("{}{summary}", table.draw(screen))
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_difference_is_printed_with_its_intervals_and_the_sample_size() {
+        let body = json!({
+            "selectionSpans": 200,
+            "baselineSpans": 1800,
+            "sample": {"spans": 1000, "totalSpans": 8000},
+            "differences": [{
+                "condition": "span.shard = 7",
+                "selection": {"fraction": 0.6, "low": 0.5, "high": 0.7},
+                "baseline": {"fraction": 0.05, "low": 0.04, "high": 0.06},
+            }],
+        });
+        let printed = draw(&body, &Screen::plain());
+        assert_eq!(
+            printed.lines().collect::<Vec<_>>(),
+            [
+                "SELECTION     95% CI  BASELINE   95% CI  CONDITION",
+                "    60.0%  50.0-70.0      5.0%  4.0-6.0  span.shard = 7",
+                "200 selected spans, 1800 other spans, estimated from 12.5% of the stored spans",
+            ]
+        );
+    }
+
+    #[test]
+    fn a_result_without_differences_says_so() {
+        let body = json!({"selectionSpans": 3, "baselineSpans": 40, "differences": []});
+        assert_eq!(
+            draw(&body, &Screen::plain()),
+            "3 selected spans, 40 other spans\nNo attribute value is clearly more frequent in the selection."
+        );
+    }
+}

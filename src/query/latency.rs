@@ -160,3 +160,73 @@ fn change(value: &Value, key: &str) -> String {
     let sign = if float(value, key) < 0.0 { '-' } else { '+' };
     format!("{sign}{}", time(value, key))
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// Returns the lines that have text, without the padding of tables.
+    fn lines(printed: &str) -> Vec<String> {
+        let unpadded = |line: &str| Vec::from_iter(line.split_whitespace()).join(" ");
+        let lines = printed.lines().filter(|line| !line.is_empty());
+        lines.map(unpadded).collect()
+    }
+
+    #[test]
+    fn a_slowdown_is_printed_with_its_causes() {
+        let slower_calls = json!({
+            "service": "cart", "name": "load", "change": "slowerCalls", "addedNanos": 25_000_000,
+            "baseline": {"selfNanosPerCall": 5_000_000}, "current": {"selfNanosPerCall": 30_000_000},
+        });
+        let more_calls = json!({
+            "service": "cart", "name": "load", "caller": "web", "change": "moreCalls", "addedNanos": 7_000_000,
+            "baseline": {"callsPerRequest": 1}, "current": {"callsPerRequest": 2.5},
+        });
+        let body = json!({
+            "verdict": "slower",
+            "baseline": {"meanNanos": 20_000_000, "sampledTraces": 900},
+            "current": {"meanNanos": 50_000_000, "sampledTraces": 800},
+            "addedNanos": 32_000_000,
+            "mixNanos": -2_000_000,
+            "causes": [{
+                "service": "cart", "addedNanos": 32_000_000, "slowdownFactor": 6, "affectedFraction": 0.75,
+                "examples": [{"traceId": "f00"}], "contributions": [slower_calls, more_calls],
+            }],
+        });
+        assert_eq!(
+            lines(&comparison(&body, &Screen::plain())),
+            [
+                "Requests are slower.",
+                "Mean duration: 20.0ms in the baseline (900 traces), 50.0ms now (800 traces).",
+                "Change: +32.0ms for the same requests, -2.00ms from the mix of request types.",
+                "CAUSE PER REQUEST EVIDENCE",
+                "cart +32.0ms 6.0 times the time in 75% of requests, such as f00",
+                "load +25.0ms 5.00ms -> 30.0ms per call",
+                "gap web -> cart: load +7.00ms 1.00 -> 2.50 calls per request",
+            ]
+        );
+    }
+
+    #[test]
+    fn an_analysis_lists_operations_serial_calls_and_tokens() {
+        let body = json!({
+            "operations": [{
+                "service": "cart", "name": "load", "count": 12, "errors": 1,
+                "criticalNanos": 20_000_000, "selfNanos": 30_000_000, "totalNanos": 40_000_000,
+            }],
+            "serialCalls": [{"service": "cart", "name": "load", "count": 12, "totalNanos": 40_000_000}],
+            "tokens": {"input": 700, "output": 50},
+        });
+        assert_eq!(
+            lines(&analysis(&body, &Screen::plain())),
+            [
+                "SERVICE OPERATION SPANS ERRORS CRITICAL PATH SELF TIME TOTAL",
+                "cart load 12 1 20.0ms 30.0ms 40.0ms",
+                "Serial calls (N+1): 12 calls of `load` in cart take 40.0ms.",
+                "LLM tokens: 700 input, 50 output.",
+            ]
+        );
+    }
+}
