@@ -19,6 +19,7 @@ use takt_traceql::{Filter, Query};
 pub(crate) use self::count::{INTERNAL_HINTS, ServiceCounter};
 use self::report::Periods;
 pub use self::report::ServiceReport;
+use crate::answer::Answer;
 use crate::context::RequestContext;
 use crate::failure::{Failure, Invalid};
 use crate::question::{self, Question};
@@ -59,7 +60,7 @@ pub async fn service_report(
     context: &RequestContext,
     tenants: &[TenantId],
     request: &ServicesRequest,
-) -> Result<ServiceReport, Failure> {
+) -> Result<Answer<ServiceReport>, Failure> {
     let executor = context.executor();
     let mut missing = Vec::new();
     let places = route_metrics(context, tenants, &mut missing)?;
@@ -95,7 +96,13 @@ pub async fn service_report(
         return Err(Failure::Internal(why.to_owned()));
     };
     let partial = partials.pop().unwrap_or_default();
-    let build = move |_: &QueryHandle| Ok(report::build(partial, periods, missing, warnings));
+    let build = move |_: &QueryHandle| {
+        let report = report::build(partial, periods, missing.clone(), warnings.clone());
+        Ok(Answer {
+            warnings,
+            ..Answer::new(report, missing)
+        })
+    };
     context.workers().run(run.handle(), build).await
 }
 

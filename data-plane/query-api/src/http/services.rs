@@ -22,8 +22,12 @@ async fn services(query: Query) -> Response {
             let request = parse(&asked)?;
             let report = takt_query::service_report(&asked.context, &asked.tenants, &request);
             let report = Box::pin(report).await?;
-            let json = serde_json::to_vec(&report).map_err(response::unwritable)?;
-            asked.write(json.len(), |_| Ok(response::json(json))).await
+            let json = serde_json::to_vec(&report.message).map_err(response::unwritable)?;
+            let mut response = asked
+                .write(json.len(), |_| Ok(response::json(json)))
+                .await?;
+            response.headers_mut().extend(response::remarks(&report));
+            Ok(response)
         })
         .await
 }

@@ -285,7 +285,9 @@ async fn an_unreadable_block_makes_the_report_partial() {
         fixture.fill(&[spans], Where::Blocks).await;
     }
     fixture.damage(0, "data.parquet");
-    let found = report(&fixture, "&service=web").await;
+    let response = fixture.get(&format!("{REPORT}&service=web")).await;
+    let found = response.json();
+    assert!(response.partial.unwrap().contains("skipped"));
     assert_eq!(found["status"], "PARTIAL", "{found}");
     assert_eq!(rows(&found["services"]), ["web 1 0"]);
     fixture.close().await;
