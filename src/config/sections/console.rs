@@ -17,7 +17,7 @@ pub(crate) struct Console {
 }
 
 impl Console {
-    pub(super) fn read(fields: &mut Fields<'_, '_, '_>) -> Self {
+    pub(super) fn read(fields: &mut Fields<'_>) -> Self {
         fields.section("console", "Settings of the web console. Anyone who can reach the HTTP port can read them.", |fields| {
             let logs_url: Option<String> = fields.optional(
                 "logs_url",
