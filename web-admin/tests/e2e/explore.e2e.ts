@@ -163,7 +163,7 @@ test("buttons lead to the analyses of errors, slow requests and added latency", 
   expect(params(page)).toEqual({ since: "21600", q: `{ ${catalog} }`, selection: "{ status = error }" });
 
   await page.goBack();
-  await page.getByRole("link", { name: "Why is it slower?" }).click();
+  await page.getByRole("main").getByRole("link", { name: "Why is it slower?" }).click();
   await expect(page).toHaveURL(/\/slower\?/);
   expect(params(page)).toEqual({ since: "21600", q: `{ status = error && ${catalog} }` });
 });

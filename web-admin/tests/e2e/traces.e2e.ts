@@ -127,7 +127,7 @@ test("who opens a trace goes back to the search that found it", async ({ page, t
   await page.goto(`traces?since=21600&q=${encodeURIComponent('{ span:name = "GET /found" }')}`);
   await page.getByRole("row", { name: /GET \/found/ }).click();
   await page.getByRole("treegrid", { name: "Spans" }).waitFor();
-  await page.getByRole("main").getByRole("link", { name: "Traces" }).click();
+  await page.getByRole("main").getByRole("link", { name: "Traces", exact: true }).click();
   await expect(page.getByRole("textbox", { name: "TraceQL query" })).toContainText("GET /found");
   await expect(page.getByRole("button", { name: "6 hours", pressed: true })).toBeVisible();
 });
