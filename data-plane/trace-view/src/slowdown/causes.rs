@@ -97,8 +97,9 @@ impl<'a> Finding<'_, 'a> {
             Change::SlowerCalls | Change::LessConcurrency => {
                 current.critical_nanos - operation.expected_nanos
             }
+            // If the calls also became faster, they add less than the baseline's time per call predicts.
             Change::MoreCalls | Change::NewCalls => {
-                operation.expected_nanos - baseline.critical_nanos
+                operation.expected_nanos.min(current.critical_nanos) - baseline.critical_nanos
             }
         }
     }

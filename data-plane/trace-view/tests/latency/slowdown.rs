@@ -223,6 +223,17 @@ fn more_calls_new_calls_and_lost_concurrency_are_told_apart() {
             Change::MoreCalls,
             90.0,
         ),
+        // The additional queries are faster than those of the baseline.
+        (
+            Shop {
+                queries: 12,
+                query: 7,
+                ..HEALTHY
+            },
+            "cart",
+            Change::MoreCalls,
+            56.0,
+        ),
         (
             Shop {
                 calls_fraud: true,
