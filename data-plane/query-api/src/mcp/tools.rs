@@ -174,7 +174,7 @@ impl Tool {
                     .one_of(Format::ALL.map(Format::name)),
             ],
             Self::Differences => vec![
-                Argument::required("selection", "A spanset filter that selects the spans, such as { duration > 2s }."),
+                Argument::optional("selection", "A spanset filter that selects the spans, such as { duration > 2s }. Required unless the selection has a time range."),
                 Argument::optional("query", "A TraceQL search that matches all spans to compare, such as { kind = server }. Defaults to all spans."),
                 Argument::optional("start", START),
                 Argument::optional("end", END),
@@ -402,8 +402,12 @@ impl<'a> Given<'a> {
     }
 
     fn differences(&self) -> Result<Step, String> {
-        let mut parameters = vec![("selection", self.required("selection")?.to_owned())];
-        for (argument, parameter) in [("query", "q"), ("sample_spans", "sampleSpans")] {
+        let mut parameters = Vec::new();
+        for (argument, parameter) in [
+            ("selection", "selection"),
+            ("query", "q"),
+            ("sample_spans", "sampleSpans"),
+        ] {
             parameters.extend(self.text(argument)?.map(|it| (parameter, it.to_owned())));
         }
         for (argument, parameter) in [
