@@ -501,7 +501,10 @@ async fn every_page_asks_who_is_there() {
             assert_eq!(status(&server, page, not_allowed).await, 403, "{page}");
         }
         let may_measure = status(&server, page, &measure).await != 403;
-        assert_eq!(may_measure, page.starts_with("/api/metrics/"), "{page}");
+        let is_aggregate = ["/api/metrics/", "/api/services", "/api/differences"]
+            .iter()
+            .any(|prefix| page.starts_with(prefix));
+        assert_eq!(may_measure, is_aggregate, "{page}");
         let let_in = status(&server, page, right).await;
         assert!(![401, 403].contains(&let_in), "{page}: {let_in}");
         asked += 1;
