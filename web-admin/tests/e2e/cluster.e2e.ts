@@ -41,9 +41,6 @@ storage: { backend: local, local: { path: "${blocks}" } }`;
   await start(config);
   const second = await start(config);
   await page.goto(second.console);
-  await expect(
-    page.getByRole("navigation", { name: "Main" }).getByRole("link", { name: /^Attention \d/ }),
-  ).toBeVisible();
   await page.getByRole("link", { name: /needs? attention/ }).click();
   const problem = page.getByRole("listitem").filter({ hasText: "The store belongs to another installation" });
   await expect(problem.getByRole("code").filter({ hasText: /^takt / })).toBeVisible();

@@ -49,6 +49,7 @@ test("facets build the query, and an error search names the service that failed"
   await facet(page, "Service").getByRole("checkbox", { name: "auth 19" }).click();
   await expect(facet(page, "Status").getByRole("checkbox", { name: "error 52" })).toBeChecked();
   await button(page, /^Remove filter \(resource/).click();
+  await expect(editor(page)).toHaveText("{ status = error }");
   await facet(page, "Service").getByRole("button", { name: "Exclude storefront" }).click();
   await expect(editor(page)).toHaveText('{ status = error && resource.service.name != "storefront" }');
 
@@ -116,7 +117,9 @@ test("a click on an exemplar in the chart opens its trace", async ({ page, shop 
 });
 
 test("a region of the heat map is selected with the mouse or the keyboard", async ({ page }) => {
-  await page.goto("traces");
+  // A moving time range would clear the selection.
+  const now = Math.ceil(Date.now() / 1000);
+  await page.goto(`traces?from=${now - 3600}&to=${now}`);
   const map = page.getByRole("application", { name: "Duration" });
   await map.waitFor();
   const { x, y, width, height } = (await map.boundingBox())!;

@@ -41,6 +41,8 @@ export async function serve(more = "control: { auth: { anonymous: admin } }"): P
   const config = `data_dir: ${dir}/data
 server: { http_listen_address: "127.0.0.1:${http}", grpc_listen_address: "127.0.0.1:${grpc}", drain_budget: 5s }
 receivers: { otlp: { grpc: { endpoint: "127.0.0.1:${otlpGrpc}" }, http: { endpoint: "127.0.0.1:${otlpHttp}" } } }
+# A test may query as soon as it has sent its spans, however busy the machine is.
+query: { journal_wait: 20s }
 ${more}
 `;
   writeFileSync(`${dir}/takt.yaml`, config);

@@ -4,6 +4,9 @@ import { sendSlowdown } from "./slowdown";
 
 test("a slowdown is attributed to its services, and a quiet period is unchanged", async ({ page, start }) => {
   const takt = await start();
+  // The time ranges must not move while the test runs.
+  const now = Date.now();
+  await page.clock.setFixedTime(now);
   await sendSlowdown(takt.otlp);
   await page.goto(`${takt.console}traces`);
   await page.getByRole("navigation").getByRole("link", { name: "Why is it slower?" }).click();
@@ -25,7 +28,7 @@ test("a slowdown is attributed to its services, and a quiet period is unchanged"
   await expect(page.getByRole("heading", { name: "Nothing has changed" })).toBeVisible();
   expect(await faults(page)).toEqual([]);
 
-  const end = Math.floor(Date.now() / 1000) - 1000;
+  const end = Math.floor(now / 1000) - 1000;
   await page.goto(`${takt.console}slower?from=${end - 600}&to=${end}`);
   await expect(page.getByRole("heading", { name: "Nothing has changed" })).toBeVisible();
 

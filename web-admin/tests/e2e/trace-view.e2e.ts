@@ -144,7 +144,7 @@ test("span links lead in both directions, and a truncated value is marked", asyn
   await expect(panel(page).getByRole("term").filter({ hasText: "body" })).toHaveText("body truncated");
   await context.grantPermissions(["clipboard-read", "clipboard-write"]);
   await panel(page).getByRole("button", { name: "Copy body" }).click();
-  expect(await page.evaluate(() => navigator.clipboard.readText())).toBe('{"items":["te');
+  await expect.poll(() => page.evaluate(() => navigator.clipboard.readText())).toBe('{"items":["te');
   await expect(panel(page)).not.toContainText("Linked from");
 
   await tree(page).getByText("publish").click();
