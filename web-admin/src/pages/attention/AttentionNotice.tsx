@@ -18,12 +18,6 @@ function useNeeds() {
   return { total: needs.length, tone: needs.some(({ grave }) => grave) ? css.grave : css.due };
 }
 
-/** The number of entries, for the menu. */
-export function AttentionCount() {
-  const { total, tone } = useNeeds();
-  return total > 0 && <span className={`${css.count} ${tone}`}>{count(total)}</span>;
-}
-
 /** A bar that leads to the Attention page while it has entries. */
 export function AttentionNotice() {
   const { total, tone } = useNeeds();

@@ -87,7 +87,7 @@ export function ReportPage({ title, search, params, notice, children }: Props) {
           <Prose>{capital(data.message)}</Prose>
         </p>
       )}
-      {data && children(data)}
+      {data ? children(data) : !failureReason && <p className={css.remark}>Loading…</p>}
     </div>
   );
 }

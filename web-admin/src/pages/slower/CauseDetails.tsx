@@ -60,8 +60,8 @@ export function CauseDetails({ cause, rank, scale, search: { q, since, from, to,
         <b>{signed(cause.addedNanos)} per request</b>
       </header>
       <p>
-        Typically takes {cause.slowdownFactor.toFixed(cause.slowdownFactor < 10 ? 1 : 0)} times as long, and is used by{" "}
-        {part(cause.affectedFraction)} of requests. Based on {count(traces.current)} current and{" "}
+        Takes {cause.slowdownFactor.toFixed(cause.slowdownFactor < 10 ? 1 : 0)} times as long (geometric mean), and is
+        used by {part(cause.affectedFraction)} of requests. Based on {count(traces.current)} current and{" "}
         {count(traces.baseline)} baseline traces.
       </p>
       <Plain

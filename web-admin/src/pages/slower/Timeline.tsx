@@ -27,7 +27,8 @@ export function Timeline({ q = "{ }", periods: { baseline, current }, tenant, on
     enabled: isFilter,
     placeholderData: keepPreviousData,
     queryFn: async ({ signal }) => {
-      const query = `${isAll ? ROOT_SPANS : q} | avg_over_time(duration)`;
+      const requests = isAll ? ROOT_SPANS : `(${q}) && ${ROOT_SPANS} | ${ROOT_SPANS}`;
+      const query = `${requests} | avg_over_time(duration)`;
       const params = { q: query, start: from, end: current.end, step: `${step({ from, to: current.end })}s` };
       const { series = [] } = await ask<Series>("metrics/query_range", params, tenant, { signal });
       const samples = series[0]?.samples ?? [];
@@ -48,7 +49,7 @@ export function Timeline({ q = "{ }", periods: { baseline, current }, tenant, on
   return (
     <div className={css.timeline}>
       <Chart
-        title={isAll ? "Mean duration of requests" : "Mean duration of matching spans"}
+        title="Mean duration of requests"
         note="Drag across a slow period to explain it."
         times={data?.times ?? []}
         lines={data?.lines ?? []}

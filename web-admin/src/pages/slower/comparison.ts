@@ -61,7 +61,7 @@ export function conclusion(comparison: Comparison): { heading: string; detail: s
     const affected = duration(first.addedNanos / first.affectedFraction);
     return {
       heading: `The likely cause is ${first.service}`,
-      detail: `It adds ${affected} on average to the requests that it affects.${mix}`,
+      detail: `It adds ${affected} on average to the requests that use it.${mix}`,
     };
   }
   switch (verdict) {
