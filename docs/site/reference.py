@@ -171,6 +171,9 @@ def registered(source: str):
     prefixes = {}
     for variable, parent, prefix in re.findall(r'let (\w+) = (\w+)\.sub_registry_with_prefix\("(\w+)"\)', source):
         prefixes[variable] = f"{prefixes.get(parent, '')}{prefix}_"
+    # The fields of `metrics!` have the prefix of the registry that `register_fields` gets.
+    if fields := re.search(r"register_fields\((\w+)\)", source):
+        prefixes[""] = prefixes.get(fields[1], "")
     source = re.sub(r'let help =\s+("[^"]*");([^;]*?)\bhelp\b', r"\2\1", source)
     pair = r'(?:(\w+)\.register\w*)?\(\s*"([a-z_]+)",\s*"([A-Z0-9](?:[^"\\]|\\.)*)"(?:,[^;"]*?Unit::(\w+))?'
     for registry, name, text, unit in re.findall(pair, source):
