@@ -12,6 +12,14 @@ test("the first span turns the first page into the list of services", async ({ p
   await expect(page.getByRole("table", { name: "Services" }).getByRole("row", { name: /^shop/ })).toBeVisible();
 });
 
+test("the first span turns the search page into a list of traces", async ({ page, start }) => {
+  const takt = await start();
+  await page.goto(`${takt.console}traces`);
+  await expect(page.getByRole("heading", { name: "No spans yet" })).toBeVisible();
+  await sendTrace(takt.otlp, 1, [{ name: "GET /first" }]);
+  await expect(page.getByRole("row", { name: /GET \/first/ })).toBeVisible();
+});
+
 test("the page without spans names the right URL for spans that were sent to the API port", async ({ page, start }) => {
   const takt = await start();
   await page.goto(takt.url);

@@ -10,6 +10,9 @@ test("a period of the selection needs both of its ends, in order", () => {
 
 test("errors are compared with spans of any status", () => {
   expect(errors({ q: '{ status = error && name = "a" } | rate()' }).q).toBe('{ name = "a" }');
+  for (const status of ["status != error", "span:status = error", "(status = ok || status = unset)"]) {
+    expect(errors({ q: `{ ${status} && span.status = 1 }` }).q).toBe("{ span.status = 1 }");
+  }
 });
 
 test("links keep the query and the tenant, and examples add the selection and its period", () => {

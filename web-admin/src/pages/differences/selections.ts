@@ -1,10 +1,13 @@
 // The selections that the page offers, and the searches that its results link to.
 
 import { ask } from "../../api/tempo";
-import { addConditions, conditions, withValues } from "../../traceql/filter";
+import { addConditions, conditions, withConditions } from "../../traceql/filter";
 import { matching, measured, parse, print } from "../../traceql/query";
 import { bounds, rangeOf, readSearch, type TracesSearch } from "../traces/range";
 import type { DifferencesSearch } from "./search";
+
+/** Matches a condition that only compares the status, such as `status != error` or `(status = ok || status = unset)`. */
+const TESTS_STATUS = /^\(?(?:\s*(?:span:)?status\s*!?=\s*\w+\s*(?:\|\|)?)+\)?$/;
 
 export type Selection = { q: string; selection: string };
 
@@ -12,10 +15,11 @@ export type Selection = { q: string; selection: string };
 export const spansOf = ({ q = "{ }" }: DifferencesSearch) => matching(parse(q));
 
 /** Removes a condition on the status from the query, because the errors need other spans to be compared with. */
-export const errors = (search: DifferencesSearch): Selection => ({
-  q: print(withValues(spansOf(search), "status", [])),
-  selection: "{ status = error }",
-});
+export function errors(search: DifferencesSearch): Selection {
+  const spans = spansOf(search);
+  const others = conditions(spans).filter((condition) => !TESTS_STATUS.test(condition));
+  return { q: print(withConditions(spans, others)), selection: "{ status = error }" };
+}
 
 /**
  * Selects the slowest 5 % of the requests: the root spans, or the server spans if the query matches no roots.

@@ -1,5 +1,5 @@
 import type { ReactNode } from "react";
-import { count } from "../../format/quantity";
+import { count, part } from "../../format/quantity";
 import { capital } from "../../format/text";
 import { duration } from "../../format/time";
 import { State } from "../../ui/controls";
@@ -10,8 +10,9 @@ import { Sparkline } from "./Sparkline";
 
 export const perSecond = (rate: number) =>
   `${rate > 0 && rate < 0.01 ? "< 0.01" : count(Number(rate.toPrecision(3)))}/s`;
+/** Rounds to fewer digits than `part`, but like it never shows a fraction as 0 or as 100 %. */
 export const percent = (ratio: number) =>
-  `${ratio > 0 && ratio < 0.0001 ? "< 0.01" : Number((100 * ratio).toFixed(ratio < 0.01 ? 2 : 1))} %`;
+  ratio < 0.0001 || ratio > 0.999 ? part(ratio) : `${Number((100 * ratio).toFixed(ratio < 0.01 ? 2 : 1))} %`;
 export const latency = (seconds: number) => duration(seconds * 1e9);
 
 export const Problems = ({ of }: { of: readonly Problem[] }) =>
