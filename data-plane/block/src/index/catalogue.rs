@@ -50,14 +50,16 @@ impl Type {
         }
     }
 
-    /// Returns the total length of the column's distinct values of this type, or 0 for types of a fixed size.
-    pub(crate) fn text_bytes(self, column: &KeyColumn) -> u64 {
-        let values = match self {
-            Self::String => &column.strings,
-            Self::Other => &column.others,
+    /// Returns the total length of the column's values of this type, where row `r` counts `weight(r)` times.
+    /// Returns 0 for types of a fixed size.
+    pub(crate) fn value_bytes(self, column: &KeyColumn, weight: impl Fn(u32) -> u64) -> u64 {
+        let (codes, values) = match self {
+            Self::String => (&column.string, &column.strings),
+            Self::Other => (&column.other, &column.others),
             Self::Int | Self::Float | Self::Bool => return 0,
         };
-        values.iter().map(|value| value.len() as u64).sum()
+        let bytes = |(row, code): (u32, u32)| weight(row) * values.get(code).len() as u64;
+        codes.iter().map(bytes).sum()
     }
 }
 
@@ -203,12 +205,13 @@ pub(crate) fn keys_of(table: &AttrTable, total: u64, weight: impl Fn(u32) -> u64
     choose_columns(&mut keys, total, |key, kind| {
         table
             .column(key)
-            .map_or(0, |column| kind.text_bytes(column))
+            .map_or(0, |column| kind.value_bytes(column, &weight))
     });
     keys
 }
 
-/// Moves the rare keys of a scope with `total` rows to the overflow column. `bytes` returns the size of a key's values.
+/// Moves the rare keys of a scope with `total` rows to the overflow column.
+/// `bytes` returns the total length of a key's values, including repeated ones.
 pub(crate) fn choose_columns(keys: &mut [Key], total: u64, bytes: impl Fn(&str, Type) -> u64) {
     let threshold = RARE.max(total / RARE_SHARE).min(total.div_ceil(2));
     for key in keys.iter_mut() {

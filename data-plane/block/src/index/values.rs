@@ -341,6 +341,19 @@ impl Values {
         lists.map(|list| self.decoded(list))
     }
 
+    /// Returns the total length of a key's strings, including repeated ones, if they are listed. Does not cache the list.
+    pub(crate) fn string_bytes(&self, scope: Scope, key: usize) -> Option<u64> {
+        let mut lists = self.attrs[scope as usize][key].iter();
+        let list = lists.find(|list| list.kind == Type::String)?;
+        let mut input = In::new(PART, &self.bytes[list.bytes.clone()]);
+        let values = take_counted(&mut input, list.kind, self.groups).ok()??;
+        let bytes = values.iter().map(|counted| match &counted.value {
+            Value::String(text) => counted.total().saturating_mul(text.len() as u64),
+            _ => 0,
+        });
+        Some(bytes.fold(0, u64::saturating_add))
+    }
+
     fn decoded<'a>(&self, list: &'a List) -> Result<Option<&'a [Counted]>, Error> {
         if let Some(values) = list.values.get() {
             return Ok(values.as_deref());

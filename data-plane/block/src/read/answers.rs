@@ -6,7 +6,7 @@ use zstd::bulk::Decompressor;
 
 use super::Opened;
 use crate::Error;
-use crate::index::catalogue::{Key, Scope, Type};
+use crate::index::catalogue::{Key, Place, Scope, Type, Typed};
 use crate::index::values::{Counted, Intrinsic, Values};
 use crate::index::{Section, aggregates};
 use crate::layout::What;
@@ -18,17 +18,34 @@ impl Opened {
         self.catalogue.of(scope)
     }
 
-    /// Returns the scope, key, type and uncompressed size of each attribute column that can hold long values.
-    pub(crate) fn attribute_columns(&self) -> impl Iterator<Item = (Scope, &str, Type, u64)> {
-        let leaves = self.layout.leaves.iter().enumerate();
-        leaves.filter_map(|(at, leaf)| {
-            let What::Attr(scope, key, kind @ (Type::String | Type::Other)) = leaf.what else {
-                return None;
+    /// Returns a function that gives [`Type::value_bytes`] for a position in [`keys`](Self::keys), without reading spans.
+    ///
+    /// The result is exact for strings that the index lists. For other values, it is the size of their column.
+    pub(crate) fn value_bytes(&self, scope: Scope) -> impl Fn(usize, &Typed) -> u64 {
+        // Damaged lists must not stop a compaction, which rebuilds them.
+        let values = self.all_values().ok();
+        move |key: usize, typed: &Typed| {
+            let listed = match typed.kind {
+                Type::String => values.and_then(|values| values.string_bytes(scope, key)),
+                Type::Other => None,
+                Type::Int | Type::Float | Type::Bool => Some(0),
             };
+            listed.unwrap_or_else(|| match typed.place {
+                Place::Column => self.column_bytes(scope, key, typed.kind),
+                Place::Overflow => 0,
+            })
+        }
+    }
+
+    /// Returns the uncompressed size of an attribute's column.
+    fn column_bytes(&self, scope: Scope, key: usize, kind: Type) -> u64 {
+        let leaf = self.layout.leaves.iter().position(
+            |leaf| matches!(leaf.what, What::Attr(s, k, t) if (s, k, t) == (scope, key, kind)),
+        );
+        leaf.map_or(0, |at| {
             let groups = self.parquet().row_groups().iter();
             let sizes = groups.map(|group| group.column(at).uncompressed_size().unsigned_abs());
-            let bytes = sizes.fold(0, u64::saturating_add);
-            Some((scope, self.keys(scope)[key].name.as_str(), kind, bytes))
+            sizes.fold(0, u64::saturating_add)
         })
     }
 

@@ -17,9 +17,14 @@ const MAX_KEYS: usize = 50_000;
 pub struct KeyCounts {
     spans: u64,
     /// By [`Scope`], then by [`Type`].
-    counts: [BTreeMap<String, [u64; 5]>; 5],
-    /// The size of the values, indexed like `counts`.
-    bytes: [BTreeMap<String, [u64; 5]>; 5],
+    usage: [BTreeMap<String, [Usage; 5]>; 5],
+}
+
+/// The number and the total length of the values of one key and type.
+#[derive(Debug, Clone, Copy, Default)]
+struct Usage {
+    count: u64,
+    bytes: u64,
 }
 
 impl KeyCounts {
@@ -27,10 +32,7 @@ impl KeyCounts {
     pub fn add_block(&mut self, block: &Opened) {
         self.spans += block.meta().takt.spans;
         for scope in Scope::ALL {
-            self.add(scope, block.keys(scope));
-        }
-        for (scope, key, kind, bytes) in block.attribute_columns() {
-            self.add_bytes(scope, key, kind, bytes);
+            self.add(scope, block.keys(scope), block.value_bytes(scope));
         }
     }
 
@@ -38,31 +40,25 @@ impl KeyCounts {
         self.spans += columns.len() as u64;
         let rows = super::all_rows(columns);
         let catalogue = super::catalogue(columns, &rows);
-        for scope in Scope::ALL {
-            self.add(scope, catalogue.of(scope));
-            for (key, column) in super::table(columns, scope).iter() {
-                for kind in Type::ALL {
-                    self.add_bytes(scope, key, kind, kind.text_bytes(column));
-                }
-            }
+        for (scope, rows) in Scope::ALL.into_iter().zip(&rows) {
+            let table = super::table(columns, scope);
+            self.add(scope, catalogue.of(scope), |key, typed| {
+                let column = &table.columns[key];
+                typed.kind.value_bytes(column, |row| rows.weight(row))
+            });
         }
     }
 
-    fn add_bytes(&mut self, scope: Scope, key: &str, kind: Type, bytes: u64) {
-        if bytes > 0 && self.counts[scope as usize].contains_key(key) {
-            let sizes = self.bytes[scope as usize].entry(key.to_owned());
-            let size = &mut sizes.or_default()[kind as usize];
-            *size = size.saturating_add(bytes);
-        }
-    }
-
-    fn add(&mut self, scope: Scope, keys: &[Key]) {
-        let known = &mut self.counts[scope as usize];
-        for key in keys.iter().filter(|key| key.is_used()) {
+    /// `bytes` returns the total length of the values for a position in `keys`.
+    fn add(&mut self, scope: Scope, keys: &[Key], bytes: impl Fn(usize, &Typed) -> u64) {
+        let known = &mut self.usage[scope as usize];
+        for (at, key) in keys.iter().enumerate().filter(|(_, key)| key.is_used()) {
             if known.len() < MAX_KEYS || known.contains_key(&key.name) {
-                let counts = known.entry(key.name.clone()).or_default();
+                let by_type = known.entry(key.name.clone()).or_default();
                 for typed in &key.types {
-                    counts[typed.kind as usize] += typed.count;
+                    let usage = &mut by_type[typed.kind as usize];
+                    usage.count += typed.count;
+                    usage.bytes = usage.bytes.saturating_add(bytes(at, typed));
                 }
             }
         }
@@ -70,11 +66,11 @@ impl KeyCounts {
 
     /// Returns the keys and types that get a column.
     pub(super) fn columns(&self, scope: Scope) -> Vec<Key> {
-        let counts = &self.counts[scope as usize];
-        let key = |(name, counts): (&String, &[u64; 5])| {
+        let usage = &self.usage[scope as usize];
+        let key = |(name, by_type): (&String, &[Usage; 5])| {
             let typed = |kind: Type| Typed {
                 kind,
-                count: counts[kind as usize],
+                count: by_type[kind as usize].count,
                 place: Place::Column,
             };
             let mut types: Vec<Typed> = Type::ALL.into_iter().map(typed).collect();
@@ -86,12 +82,14 @@ impl KeyCounts {
         let total = match scope {
             Scope::Span | Scope::Resource | Scope::Instrumentation => self.spans,
             // An index does not count events and links. The most frequent key is a lower limit.
-            Scope::Event | Scope::Link => counts.values().flatten().copied().max().unwrap_or(0),
+            Scope::Event | Scope::Link => {
+                let counts = usage.values().flatten().map(|it| it.count);
+                counts.max().unwrap_or(0)
+            }
         };
-        let mut keys: Vec<Key> = counts.iter().map(key).collect();
-        let bytes = &self.bytes[scope as usize];
+        let mut keys: Vec<Key> = usage.iter().map(key).collect();
         choose_columns(&mut keys, total, |key, kind| {
-            bytes.get(key).map_or(0, |sizes| sizes[kind as usize])
+            usage[key][kind as usize].bytes
         });
         for key in &mut keys {
             key.types.retain(|typed| typed.place == Place::Column);

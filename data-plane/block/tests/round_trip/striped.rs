@@ -144,6 +144,17 @@ fn empty_stripes_and_empty_blocks_are_rejected() {
 
 #[test]
 fn a_query_for_a_rare_attribute_does_not_read_long_values_of_another() {
+    assert_prompt_gets_a_column(5000, 1);
+}
+
+#[test]
+fn a_long_value_gets_a_column_even_if_it_is_repeated() {
+    assert_prompt_gets_a_column(100, 40);
+}
+
+/// Checks a flush and both ways to count keys for a compaction. The prompt has `length` numbers of about 19 digits, and is on the spans
+/// up to `last_span`.
+fn assert_prompt_gets_a_column(length: usize, last_span: u8) {
     use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
     use opentelemetry_proto::tonic::trace::v1::Span;
     use takt_trace::{Column, Projection};
@@ -153,13 +164,13 @@ fn a_query_for_a_rare_attribute_does_not_read_long_values_of_another() {
     // The digits of a sequence that compresses badly.
     let numbers =
         std::iter::successors(Some(1_u64), |n| Some(n.wrapping_mul(0x9e37_79b9_7f4a_7c15)));
-    let prompt = Vec::from_iter(numbers.take(5000).map(|n| n.to_string())).concat();
+    let prompt = Vec::from_iter(numbers.take(length).map(|n| n.to_string())).concat();
     let span = |n: u8| Span {
         trace_id: vec![n; 16],
         span_id: vec![n; 8],
         attributes: match n {
-            1 => vec![pair("prompt", Any::StringValue(prompt.clone()))],
             2 => vec![pair("seldom", Any::StringValue("yes".into()))],
+            _ if n <= last_span => vec![pair("prompt", Any::StringValue(prompt.clone()))],
             _ => Vec::new(),
         },
         ..Span::default()
@@ -173,7 +184,7 @@ fn a_query_for_a_rare_attribute_does_not_read_long_values_of_another() {
             ranges.iter().map(|range| range.end - range.start).sum()
         };
         assert!((1..200).contains(&bytes("seldom")), "{}", bytes("seldom"));
-        assert!(bytes("prompt") > 30_000, "{}", bytes("prompt"));
+        assert!(bytes("prompt") > 6 * length as u64, "{}", bytes("prompt"));
     };
     let block = opened(&write(&spans, &spec()).unwrap());
     assert_separate(&block);
