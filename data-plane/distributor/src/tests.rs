@@ -605,6 +605,17 @@ async fn values_over_256_kib_are_accepted_with_a_warning_and_counted_by_key() {
 }
 
 #[tokio::test]
+async fn the_warning_and_the_metric_have_only_the_start_of_a_long_key() {
+    let world = world();
+    let key = "k".repeat((256 << 10) + 1);
+    let spans = vec![span_with([(key.clone(), 1)])];
+    let accepted = world.push(&request(spans, Vec::new())).await.unwrap();
+    let (warning, start) = (accepted.reason.unwrap(), &key[..128]);
+    assert!(warning.contains(&format!("(`{start}`)")));
+    assert!(world.metrics().contains(&format!("{{key=\"{start}\",")));
+}
+
+#[tokio::test]
 async fn truncated_keys_create_a_limited_number_of_valid_series() {
     let world = world();
     world.limit(|limits| limits.max_attribute_bytes = ByteSize(16));

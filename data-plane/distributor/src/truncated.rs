@@ -1,13 +1,11 @@
 //! Tells the sender and the operator which attributes of a request will be truncated.
 
-use takt_trace::truncation::find_long_attributes;
+use takt_trace::truncation::{MAX_REPORTED_KEY_BYTES, find_long_attributes};
 
 /// Maximum number of different keys that are reported for one request, and as label values for one tenant.
 pub(crate) const MAX_KEYS: usize = 20;
 /// The label value for all further keys.
 pub(crate) const OTHER_KEYS: &str = "__other__";
-/// Maximum length of a key in a message or a label.
-const MAX_KEY_BYTES: usize = 128;
 /// Maximum number of keys in the warning.
 const KEYS_IN_WARNING: usize = 5;
 
@@ -23,7 +21,7 @@ impl Truncated {
     pub(crate) fn find(request: &[u8], max_bytes: usize) -> Self {
         let mut keys: Vec<(String, u64)> = Vec::new();
         find_long_attributes(request, max_bytes, |key| {
-            let key = String::from_utf8_lossy(&key[..key.len().min(MAX_KEY_BYTES)]);
+            let key = String::from_utf8_lossy(&key[..key.len().min(MAX_REPORTED_KEY_BYTES)]);
             // The metrics encoder does not escape label values.
             let key = key.replace(|c: char| c.is_control() || c == '"' || c == '\\', "_");
             let is_full = keys.len() >= MAX_KEYS && keys.iter().all(|(known, _)| *known != key);

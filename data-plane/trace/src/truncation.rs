@@ -5,6 +5,9 @@ use crate::walk::{AnyValue, pair, repeated};
 /// The attribute in which the decoder lists the truncated keys of a span, resource or scope.
 pub const TRUNCATED_ATTRIBUTES: &str = "takt.truncated_attributes";
 
+/// Maximum length of a key in [`TRUNCATED_ATTRIBUTES`], in a warning or in a metric label.
+pub const MAX_REPORTED_KEY_BYTES: usize = 128;
+
 /// The fields of an OTLP message that lead to attributes.
 struct Message {
     attributes: Option<u32>,

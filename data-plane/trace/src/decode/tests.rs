@@ -298,6 +298,34 @@ fn truncated_keys_are_listed_on_their_span_and_found_in_the_request() {
 }
 
 #[test]
+fn the_list_of_truncated_keys_has_only_the_start_of_a_long_key() {
+    let long_key = "€".repeat(1000);
+    let attributes = vec![pair(&long_key, text("v"))];
+    let request = request("a", vec![span(1, 1, 0, 1, attributes)]);
+    let mut columns = SpanColumns::default();
+    let limits = DecodeLimits {
+        max_attribute_bytes: 1500,
+    };
+    Decoder::default()
+        .append(&mut columns, &request, &limits)
+        .unwrap();
+
+    let stored = columns.attrs.get(0, &long_key[..1500]);
+    assert_eq!(stored, Some(ValueRef::String("v")));
+    let values = vec![AnyValue {
+        value: Some(text(&long_key[..126])),
+    }];
+    let list = Some(Any::ArrayValue(ArrayValue { values }));
+    let marker = columns
+        .attrs
+        .get(0, crate::truncation::TRUNCATED_ATTRIBUTES);
+    let Some(ValueRef::Other(marker)) = marker else {
+        panic!("the marker is an array");
+    };
+    assert_eq!(AnyValue::decode(marker).unwrap().value, list);
+}
+
+#[test]
 fn a_span_that_ends_before_it_starts_lasts_no_time() {
     let reversed = Span {
         end_time_unix_nano: 40,

@@ -7,7 +7,7 @@ use crate::check::{self, VALUE};
 use crate::cost::{Cost, KEY};
 use crate::decode::Appended;
 use crate::dict::Dict;
-use crate::truncation::TRUNCATED_ATTRIBUTES;
+use crate::truncation::{MAX_REPORTED_KEY_BYTES, TRUNCATED_ATTRIBUTES};
 use crate::wire::{
     Field, Fields, Malformed, first_and, plain_pair, plain_text, put_bytes, put_fixed64,
     put_message, put_number,
@@ -46,6 +46,7 @@ impl Texts {
     }
 
     fn note_truncated(&mut self, key: &str) {
+        let key = &key[..key.floor_char_boundary(MAX_REPORTED_KEY_BYTES)];
         let keys = &mut self.truncated_keys;
         if keys.len() < MAX_TRUNCATED_KEYS && keys.iter().all(|known| known != key) {
             keys.push(key.to_owned());
