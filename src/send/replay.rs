@@ -39,13 +39,15 @@ pub(crate) struct Summary {
     pub(crate) skipped: u64,
     /// Some of the reasons why.
     pub(crate) reasons: BTreeSet<String>,
+    /// Some of the warnings in responses that rejected no spans.
+    pub(crate) warnings: BTreeSet<String>,
     pub(crate) seconds: f64,
     /// Whether the replay stopped because the endpoint kept failing.
     pub(crate) is_stopped: bool,
 }
 
-/// How many different reasons are kept.
-const MOST_REASONS: usize = 5;
+/// Maximum number of different reasons, and of different warnings, that are kept.
+const MAX_MESSAGES: usize = 5;
 
 /// One request, ready to go.
 #[derive(Debug)]
@@ -235,7 +237,10 @@ impl Summary {
         self.retried += outcome.retries;
         self.refused += outcome.refused;
         self.unsent += outcome.unsent;
-        self.add_reasons(outcome.reason);
+        match outcome.refused + outcome.unsent {
+            0 => add_messages(&mut self.warnings, outcome.reason),
+            _ => add_messages(&mut self.reasons, outcome.reason),
+        }
     }
 
     fn merge(&mut self, other: Self) {
@@ -244,15 +249,8 @@ impl Summary {
         self.retried += other.retried;
         self.refused += other.refused;
         self.unsent += other.unsent;
-        self.add_reasons(other.reasons);
-    }
-
-    fn add_reasons(&mut self, reasons: impl IntoIterator<Item = String>) {
-        for reason in reasons {
-            if self.reasons.len() < MOST_REASONS {
-                self.reasons.insert(reason);
-            }
-        }
+        add_messages(&mut self.reasons, other.reasons);
+        add_messages(&mut self.warnings, other.warnings);
     }
 
     /// Checks that every span was delivered.
@@ -281,6 +279,14 @@ impl Summary {
     }
 }
 
+fn add_messages(kept: &mut BTreeSet<String>, messages: impl IntoIterator<Item = String>) {
+    for message in messages {
+        if kept.len() < MAX_MESSAGES {
+            kept.insert(message);
+        }
+    }
+}
+
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (name, number) in [
@@ -302,6 +308,9 @@ impl fmt::Display for Summary {
         writeln!(f, "spans/s   {:.0}", self.spans_per_second())?;
         for reason in &self.reasons {
             writeln!(f, "because   {reason}")?;
+        }
+        for warning in &self.warnings {
+            writeln!(f, "warning   {warning}")?;
         }
         if self.is_stopped {
             writeln!(

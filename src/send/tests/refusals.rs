@@ -92,6 +92,20 @@ async fn the_command_fails_if_any_span_was_refused() {
 }
 
 #[tokio::test]
+async fn a_message_is_a_warning_if_no_span_was_rejected() {
+    for (rejected, label) in [(0, "warning"), (1, "because")] {
+        let endpoint = Endpoint::with([Answer::AcceptBut { rejected }]);
+        let args = replay_of(&["otlp.json"], &endpoint.http().await);
+        let summary = replay(args, |_| {}).await.unwrap();
+        assert_eq!(summary.check().is_ok(), rejected == 0);
+        let text = summary.to_string();
+        let line = format!("{label}   some were bad\n");
+        assert!(text.contains(&line), "{text}");
+        assert_eq!(text.matches("some were bad").count(), 1, "{text}");
+    }
+}
+
+#[tokio::test]
 async fn an_endpoint_that_is_not_there_is_tried_for_a_while() {
     for url in ["http://127.0.0.1:1", "grpc://127.0.0.1:1"] {
         let mut asked = replay_of(&["otlp.json"], url);
