@@ -40,7 +40,7 @@ pub struct Peers {
 }
 
 impl Handle {
-    /// What the other nodes of the cluster call.
+    /// Returns the gRPC service that the other nodes of the cluster call.
     #[must_use]
     pub fn peers(&self) -> PeerServer {
         let peers = Peers {
@@ -57,8 +57,8 @@ impl Handle {
 }
 
 impl Peers {
-    /// Raft of this node, for a message of its own cluster that is meant for it. A node that belongs to no cluster
-    /// takes no part: it may have forgotten what it promised.
+    /// Returns this node's Raft instance if the message is addressed to this node and comes from its cluster. A node without a
+    /// cluster rejects all Raft messages, because it may have lost its disk, and with it its votes and acknowledged entries.
     fn raft(&self, route: Option<wire::Route>) -> Result<&Raft, Status> {
         let from = self.addressed(route)?;
         match (self.members.identity.cluster(), from) {
@@ -77,7 +77,7 @@ impl Peers {
         }
     }
 
-    /// The cluster of a caller who means this node, or whoever is here.
+    /// Checks that the request is addressed to this node or to any node (ID 0), and returns the caller's cluster.
     fn addressed(&self, route: Option<wire::Route>) -> Result<Option<ClusterId>, Status> {
         let route = route.ok_or_else(|| garbled(DecodeError::Missing("route")))?;
         if route.to != 0 && route.to != self.members.node.0 {

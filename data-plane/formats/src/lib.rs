@@ -17,15 +17,15 @@ use takt_trace::wire::{Field, Fields, Malformed};
 
 pub use request::{Request, attribute, from_json, text};
 
-/// Tags, logs, their fields and references of one span together, or the tags of one process.
+/// Maximum total number of tags, logs, log fields and references in one span, or of tags in one process.
 const MAX_PARTS: usize = 1 << 16;
-/// Of one span in JSON, whose parts cannot be counted before they are in memory.
+/// Maximum size of one JSON span in bytes. Its parts cannot be counted until it is in memory.
 const MAX_JSON_SPAN: usize = 2 << 20;
-/// One byte can be such a span, and each takes its time before it is refused.
+/// Maximum number of spans in a request that are invalid or have no IDs. Such a span can be one byte long, but takes time to reject.
 const MAX_WITHOUT_IDS: usize = 1000;
 
 named! {
-    /// What a request or a message is.
+    /// The format and encoding of a request or a Kafka message.
     ///
     /// The names appear in error messages.
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,11 +36,11 @@ named! {
         JaegerThrift => "a Jaeger `Batch` in binary Thrift",
         /// The agent's call `emitBatch`, in Thrift's compact protocol.
         JaegerCompactCall => "a Jaeger `emitBatch` call in compact Thrift",
-        /// The same in its binary one.
+        /// The agent's call `emitBatch`, in Thrift's binary protocol.
         JaegerBinaryCall => "a Jaeger `emitBatch` call in binary Thrift",
         /// One `jaeger.api_v2.Span` with its process, as Jaeger writes them into Kafka.
         JaegerSpanProto => "a Jaeger span in protobuf",
-        /// The same in the JSON of protobuf.
+        /// One `jaeger.api_v2.Span` with its process, in protobuf's JSON encoding.
         JaegerSpanJson => "a Jaeger span in JSON",
         /// Zipkin's v2: an array of spans.
         ZipkinJson => "a JSON array of Zipkin v2 spans",

@@ -173,7 +173,7 @@ impl BookRules<'_> {
             grant: grant.clone(),
         });
         events.push(self.post(entry)?);
-        // A draft is what its month comes to now, and not what it did before somebody asks again.
+        // Discard the drafts that the new credit could reduce. The reconciler recreates them with the credit applied.
         events.extend(self.book.discard(self.tenant, |draft| {
             draft.bill.currency == grant.currency && draft.bill.total > 0
         }));
@@ -315,8 +315,8 @@ impl BookRules<'_> {
         Ok(events)
     }
 
-    /// What no invoice has used of a commitment by its end is earned nevertheless, and what was used of one that no invoice asked
-    /// for is lost. One that is used up stays for as long as there is room.
+    /// Closes a commitment after its term. If it was invoiced, its unused amount becomes revenue (breakage). If it was never
+    /// invoiced, its used amount is written off. A fully used commitment stays in the book until its slot is needed.
     pub(super) fn lapse_commitment(&self, id: Uuid) -> Result<Vec<Event>, Rejection> {
         let commitment = self.book.commitments.get(&id);
         let commitment = commitment.ok_or(Rejection::CommitmentUnknown(id))?;

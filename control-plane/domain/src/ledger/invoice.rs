@@ -216,7 +216,7 @@ impl BookRules<'_> {
             events.push(self.post(entry)?);
         }
         if invoice.bill.total == 0 {
-            // Nobody is to wait for nothing.
+            // No payment is due, so the invoice is paid immediately.
             events.push(Event::InvoicePaid {
                 tenant: self.tenant.clone(),
                 invoice: id,
@@ -226,8 +226,9 @@ impl BookRules<'_> {
         Ok(events)
     }
 
-    /// What is final is taken back, with the credits and commitments it used. So is what was paid with nothing: it may come of a
-    /// forgotten rate card. A draft stays as well, to tell that nobody wanted it.
+    /// Voids an invoice. For a final invoice, this reverses its ledger entry and restores the credits and commitments that it
+    /// used. A paid invoice can be voided only if its total is zero, which a missing rate card can cause. A voided draft stays
+    /// in the book, as a record that it was rejected.
     pub(super) fn void_invoice(
         &self,
         id: Uuid,
