@@ -14,6 +14,7 @@ mod decide;
 mod details;
 mod event;
 mod fence;
+mod name;
 mod payload;
 mod precondition;
 mod rejection;

@@ -1,10 +1,8 @@
 //! What things of the ledger are called.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use derive_more::Display;
-use takt_model::debug_with_name;
+use crate::name::name;
 
 /// Why a text is not a name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -16,61 +14,55 @@ pub struct NameError {
     text: String,
 }
 
-macro_rules! name {
-    ($(#[$doc:meta])* $name:ident, $what:literal, $max:literal, $characters:literal, $legal:expr) => {
-        $(#[$doc])*
-        #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
-        pub struct $name(Arc<str>);
-
-        impl $name {
-            /// # Errors
-            /// When the text is empty, too long or has other characters.
-            pub fn new(text: &str) -> Result<Self, NameError> {
-                let legal: fn(u8) -> bool = $legal;
-                if text.is_empty() || text.len() > $max || !text.bytes().all(legal) {
-                    return Err(NameError {
-                        what: $what,
-                        max: $max,
-                        characters: $characters,
-                        text: text.chars().take(64).collect(),
-                    });
-                }
-                Ok(Self(text.into()))
-            }
-
-            #[must_use]
-            pub fn as_str(&self) -> &str {
-                &self.0
-            }
-        }
-
-        debug_with_name!($name);
-    };
-}
-
 /// Whose usage is within a tenant: values by the labels of its cost attribution. Without any it is nobody's in particular.
 pub type Labels = BTreeMap<String, String>;
 
-fn lower(byte: u8) -> bool {
-    byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"_-.".contains(&byte)
+/// Checks that `text` has 1 to `max` bytes, all of them `legal`. `characters` lists the legal ones for the error message.
+fn check(
+    what: &'static str,
+    text: &str,
+    max: usize,
+    characters: &'static str,
+    legal: fn(u8) -> bool,
+) -> Result<(), NameError> {
+    if text.is_empty() || text.len() > max || !text.bytes().all(legal) {
+        return Err(NameError {
+            what,
+            max,
+            characters,
+            text: text.chars().take(64).collect(),
+        });
+    }
+    Ok(())
+}
+
+fn check_lowercase(what: &'static str, text: &str) -> Result<(), NameError> {
+    check(what, text, 64, "`a-z0-9_-.`", |byte| {
+        byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"_-.".contains(&byte)
+    })
+}
+
+fn check_source(text: &str) -> Result<(), NameError> {
+    check("usage source", text, 128, "`A-Za-z0-9_-.:/`", |byte| {
+        byte.is_ascii_alphanumeric() || b"_-.:/".contains(&byte)
+    })
 }
 
 name!(
     /// What is measured: `received_bytes`, `stored_byte_hours`.
-    Dimension, "dimension", 64, "`a-z0-9_-.`", lower
+    Dimension, NameError, |text| check_lowercase("dimension", text)
 );
 name!(
     /// What is sold.
-    Sku, "SKU", 64, "`a-z0-9_-.`", lower
+    Sku, NameError, |text| check_lowercase("SKU", text)
 );
 name!(
     /// A list of prices.
-    CardName, "rate card", 64, "`a-z0-9_-.`", lower
+    CardName, NameError, |text| check_lowercase("rate card", text)
 );
 name!(
     /// Who measured: a node, or a shard of its log.
-    Source, "usage source", 128, "`A-Za-z0-9_-.:/`",
-    |byte| byte.is_ascii_alphanumeric() || b"_-.:/".contains(&byte)
+    Source, NameError, check_source
 );
 
 #[cfg(test)]
