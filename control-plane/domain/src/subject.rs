@@ -54,6 +54,32 @@ impl Resource {
         }
     }
 
+    /// Whether resources of this kind always belong to the installation as a whole.
+    #[must_use]
+    pub fn belongs_to_no_tenant(self) -> bool {
+        match self {
+            Self::Ring
+            | Self::Partition
+            | Self::AccessPolicy
+            | Self::Token
+            | Self::OidcIssuer
+            | Self::Licence
+            | Self::RateCard
+            | Self::Job
+            | Self::Node
+            | Self::Lease
+            | Self::Cluster => true,
+            Self::Tenant
+            | Self::Overrides
+            | Self::PolicySet
+            | Self::Segment
+            | Self::Account
+            | Self::Credit
+            | Self::Invoice
+            | Self::Usage => false,
+        }
+    }
+
     /// The kind of this name.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {

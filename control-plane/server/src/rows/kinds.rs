@@ -72,7 +72,7 @@ pub(crate) fn page(
             let ids = |book: &Arc<Book>| book.invoices.keys().map(Uuid::to_string).collect();
             of_each(resource, books(), ids, after, tenant, limit)
         }
-        _ if tenant.is_some() && belongs_to_no_tenant(resource) => Vec::new(),
+        _ if tenant.is_some() && resource.belongs_to_no_tenant() => Vec::new(),
         Resource::Ring => named(resource, state.ring.by_purpose.keys(), after, limit),
         Resource::Partition => {
             let rings = state.ring.by_purpose.iter();
@@ -153,23 +153,6 @@ fn named(
             .take(limit)
             .collect(),
     }
-}
-
-fn belongs_to_no_tenant(resource: Resource) -> bool {
-    matches!(
-        resource,
-        Resource::Ring
-            | Resource::Partition
-            | Resource::AccessPolicy
-            | Resource::Token
-            | Resource::OidcIssuer
-            | Resource::Licence
-            | Resource::RateCard
-            | Resource::Job
-            | Resource::Node
-            | Resource::Lease
-            | Resource::Cluster
-    )
 }
 
 /// Everything after one, or only one.
