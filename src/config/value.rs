@@ -228,9 +228,9 @@ impl Value for TenantId {
     }
 }
 
-/// One of a few words: the variants with how they are written.
+/// Implements `Value` for an enum, from the word for each variant. An arm after `;` prints the variants that cannot be configured.
 macro_rules! words {
-    ($type:ty, $unit:literal: $($($path:ident)::+ $(($($inner:tt)+))? => $word:literal),+ $(; _ => $other:literal)?) => {
+    ($type:ty, $unit:literal: $($($path:ident)::+ $(($($inner:tt)+))? => $word:literal),+ $(; $rest:pat => $name:expr)?) => {
         impl $crate::config::value::Value for $type {
             const UNIT: &'static str = $unit;
             fn parse(text: &str) -> Result<Self, String> {
@@ -242,7 +242,7 @@ macro_rules! words {
             fn print(&self) -> String {
                 match self {
                     $($($path)::+ $(($($inner)+))? => $word.to_owned(),)+
-                    $(_ => $other.to_owned(),)?
+                    $($rest => $name.to_owned(),)?
                 }
             }
         }

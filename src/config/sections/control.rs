@@ -287,7 +287,7 @@ impl Tls {
 }
 
 // The role of callers without credentials.
-words!(Option<Role>, "`none`, `viewer`, `operator` or `admin`": None => "none", Some(Role::Viewer) => "viewer", Some(Role::Operator) => "operator", Some(Role::Admin) => "admin"; _ => "other");
+words!(Option<Role>, "`none`, `viewer`, `operator` or `admin`": None => "none", Some(Role::Viewer) => "viewer", Some(Role::Operator) => "operator", Some(Role::Admin) => "admin"; Some(role) => role.name());
 
 impl Given for Role {
     const UNIT: &'static str = "NAME=ROLE, …";

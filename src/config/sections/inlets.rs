@@ -22,7 +22,7 @@ const CLIENTS: &str = "PEM file with the CA that verifies client certificates. `
 
 words!(Form, "`otlp_proto`, `otlp_json`, `jaeger_proto`, `jaeger_json`, `zipkin_proto`, `zipkin_json` or `zipkin_thrift`":
     Form::Protobuf => "otlp_proto", Form::Json => "otlp_json", Form::Other(Format::JaegerSpanProto) => "jaeger_proto", Form::Other(Format::JaegerSpanJson) => "jaeger_json",
-    Form::Other(Format::ZipkinProto) => "zipkin_proto", Form::Other(Format::ZipkinJson) => "zipkin_json", Form::Other(Format::ZipkinV1Thrift) => "zipkin_thrift"; _ => "other");
+    Form::Other(Format::ZipkinProto) => "zipkin_proto", Form::Other(Format::ZipkinJson) => "zipkin_json", Form::Other(Format::ZipkinV1Thrift) => "zipkin_thrift"; Form::Other(format) => format.name());
 
 /// The receivers of Jaeger's and Zipkin's clients, and of a topic.
 #[derive(Debug, Clone, Default)]
