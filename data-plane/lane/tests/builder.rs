@@ -12,6 +12,7 @@ use object_store::local::LocalFileSystem;
 use object_store::path::Path as ObjectPath;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
+use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 use prost::Message as _;
 use takt_follower::ViewHandle;
@@ -99,6 +100,7 @@ struct Run {
     lane: Lane,
     catalogue: Catalogue,
     objects: Shim,
+    registry: Registry,
     tasks: Tasks,
 }
 
@@ -162,6 +164,7 @@ impl Run {
             lane,
             catalogue,
             objects,
+            registry,
             tasks,
         }
     }
@@ -194,10 +197,23 @@ impl Run {
         assert_eq!(self.stored_spans(tenant).await, spans);
     }
 
-    /// Long enough for several attempts.
+    fn failed_attempts(&self) -> u64 {
+        let mut text = String::new();
+        encode(&mut text, &self.registry).unwrap();
+        let mut lines = text.lines();
+        let count = lines.find_map(|line| line.strip_prefix("takt_ingest_store_failures_total "));
+        count.unwrap().parse().unwrap()
+    }
+
+    /// Checks that the tenant's span is still live after an attempt to store it and a retry have failed.
     async fn stays_live(&self, tenant: &TenantId) {
         assert!(self.lane.live.catch_up(WAIT).await);
-        tokio::time::sleep(Duration::from_millis(500)).await;
+        let retried = async {
+            while self.failed_attempts() < 2 {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        };
+        tokio::time::timeout(WAIT, retried).await.unwrap();
         assert!(!self.tasks.is_stopped(), "a failure must not end the task");
         assert_eq!(self.live_spans(tenant), 1);
     }

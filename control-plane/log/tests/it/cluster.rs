@@ -115,9 +115,13 @@ async fn members_come_and_go_while_commands_are_carried_out() {
     write(&nodes, 20).await;
 
     // Who was removed does not come back by itself, but can be taken in again.
-    let five = five.start(&[&at]).await;
     let first = leader(&nodes).await;
-    tokio::time::sleep(Duration::from_millis(600)).await;
+    let before = nodes[first].join_requests();
+    let five = five.start(&[&at]).await;
+    // A node repeats its request only after the response, so the leader has handled the first one.
+    let has_retried = || async { nodes[first].join_requests() >= before + 2 };
+    eventually("a second request to join", has_retried).await;
+    assert_eq!(nodes[first].log.cluster().await.members.len(), 3);
     voters(&nodes[first].log, &[1, 2, 3]).await;
     let log = &nodes[first].log;
     assert_eq!(

@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::future::Future;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use prometheus_client::registry::Registry;
@@ -15,7 +16,10 @@ use takt_model::{NodeId, TenantId, UnixNano};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::time::Instant;
+use tonic::body::Body;
+use tonic::codegen::http::Request;
 use tonic::transport::{Certificate, Identity, Server, ServerTlsConfig};
+use tower::util::MapRequestLayer;
 use uuid::Uuid;
 
 use super::cord;
@@ -44,6 +48,7 @@ pub(crate) struct Node {
     tasks: Tasks,
     /// Its connections hang on this.
     cable: Tasks,
+    join_requests: Arc<AtomicUsize>,
 }
 
 impl Place {
@@ -107,7 +112,16 @@ impl Place {
                 .client_ca_root(Certificate::from_pem(&tls.authority));
             server = server.tls_config(tls).unwrap();
         }
+        let join_requests = Arc::new(AtomicUsize::new(0));
+        let counter = Arc::clone(&join_requests);
+        let count_joins = move |request: Request<Body>| {
+            if request.uri().path().ends_with("/Join") {
+                counter.fetch_add(1, Ordering::SeqCst);
+            }
+            request
+        };
         let serving = server
+            .layer(MapRequestLayer::new(count_joins))
             .add_service(log.peers())
             .serve_with_incoming(cord::accept(listener, cable.clone()));
         let stopped = tasks.stopped();
@@ -124,6 +138,7 @@ impl Place {
             place,
             tasks,
             cable,
+            join_requests,
         })
     }
 }
@@ -131,6 +146,11 @@ impl Place {
 impl Node {
     pub(crate) fn is_stopped(&self) -> bool {
         self.tasks.is_stopped()
+    }
+
+    /// Returns the number of requests to join that this node has received.
+    pub(crate) fn join_requests(&self) -> usize {
+        self.join_requests.load(Ordering::SeqCst)
     }
 
     /// From now on it reaches nobody, and nobody reaches it.

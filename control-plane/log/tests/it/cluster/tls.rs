@@ -1,9 +1,13 @@
 //! Nodes show each other certificates.
 
+use std::time::Duration;
+
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use takt_log::Credentials;
+use tokio::io::copy_bidirectional;
+use tokio::net::{TcpListener, TcpStream};
 
-use super::nodes::{Place, cluster_of, tenant, write};
+use super::nodes::{Node, Place, cluster_of, tenant, write};
 
 /// Who signs certificates.
 struct Authority(CertifiedIssuer<'static, KeyPair>);
@@ -34,6 +38,23 @@ fn place(node: u64, tls: Option<Credentials>) -> Place {
     }
 }
 
+/// Starts a node that tries to join `member` through a proxy, and waits until its first connection is closed.
+///
+/// Also returns the proxy. The node keeps dialling that port, so no other test may get it.
+async fn start_rejected(place: Place, member: &Node) -> (Node, TcpListener) {
+    let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = proxy.local_addr().unwrap().to_string();
+    let node = place.start(&[&address]).await;
+    let connection = async {
+        let (mut from, _) = proxy.accept().await.unwrap();
+        let mut to = TcpStream::connect(&member.place.address).await.unwrap();
+        let _closed_or_reset = copy_bidirectional(&mut from, &mut to).await;
+    };
+    let closed = tokio::time::timeout(Duration::from_secs(20), connection).await;
+    assert!(closed.is_ok(), "the connection was not rejected");
+    (node, proxy)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_with_certificates_of_one_authority_form_a_cluster_and_strangers_stay_out() {
     let authority = Authority::new();
@@ -44,9 +65,9 @@ async fn nodes_with_certificates_of_one_authority_form_a_cluster_and_strangers_s
         assert!(state.tenants.contains_key(&tenant(1)));
     }
 
-    let at = nodes[0].place.address.clone();
-    let plain = place(4, None).start(&[&at]).await;
-    let stranger = place(5, Some(Authority::new().signs())).start(&[&at]).await;
+    let (plain, _plain_proxy) = start_rejected(place(4, None), &nodes[0]).await;
+    let stranger = place(5, Some(Authority::new().signs()));
+    let (stranger, _stranger_proxy) = start_rejected(stranger, &nodes[0]).await;
     for outside in [&plain, &stranger] {
         assert!(
             nodes[0]
@@ -56,7 +77,6 @@ async fn nodes_with_certificates_of_one_authority_form_a_cluster_and_strangers_s
                 .is_err()
         );
     }
-    tokio::time::sleep(std::time::Duration::from_millis(700)).await;
     assert_eq!(nodes[0].log.cluster().await.members.len(), 3);
     assert_eq!(plain.log.cluster().await.id, None);
     assert_eq!(stranger.log.cluster().await.id, None);
