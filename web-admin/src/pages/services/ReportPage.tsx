@@ -3,13 +3,14 @@ import { Link, useNavigate } from "@tanstack/react-router";
 import { type ReactNode, useCallback } from "react";
 import { ask, Refused } from "../../api/tempo";
 import { capital } from "../../format/text";
+import { hideIncompleteSteps } from "../../ui/incompleteSteps";
 import page from "../../ui/Page.module.css";
 import { Prose } from "../../ui/Prose";
 import { FirstSpans, useAny } from "../traces/FirstSpans";
 import { RangePicker } from "../traces/RangePicker";
-import { bounds, type Range, rangeOf, type TracesSearch } from "../traces/range";
+import { bounds, type Range, rangeOf, rangeParams, type TracesSearch } from "../traces/range";
 import { OfTenant, Whose } from "../traces/Whose";
-import type { Report } from "./report";
+import { type Report, timesOf } from "./report";
 import css from "./Services.module.css";
 
 const REFRESH_MS = 60_000;
@@ -31,7 +32,7 @@ export function useSetRange() {
     (range: Range) =>
       navigate({
         to: ".",
-        search: (search) => ({ ...search, since: undefined, from: undefined, to: undefined, ...range }),
+        search: (search) => ({ ...search, ...rangeParams(range) }),
       }),
     [navigate],
   );
@@ -46,7 +47,12 @@ export function ReportPage({ title, search, params, notice, children }: Props) {
   const set = (change: TracesSearch) => navigate({ to: ".", search: (search) => ({ ...search, ...change }) });
   const { data, failureReason, isPlaceholderData } = useQuery({
     queryKey: ["services", tenant, params, q, range],
-    queryFn: ({ signal }) => ask<Report>("services", { q, ...bounds(range), ...params }, tenant, { signal }),
+    queryFn: async ({ signal }) => {
+      const report = await ask<Report>("services", { q, ...bounds(range), ...params }, tenant, { signal });
+      for (const { series } of [...report.services, ...report.operations])
+        if (series) series.rate = hideIncompleteSteps(series.rate, timesOf(series, report), Date.now() / 1000);
+      return report;
+    },
     placeholderData: keepPreviousData,
     refetchInterval: "since" in range && REFRESH_MS,
   });

@@ -12,7 +12,17 @@ import type { TracesSearch } from "../traces/range";
 import { Calls } from "./Calls";
 import { Errors, latency, measureColumns, Percentile, Problems, percent, perSecond, Rate } from "./measures";
 import { ReportPage, useSetRange } from "./ReportPage";
-import { equals, narrowed, nodeId, type Operation, type Report, type Series, type Service, shared } from "./report";
+import {
+  equals,
+  narrowed,
+  nodeId,
+  type Operation,
+  type Report,
+  type Series,
+  type Service,
+  shared,
+  timesOf,
+} from "./report";
 import css from "./Services.module.css";
 
 const FIRST_OPERATIONS = 50;
@@ -92,7 +102,7 @@ function Details({ service, report, search }: { service: Service; report: Report
   );
 }
 
-function Charts({ series, report: { start, end, stepSeconds } }: { series: Series; report: Report }) {
+function Charts({ series, report }: { series: Series; report: Report }) {
   const setRange = useSetRange();
   const zoom = useCallback(
     (from: number, to: number) => setRange({ from: Math.floor(from), to: Math.ceil(to) }),
@@ -101,12 +111,12 @@ function Charts({ series, report: { start, end, stepSeconds } }: { series: Serie
   const { times, rate, errors, percentiles } = useMemo(() => {
     const line = (name: string, colour: string, values: Line["values"]): Line => ({ name, colour, values });
     return {
-      times: series.rate.map((_, at) => Math.min(end, start + (at + 1) * stepSeconds)),
+      times: timesOf(series, report),
       rate: [line("requests", "--service-1", series.rate)],
       errors: [line("failed requests", "--bad", series.errorRatio)],
       percentiles: (["p50", "p95", "p99"] as const).map((name, at) => line(name, `--service-${at + 1}`, series[name])),
     };
-  }, [series, start, end, stepSeconds]);
+  }, [series, report]);
   return (
     <div className={css.charts}>
       <Chart title="Rate" times={times} lines={rate} format={perSecond} onRange={zoom} />

@@ -23,6 +23,10 @@ export type Report = {
   message?: string;
 };
 
+/** Returns the end of each step of a series. */
+export const timesOf = ({ rate }: Series, { start, end, stepSeconds }: Report) =>
+  rate.map((_, at) => Math.min(end, start + (at + 1) * stepSeconds));
+
 /** Identifies a node in the URL. A database and a service can have the same name. */
 export const nodeId = ({ kind, name }: Node) => `${kind}:${name}`;
 

@@ -8,6 +8,7 @@ import { ask, type Series } from "../../api/tempo";
 import { Then } from "../../api/then";
 import { count, several } from "../../format/quantity";
 import { Chart } from "../../ui/Chart";
+import { hideIncompleteSteps } from "../../ui/incompleteSteps";
 import css from "./Overview.module.css";
 
 const DAY = 86_400;
@@ -19,7 +20,7 @@ export function Taken({ tenant }: { tenant: string }) {
   const { data: who } = useAnswer(SessionService.method.whoAmI, {});
   const isOthers = who && who.onlyTenant !== "" && who.onlyTenant !== tenant;
   const then = useContext(Then);
-  const { data, error } = useQuery({
+  const { data, error, dataUpdatedAt } = useQuery({
     enabled: isOthers === false,
     queryKey: ["taken", tenant, String(then)],
     queryFn: () => {
@@ -34,12 +35,14 @@ export function Taken({ tenant }: { tenant: string }) {
   const { times, lines, sum } = useMemo(() => {
     const samples = data?.series?.[0]?.samples ?? [];
     const values = samples.map(({ value }) => value ?? 0);
+    const times = samples.map(({ timestampMs }) => Number(timestampMs) / 1000);
+    const shown = hideIncompleteSteps(values, times, dataUpdatedAt / 1000);
     return {
-      times: samples.map(({ timestampMs }) => Number(timestampMs) / 1000),
-      lines: [{ name: "spans per second", colour: "--service-1", values }],
+      times,
+      lines: [{ name: "spans per second", colour: "--service-1", values: shown }],
       sum: Math.round(values.reduce((sum, value) => sum + value * STEP, 0)),
     };
-  }, [data]);
+  }, [data, dataUpdatedAt]);
   if (isOthers)
     return (
       <p className={css.none}>

@@ -5,6 +5,7 @@ import { withValues } from "../../../traceql/filter";
 import { argumentsOf, groupedBy, isPrecise, matching, print, type Query } from "../../../traceql/query";
 import { isNil, literalOf } from "../../../traceql/values";
 import { Chart, type Line, LineName, type Marker } from "../../../ui/Chart";
+import { hideIncompleteSteps } from "../../../ui/incompleteSteps";
 import { ordered } from "../../../ui/order";
 import page from "../../../ui/Page.module.css";
 import { type Column, Table } from "../../../ui/Table";
@@ -38,11 +39,12 @@ export function narrowTo(query: Query, series: TimeSeries): Query {
 }
 
 /** Returns the series with the largest average first. `isPerSpan` says that one span's value fits the series' scale. */
-function toRows({ steps, series }: SeriesResult, times: number[], isPerSpan: boolean): Row[] {
+function toRows({ steps, series, now }: SeriesResult, times: number[], isPerSpan: boolean): Row[] {
   const rows = series.flatMap((series) => {
     // A quantile of zero means that the step has no spans.
     const isQuantile = series.labels?.some(({ key }) => key === "p");
-    const values = valuesAt(times, series).map((value) => (isQuantile && value === 0 ? null : value));
+    const all = valuesAt(times, series).map((value) => (isQuantile && value === 0 ? null : value));
+    const values = isPerSpan ? all : hideIncompleteSteps(all, times, now);
     const known = values.filter((value) => value !== null);
     if (known.length === 0) return [];
     const exemplars = (series.exemplars ?? []).flatMap(({ labels, timestampMs, value = 0 }) => {

@@ -2,6 +2,7 @@ import { useMemo } from "react";
 import { Away } from "../../../api/tempo";
 import { measured } from "../../../traceql/query";
 import { Chart } from "../../../ui/Chart";
+import { hideIncompleteSteps } from "../../../ui/incompleteSteps";
 import css from "../Search.module.css";
 import { Notes } from "./Notes";
 import { SpanHeatMap } from "./SpanHeatMap";
@@ -17,10 +18,13 @@ export function Overview({ scope }: { scope: Scope }) {
   const rate = useSeries(measured(scope.query, "rate() by (status)"), scope);
   const durations = useSeries(measured(scope.query, "histogram_over_time(duration)"), scope);
   const { times, lines } = useMemo(() => {
-    const times = rate.data ? stepEnds(rate.data.steps) : [];
-    const lines = (rate.data?.series ?? []).map((series) => {
+    if (!rate.data) return { times: [], lines: [] };
+    const { steps, series, now } = rate.data;
+    const times = stepEnds(steps);
+    const lines = series.map((series) => {
       const name = seriesName(series);
-      return { name, colour: STATUS_COLOURS[name] ?? "--service-1", values: valuesAt(times, series) };
+      const values = hideIncompleteSteps(valuesAt(times, series), times, now);
+      return { name, colour: STATUS_COLOURS[name] ?? "--service-1", values };
     });
     return { times, lines };
   }, [rate.data]);

@@ -8,9 +8,10 @@ export function useSeries(q: string, { range, tenant }: Scope) {
   return useQuery({
     queryKey: ["over", "series", q, range, tenant],
     queryFn: async ({ signal }) => {
+      const now = Date.now() / 1000;
       const steps = { ...bounds(range), step: step(range) };
       const result = await ask<Series>("metrics/query_range", { q, ...steps }, tenant, { signal });
-      return { ...result, series: result.series ?? [], steps };
+      return { ...result, series: result.series ?? [], steps, now };
     },
     placeholderData: (previous) => previous,
   });
