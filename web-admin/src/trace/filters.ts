@@ -1,3 +1,4 @@
+import { fieldName, literalOf } from "../traceql/values";
 import type { Value } from "./span";
 
 export type Scope = "span" | "resource" | "event" | "link";
@@ -7,16 +8,10 @@ const MAX_VALUE_LENGTH = 1000;
 
 /** Returns the TraceQL filter for spans with this attribute value, unless TraceQL cannot compare the value. */
 export function equalsFilter(scope: Scope, key: string, value: Value | undefined): string | undefined {
-  const literal = literalOf(value ?? {});
+  const field = fieldName(scope, key);
+  const literal = literalOf(field, value ?? {});
   if (!key || literal === undefined || literal.length > MAX_VALUE_LENGTH) return undefined;
-  const name = /^[\w.-]+$/.test(key) ? key : `"${key.replace(/["\\]/g, "\\$&")}"`;
-  return `{ ${scope}.${name} = ${literal} }`;
-}
-
-function literalOf({ stringValue, intValue, doubleValue, boolValue }: Value): string | undefined {
-  if (stringValue !== undefined) return JSON.stringify(stringValue);
-  if (Number.isFinite(doubleValue)) return String(doubleValue);
-  return (intValue ?? boolValue)?.toString();
+  return `{ ${field} = ${literal} }`;
 }
 
 /** Returns the filter for spans whose name or any attribute contains `text`, ignoring case. */

@@ -30,7 +30,8 @@ test("filters quote keys and values", () => {
   expect(equalsFilter("span", "http.status", { intValue: "500" })).toBe("{ span.http.status = 500 }");
   expect(equalsFilter("event", 'a "b"', { stringValue: 'c"' })).toBe('{ event."a \\"b\\"" = "c\\"" }');
   expect(equalsFilter("span", "a", { boolValue: false })).toBe("{ span.a = false }");
-  expect(equalsFilter("span", "a", { arrayValue: {} })).toBeUndefined();
+  for (const value of [{ arrayValue: {} }, { kvlistValue: {} }, { bytesValue: "AA==" }, { doubleValue: Number.NaN }])
+    expect(equalsFilter("span", "a", value)).toBeUndefined();
   expect(containsFilter("a.b(")).toContain('anyAttribute =~ "(?is).*a\\\\.b\\\\(.*"');
   expect(containsFilter("500")).toContain("anyAttribute = 500");
 });

@@ -13,9 +13,9 @@ export function valueText(value: Value): string {
 /** The API returns the values of these fields as strings, but TraceQL writes them without quotes. */
 const UNQUOTED = /^(?:(?:span:|parent\.)?(?:status|kind|duration)|traceDuration|trace:duration|event:timeSinceStart)$/;
 
-/** Returns the TraceQL literal for a value of `field`. An array has none. */
+/** Returns the TraceQL literal for a value of `field`. Arrays, NaN and the infinities have none. */
 export function literalOf(field: string, value: Value): string | undefined {
-  if (value.arrayValue) return undefined;
+  if (value.arrayValue || !Number.isFinite(value.doubleValue ?? 0)) return undefined;
   const text = valueText(value);
   return value.stringValue === undefined || UNQUOTED.test(field) ? text || undefined : JSON.stringify(text);
 }

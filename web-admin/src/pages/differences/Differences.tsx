@@ -6,6 +6,7 @@ import { periodIn } from "../../format/zone";
 import { differences as route } from "../../routes";
 import { Bare, Button } from "../../ui/controls";
 import page from "../../ui/Page.module.css";
+import { QueryError } from "../../ui/QueryError";
 import { useZone } from "../../ui/useZone";
 import { RangePicker } from "../traces/RangePicker";
 import { type Range, rangeOf } from "../traces/range";
@@ -42,11 +43,7 @@ export function Differences() {
       </header>
       <Filters key={key} search={search} onChange={change} />
       <div className={`${page.body} ${css.body}`}>
-        {error && (
-          <p role="alert" className={css.error}>
-            {error.message}
-          </p>
-        )}
+        <QueryError error={error} />
         {hasSelection ? (
           <Ranking key={key} search={search} onTenant={(tenant) => change({ tenant })} />
         ) : (

@@ -5,6 +5,7 @@ import { capital } from "../../format/text";
 import { Button } from "../../ui/controls";
 import { Empty } from "../../ui/Empty";
 import { Plain } from "../../ui/Plain";
+import { QueryError } from "../../ui/QueryError";
 import type { Column } from "../../ui/Table";
 import { Whose } from "../traces/Whose";
 import css from "./Differences.module.css";
@@ -18,11 +19,7 @@ type Props = { search: DifferencesSearch; onTenant: (tenant: string) => void };
 export function Ranking({ search, onTenant }: Props) {
   const { ranked, error, isRefining, stop, readAll } = useRefinement(search);
   if (error instanceof Refused && error.wantsTenant) return <Whose onChoose={onTenant} />;
-  const alert = error && (
-    <p role="alert" className={css.error}>
-      {error.message}
-    </p>
-  );
+  const alert = error && <QueryError error={error} />;
   if (!ranked) return alert || <Empty>Comparing spans…</Empty>;
   const { differences, selectionSpans, baselineSpans, sample, remarks } = ranked;
   return (

@@ -9,6 +9,7 @@ import { containsFilter } from "../../trace/filters";
 import { Button, Search } from "../../ui/controls";
 import { Empty } from "../../ui/Empty";
 import page from "../../ui/Page.module.css";
+import { QueryError } from "../../ui/QueryError";
 import { Table } from "../../ui/Table";
 import { useZone } from "../../ui/useZone";
 import { Missing } from "../explain/Missing";
@@ -74,11 +75,7 @@ export function FindPage() {
           Find
         </Button>
       </form>
-      {error && (
-        <p role="alert" className={page.refusal}>
-          {capital(error.message)}
-        </p>
-      )}
+      <QueryError error={error} />
       {data?.remarks.map((remark) => (
         <p key={remark} role="status" className={css.remark}>
           {capital(remark)}

@@ -6,6 +6,7 @@ import { capital } from "../../format/text";
 import { hideIncompleteSteps } from "../../ui/incompleteSteps";
 import page from "../../ui/Page.module.css";
 import { Prose } from "../../ui/Prose";
+import { QueryError } from "../../ui/QueryError";
 import { FirstSpans, useAny } from "../traces/FirstSpans";
 import { RangePicker } from "../traces/RangePicker";
 import { bounds, type Range, rangeOf, rangeParams, type TracesSearch } from "../traces/range";
@@ -82,11 +83,7 @@ export function ReportPage({ title, search, params, notice, children }: Props) {
           </Link>
         </p>
       )}
-      {failureReason && (
-        <p role="alert" className={page.refusal}>
-          {failureReason.message}
-        </p>
-      )}
+      <QueryError error={failureReason} />
       {data?.message && (
         <p role="status" className={css.remark}>
           {data.status === "PARTIAL" && <b>Partial result. </b>}

@@ -10,8 +10,8 @@ test("changes are relative, and small ones are left out", () => {
 test("a link keeps the filter of its page", () => {
   const service = equals("resource.service.name", 'a"b');
   expect(narrowed({ q: "{ }" }, service).q).toBe('{ resource.service.name = "a\\"b" }');
-  expect(narrowed({ q: "{ .a || .b }", since: "900" }, "kind = server")).toMatchObject({
-    q: "{ kind = server && (.a || .b) }",
+  expect(narrowed({ q: "{ .a || .b } with (dropped=true)", since: "900" }, "kind = server")).toMatchObject({
+    q: "{ (.a || .b) && kind = server } with (dropped=true)",
     since: "900",
   });
 });

@@ -1,3 +1,5 @@
+import { addConditions } from "../../traceql/filter";
+import { parse, print } from "../../traceql/query";
 import type { TracesSearch } from "../traces/range";
 
 /** The rate is per second, and the percentiles are in seconds. */
@@ -56,10 +58,10 @@ export function pointChange(now: number | undefined, before: number | undefined)
 export const equals = (field: string, value: string) => `${field} = ${JSON.stringify(value)}`;
 
 /** Returns the search parameters of a page, with more conditions in its filter. */
-export function narrowed(search: TracesSearch, ...conditions: string[]): TracesSearch {
-  const own = search.q?.trim().slice(1, -1).trim();
-  return { ...shared(search), q: `{ ${[...conditions, ...(own ? [`(${own})`] : [])].join(" && ")} }` };
-}
+export const narrowed = (search: TracesSearch, ...conditions: string[]): TracesSearch => ({
+  ...shared(search),
+  q: print(addConditions(parse(search.q ?? "{ }"), ...conditions)),
+});
 
 /** Returns the search parameters that all trace pages share. */
 export const shared = ({ tenant, q, since, from, to }: TracesSearch): TracesSearch => ({ tenant, q, since, from, to });

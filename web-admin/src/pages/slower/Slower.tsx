@@ -7,6 +7,7 @@ import { slower as route } from "../../routes";
 import { Editor } from "../../traceql/Editor";
 import { Empty } from "../../ui/Empty";
 import page from "../../ui/Page.module.css";
+import { QueryError } from "../../ui/QueryError";
 import { completions } from "../traces/explore/fields";
 import { RangePicker } from "../traces/RangePicker";
 import { rangeOf, rangeParams } from "../traces/range";
@@ -63,9 +64,7 @@ export function Slower() {
       <Baseline search={search} period={periods.baseline} completion={completion} onChange={update} />
       <section className={`${page.body} ${css.body}`} aria-label="Comparison" tabIndex={0}>
         {failureReason ? (
-          <p role="alert" className={css.error}>
-            {failureReason.message}
-          </p>
+          <QueryError error={failureReason} />
         ) : (
           <Timeline q={q} periods={periods} tenant={tenant} onSelect={select} />
         )}

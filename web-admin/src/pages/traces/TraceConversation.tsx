@@ -9,6 +9,7 @@ import { conversation, type Turn } from "../../trace/llm/conversation";
 import { Messages } from "../../trace/llm/Messages";
 import { Empty } from "../../ui/Empty";
 import page from "../../ui/Page.module.css";
+import { QueryError } from "../../ui/QueryError";
 import type { TracesSearch } from "./range";
 import css from "./Trace.module.css";
 
@@ -18,11 +19,7 @@ export function TraceConversation({ trace, search }: { trace: Trace; search: Tra
   const turns = useMemo(() => data && conversation(data.map(({ span }) => span)), [data]);
   return (
     <section className={page.body} aria-label="Conversation" tabIndex={0}>
-      {error && (
-        <p role="alert" className={page.refusal}>
-          {error.message}
-        </p>
-      )}
+      <QueryError error={error} />
       {turns?.length === 0 && (
         <Empty>
           <b>This trace has no messages.</b> Most LLM instrumentation records messages only if you enable content

@@ -8,11 +8,12 @@ import { literalOf, valueText } from "../../../traceql/values";
 import { LineName } from "../../../ui/Chart";
 import { Empty } from "../../../ui/Empty";
 import page from "../../../ui/Page.module.css";
+import { QueryError } from "../../../ui/QueryError";
 import { bounds } from "../range";
 import css from "./Comparison.module.css";
 import { compareFields, GROUPS } from "./compare";
 import { FilterCell } from "./FilterCell";
-import { Notes, QueryError } from "./Notes";
+import { Notes } from "./Notes";
 import type { Scope } from "./scope";
 
 const VALUES_PER_FIELD = 5;

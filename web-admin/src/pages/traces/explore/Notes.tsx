@@ -12,11 +12,3 @@ export const Notes = ({ notes }: { notes: (string | false | undefined)[] }) =>
         </p>
       ),
   );
-
-/** Shows why a query failed. The server's message can point at a position, so it keeps its layout. */
-export const QueryError = ({ error }: { error: Error | null }) =>
-  error && (
-    <p role="alert" className={css.refused}>
-      {error.message}
-    </p>
-  );

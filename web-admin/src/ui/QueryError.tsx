@@ -1,0 +1,9 @@
+import css from "./QueryError.module.css";
+
+/** Shows why a query failed. The server's message can point at a position, so it keeps its layout. */
+export const QueryError = ({ error }: { error: Error | null }) =>
+  error && (
+    <p role="alert" className={css.error}>
+      {error.message}
+    </p>
+  );
