@@ -85,6 +85,9 @@ export const useIncomingLinks = (trace: Trace, span: string | undefined, tenant:
       const q = `${linksTo(trace.id, span)} | select(name, resource.service.name)`;
       return ask<LinkingTraces>("search", { q, start, end, spss: 0 }, tenant, { signal });
     },
+    // The panel mounts again for each selected span, and this search covers a day.
+    refetchOnMount: false,
+    retryOnMount: false,
     enabled,
   });
 

@@ -45,9 +45,11 @@ test("a trace ID opens its trace, unless an attribute has the same value", async
   await find(page, other);
   await expect(matches(page).nth(1)).toContainText("retry.of");
   await expect(page.getByRole("link", { name: "Open that trace" })).toHaveAttribute("href", new RegExp(other));
+  await sendTrace(takt.otlp, 0xf20, [{ name: "GET /old-second-try" }], Date.now() - 2 * 86_400_000);
   await find(page, "second-try");
   await page.getByRole("link", { name: "Search for names and attributes that contain it" }).click();
-  await expect(page.getByRole("row", { name: /second-try/ }).first()).toBeVisible();
+  await expect(page.getByRole("row", { name: "GET /second-try" })).toBeVisible();
+  await expect(page.getByRole("row", { name: "GET /old-second-try" })).toBeVisible();
 });
 
 test("what an agent said and how many tokens it used is shown in three steps", async ({ page, start }) => {
@@ -147,7 +149,13 @@ test("span links lead in both directions, and a truncated value is marked", asyn
   await expect.poll(() => page.evaluate(() => navigator.clipboard.readText())).toBe('{"items":["te');
   await expect(panel(page)).not.toContainText("Linked from");
 
+  // Selecting a span must not repeat the search for links to the trace, even when its result is old.
+  const searches: string[] = [];
+  page.on("request", (request) => searches.push(new URL(request.url()).searchParams.get("q") ?? ""));
+  await page.clock.setFixedTime(Date.now() + 60_000);
   await tree(page).getByText("publish").click();
+  await expect(panel(page)).toContainText("Linked from");
+  expect(searches.filter((q) => q.includes("link:"))).toEqual([expect.stringContaining("link:spanID")]);
   await panel(page).getByRole("link", { name: "mailer consume" }).click();
   await expect(page.getByRole("heading", { level: 1 })).toContainText("mailer consume");
   await panel(page).getByRole("link", { name: orders }).click();

@@ -20,6 +20,16 @@ test("the first span turns the search page into a list of traces", async ({ page
   await expect(page.getByRole("row", { name: /GET \/first/ })).toBeVisible();
 });
 
+test("a search without results runs once if the tenant has spans", async ({ page, takt }) => {
+  await sendTrace(takt.otlp, 0x0ce, [{ name: "GET /once" }]);
+  const searches: string[] = [];
+  page.on("request", (request) => /api\/search\?.*absent/.test(request.url()) && searches.push(request.url()));
+  await page.goto(`traces?q=${encodeURIComponent('{ name = "absent" }')}`);
+  await expect(page.getByText("No traces match")).toBeVisible();
+  await page.waitForTimeout(2_500);
+  expect(searches).toHaveLength(1);
+});
+
 test("the page without spans names the right URL for spans that were sent to the API port", async ({ page, start }) => {
   const takt = await start();
   await page.goto(takt.url);

@@ -20,6 +20,9 @@ import { columnsFor } from "./columns";
 import css from "./Find.module.css";
 import { looksLikeTraceId } from "./traceId";
 
+/** The default of `read.max_search_duration`. */
+const LONGEST_SEARCH = { since: "604800" };
+
 /** Finds a value as a trace ID and in any attribute. If only a trace ID matches, it opens that trace. */
 export function FindPage() {
   const { value: typed = "", ...search } = route.useSearch();
@@ -104,7 +107,8 @@ function Results({ found, value, search }: { found: FindResponse; value: string;
   );
   // The search page needs a time range. Without one of the user's, this one contains the results.
   const range = useMemo(() => {
-    if (search.since || search.from !== undefined || traces.length === 0) return {};
+    if (search.since || search.from !== undefined) return {};
+    if (traces.length === 0) return LONGEST_SEARCH;
     const starts = traces.map((trace) => Math.floor(Number(trace.startTimeUnixNano) / 1e9));
     return { from: Math.max(1, Math.min(...starts) - 900), to: Math.max(...starts) + 900 };
   }, [search, traces]);
@@ -138,7 +142,7 @@ function Results({ found, value, search }: { found: FindResponse; value: string;
           empty={
             <>
               <b>No trace has this value.</b> The whole value must match, in the same case.{" "}
-              <Link to="/traces" search={{ ...search, q: containsFilter(value) }}>
+              <Link to="/traces" search={{ ...search, ...range, q: containsFilter(value) }}>
                 Search for names and attributes that contain it
               </Link>
             </>

@@ -1,5 +1,5 @@
 import { useQuery, useQueryClient } from "@tanstack/react-query";
-import { type ReactNode, useEffect } from "react";
+import { type ReactNode, useEffect, useRef } from "react";
 import { ask, type Found } from "../../api/tempo";
 import { several } from "../../format/quantity";
 import { Bare } from "../../ui/controls";
@@ -10,7 +10,7 @@ const WEEK = 7 * 86_400;
 const AGAIN = 2_000;
 const FOLLOWING = [0, 2_000, 5_000, 10_000, 20_000];
 
-/** Where a search finds nothing: whether there is no span at all, asked again until there is one, and whether sampling dropped some. */
+/** After an empty result, checks whether the tenant has any spans, kept or dropped. Polls until the first one arrives. */
 export function useAny(nothingFound: boolean, tenant: string | undefined) {
   const queries = useQueryClient();
   const { data } = useQuery({
@@ -26,9 +26,12 @@ export function useAny(nothingFound: boolean, tenant: string | undefined) {
     refetchInterval: ({ state }) => state.data?.isEmpty === true && AGAIN,
   });
   const isEmpty = data?.isEmpty;
+  const wasEmpty = useRef(false);
   useEffect(() => {
-    if (isEmpty !== false) return;
-    // What was asked before the first span came is old, and with the first one others are on their way.
+    const hasFirstSpan = wasEmpty.current && isEmpty === false;
+    wasEmpty.current = isEmpty === true;
+    if (!hasFirstSpan) return;
+    // The page's results are older than the first span, and more spans are likely to follow it.
     const again = () => [["search"], ["over"], ["services"]].map((queryKey) => queries.invalidateQueries({ queryKey }));
     const turns = FOLLOWING.map((ms) => setTimeout(again, ms));
     return () => turns.forEach(clearTimeout);
