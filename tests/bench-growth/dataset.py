@@ -26,6 +26,8 @@ class Spans:
     is_error: NDArray[np.bool_]
     is_request: NDArray[np.bool_]
     """Whether the span is a server, consumer or root span."""
+    parent_service: Integers
+    """The service of the parent span, or the span's own service if it has no parent."""
 
 
 @dataclass(frozen=True)

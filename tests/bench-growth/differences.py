@@ -13,6 +13,8 @@ from takt import Binary, Json, Response, Settings, running, url
 
 ERRORS = "{ status = error }"
 MAX_FIRST_RANKING_SECONDS = 2
+# The first difference of a sample may be this much smaller than the largest one of all spans.
+MAX_EFFECT_ERROR = 0.02
 MIN_SPEEDUP = 5
 # 100 million shop spans cover more than the default limit of a day.
 ANY_DURATION: Settings = {"overrides.defaults.read.max_metrics_duration": "0s"}
@@ -28,6 +30,12 @@ class Scan:
     response: Response
     cpu_seconds: float
     memory: int
+
+
+def effects(response: Response) -> dict[str, float]:
+    """Returns the difference of the fractions for each condition of a ranking, in the ranking's order."""
+    rows = response.json()["differences"]
+    return {row["condition"]: row["selection"]["fraction"] - row["baseline"]["fraction"] for row in rows}
 
 
 def ranking_problem(response: Response, store: Store) -> str | None:
@@ -47,7 +55,11 @@ def measure_first_ranking(binary: Binary, store: Store, runs: int, report: Repor
     dataset, bucket = store.dataset, Bucket(store.objects)
     report.section(f"First ranking of the errors among {dataset.spans:,} spans")
     path = url("/api/differences", selection=ERRORS, start=dataset.start, end=dataset.end)
-    responses = []
+    exact = scan(binary, store, f"{path}&sampleSpans=0").response
+    if problem := ranking_problem(exact, store):
+        report.fail(f"exact ranking: {problem}")
+        return
+    expected, responses = effects(exact), []
     for _ in range(runs):
         with (
             tempfile.TemporaryDirectory(dir=store.directory, prefix="differences-") as directory,
@@ -58,20 +70,23 @@ def measure_first_ranking(binary: Binary, store: Store, runs: int, report: Repor
         if problem := ranking_problem(responses[-1], store):
             report.fail(problem)
             return
+        first = next(iter(effects(responses[-1])))
+        if expected.get(first, 0) < max(expected.values()) - MAX_EFFECT_ERROR:
+            report.fail(f"`{first}` is ranked first, but the exact ranking is {expected}")
     body, seconds = responses[-1].json(), statistics.median(response.seconds for response in responses)
     rows = [
         [f"time (median of {runs})", report.at_most("time", seconds, MAX_FIRST_RANKING_SECONDS, milliseconds)],
         ["spans read", f"{body['sample']['spans'] if 'sample' in body else dataset.spans:,}"],
         ["bytes read", megabytes(sum(request.body_bytes for request in s3.requests))],
         ["first difference", body["differences"][0]["condition"]],
+        ["first difference of all spans", next(iter(expected))],
     ]
     print_table(["measure", "value"], rows)
 
 
-def scan(binary: Binary, store: Store) -> Scan:
-    """Runs `compare()` over all spans as the first query of a new process, on local files."""
+def scan(binary: Binary, store: Store, path: str) -> Scan:
+    """Runs a query over all spans as the first query of a new process, on local files."""
     settings = {"storage.local.path": str(store.objects)} | binary.read_only_settings | ANY_DURATION | COMPARE_LIMITS
-    path = url("/api/metrics/query", q=f"{{ }} | compare({ERRORS})", start=store.dataset.start, end=store.dataset.end)
     with (
         tempfile.TemporaryDirectory(dir=store.directory, prefix="compare-") as directory,
         running(binary, Path(directory), settings) as takt,
@@ -79,6 +94,11 @@ def scan(binary: Binary, store: Store) -> Scan:
         before = takt.cpu_seconds()
         response = takt.get(path)
         return Scan(response, takt.cpu_seconds() - before, takt.peak_memory())
+
+
+def compare(binary: Binary, store: Store) -> Scan:
+    query, dataset = f"{{ }} | compare({ERRORS})", store.dataset
+    return scan(binary, store, url("/api/metrics/query", q=query, start=dataset.start, end=dataset.end))
 
 
 def counts(body: Json) -> dict[str, object]:
@@ -89,7 +109,7 @@ def counts(body: Json) -> dict[str, object]:
 def measure_speedup(before: Binary, old: Store, binary: Binary, new: Store, runs: int, report: Report) -> None:
     """The binaries take turns, so that other load affects both. Each reads the store that it has filled."""
     report.section(f"Exact compare() of {new.dataset.spans:,} spans")
-    pairs = [(scan(before, old), scan(binary, new)) for _ in range(runs)]
+    pairs = [(compare(before, old), compare(binary, new)) for _ in range(runs)]
     scans = {"before": [pair[0] for pair in pairs], "now": [pair[1] for pair in pairs]}
     for name, each in scans.items():
         if failed := next((it.response for it in each if it.response.status != 200), None):

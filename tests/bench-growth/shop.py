@@ -23,6 +23,7 @@ SERVER, CONSUMER = b"\x02", b"\x05"
 class CorpusSpan:
     trace_id: bytes
     span_id: bytes
+    parent_id: bytes
     start: int
     end: int
     service: str
@@ -63,15 +64,16 @@ class CorpusRequest:
     def decode_span(self, span: dict[int, list[slice]], service: str) -> CorpusSpan:
         trace_id, span_id, start, end = (self.data[span[number][0]] for number in (TRACE_ID, SPAN_ID, START, END))
         codes = [self.data[code] for status in span[STATUS] for code in find(self.data, status, 3)]
-        is_root = not any(self.data[parent] for parent in span[PARENT_ID])
+        parent_id = b"".join(self.data[parent] for parent in span[PARENT_ID])
         return CorpusSpan(
             trace_id,
             span_id,
+            parent_id,
             int.from_bytes(start, "little"),
             int.from_bytes(end, "little"),
             service,
             is_error=b"\x02" in codes,
-            is_request=is_root or any(self.data[kind] in (SERVER, CONSUMER) for kind in span[KIND]),
+            is_request=not parent_id or any(self.data[kind] in (SERVER, CONSUMER) for kind in span[KIND]),
         )
 
     def encode(self, masks: Words, shift: int) -> bytes:
@@ -154,6 +156,8 @@ class Shop:
         spans = [span for trace in self.corpus_traces for span in trace]
         sizes = [len(trace) for trace in self.corpus_traces]
         trace_starts: Integers = np.array([min(span.start for span in trace) for trace in self.corpus_traces])
+        services = {(span.trace_id, span.span_id): span.service for span in spans}
+        parents = [services.get((span.trace_id, span.parent_id), span.service) for span in spans]
         return Spans(
             trace_number=np.repeat(np.arange(len(sizes)), sizes),
             trace_start=np.repeat(trace_starts, sizes),
@@ -162,4 +166,5 @@ class Shop:
             service=np.array([self.services.index(span.service) for span in spans]),
             is_error=np.array([span.is_error for span in spans]),
             is_request=np.array([span.is_request for span in spans]),
+            parent_service=np.array([self.services.index(service) for service in parents]),
         )

@@ -134,8 +134,9 @@ class TwoSpan:
         # The child fails in 1 % of the traces, and the root fails with it in half of those.
         failure = bits(shape, 32, 31) % 200
         is_request = np.ones(len(numbers), np.bool_)
-        roots = Spans(numbers, start, start, duration, ROOT_SERVICE[routes], failure < 1, is_request)
-        children = Spans(numbers, start, child_start, child_duration, CHILD_SERVICE[routes], failure < 2, is_request)
+        caller, callee = ROOT_SERVICE[routes], CHILD_SERVICE[routes]
+        roots = Spans(numbers, start, start, duration, caller, failure < 1, is_request, caller)
+        children = Spans(numbers, start, child_start, child_duration, callee, failure < 2, is_request, caller)
         return routes, roots, children
 
     def request(self, number: int) -> bytes:
