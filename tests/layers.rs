@@ -278,23 +278,27 @@ fn the_write_path_imports_in_the_direction_of_a_span() {
     }
 }
 
+/// The only crates with I/O that `query` may link. The storage libraries among them serve both readers and writers.
+/// `query` reaches lanes through the read-only types of `recent`, and the next test covers its use of the bucket.
+const READ_PATH: &[&str] = &[
+    "takt-cells",
+    "takt-follower",
+    "takt-journal",
+    "takt-live",
+    "takt-meter",
+    "takt-peers",
+    "takt-recent",
+    "takt-store",
+];
+
 #[test]
 fn the_query_executor_depends_on_no_writer_and_no_api_framework() {
     let metadata = workspace();
     let imported = all_imports(&metadata, "takt-query");
-    assert!(imported.contains("takt-recent"));
-    for forbidden in [
-        "takt-receive",
-        "takt-distributor",
-        "takt-placement",
-        "takt-lane",
-        "takt-compact",
-        "takt-generator",
-        "takt-kafka",
-        "rdkafka",
-        "axum",
-        "rmcp",
-    ] {
+    let has_io = |name: &&str| floor_of(name) > Some(Floor::Pure);
+    let with_io = Vec::from_iter(imported.iter().copied().filter(has_io));
+    assert_eq!(with_io, READ_PATH);
+    for forbidden in ["rdkafka", "axum", "rmcp"] {
         assert!(
             !imported.contains(forbidden),
             "takt-query depends on {forbidden}"
@@ -302,7 +306,7 @@ fn the_query_executor_depends_on_no_writer_and_no_api_framework() {
     }
 }
 
-/// Methods of `Store` and `Catalogue` that change the store or a tenant's list of blocks.
+/// Methods of `Store`, `Catalogue` and the journals' `Bucket` that change stored objects or a tenant's list of blocks.
 const STORE_WRITES: &[&str] = &[
     "abandon_block",
     "announce_if_late",
@@ -318,7 +322,10 @@ const STORE_WRITES: &[&str] = &[
     "restore",
     "stage",
     "stage_striped",
+    "sweep",
     "take_mended",
+    "take_notes",
+    "take_over",
     "tell",
     "tidy",
     "upload_partition",
@@ -331,6 +338,7 @@ fn store_writes(directory: &str) -> Vec<String> {
     let methods = STORE_WRITES.iter().map(|method| format!(".{method}("));
     // These names are too common to search for without their receiver.
     let common = [
+        "bucket().begin(",
         "catalogue().add(",
         "catalogue.add(",
         "catalogue().replace(",

@@ -10,7 +10,7 @@ use takt_live::Live;
 use takt_meter::Meter;
 use takt_model::TenantId;
 use takt_peers::Tenure;
-use takt_recent::LaneReader;
+use takt_recent::{LaneReader, LiveReader};
 use takt_store::Catalogue;
 use tokio::sync::{mpsc, oneshot};
 
@@ -168,8 +168,8 @@ impl Lane {
             Kind::Builder | Kind::Reader(_) => (live, None),
         };
         LaneReader {
-            kept,
-            dropped,
+            kept: kept.map(LiveReader::new),
+            dropped: dropped.map(LiveReader::new),
             sampler: self.sampler_handle().map(|it| it.reader.clone()),
             tenure: self.tenure.clone(),
         }

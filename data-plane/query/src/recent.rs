@@ -17,10 +17,10 @@ use futures::future::join_all;
 use takt_block::TraceFilter;
 use takt_journal::Topic;
 use takt_journal::bucket::{Duty, Name};
-use takt_live::{Live, Segment};
+use takt_live::Segment;
 use takt_model::{BlockId, TenantId, TraceId};
 use takt_peers::{Census, Journals, Tenure};
-use takt_recent::{LaneReader, SamplerReader};
+use takt_recent::{LaneReader, LiveReader, SamplerReader};
 use takt_store::News;
 
 pub use self::observe::{Observed, Standing, observe};
@@ -203,7 +203,7 @@ async fn local_snapshot(
     let lives = lanes
         .iter()
         .map(|lane| lane.live_of(context.dataset().topic()).cloned());
-    let lives: Vec<Option<Live>> = lives.collect();
+    let lives: Vec<Option<LiveReader>> = lives.collect();
     let progress = lanes.iter().map(|lane| lane_progress(context, lane));
     let mut progress = join_all(progress).await;
     if let Some(own) = progress.first_mut() {
@@ -250,10 +250,7 @@ async fn lane_progress(context: &RequestContext, lane: &LaneReader) -> Progress 
     let sampler = sampler.filter(|lag| is_apart && *lag > SAMPLER_BEHIND);
     let (is_read, lag) = match (sampler, lane.live_of(context.dataset().topic())) {
         (Some(lag), _) => (false, lag),
-        (None, Some(live)) => (
-            live.catch_up(context.journal_wait()).await,
-            live.log().lag(),
-        ),
+        (None, Some(live)) => (live.catch_up(context.journal_wait()).await, live.lag()),
         (None, None) => (true, Duration::ZERO),
     };
     Progress {

@@ -3,6 +3,7 @@
 //! This crate is the only connection between the write path and the read path. The write path implements [`ReadPlacement`],
 //! and queries call it.
 
+mod live;
 mod rejections;
 mod sampler;
 
@@ -12,10 +13,10 @@ use std::time::Duration;
 use async_trait::async_trait;
 use takt_journal::Topic;
 use takt_journal::bucket::Name;
-use takt_live::Live;
 use takt_meter::Meter;
 use takt_peers::{Peers, Tenure};
 
+pub use live::LiveReader;
 pub use rejections::{MAX_TRACES_PER_REQUEST, Rejections};
 pub use sampler::{SamplerProgress, SamplerReader};
 
@@ -48,9 +49,9 @@ pub trait ReadPlacement: fmt::Debug + Send + Sync {
 #[derive(Debug, Clone)]
 pub struct LaneReader {
     /// The live store of kept spans. A sampler of a Kafka partition has none, because it writes those spans to Kafka.
-    pub kept: Option<Live>,
+    pub kept: Option<LiveReader>,
     /// The live store of the spans that the sampler dropped.
-    pub dropped: Option<Live>,
+    pub dropped: Option<LiveReader>,
     pub sampler: Option<SamplerReader>,
     /// Identifies the lane's journal in a cluster.
     pub tenure: Option<Tenure>,
@@ -59,7 +60,7 @@ pub struct LaneReader {
 impl LaneReader {
     /// Returns the live store for [`Topic::DROPPED`], or otherwise the one for kept spans.
     #[must_use]
-    pub fn live_of(&self, topic: Topic) -> Option<&Live> {
+    pub fn live_of(&self, topic: Topic) -> Option<&LiveReader> {
         match topic {
             Topic::DROPPED => self.dropped.as_ref(),
             _ => self.kept.as_ref(),
