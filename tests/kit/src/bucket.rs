@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::hash::BuildHasher as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -533,9 +534,7 @@ fn described(mut answer: Response, tag: &str, modified: DateTime<Utc>) -> Respon
 }
 
 fn tag(object: &[u8]) -> String {
-    let sum = object.iter().fold(0xcbf2_9ce4_8422_2325_u64, |sum, byte| {
-        (sum ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
-    });
+    let sum = fnv::FnvBuildHasher::default().hash_one(object);
     format!("\"{sum:016x}\"")
 }
 
