@@ -7,18 +7,13 @@ use std::collections::BTreeMap;
 
 use takt_policy::trace_state;
 use takt_trace::aggregates::{MINUTE, SERVICE};
-use takt_trace::rollup::{
-    DurationBucket, DurationHistogram, EdgeKey, Rollup, ServiceEdge, fine_bucket,
-};
+use takt_trace::rollup::{EdgeKey, Rollup, ServiceEdge};
 use takt_trace::{Column, KeyColumn, Kind, Projection, SpanColumns, Status, ValueRef};
 
 /// Prefix of a database in [`Rollup::services`].
 pub const DATABASE: &str = "\0database:";
 /// Prefix of a queue in [`Rollup::services`].
 pub const QUEUE: &str = "\0queue:";
-
-const PRODUCER: Kind = Kind(4);
-const CONSUMER: Kind = Kind(5);
 
 /// Attributes of OpenTelemetry's semantic conventions. In each list, the first attribute that a span has applies.
 const DATABASE_SYSTEM: &[&str] = &["db.system.name", "db.system"];
@@ -110,7 +105,7 @@ fn backend_edges(spans: &SpanColumns) -> Rollup {
         let kind = spans.kind[at];
         let backend = match kind {
             _ if kind == Kind::CLIENT.0 => &databases,
-            _ if kind == PRODUCER.0 || kind == CONSUMER.0 => &queues,
+            _ if kind == Kind::PRODUCER.0 || kind == Kind::CONSUMER.0 => &queues,
             _ => continue,
         };
         let Some(system) = first_text(&backend.system, row) else {
@@ -130,7 +125,7 @@ fn backend_edges(spans: &SpanColumns) -> Rollup {
             Some(ValueRef::String(name)) => code_of(name),
             _ => 0,
         };
-        let (caller, callee) = match kind == CONSUMER.0 {
+        let (caller, callee) = match kind == Kind::CONSUMER.0 {
             true => (node, service),
             false => (service, node),
         };
@@ -149,12 +144,7 @@ fn backend_edges(spans: &SpanColumns) -> Rollup {
 fn count_call(edge: &mut ServiceEdge, spans: &SpanColumns, row: u32) {
     let state = spans.trace_state.get(row);
     let weight = state.map_or(1.0, |it| trace_state::weight(spans.trace_states.text(it)));
-    let buckets = vec![DurationBucket {
-        index: fine_bucket(spans.duration[row as usize]),
-        count: 1,
-        weight,
-    }];
-    edge.calls.merge(&DurationHistogram { buckets });
+    edge.calls.record(spans.duration[row as usize], weight);
     if spans.status[row as usize] == Status::ERROR.0 {
         edge.errors += 1;
         edge.error_weight += weight;

@@ -1,10 +1,11 @@
 //! The parameters of a query string or form. If a name is repeated, its first value is used.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use chrono::DateTime;
 use percent_encoding::percent_decode_str;
-use takt_model::{UnixNano, parse_duration};
+use takt_model::{TimeRange, UnixNano, parse_duration};
 use takt_query::Invalid;
 
 /// The decoded parameters of a request, in the order they came.
@@ -53,15 +54,49 @@ impl Params {
 
     /// A number from zero to the largest of 32 bits.
     pub(crate) fn count(&self, name: &'static str) -> Result<Option<u32>, Invalid> {
+        self.count_within(name, 0..=u32::MAX)
+    }
+
+    /// A whole number in `range`.
+    pub(crate) fn count_within(
+        &self,
+        name: &'static str,
+        range: RangeInclusive<u32>,
+    ) -> Result<Option<u32>, Invalid> {
         let Some(number) = self.number(name)? else {
             return Ok(None);
         };
-        u32::try_from(number).map(Some).map_err(|_| {
-            Invalid::parameter(
-                name,
-                format!("`{number}` is not between 0 and {}", u32::MAX),
-            )
+        let count = u32::try_from(number).ok().filter(|it| range.contains(it));
+        count.map(Some).ok_or_else(|| {
+            let (min, max) = range.into_inner();
+            Invalid::parameter(name, format!("`{number}` is not between {min} and {max}"))
         })
+    }
+
+    /// Reads `true` or `false` in any spelling that Go accepts. The error is the invalid text.
+    pub(crate) fn flag(&self, name: &str) -> Result<Option<bool>, &str> {
+        match self.get(name) {
+            None => Ok(None),
+            Some("1" | "t" | "T" | "true" | "TRUE" | "True") => Ok(Some(true)),
+            Some("0" | "f" | "F" | "false" | "FALSE" | "False") => Ok(Some(false)),
+            Some(other) => Err(other),
+        }
+    }
+
+    /// Reads a time range from two parameters, which must be set together.
+    pub(crate) fn time_range(
+        &self,
+        start: &'static str,
+        end: &'static str,
+    ) -> Result<Option<TimeRange>, Invalid> {
+        match (self.moment(start)?, self.moment(end)?) {
+            (None, None) => Ok(None),
+            (Some(start), Some(end)) if start < end => Ok(Some(TimeRange { start, end })),
+            (Some(_), Some(_)) => Err(Invalid::rule(format!("`{end}` must be after `{start}`"))),
+            _ => Err(Invalid::rule(format!(
+                "`{start}` and `{end}` must be set together"
+            ))),
+        }
     }
 
     /// A duration in Go's or Prometheus' form.

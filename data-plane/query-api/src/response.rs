@@ -242,7 +242,7 @@ pub(crate) fn with_missing<B>(response: Response<B>, missing: &[String]) -> Resp
     with_remarks(response, remarks(&Answer::new((), missing.to_vec())))
 }
 
-fn with_remarks<B>(mut response: Response<B>, remarks: HeaderMap) -> Response<B> {
+pub(crate) fn with_remarks<B>(mut response: Response<B>, remarks: HeaderMap) -> Response<B> {
     response.headers_mut().extend(remarks);
     response
 }

@@ -8,8 +8,14 @@ use takt_traceql::{Hint, Query, Static};
 pub(crate) const EXTRAPOLATE: &str = "extrapolate";
 /// Reads the traces that sampling dropped instead of the kept ones.
 pub(crate) const DROPPED: &str = "dropped";
-/// Makes queriers count `compare()` for a ranking of differences. Only Takt itself sets this hint.
+/// Makes queriers count `compare()` for a ranking of differences.
 pub(crate) const RANKING: &str = "takt_ranking";
+/// Marks the query of a service report. Its value is the minute at which the period before ends.
+pub(crate) const SERVICES_START: &str = "takt_services_start";
+/// Names the only service of a service report.
+pub(crate) const SERVICES_NAME: &str = "takt_services_name";
+/// The hints that only the frontend may set. It removes them from the queries of clients.
+const INTERNAL: [&str; 3] = [RANKING, SERVICES_START, SERVICES_NAME];
 /// Evaluates a fraction of the traces and scales the counts up.
 const SAMPLE: &str = "sample";
 /// Computes quantiles and histograms from fine buckets.
@@ -25,7 +31,7 @@ pub(crate) fn normalize(query: &mut Query) -> Vec<String> {
     let (mut first, mut warnings) = (BTreeMap::<String, Static>::new(), Vec::new());
     query.hints.retain(|hint| {
         let Hint { name, value } = hint;
-        if crate::services::INTERNAL_HINTS.contains(&name.as_str()) {
+        if INTERNAL.contains(&name.as_str()) {
             return false;
         }
         if let Some(used) = first.get(name) {
@@ -43,7 +49,7 @@ pub(crate) fn normalize(query: &mut Query) -> Vec<String> {
             ));
             return false;
         }
-        name != RANKING && !(name == SAMPLE && matches!(value, Static::Bool(_)))
+        !(name == SAMPLE && matches!(value, Static::Bool(_)))
     });
     warnings.truncate(MAX_WARNINGS);
     warnings
@@ -71,6 +77,7 @@ mod tests {
         for (written, left, warnings) in [
             ("sample=true", "", 0),
             ("sample=true, most_recent=true", "most_recent=true", 0),
+            ("takt_ranking=true, takt_services_start=5", "", 0),
             ("sample=0.5, sample=0.5", "sample=0.5", 0),
             ("sample=0.5, sample=true", "sample=0.5", 1),
             ("extrapolate=true, extrapolate=false", "extrapolate=true", 1),

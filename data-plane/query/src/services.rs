@@ -16,7 +16,7 @@ use takt_model::{TenantId, TimeRange};
 use takt_trace::aggregates::MINUTE;
 use takt_traceql::{Filter, Query};
 
-pub(crate) use self::count::{INTERNAL_HINTS, ServiceCounter};
+pub(crate) use self::count::ServiceCounter;
 use self::report::Periods;
 pub use self::report::ServiceReport;
 use crate::answer::Answer;

@@ -23,6 +23,8 @@ impl Kind {
     pub const NAMES: [&'static str; 6] = takt_model::KINDS;
     pub const SERVER: Self = Self(2);
     pub const CLIENT: Self = Self(3);
+    pub const PRODUCER: Self = Self(4);
+    pub const CONSUMER: Self = Self(5);
 }
 
 /// OTLP's status code, by its number on the wire (0 unset, 1 ok, 2 error).

@@ -8,7 +8,6 @@ use takt_query::{FindRequest, Invalid};
 use super::ApiState;
 use super::queries::{Op, Query, QueryRequest};
 use crate::request::{search, time};
-use crate::response;
 
 pub(super) fn router() -> Router<ApiState> {
     Router::new().route("/api/v2/find", any(find))
@@ -19,11 +18,7 @@ async fn find(query: Query) -> Response {
         .answer(Op::Search, async |asked: QueryRequest| {
             let request = parse(&asked)?;
             let found = takt_query::find_value(&asked.context, &asked.tenants, &request).await?;
-            let body = serde_json::to_vec(&found.message).map_err(response::unwritable)?;
-            let (size, headers) = (body.len(), response::remarks(&found));
-            let mut written = response::json(body);
-            written.headers_mut().extend(headers);
-            asked.write(size, move |_| Ok(written)).await
+            asked.json(found).await
         })
         .await
 }
@@ -41,7 +36,7 @@ fn parse(asked: &QueryRequest) -> Result<FindRequest, Invalid> {
         let reason = format!("it has {} bytes, and the limit is {max_bytes}", value.len());
         return Err(Invalid::parameter("value", reason));
     }
-    let limits = asked.context.executor().limits(&asked.tenants);
+    let limits = asked.limits();
     let bounds = &settings.search;
     Ok(FindRequest {
         value: value.to_owned(),

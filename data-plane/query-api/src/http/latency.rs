@@ -4,6 +4,7 @@ use axum::Router;
 use axum::extract::Path;
 use axum::response::Response;
 use axum::routing::any;
+use http::StatusCode;
 
 use super::ApiState;
 use super::queries::{Op, Query, QueryRequest};
@@ -20,15 +21,14 @@ async fn analysis(Path(id): Path<String>, query: Query) -> Response {
         .answer(Op::Traces, async |asked: QueryRequest| {
             let request = request::trace::parse(&id, &asked.params, asked.now())?;
             let found = takt_query::analyze_trace(&asked.context, &asked.tenants, &request).await?;
-            let Some(document) = found.message else {
-                return Ok(response::no_trace(&found.missing));
-            };
-            let size = document.len();
-            let write = move |_| {
-                let document = response::json(document);
-                Ok(response::with_missing(document, &found.missing))
-            };
-            asked.write(size, write).await
+            let remarks = response::remarks(&found);
+            match found.message {
+                Some(document) => asked.encoded_json(document, remarks).await,
+                None if found.missing.is_empty() => {
+                    Ok(response::text(StatusCode::NOT_FOUND, "trace not found"))
+                }
+                None => Ok(response::no_trace(&found.missing)),
+            }
         })
         .await
 }
@@ -41,14 +41,8 @@ async fn compare(query: Query) -> Response {
                 request::latency::parse(&asked.params, asked.settings(), asked.now(), longest)?;
             let compared = takt_query::compare_latency(&asked.context, &asked.tenants, &request);
             let found = Box::pin(compared).await?;
-            let size = found.message.len();
-            let write = move |_| {
-                let remarks = response::remarks(&found);
-                let mut document = response::json(found.message);
-                document.headers_mut().extend(remarks);
-                Ok(document)
-            };
-            asked.write(size, write).await
+            let remarks = response::remarks(&found);
+            asked.encoded_json(found.message, remarks).await
         })
         .await
 }

@@ -10,6 +10,7 @@ use axum::routing::any;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, TRANSFER_ENCODING};
 use http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use prost::Message as _;
+use serde::Serialize;
 use takt_http::{Unread, read_body};
 use takt_model::{Limits, TenantId, UnixNano};
 use takt_query::work::{Deadline, Lease};
@@ -166,6 +167,22 @@ impl QueryRequest {
         };
         held.hold(written.body().len())?;
         Ok(written.map(|body| Bytes::from_owner(Sending { body, _held: held }).into()))
+    }
+
+    /// Sends a result that has no protobuf form. The limits of its route keep it small enough to be encoded here.
+    pub(super) async fn json(&self, answer: Answer<impl Serialize>) -> Result<Response, Failure> {
+        let body = serde_json::to_vec(&answer.message).map_err(response::unwritable)?;
+        self.encoded_json(body, response::remarks(&answer)).await
+    }
+
+    pub(super) async fn encoded_json(
+        &self,
+        body: Vec<u8>,
+        remarks: HeaderMap,
+    ) -> Result<Response, Failure> {
+        let size = body.len();
+        let write = move |_| Ok(response::with_remarks(response::json(body), remarks));
+        self.write(size, write).await
     }
 
     async fn message<T: Named + 'static>(&self, answer: Answer<T>) -> Result<Response, Failure> {

@@ -331,6 +331,14 @@ impl<'a> Given<'a> {
         }
     }
 
+    /// Returns the text of a number. Models send numbers with and without quotes.
+    fn number(&self, name: &str) -> Result<Option<String>, String> {
+        match self.arguments.get(name) {
+            Some(Json::Number(number)) => Ok(Some(number.to_string())),
+            _ => Ok(self.text(name)?.map(str::to_owned)),
+        }
+    }
+
     fn required(&self, name: &str) -> Result<&'a str, String> {
         self.text(name)?
             .ok_or_else(|| format!("required argument {name:?} not found"))
@@ -403,13 +411,11 @@ impl<'a> Given<'a> {
 
     fn differences(&self) -> Result<Step, String> {
         let mut parameters = Vec::new();
-        for (argument, parameter) in [
-            ("selection", "selection"),
-            ("query", "q"),
-            ("sample_spans", "sampleSpans"),
-        ] {
+        for (argument, parameter) in [("selection", "selection"), ("query", "q")] {
             parameters.extend(self.text(argument)?.map(|it| (parameter, it.to_owned())));
         }
+        let sample_spans = self.number("sample_spans")?;
+        parameters.extend(sample_spans.map(|it| ("sampleSpans", it)));
         for (argument, parameter) in [
             ("start", "start"),
             ("end", "end"),

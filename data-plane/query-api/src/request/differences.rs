@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use takt_model::{TimeRange, UnixNano};
+use takt_model::UnixNano;
 use takt_query::{DifferencesRequest, Invalid, Settings};
 
 use super::{expression, metrics, within};
@@ -21,17 +21,13 @@ pub(crate) fn parse(
 ) -> Result<DifferencesRequest, Invalid> {
     let max_bytes = settings.max_query_expression_size_bytes;
     let selection = within(params.get("selection"), max_bytes)?;
-    let selection_window = selection_window(params)?;
+    let selection_window = params.time_range("selectionStart", "selectionEnd")?;
     if selection.is_none() && selection_window.is_none() {
         return Err(Invalid::rule(
             "select spans with `selection`, such as `{ status = error }`, or with `selectionStart` and `selectionEnd`",
         ));
     }
-    let limit = params.count("limit")?.unwrap_or(DEFAULT_LIMIT);
-    if !(1..=MAX_LIMIT).contains(&limit) {
-        let reason = format!("`{limit}` is not between 1 and {MAX_LIMIT}");
-        return Err(Invalid::parameter("limit", reason));
-    }
+    let limit = params.count_within("limit", 1..=MAX_LIMIT)?;
     let sample_spans = params.count("sampleSpans")?.unwrap_or(DEFAULT_SAMPLE_SPANS);
     Ok(DifferencesRequest {
         query: expression(params, max_bytes)?
@@ -41,22 +37,6 @@ pub(crate) fn parse(
         window: metrics::window(params, now, max_duration)?,
         selection_window,
         sample_spans: (sample_spans > 0).then_some(sample_spans.into()),
-        limit: limit as usize,
+        limit: limit.unwrap_or(DEFAULT_LIMIT) as usize,
     })
-}
-
-fn selection_window(params: &Params) -> Result<Option<TimeRange>, Invalid> {
-    match (
-        params.moment("selectionStart")?,
-        params.moment("selectionEnd")?,
-    ) {
-        (None, None) => Ok(None),
-        (Some(start), Some(end)) if start < end => Ok(Some(TimeRange { start, end })),
-        (Some(_), Some(_)) => Err(Invalid::rule(
-            "`selectionEnd` must be after `selectionStart`",
-        )),
-        _ => Err(Invalid::rule(
-            "`selectionStart` and `selectionEnd` must be set together",
-        )),
-    }
 }

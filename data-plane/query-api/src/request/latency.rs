@@ -23,11 +23,21 @@ pub(crate) fn parse(
     let max_bytes = settings.max_query_expression_size_bytes;
     let query = expression(params, max_bytes)?.unwrap_or("{}");
     let baseline_query = within(params.get("baselineQ"), max_bytes)?;
+    // An error without the parameter's name would appear to be about `q`.
+    if let Some(text) = baseline_query {
+        takt_traceql::parse(text)
+            .map_err(|error| Invalid::parameter("baselineQ", error.explain(text)))?;
+    }
     let Window::Between(range) = time::search(params, now, longest)? else {
         let text = "a comparison needs a time range: set `start` and `end`, or `since`";
         return Err(Invalid::rule(text));
     };
-    let baseline_range = match baseline_range(params, longest)? {
+    let baseline_range = match params.time_range("baselineStart", "baselineEnd")? {
+        Some(range) if !longest.is_zero() && range.end.since(range.start) > longest => {
+            let limit = time::go_duration(longest);
+            let text = format!("the baseline's time range is longer than the limit of {limit}");
+            return Err(Invalid::rule(text));
+        }
         Some(range) => range,
         None if baseline_query.is_some() => range,
         None => TimeRange {
@@ -35,12 +45,7 @@ pub(crate) fn parse(
             end: range.start,
         },
     };
-    let sample_size = params.count("limit")?.unwrap_or(DEFAULT_SAMPLE_SIZE);
-    if !SAMPLE_SIZES.contains(&sample_size) {
-        let (min, max) = SAMPLE_SIZES.into_inner();
-        let text = format!("the sample size must be between {min} and {max} traces");
-        return Err(Invalid::parameter("limit", text));
-    }
+    let sample_size = params.count_within("limit", SAMPLE_SIZES)?;
     Ok(LatencyComparison {
         baseline: TraceSet {
             query: baseline_query.unwrap_or(query).to_owned(),
@@ -50,28 +55,6 @@ pub(crate) fn parse(
             query: query.to_owned(),
             range,
         },
-        sample_size: sample_size as usize,
+        sample_size: sample_size.unwrap_or(DEFAULT_SAMPLE_SIZE) as usize,
     })
-}
-
-fn baseline_range(params: &Params, longest: Duration) -> Result<Option<TimeRange>, Invalid> {
-    let ends = (
-        params.moment("baselineStart")?,
-        params.moment("baselineEnd")?,
-    );
-    match ends {
-        (None, None) => Ok(None),
-        (Some(start), Some(end)) if end <= start => Err(Invalid::rule(
-            "`baselineStart` must be before `baselineEnd`",
-        )),
-        (Some(start), Some(end)) if !longest.is_zero() && end.since(start) > longest => {
-            let limit = time::go_duration(longest);
-            let text = format!("the baseline's time range is longer than the limit of {limit}");
-            Err(Invalid::rule(text))
-        }
-        (Some(start), Some(end)) => Ok(Some(TimeRange { start, end })),
-        _ => Err(Invalid::rule(
-            "set both `baselineStart` and `baselineEnd`, or neither",
-        )),
-    }
 }

@@ -47,7 +47,8 @@ fn filter(params: &Params, max_bytes: usize) -> Result<Option<SpanFilter>, Inval
     }
     let mut filter = SpanFilter::parse(query.trim())
         .map_err(|unfit| Invalid::rule(format!("invalid TraceQL filter: {unfit}")))?;
-    if flag(params, "keep_hierarchy")
+    if params
+        .flag("keep_hierarchy")
         .map_err(|_| invalid_value("keep_hierarchy", "must be a boolean"))?
         .unwrap_or(false)
     {
@@ -78,21 +79,11 @@ fn invalid_value(name: &str, reason: &str) -> Invalid {
     Invalid::rule(format!("invalid value for {name}: {reason}"))
 }
 
-/// `true` and `false` in all the ways Go reads them.
-fn flag<'a>(params: &'a Params, name: &str) -> Result<Option<bool>, &'a str> {
-    match params.get(name) {
-        None => Ok(None),
-        Some("1" | "t" | "T" | "true" | "TRUE" | "True") => Ok(Some(true)),
-        Some("0" | "f" | "F" | "false" | "FALSE" | "False") => Ok(Some(false)),
-        Some(other) => Err(other),
-    }
-}
-
 /// Each is a regular expression of its own.
 const MAX_GLOBS: usize = 100;
 
 fn pruning(params: &Params, by_default: bool) -> Result<Option<Pruning>, Invalid> {
-    let wanted = flag(params, "span_pruning").map_err(|text| {
+    let wanted = params.flag("span_pruning").map_err(|text| {
         Invalid::rule(format!(
             "invalid span_pruning value {text:?}: must be a boolean"
         ))

@@ -134,6 +134,21 @@ async fn the_many_spans_of_one_trace_are_not_a_pattern() {
 }
 
 #[tokio::test]
+async fn the_number_of_children_is_not_a_difference() {
+    let fixture = Fixture::open(Settings::default());
+    let trace = |trace: usize| {
+        let leaf = span(&format!("{:x}", trace + 1), 2).under(1).at(100, 2);
+        [single(trace), leaf.failed("").with("cause", "disk")]
+    };
+    let spans = (0..200).flat_map(trace).collect();
+    fixture.fill(&[spans], Where::Live).await;
+    let result = fixture.get(&path(ERRORS, "")).await.json();
+    assert!(result.to_string().contains("span.cause"), "{result}");
+    assert!(!result.to_string().contains("childCount"), "{result}");
+    fixture.close().await;
+}
+
+#[tokio::test]
 async fn every_condition_matches_its_spans_and_equivalent_ones_share_a_row() {
     let fixture = Fixture::open(Settings::default());
     let values = || -> [(&str, Attribute); 7] {
@@ -387,6 +402,7 @@ async fn the_query_limits_the_compared_spans_also_over_mcp() {
     let arguments = json!({
         "selection": ERRORS,
         "query": "{ kind = internal }",
+        "sample_spans": 0,
         "start": "1970-01-01T00:00:01Z",
         "end": "1970-01-01T01:00:00Z",
     });

@@ -91,6 +91,9 @@ async fn a_trace_is_analyzed() {
         assert_eq!(fixture.get(path).await.status, status, "{path}");
     }
 
+    let missing = fixture.get("/api/v2/traces/101/analysis").await;
+    assert_eq!(missing.text(), "trace not found");
+
     fixture.limit("global.max_bytes_per_trace", "200");
     let truncated = fixture.get(path).await;
     assert_eq!(truncated.json()["status"], "PARTIAL");
@@ -188,6 +191,21 @@ async fn a_sample_of_uneven_traffic_has_the_mean_of_all_traces() {
 }
 
 #[tokio::test]
+async fn the_read_limit_includes_the_sampled_traces() {
+    let fixture = Fixture::open(Settings::default());
+    fixture.fill(&incident(), Where::Live).await;
+    let search = fixture.get("/api/search?q=%7B%7D&start=100&end=300").await;
+    let metrics = &search.json()["metrics"];
+    let bytes: u64 = metrics["inspectedBytes"].as_str().unwrap().parse().unwrap();
+    // Each period needs one search, which reads all live spans.
+    fixture.limit("read.max_bytes_per_query", &(2 * bytes).to_string());
+    assert_eq!(fixture.get(COMPARE).await.status, 422);
+    fixture.limit("read.max_bytes_per_query", &(10 * bytes).to_string());
+    assert_cart_is_the_cause(&fixture.get(COMPARE).await.json());
+    fixture.close().await;
+}
+
+#[tokio::test]
 async fn traces_count_by_their_sample_weights() {
     let fixture = Fixture::open(Settings::default());
     fixture.sample(TenantId::SINGLE).await;
@@ -261,12 +279,13 @@ async fn invalid_parameters_are_rejected() {
     for (params, message) in [
         ("", "needs a time range"),
         ("start=20&end=10", "start must be before end"),
-        ("since=1h&baselineStart=10", "set both"),
-        ("since=1h&baselineStart=20&baselineEnd=10", "must be before"),
+        ("since=1h&baselineStart=10", "must be set together"),
+        ("since=1h&baselineStart=20&baselineEnd=10", "must be after"),
         ("since=1h&baselineStart=x&baselineEnd=10", "baselineStart"),
         ("since=1h&baselineStart=1&baselineEnd=999999999", "longer"),
         ("since=1h&limit=5001", "between 10 and 5000"),
-        ("since=1h&baselineQ=%7B", "invalid TraceQL"),
+        ("since=1h&limit=-1", "between 10 and 5000"),
+        ("since=1h&baselineQ=%7B", "invalid baselineQ"),
         (&metrics, "metrics query"),
     ] {
         let result = fixture.get(&format!("/api/latency/compare?{params}")).await;

@@ -19,6 +19,8 @@ const MIN_TRACES: usize = 3;
 const MAX_VALUES_PER_ATTRIBUTE: usize = 3;
 /// Among equivalent properties, these are the easiest to recognize.
 const PREFERRED: [&str; 3] = ["resource.service.name", "name", "rootName"];
+/// `compare()` counts this field too. It follows from the operation, so it would repeat other findings in a less helpful form.
+const CHILD_COUNT: &str = "span:childCount";
 
 /// A property that passed the test.
 struct Finding {
@@ -41,6 +43,7 @@ pub(super) fn differences(sample: Sample, selection: &Filter, limit: usize) -> D
     let mut findings = Vec::new();
     if baseline_spans > 0.0 && selection_spans > 0.0 {
         let mut names = counts.attribute_names();
+        names.remove(CHILD_COUNT);
         for name in selecting_attributes(selection) {
             names.remove(name.as_str());
         }

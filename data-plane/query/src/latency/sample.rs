@@ -165,8 +165,18 @@ impl<'a> TraceSampler<'a> {
         let is_weighted = query.hint(EXTRAPOLATE) == Some(&Static::Bool(true));
         let mut profiles = Vec::new();
         for batch in select(candidates, self.size).chunks(TRACES_PER_READ) {
-            let read = read(&population, batch, is_weighted, running.handle());
-            let read = Box::pin(read).await?;
+            let parts = Box::pin(read(&population, batch, is_weighted, running.handle())).await?;
+            let (executor, bytes) = (population.context.executor(), parts.memory() as u64);
+            executor.inspected(&population.tenants, bytes);
+            self.check_read_limit(&population, bytes)?;
+            let weights = BTreeMap::from_iter(batch.iter().map(|it| (it.id, it.weight)));
+            let summarize = move |_: &QueryHandle| {
+                let columns = parts.joined();
+                let profile = |(id, weight)| profile(&columns, id, weight, is_weighted);
+                Ok(Vec::from_iter(weights.into_iter().filter_map(profile)))
+            };
+            let workers = population.context.workers();
+            let read = workers.run(running.handle(), summarize).await?;
             let mut held = self.handle.lease();
             held.hold(COMPARISON_EXPANSION * read.iter().map(TraceProfile::memory).sum::<usize>())?;
             self.handle.keep(held);
@@ -177,6 +187,18 @@ impl<'a> TraceSampler<'a> {
         }
         let warnings = population.warnings;
         Ok(TraceSample { profiles, warnings })
+    }
+
+    /// Adds `bytes` to the bytes that the request has read, and fails if they exceed its limit.
+    fn check_read_limit(&self, population: &Population, bytes: u64) -> Result<(), Failure> {
+        let bytes_read = self.bytes_read.fetch_add(bytes, Ordering::Relaxed) + bytes;
+        let limits = population.context.executor().limits(&population.tenants);
+        match limits.max_bytes_per_query.0 {
+            max_bytes if max_bytes > 0 && bytes_read > max_bytes => {
+                Err(Failure::ReadsTooMuch(max_bytes))
+            }
+            _ => Ok(()),
+        }
     }
 
     async fn candidates(
@@ -218,12 +240,7 @@ impl<'a> TraceSampler<'a> {
         let mut run = Run::over(context, tenants, question, listed, timer);
         while run.advance().await? {}
         run.count_cost();
-        let bytes = run.progress.cost.bytes;
-        let bytes_read = self.bytes_read.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        let max_bytes = context.executor().limits(tenants).max_bytes_per_query.0;
-        if max_bytes > 0 && bytes_read > max_bytes {
-            return Err(Failure::ReadsTooMuch(max_bytes));
-        }
+        self.check_read_limit(population, run.progress.cost.bytes)?;
         // If one period cannot be read at all, the other periods still give a partial result.
         let missing = run.missing();
         for reason in missing.unwrap_or_else(|failure| vec![failure.to_string()]) {
@@ -285,13 +302,13 @@ fn select(mut candidates: Vec<Candidate>, size: usize) -> Vec<Candidate> {
     candidates
 }
 
-/// Reads whole traces, and returns their profiles. `is_weighted` applies the sample rates in their trace states.
+/// Reads whole traces. `is_weighted` adds their trace states, which have the sample rates.
 async fn read(
     population: &Population,
     traces: &[Candidate],
     is_weighted: bool,
     handle: &QueryHandle,
-) -> Result<Vec<TraceProfile>, Failure> {
+) -> Result<gather::Parts, Failure> {
     let (context, sources) = (&population.context, &population.sources);
     let may_hold = |meta: &Meta, it: &Candidate| meta.overlaps(it.times) && meta.may_hold(it.id);
     let is_needed = |meta: &Meta| traces.iter().any(|trace| may_hold(meta, trace));
@@ -310,17 +327,7 @@ async fn read(
     let located: Vec<Split> = traces.iter().map(locate).collect();
     let trace_states = is_weighted.then_some(Column::Rest);
     let projection = Projection::only(COLUMNS.into_iter().chain(trace_states));
-    let parts = gather::parts(context, &places, &located, &projection, handle).await?;
-
-    let weights: BTreeMap<TraceId, f64> = traces.iter().map(|it| (it.id, it.weight)).collect();
-    let summarize = move |_: &QueryHandle| {
-        let columns = parts.joined();
-        let profiles = weights.into_iter();
-        Ok(profiles
-            .filter_map(|(id, weight)| profile(&columns, id, weight, is_weighted))
-            .collect())
-    };
-    context.workers().run(handle, summarize).await
+    gather::parts(context, &places, &located, &projection, handle).await
 }
 
 /// Returns `None` if the trace could not be read, or if other traces represent it, as they do for restored traces.

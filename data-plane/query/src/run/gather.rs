@@ -134,6 +134,11 @@ pub(crate) struct Parts {
 }
 
 impl Parts {
+    /// Returns the size of the columns that were read.
+    pub(crate) fn memory(&self) -> usize {
+        self.fragments.iter().map(SpanColumns::memory).sum()
+    }
+
     /// Returns the spans of all places, each once.
     pub(crate) fn joined(&self) -> SpanColumns {
         reorder::each_once(reorder::join(&self.fragments))
@@ -173,7 +178,7 @@ pub(crate) async fn parts(
     while let Some((fragments, groups)) = each.try_next().await? {
         parts.fragments.extend(fragments);
         parts.cost.groups += groups;
-        let bytes = parts.fragments.iter().map(SpanColumns::memory).sum();
+        let bytes = parts.memory();
         parts.held.hold(bytes)?;
     }
     Ok(parts)

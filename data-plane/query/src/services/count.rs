@@ -14,12 +14,7 @@ use takt_trace::rollup::{DurationHistogram, Rollup};
 use takt_trace::{Kind, SpanColumns, Status, reorder};
 use takt_traceql::{Body, Expr, Filter, Hint, MetricsExpr, Query, Spansets, Stage, Static};
 
-/// Marks the query of a service report. Its value is the minute at which the period before ends.
-const START_HINT: &str = "takt_services_start";
-/// Names the only service of the report.
-const SERVICE_HINT: &str = "takt_services_name";
-/// The hints that only the frontend may set. It removes them from the queries of clients.
-pub(crate) const INTERNAL_HINTS: [&str; 2] = [START_HINT, SERVICE_HINT];
+use crate::hints::{SERVICES_NAME, SERVICES_START};
 
 /// Number of places in a slot.
 pub(super) const PLACES: u32 = 1024;
@@ -28,7 +23,6 @@ pub(super) const ERRORS: u32 = PLACES - 1;
 
 /// OpenTelemetry's name for a service that has no `service.name`.
 const UNKNOWN_SERVICE: &str = "unknown_service";
-const CONSUMER: Kind = Kind(5);
 /// Estimated peak memory for counting one span.
 const BYTES_PER_SPAN: usize = 128;
 
@@ -99,15 +93,15 @@ impl ServiceCounter {
             name: name.to_owned(),
             value,
         };
-        let mut hints = vec![hint(START_HINT, Static::Int(start.into()))];
-        hints.extend(service.map(|name| hint(SERVICE_HINT, Static::String(name.to_owned()))));
+        let mut hints = vec![hint(SERVICES_START, Static::Int(start.into()))];
+        hints.extend(service.map(|name| hint(SERVICES_NAME, Static::String(name.to_owned()))));
         hints
     }
 
     /// Returns the counter of a query that has the [hints](Self::hints).
     pub(crate) fn of(query: &Query, interval: Interval, options: MetricsOptions) -> Option<Self> {
         let (Static::Int(start), Body::Metrics(MetricsExpr::Query(counted))) =
-            (query.hint(START_HINT)?, &query.body)
+            (query.hint(SERVICES_START)?, &query.body)
         else {
             return None;
         };
@@ -116,7 +110,7 @@ impl ServiceCounter {
         };
         Some(Self {
             filter: filter.clone(),
-            service: match query.hint(SERVICE_HINT) {
+            service: match query.hint(SERVICES_NAME) {
                 Some(Static::String(name)) => Some(name.clone()),
                 _ => None,
             },
@@ -183,10 +177,11 @@ impl ServiceCounter {
                 true => self.amount(cell.fine.count(), cell.fine.weight()),
                 false => 0.0,
             };
-            let subject = match key.is_root || [Kind::SERVER.0, CONSUMER.0].contains(&key.kind) {
-                true => Subject::Requests(service),
-                false => Subject::OtherSpans(service),
-            };
+            let subject =
+                match key.is_root || [Kind::SERVER.0, Kind::CONSUMER.0].contains(&key.kind) {
+                    true => Subject::Requests(service),
+                    false => Subject::OtherSpans(service),
+                };
             counts.add(subject, slot, self.buckets(&cell.fine), errors);
             if self.service.is_some() {
                 let operation = Subject::Operation {

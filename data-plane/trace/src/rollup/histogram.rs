@@ -79,7 +79,7 @@ impl DurationHistogram {
 
     /// Adds one span to a fine histogram.
     #[inline]
-    pub(super) fn record(&mut self, duration: u64, weight: f64) {
+    pub fn record(&mut self, duration: u64, weight: f64) {
         self.add(DurationBucket {
             index: fine_bucket(duration),
             count: 1,

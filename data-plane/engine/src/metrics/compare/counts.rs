@@ -357,3 +357,30 @@ pub(super) fn starts(counts: &[ValueCount], codes: usize) -> Vec<usize> {
     }
     starts
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_is_dropped_only_if_it_is_rare_on_both_sides() {
+        let count = |code, place, weight| ValueCount {
+            code,
+            place,
+            weight,
+        };
+        // Value 0 is half of the baseline. Value 1 occurs as rarely as the others, but is the whole selection.
+        let mut counts = vec![count(0, 0, 100.0), count(1, 1, 1.0)];
+        counts.extend((2..102).map(|code| count(code, 0, 1.0)));
+        let mut attribute = AttributeCounts::new("span.user".to_owned());
+        attribute.add_values(Tag::String, counts, |code| code.to_string());
+        attribute.add_totals(2);
+
+        attribute.drop_rare(102);
+        assert_eq!(attribute.values().count(), 102);
+        attribute.drop_rare(101);
+        let kept = Vec::from_iter(attribute.values().map(|(key, _)| key.decode()));
+        assert_eq!(kept, ["0", "1"].map(|it| Value::String(it.to_owned())));
+        assert_eq!(attribute.totals(), [count(0, 0, 200.0), count(0, 1, 1.0)]);
+    }
+}
