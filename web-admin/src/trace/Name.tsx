@@ -12,10 +12,17 @@ export function Name({ children }: { children: string }) {
   );
 }
 
+type OperationProps = {
+  service: string;
+  name: string;
+  /** Leaves all of the width to the name. Screen readers still read the service. */
+  hidesService?: boolean;
+};
+
 /** Shows a service and the name of one of its spans on one line. */
-export const OperationName = ({ service, name }: { service: string; name: string }) => (
+export const OperationName = ({ service, name, hidesService }: OperationProps) => (
   <span className={css.operation}>
-    <b>
+    <b className={hidesService ? "unseen" : undefined}>
       <Name>{service}</Name>
     </b>{" "}
     <Name>{name}</Name>

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { byRow } from "./analysis";
+import { byRow, criticalTimeByService } from "./analysis";
 import { columns } from "./columns";
 import { logsUrl } from "./logs";
 import { matchingRows, nextMatch } from "./matches";
@@ -23,14 +23,15 @@ const trace = columns("BAD", {
 });
 
 test("the critical path shows its spans with their ancestors, and ignores spans that arrived later", () => {
-  const { self, onPath } = byRow(trace, {
+  const analysis = byRow(trace, {
     criticalPath: [4, 99].map((row) => ({ spanId: id(row), startNanos: 0, durationNanos: 3 })),
     spans: [4, 99].map((row) => ({ spanId: id(row), selfNanos: 3, criticalNanos: 3 })),
     operations: [],
     serialCalls: [],
   });
-  expect([...self]).toEqual([0, 0, 0, 0, 3, 0, 0]);
-  expect([...rows(trace, likes(trace, false), new Set(), onPath)]).toEqual([0, 2, 4]);
+  expect([...analysis.self]).toEqual([0, 0, 0, 0, 3, 0, 0]);
+  expect([...rows(trace, likes(trace, false), new Set(), analysis.onPath)]).toEqual([0, 2, 4]);
+  expect([...criticalTimeByService(trace, analysis)]).toEqual([0, 3]);
 });
 
 test("a span is revealed inside a collapsed parent and a folded group", () => {

@@ -51,3 +51,10 @@ export function byRow(trace: Trace, { spans, criticalPath, ...totals }: Analysis
   for (let row of segments.keys()) for (; row >= 0 && !onPath[row]; row = trace.parent[row]!) onPath[row] = 1;
   return { ...totals, self, critical, segments, onPath };
 }
+
+/** Returns the time on the critical path for each of `trace.services`. */
+export function criticalTimeByService(trace: Trace, { critical }: RowAnalysis): Float64Array {
+  const totals = new Float64Array(trace.services.length);
+  for (let row = 0; row < trace.length; row++) totals[trace.service[row]!]! += critical[row]!;
+  return totals;
+}

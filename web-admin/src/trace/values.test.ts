@@ -38,6 +38,7 @@ test("filters quote keys and values", () => {
 
 test("a long name is split before its distinctive end", () => {
   expect(splitName("GET /cart")).toEqual(["GET /cart", ""]);
+  expect(splitName("ts-security-service")).toEqual(["ts-security-service", ""]);
   expect(splitName("a2a.server.events.event_queue.EventQueue.dequeue_event")[1]).toBe(".dequeue_event");
   expect(splitName("😀".repeat(40))).toEqual(["😀".repeat(30), "😀".repeat(10)]);
 });

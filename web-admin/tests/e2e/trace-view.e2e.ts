@@ -60,6 +60,8 @@ overrides: { defaults: { ingestion: { max_attribute_bytes: 262144 } } }`);
   await page.goto(takt.console);
   await find(page, "helm-agent");
   await matches(page).nth(1).click();
+  // Four more sequences of calls take less than 1 % of this trace.
+  await expect(page.getByText("Possible N+1")).toHaveCount(1);
   await page.getByRole("button", { name: "Conversation", exact: true }).click();
   const conversation = page.getByRole("region", { name: "Conversation" });
   await expect(conversation.getByText("There are two Helm releases currently deployed")).toBeVisible();

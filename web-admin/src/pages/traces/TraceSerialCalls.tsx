@@ -6,11 +6,14 @@ import { OperationName } from "../../trace/Name";
 import css from "./Trace.module.css";
 
 const MAX_SHOWN = 2;
+/** Calls that take less of the trace are not worth a warning. */
+const MIN_FRACTION = 0.05;
 
 type Props = { trace: Trace; calls: readonly SerialCalls[]; onChoose: (row: number) => void };
 
 /** Points out repeated calls that ran one after another (the N+1 problem). Shows those that took the most time. */
-export function TraceSerialCalls({ trace, calls, onChoose }: Props) {
+export function TraceSerialCalls({ trace, calls: all, onChoose }: Props) {
+  const calls = all.filter(({ totalNanos }) => totalNanos >= MIN_FRACTION * trace.duration);
   if (calls.length === 0) return null;
   const slowest = calls.toSorted((a, b) => b.totalNanos - a.totalNanos).slice(0, MAX_SHOWN);
   return (

@@ -11,7 +11,7 @@ export const Messages = ({ messages, isOutput }: { messages: readonly Message[];
         {capital(role)} {isTruncated && <Truncated />}
       </p>
       {parts.map(({ label, text }, at) => (
-        <div key={at}>
+        <div key={at} className={role === "tool" ? css.tool : undefined}>
           {label && <p className={css.label}>{capital(label)}</p>}
           <LongText text={text} isTruncated={isTruncated} />
         </div>
