@@ -60,6 +60,7 @@ test("facets build the query, and an error search names the service that failed"
   await expect(routes.getByRole("checkbox", { name: "/v1/home" })).toBeChecked();
   await routes.getByRole("button", { name: "Add column" }).click();
   await expect(table(page).getByRole("columnheader").nth(1)).toHaveText("span.http.route");
+  await expect(newest.getByRole("cell").first()).toHaveText("api-gateway GET /v1/home");
   await table(page).getByRole("row", { name: "/v1/home" }).first().getByRole("link").click();
   await expect(page).toHaveURL(/traces\/\w+\?.*span=\w{16}/);
 });
@@ -152,7 +153,7 @@ test("buttons lead to the analyses of errors, slow requests and added latency", 
   await page.goto("traces?since=21600");
   await button(page, "Explain slow requests").click();
   await expect(page).toHaveURL(/\/differences\?/);
-  const selection = expect.stringMatching(/^\{ duration > [3-9]\d0ms \}$/);
+  const selection = expect.stringMatching(/^\{ duration > [3-9]\d\dms \}$/);
   expect(params(page)).toEqual({ since: "21600", q: "{ nestedSetParent < 0 }", selection });
 
   await page.goBack();

@@ -1,6 +1,7 @@
 import { useQuery } from "@tanstack/react-query";
 import { type CSSProperties, useState } from "react";
 import { ask, Refused, type Totals } from "../../../api/tempo";
+import { Name } from "../../../trace/Name";
 import { chosenValues, exclude, withValues } from "../../../traceql/filter";
 import { measured, type Query, selected, withSelected } from "../../../traceql/query";
 import { isNil, literalOf, valueText } from "../../../traceql/values";
@@ -80,10 +81,11 @@ export function FacetValues({ scope, field }: { scope: Scope; field: string }) {
             <label title={text}>
               <input
                 type="checkbox"
+                aria-label={`${text || "(empty)"} ${spans === undefined ? "" : formatNumber(spans)}`}
                 checked={chosen.includes(literal)}
                 onChange={() => onQuery(withValues(query, field, toggle(chosen, literal)))}
               />
-              <span>{text || "(empty)"}</span> {spans !== undefined && <small>{formatNumber(spans)}</small>}
+              <Name>{text || "(empty)"}</Name> {spans !== undefined && <small>{formatNumber(spans)}</small>}
             </label>
             <Bare label={`Exclude ${text}`} icon="minus" onClick={() => onQuery(exclude(query, field, literal))} />
           </li>

@@ -125,7 +125,7 @@ export function Lines({ scope, result, metric }: { scope: Scope; result: SeriesR
     ),
     {
       name: "Exemplar",
-      hint: "A trace from the highest point of the series",
+      hint: "The trace of the highest exemplar of the series",
       width: "80px",
       cell: ({ exemplars }) => {
         const [highest] = exemplars.toSorted((a, b) => b.value - a.value);

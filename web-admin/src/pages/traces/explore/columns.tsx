@@ -2,6 +2,7 @@ import type { Value } from "../../../api/tempo";
 import { count } from "../../../format/quantity";
 import { duration, millis } from "../../../format/time";
 import { momentIn, type Zone } from "../../../format/zone";
+import { OperationName } from "../../../trace/Name";
 import { withValues } from "../../../traceql/filter";
 import { literalOf, valueText } from "../../../traceql/values";
 import { State } from "../../../ui/controls";
@@ -11,7 +12,7 @@ import { chance } from "../chance";
 import css from "../Search.module.css";
 import { FilterCell } from "./FilterCell";
 import { fieldLabel, SERVICE } from "./fields";
-import { attribute, type Hit, type Row, selectedValue } from "./rows";
+import { attribute, type Hit, lacksSpanName, type Row, selectedValue } from "./rows";
 import type { Scope } from "./scope";
 import { isDuration } from "./series";
 import type { Failure } from "./useHits";
@@ -106,7 +107,7 @@ export function columnsFor({ scope, hits, fields, keys, failuresOf, zone }: Layo
     cell: ({ hit }) => <span className={page.faint}>{momentIn(Number(hit.startTimeUnixNano ?? 0) / 1e9, zone)}</span>,
   };
   return [
-    trace,
+    lacksSpanName(fields) ? spanName : trace,
     ...(isPerTrace && hasErrors ? [failedIn] : []),
     ...spanSetColumns,
     ...selectColumns,
@@ -126,6 +127,15 @@ const trace: Column<Row> = {
     <>
       <b className={page.name}>{hit.rootServiceName}</b> <span className={css.soft}>{hit.rootTraceName}</span>
     </>
+  ),
+};
+
+const spanName: Column<Row> = {
+  ...trace,
+  name: "Span",
+  width: "minmax(112px, 4fr)",
+  cell: ({ span }) => (
+    <OperationName service={valueText(attribute(span, "service.name") ?? {})} name={span?.name ?? ""} />
   ),
 };
 

@@ -17,6 +17,10 @@ export const spanSetKeys = (hits: Hit[]) => [
   ),
 ];
 
+/** Whether `select()` lists spans without their names. The table then adds the service and the name of each span. */
+export const lacksSpanName = (fields: string[]) =>
+  fields.length > 0 && !fields.some((field) => /^(?:span:)?name$/.test(field));
+
 export function toRows(hits: Hit[], per: "trace" | "spanset" | "span"): Row[] {
   return hits.flatMap((hit): Row[] => {
     if (per === "trace" || !hit.spanSets?.length) return [{ id: hit.traceID, hit }];

@@ -1,10 +1,11 @@
 import { keepPreviousData, useInfiniteQuery, useQueries } from "@tanstack/react-query";
 import { useMemo } from "react";
 import { ask, type Found } from "../../../api/tempo";
-import { print, selected } from "../../../traceql/query";
+import { print, selected, withSelected } from "../../../traceql/query";
 import { valueText } from "../../../traceql/values";
 import { bounds } from "../range";
-import { attribute, type Hit } from "./rows";
+import { SERVICE } from "./fields";
+import { attribute, type Hit, lacksSpanName } from "./rows";
 import type { Scope } from "./scope";
 
 const PAGE_SIZE = 100;
@@ -20,13 +21,14 @@ const LIMIT_REMARK = /the limit of \d+ traces was reached, and there may be more
 /** Runs a search, one page at a time. */
 export function useHits({ q, query, range, tenant }: Scope) {
   const fields = selected(query);
+  const withSpanNames = lacksSpanName(fields) ? print(withSelected(query, [...fields, SERVICE, "name"])) : q;
   return useInfiniteQuery({
     queryKey: ["search", q, range, tenant],
     enabled: !query.metric,
     initialPageParam: undefined as PageParams | undefined,
     queryFn: async ({ pageParam, signal }): Promise<Page & { fields: string[] }> => {
       const when = pageParam ?? bounds(range);
-      const params = { q, ...when, limit: PAGE_SIZE, spss: fields.length > 0 ? SPANS_PER_TRACE : 1 };
+      const params = { q: withSpanNames, ...when, limit: PAGE_SIZE, spss: fields.length > 0 ? SPANS_PER_TRACE : 1 };
       const { traces = [], remarks, nextPage } = await ask<Found>("search", params, tenant, { signal });
       const shown = nextPage ? remarks.map((remark) => remark.replace(LIMIT_REMARK, "")) : remarks;
       return { hits: traces, remarks: shown, start: when.start, end: when.end, nextPage, fields };
