@@ -1,6 +1,6 @@
 import { faults } from "./faults";
 import { expect, test } from "./server";
-import { sendSample } from "./spans";
+import { sendMany, sendSample } from "./spans";
 
 test("one click shows what the slow requests have in common", async ({ page, start }) => {
   const takt = await start();
@@ -16,4 +16,13 @@ test("one click shows what the slow requests have in common", async ({ page, sta
   await rows.nth(1).getByRole("link").first().click();
   await expect(page).toHaveURL(/\/traces\?.*checkout/i);
   await expect(page.getByRole("table", { name: "Traces" }).getByRole("row").nth(1)).toContainText(/checkout/i);
+});
+
+test("the slowest requests are selected if they all end at the same timeout", async ({ page, start }) => {
+  const takt = await start();
+  await sendMany(takt.otlp, 1, 20, { name: "GET /fast" });
+  await sendMany(takt.otlp, 100, 10, { name: "GET /timeout", took: 300 });
+  await page.goto(`${takt.console}differences`);
+  await page.getByRole("button", { name: /Slowest requests/ }).click();
+  await expect(page.getByText("10 selected spans compared with 20 others")).toBeVisible();
 });

@@ -2,12 +2,16 @@
 
 import { ask } from "../../api/tempo";
 import { addConditions, conditions, withConditions } from "../../traceql/filter";
-import { matching, measured, parse, print } from "../../traceql/query";
+import { matching, parse, print, withPrecise } from "../../traceql/query";
+import { durationLiteral } from "../traces/explore/series";
 import { bounds, rangeOf, readSearch, type TracesSearch } from "../traces/range";
 import type { DifferencesSearch } from "./search";
 
 /** Matches a condition that only compares the status, such as `status != error` or `(status = ok || status = unset)`. */
 const TESTS_STATUS = /^\(?(?:\s*(?:span:)?status\s*!?=\s*\w+\s*(?:\|\|)?)+\)?$/;
+
+/** A percentile can be 2.5 % too high, and then selects nothing if the slow requests all end at one timeout. */
+const BELOW_ESTIMATE = 0.97;
 
 export type Selection = { q: string; selection: string };
 
@@ -28,12 +32,12 @@ export function errors(search: DifferencesSearch): Selection {
 export async function slowestRequests(search: DifferencesSearch): Promise<Selection> {
   const spans = spansOf(search);
   for (const requests of [addConditions(spans, "nestedSetParent < 0"), addConditions(spans, "kind = server"), spans]) {
-    const params = { q: measured(requests, "quantile_over_time(duration, 0.95)"), ...bounds(rangeOf(search)) };
+    const q = print(withPrecise({ ...requests, metric: "quantile_over_time(duration, 0.95)" }, true));
+    const params = { q, ...bounds(rangeOf(search)) };
     const { series } = await ask<{ series?: { value?: number }[] }>("metrics/query", params, search.tenant);
     const seconds = series?.[0]?.value;
     if (!seconds) continue;
-    const [scale, unit] = seconds >= 1 ? [1, "s"] : seconds >= 1e-3 ? [1e3, "ms"] : [1e6, "us"];
-    return { q: print(requests), selection: `{ duration > ${Number((seconds * scale).toPrecision(2))}${unit} }` };
+    return { q: print(requests), selection: `{ duration > ${durationLiteral(seconds * BELOW_ESTIMATE)} }` };
   }
   throw new Error("No spans match. Widen the time range or remove a filter.");
 }
