@@ -14,6 +14,7 @@ test("a slowdown is attributed to its services, and a quiet period is unchanged"
 
   await page.getByRole("button", { name: "15 min" }).click();
   await expect(page.getByRole("heading", { name: "The likely cause is pricing" })).toBeVisible();
+  await expect(page.getByText("Also slower: cart.")).toBeVisible();
   const pricing = page.getByRole("region", { name: "Cause 1: pricing" });
   await expect(pricing.getByRole("row", { name: /GetPrices/ })).toContainText(/2\d\.\d ms → 2\d\d ms per call/);
   const cart = page.getByRole("region", { name: "Cause 2: cart" });
@@ -31,6 +32,11 @@ test("a slowdown is attributed to its services, and a quiet period is unchanged"
   const end = Math.floor(now / 1000) - 1000;
   await page.goto(`${takt.console}slower?from=${end - 600}&to=${end}`);
   await expect(page.getByRole("heading", { name: "Nothing has changed" })).toBeVisible();
+
+  for (const q of ["{ } with (most_recent=true)", "{ kind = server } | count() > 1 | order by duration desc"]) {
+    await page.goto(`${takt.console}slower?q=${encodeURIComponent(q)}`);
+    await expect(page.getByRole("img", { name: "Mean duration of requests" }).locator("canvas")).toBeVisible();
+  }
 
   await page.getByRole("textbox", { name: "TraceQL query" }).fill("{ span.a = ");
   await page.getByRole("button", { name: "Search" }).click();

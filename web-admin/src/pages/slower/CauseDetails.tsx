@@ -38,7 +38,7 @@ export function CauseDetails({ cause, rank, scale, search: { q, since, from, to,
         </>
       ),
     },
-    { name: "What changed", width: "280px", cell: evidence },
+    { name: "What changed", width: "340px", cell: evidence },
     {
       name: "Added per request",
       width: "240px",
@@ -75,7 +75,7 @@ export function CauseDetails({ cause, rank, scale, search: { q, since, from, to,
         {first && <span>Example traces</span>}
         {examples.map(({ traceId, durationNanos }) => (
           <Link key={traceId} to="/traces/$trace" params={{ trace: traceId }} search={search} className={css.link}>
-            <code>{traceId.replace(/^0+/, "").slice(0, 8)}</code> {duration(durationNanos)}
+            <code>{traceId.replace(/^0+/, "").slice(0, 8)}</code> ({duration(durationNanos)})
           </Link>
         ))}
         {first && baselineExample && (

@@ -1,10 +1,11 @@
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { ask, type Series } from "../../api/tempo";
-import { duration } from "../../format/time";
 import { Chart, type Line } from "../../ui/Chart";
+import { formatSeconds, stepEnds, valuesAt } from "../traces/explore/series";
 import { step } from "../traces/range";
 import css from "./Slower.module.css";
 import type { Periods } from "./search";
+import { timelineQuery, timelineStart } from "./timelineQuery";
 
 type Props = {
   q: string | undefined;
@@ -13,29 +14,22 @@ type Props = {
   onSelect: (from: number, to: number) => void;
 };
 
-const ROOT_SPANS = "{ nestedSetParent < 0 }";
-const format = (seconds: number) => duration(seconds * 1e9);
-
-/** Draws the mean duration over time, so that the user can select an incident. Includes the baseline if it is the period before. */
-export function Timeline({ q = "{ }", periods: { baseline, current }, tenant, onSelect }: Props) {
-  const isAll = /^\{\s*\}$/.test(q);
-  // A metrics function cannot follow a hint or an order.
-  const isFilter = q.endsWith("}");
-  const from = baseline.end === current.start ? baseline.start : current.start;
+/** Draws the mean duration over time, so that the user can select an incident. */
+export function Timeline({ q = "{ }", periods, tenant, onSelect }: Props) {
+  const { current } = periods;
+  const from = timelineStart(periods);
   const { data, error } = useQuery({
     queryKey: ["slower-timeline", q, from, current, tenant],
-    enabled: isFilter,
     placeholderData: keepPreviousData,
     queryFn: async ({ signal }) => {
-      const requests = isAll ? ROOT_SPANS : `(${q}) && ${ROOT_SPANS} | ${ROOT_SPANS}`;
-      const query = `${requests} | avg_over_time(duration)`;
-      const params = { q: query, start: from, end: current.end, step: `${step({ from, to: current.end })}s` };
-      const { series = [] } = await ask<Series>("metrics/query_range", params, tenant, { signal });
-      const samples = series[0]?.samples ?? [];
-      const times = samples.map(({ timestampMs }) => Number(timestampMs) / 1000);
+      const steps = { start: from, end: current.end, step: step({ from, to: current.end }) };
+      const { series = [] } = await ask<Series>("metrics/query_range", { q: timelineQuery(q), ...steps }, tenant, {
+        signal,
+      });
+      const times = series[0] ? stepEnds(steps) : [];
+      const means = valuesAt(times, series[0] ?? {});
       const firstCurrent = times.filter((time) => time <= current.start).length;
-      const values = (keep: (index: number) => boolean) =>
-        samples.map(({ value }, index) => (keep(index) && value && Number.isFinite(value) ? value : null));
+      const values = (keep: (index: number) => boolean) => means.map((mean, index) => (keep(index) ? mean : null));
       const lines: Line[] = [
         { name: "selected range", colour: "--service-1", values: values((i) => i >= firstCurrent - 1) },
       ];
@@ -45,7 +39,7 @@ export function Timeline({ q = "{ }", periods: { baseline, current }, tenant, on
     },
   });
   if (error) return <p className={css.remark}>The chart is not available: {error.message}</p>;
-  if (!isFilter || data?.times.length === 0) return null;
+  if (data?.times.length === 0) return null;
   return (
     <div className={css.timeline}>
       <Chart
@@ -53,7 +47,7 @@ export function Timeline({ q = "{ }", periods: { baseline, current }, tenant, on
         note="Drag across a slow period to explain it."
         times={data?.times ?? []}
         lines={data?.lines ?? []}
-        format={format}
+        format={formatSeconds}
         onRange={onSelect}
       />
     </div>

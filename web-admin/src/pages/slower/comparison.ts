@@ -46,8 +46,11 @@ export type Comparison = Pair<{
 
 /** A change of the mix is mentioned from this fraction of the baseline's mean duration. */
 const NOTABLE_MIX = 0.1;
+/** With fewer traces on either side, "Nothing has changed" comes with a warning. */
+const FEW_TRACES = 50;
 
-export const signed = (nanos: number) => `${nanos < 0 ? "−" : "+"}${duration(Math.abs(nanos))}`;
+export const signed = (nanos: number) =>
+  Math.abs(nanos) < 1 ? "none" : `${nanos < 0 ? "−" : "+"}${duration(Math.abs(nanos))}`;
 
 /** Returns the verdict as a heading and an explanation. */
 export function conclusion(comparison: Comparison): { heading: string; detail: string } {
@@ -56,12 +59,15 @@ export function conclusion(comparison: Comparison): { heading: string; detail: s
     Math.abs(mixNanos) >= NOTABLE_MIX * baseline.meanNanos
       ? ` A different mix of request types changed the mean duration by ${signed(mixNanos)}.`
       : "";
-  const [first] = causes;
+  const fewest = Math.min(baseline.comparedTraces, current.comparedTraces);
+  const caveat = fewest < FEW_TRACES ? ` With only ${fewest} traces on one side, a slowdown can go unnoticed.` : "";
+  const [first, ...others] = causes;
   if (first) {
+    const also = others.length > 0 ? ` Also slower: ${others.map(({ service }) => service).join(", ")}.` : "";
     const affected = duration(first.addedNanos / first.affectedFraction);
     return {
       heading: `The likely cause is ${first.service}`,
-      detail: `It adds ${affected} on average to the requests that use it.${mix}`,
+      detail: `It adds ${affected} on average to the requests that use it.${also}${mix}`,
     };
   }
   switch (verdict) {
@@ -75,7 +81,7 @@ export function conclusion(comparison: Comparison): { heading: string; detail: s
     case "unchanged":
       return {
         heading: "Nothing has changed",
-        detail: `Requests of the same type are not measurably slower than in the baseline.${mix}`,
+        detail: `Requests of the same type are not measurably slower than in the baseline.${mix}${caveat}`,
       };
     case "insufficientData":
       return { heading: "Too few traces to compare", detail: shortage(baseline.sampledTraces, current.sampledTraces) };

@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { type Comparison, conclusion } from "./comparison";
 import { periodsOf, readSlowerSearch } from "./search";
+import { timelineStart } from "./timelineQuery";
 
 test("the baseline is the period before, unless the URL names another", () => {
   const baseline = (more: object) => periodsOf(readSlowerSearch({ from: "1000", to: "1100", ...more })).baseline;
@@ -25,6 +26,12 @@ test("a changed mix is explained, and an empty side is named", () => {
   expect(conclusion(same).detail).not.toContain("mix");
   expect(conclusion({ ...same, mixNanos: 40e6 }).detail).toContain("changed the mean duration by +40.0 ms");
   expect(conclusion({ ...same, verdict: "faster", addedNanos: -30e6 }).heading).toBe("Requests are 30.0 ms faster");
+  expect(conclusion({ ...same, baseline: { ...sample, comparedTraces: 12 } }).detail).toContain("only 12 traces");
   const empty = conclusion({ ...same, verdict: "insufficientData", baseline: { ...sample, sampledTraces: 0 } });
   expect(empty.detail).toContain("The baseline has no traces");
+});
+
+test("the chart leaves out the baseline if both periods are too long for one query", () => {
+  const start = (seconds: number) => timelineStart(periodsOf({ from: 100_000, to: 100_000 + seconds }));
+  expect([start(3600), start(86_400)]).toEqual([96_400, 100_000]);
 });
