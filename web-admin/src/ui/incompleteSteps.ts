@@ -2,7 +2,7 @@
 const EXPORT_DELAY = 10;
 
 /**
- * Hides the false drop at the end of a rate or a count. `ends` are the ends of the steps, and `now` is the time of the
+ * Hides the false drop at the end of a series. `ends` are the ends of the steps, and `now` is the time of the
  * query, in Unix seconds. An incomplete step stays only if it already exceeds the last complete one.
  */
 export function hideIncompleteSteps(values: (number | null)[], ends: number[], now: number): (number | null)[] {

@@ -43,7 +43,7 @@ test("the shop's unhealthy service and its callers are found without TraceQL", a
 test("a map of 200 services fits one screen, and narrows to one service", async ({ page, start }) => {
   const takt = await start();
   const spans = Array.from({ length: 200 }, (_, at): Made => {
-    const span = { name: "call", service: `team/s-${at}`, failed: at === 17 };
+    const span = { name: "call", service: `payments-team/s-${at}`, failed: at === 17 };
     return at === 0 ? span : { ...span, parent: Math.floor((at - 1) / 4) };
   });
   for (const id of [1, 2, 3]) await sendTrace(takt.otlp, id, spans);
@@ -61,5 +61,5 @@ test("a map of 200 services fits one screen, and narrows to one service", async 
   await page.getByRole("button", { name: "All upstream and downstream" }).click();
   await expect(nodes).toHaveCount(7);
   await page.getByRole("link", { name: "Open service" }).click();
-  await expect(page.getByRole("table", { name: "Callers" }).getByRole("link")).toHaveText(["team/s-4"]);
+  await expect(page.getByRole("table", { name: "Callers" }).getByRole("link")).toHaveText(["payments-team/s-4"]);
 });

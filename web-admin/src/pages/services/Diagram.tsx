@@ -1,6 +1,7 @@
 import { useEffect, useMemo, useRef, useState } from "react";
+import { Name } from "../../trace/Name";
 import type { Graph, GraphEdge, GraphNode } from "./graph";
-import { layOut, layOutGrid, neighbourhood, type Point, pathOf } from "./layout";
+import { fittingNodeWidth, layOut, layOutGrid, neighbourhood, type Point, pathOf } from "./layout";
 import css from "./Map.module.css";
 import { latency, percent, perSecond } from "./measures";
 import { isFailing, type Totals } from "./report";
@@ -8,6 +9,7 @@ import { isFailing, type Totals } from "./report";
 /** A map with more nodes is a grid of names. It draws only the failing calls and those of the highlighted node. */
 const MAX_DETAILED = 40;
 const GRID_ROWS = 26;
+const MIN_GRID_NODE_WIDTH = 88;
 const DETAILED = { width: 156, height: 44 };
 
 type Props = { graph: Graph; selected: string | undefined; onSelect: (id: string) => void };
@@ -17,21 +19,27 @@ const summary = ({ rate, errors, requests, p95 }: Totals) =>
 
 /** Draws a graph at a fixed text size. Pointing at a node or focusing it highlights its calls. */
 export function Diagram({ graph: { nodes, edges }, selected, onSelect }: Props) {
+  const map = useRef<HTMLDivElement>(null);
+  const [available, setAvailable] = useState(0);
+  useEffect(() => {
+    const observer = new ResizeObserver(([canvas]) => setAvailable(canvas?.contentRect.width ?? 0));
+    if (map.current?.parentElement) observer.observe(map.current.parentElement);
+    return () => observer.disconnect();
+  }, []);
   const isCompact = nodes.length > MAX_DETAILED;
   const { size, layout } = useMemo(() => {
     const ids = nodes.map(({ id }) => id);
     if (!isCompact) return { size: DETAILED, layout: layOut(ids, edges, DETAILED) };
-    const longest = Math.max(...nodes.map(({ name }) => name.length));
-    const size = { width: Math.min(DETAILED.width, 24 + 7 * longest), height: 24 };
+    const fitting = fittingNodeWidth(ids, edges, GRID_ROWS, available);
+    const size = { width: Math.min(DETAILED.width, Math.max(MIN_GRID_NODE_WIDTH, fitting)), height: 24 };
     return { size, layout: layOutGrid(ids, edges, size, GRID_ROWS) };
-  }, [nodes, edges, isCompact]);
+  }, [nodes, edges, isCompact, available]);
   const [pointed, point] = useState<string>();
   const active = [pointed, isCompact ? selected : undefined].find((id) => id !== undefined && layout.nodes.has(id));
   const near = active === undefined ? undefined : neighbourhood(active, edges, 1);
   const maxRate = Math.max(...edges.map(({ current }) => current?.rate ?? 0));
 
   // A large map starts at the selected node, or else at the leftmost one.
-  const map = useRef<HTMLDivElement>(null);
   const anchor = selected ?? nodes.find(({ id }) => layout.nodes.get(id)?.x === 0)?.id;
   useEffect(() => {
     map.current?.querySelector("[data-anchor]")?.scrollIntoView({ block: "center", inline: "nearest" });
@@ -79,7 +87,8 @@ export function Diagram({ graph: { nodes, edges }, selected, onSelect }: Props) 
               onFocus={() => point(node.id)}
               onBlur={() => point(undefined)}
             >
-              <b>{node.name}</b> <small className={isCompact ? "unseen" : undefined}>{caption(node)}</small>
+              <b>{isCompact ? <Name>{node.name}</Name> : node.name}</b>{" "}
+              <small className={isCompact ? "unseen" : undefined}>{caption(node)}</small>
             </button>
           </li>
         ))}

@@ -50,8 +50,9 @@ export function ReportPage({ title, search, params, notice, children }: Props) {
     queryKey: ["services", tenant, params, q, range],
     queryFn: async ({ signal }) => {
       const report = await ask<Report>("services", { q, ...bounds(range), ...params }, tenant, { signal });
-      for (const { series } of [...report.services, ...report.operations])
-        if (series) series.rate = hideIncompleteSteps(series.rate, timesOf(series, report), Date.now() / 1000);
+      for (const series of [...report.services, ...report.operations].flatMap(({ series }) => series ?? []))
+        for (const name of ["rate", "errorRatio", "p50", "p95", "p99"] as const)
+          series[name] = hideIncompleteSteps(series[name], timesOf(series, report), Date.now() / 1000);
       return report;
     },
     placeholderData: keepPreviousData,

@@ -2,6 +2,7 @@ import { Link } from "@tanstack/react-router";
 import { useCallback, useMemo, useState } from "react";
 import { count } from "../../format/quantity";
 import { service as route } from "../../routes";
+import { Name } from "../../trace/Name";
 import { Chart, type Line } from "../../ui/Chart";
 import { Crumb } from "../../ui/Crumb";
 import { Button } from "../../ui/controls";
@@ -129,8 +130,12 @@ function Charts({ series, report }: { series: Series; report: Report }) {
 function Operations({ operations, own, search }: { operations: Operation[]; own: string; search: TracesSearch }) {
   const [showsAll, showAll] = useState(false);
   const traces = ({ name, kind }: Operation) => (
-    <Link to="/traces" search={narrowed(search, own, equals("name", name), `kind = ${kind}`)} className={css.link}>
-      {name || "(no name)"}
+    <Link
+      to="/traces"
+      search={narrowed(search, own, equals("name", name), `kind = ${kind}`)}
+      className={`${css.link} ${css.operation}`}
+    >
+      <Name>{name || "(no name)"}</Name>
     </Link>
   );
   const more = !showsAll && operations.length > FIRST_OPERATIONS && (

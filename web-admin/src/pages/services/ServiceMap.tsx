@@ -52,6 +52,7 @@ function Explorer({ report }: { report: Report }) {
     );
     return subgraph(whole, new Set(matching.map(({ id }) => id)));
   }, [whole, selected, depth, text, only]);
+  const unhealthy = report.services.filter(({ problems }) => problems.length > 0).length;
   const set = (change: typeof search) => navigate({ search: { ...search, ...change } });
   if (whole.nodes.length === 0)
     return (
@@ -96,7 +97,8 @@ function Explorer({ report }: { report: Report }) {
             />
             <span className={page.faint}>
               {focus && "The selected node has no calls in this time range. "}
-              {several(report.services.length, "service")}. Point at a node to see its calls, or select it for details.
+              {several(report.services.length, "service")}
+              {unhealthy > 0 && `, ${unhealthy} unhealthy`}. Point at a node to see its calls, or select it for details.
             </span>
           </>
         )}

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { type Link, layOut, layOutGrid, neighbourhood } from "./layout";
+import { fittingNodeWidth, type Link, layOut, layOutGrid, neighbourhood } from "./layout";
 
 const NODE = { width: 150, height: 24 };
 const links = (...pairs: string[]): Link[] => pairs.map(([from = "", to = ""]) => ({ from, to }));
@@ -37,6 +37,7 @@ test("a grid wraps the nodes of one depth, and keeps them right of their caller"
     { x: 328, y: 0 },
   ]);
   expect([width, height]).toEqual([478, 52]);
+  expect(fittingNodeWidth([..."abcd"], links("da", "db", "dc"), 2, width)).toBe(NODE.width);
 });
 
 test("a neighbourhood follows calls in one direction at a time", () => {

@@ -143,6 +143,13 @@ export function layOutGrid(ids: readonly string[], links: readonly Link[], node:
   return { width, height, nodes, routes };
 }
 
+/** Returns the width of a node at which the grid is `width` wide. */
+export function fittingNodeWidth(ids: readonly string[], links: readonly Link[], rows: number, width: number): number {
+  const gaps = layOutGrid(ids, links, { width: 1, height: 1 }, rows);
+  const columns = new Set([...gaps.nodes.values()].map(({ x }) => x)).size;
+  return 1 + Math.floor((width - gaps.width) / columns);
+}
+
 /** Returns the SVG path of a route. */
 export const pathOf = (route: readonly Point[]) =>
   route
