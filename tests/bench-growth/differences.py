@@ -15,6 +15,8 @@ ERRORS = "{ status = error }"
 MAX_FIRST_RANKING_SECONDS = 2
 # The first difference of a sample may be this much smaller than the largest one of all spans.
 MAX_EFFECT_ERROR = 0.02
+# A sample estimates the number of spans from a few row groups, whose sizes vary.
+MAX_COUNT_ERROR = 0.1
 MIN_SPEEDUP = 5
 # 100 million shop spans cover more than the default limit of a day.
 ANY_DURATION: Settings = {"overrides.defaults.read.max_metrics_duration": "0s"}
@@ -45,7 +47,7 @@ def ranking_problem(response: Response, store: Store) -> str | None:
         return f"partial result: {partial}"
     body = response.json()
     spans = body["selectionSpans"] + body["baselineSpans"]
-    if abs(spans / store.dataset.spans - 1) > 0.01:
+    if abs(spans / store.dataset.spans - 1) > (MAX_COUNT_ERROR if "sample" in body else 0):
         return f"the result describes {spans:,.0f} spans instead of {store.dataset.spans:,}"
     return None if body["differences"] else "no difference was found"
 
