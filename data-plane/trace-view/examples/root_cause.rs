@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::{fmt, fs};
 
 use serde::Deserialize;
 use takt_model::{SpanId, TraceId};
@@ -26,6 +26,8 @@ const MINUTES_PER_FAULT: u64 = 3;
 const SECONDS_PER_DAY: u64 = 24 * 60 * 60;
 const RANDOM_SPLITS: u64 = 100;
 const TIME_SPLITS: usize = 20;
+/// The targets in percent: ranked first, among the first three, and unchanged without a fault.
+const TARGETS: [usize; 3] = [80, 92, 95];
 const METHODS: [&str; 3] = [
     "Takt",
     "Increase of p90 self time",
@@ -68,17 +70,24 @@ fn main() -> Result<()> {
     }
 
     println!("\n| Method | Ranked first | Among the first three |\n|---|--:|--:|");
+    let within = |method: usize, limit: usize| {
+        let ranks = ranks.iter().map(|ranks| ranks[method]);
+        rate(ranks.map(|rank| rank.is_some_and(|rank| rank <= limit)))
+    };
     for (method, name) in METHODS.iter().enumerate() {
-        let [first, three] = [1, 3].map(|limit| {
-            let ranks = ranks.iter().map(|ranks| ranks[method]);
-            rate(ranks.map(|rank| rank.is_some_and(|rank| rank <= limit)))
-        });
+        let (first, three) = (within(method, 1), within(method, 3));
         println!("| {name} | {first} | {three} |");
     }
     println!("\n| Baseline of | Unchanged, random halves | Unchanged, halves by time |");
     println!("|---|--:|--:|");
+    let [first, three, unchanged] = TARGETS;
+    let mut is_met = within(0, 1).reaches(first) && within(0, 3).reaches(three);
     for (day, [random, by_time]) in quiet {
+        is_met &= random.reaches(unchanged) && by_time.reaches(unchanged);
         println!("| {day} | {random} | {by_time} |");
+    }
+    if !is_met {
+        return Err(format!("a target is missed: {first}% first, {three}% among the first three, {unchanged}% unchanged").into());
     }
     Ok(())
 }
@@ -162,7 +171,7 @@ fn rank_by_p90<'a>(
 }
 
 /// Compares halves of fault-free traces, and returns how often nothing has changed: for random halves, and for halves by time.
-fn split_fault_free(traces: &mut [TraceProfile]) -> [String; 2] {
+fn split_fault_free(traces: &mut [TraceProfile]) -> [Rate; 2] {
     let is_unchanged = |traces: &[TraceProfile]| {
         let (baseline, current) = traces.split_at(traces.len() / 2);
         compare(baseline, current).verdict == Verdict::Unchanged
@@ -181,10 +190,32 @@ fn split_fault_free(traces: &mut [TraceProfile]) -> [String; 2] {
     [random, by_time]
 }
 
-fn rate(outcomes: impl Iterator<Item = bool>) -> String {
+struct Rate {
+    hits: usize,
+    all: usize,
+}
+
+impl Rate {
+    fn reaches(&self, percent: usize) -> bool {
+        self.all > 0 && 100 * self.hits >= percent * self.all
+    }
+}
+
+impl fmt::Display for Rate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { hits, all } = *self;
+        write!(
+            f,
+            "{hits} of {all} ({:.0}%)",
+            100.0 * hits as f64 / all as f64
+        )
+    }
+}
+
+fn rate(outcomes: impl Iterator<Item = bool>) -> Rate {
     let outcomes: Vec<bool> = outcomes.collect();
     let (hits, all) = (outcomes.iter().filter(|it| **it).count(), outcomes.len());
-    format!("{hits} of {all} ({:.0}%)", 100.0 * hits as f64 / all as f64)
+    Rate { hits, all }
 }
 
 /// Reads the traces that start at or after a second of the day.

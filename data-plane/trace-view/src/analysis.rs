@@ -102,7 +102,7 @@ impl<'a> TraceAnalysis<'a> {
             critical_path: critical_path.collect(),
             spans,
             operations,
-            serial_calls: serial_calls::find(&tree),
+            serial_calls: serial_calls::find(&tree, &otlp),
             tokens: tokens::total(&tree, &otlp),
         }
     }

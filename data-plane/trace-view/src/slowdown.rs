@@ -49,6 +49,13 @@ impl<T> Pair<T> {
         ]
     }
 
+    fn side(&self, side: Side) -> &T {
+        match side {
+            Side::Baseline => &self.baseline,
+            Side::Current => &self.current,
+        }
+    }
+
     fn side_mut(&mut self, side: Side) -> &mut T {
         match side {
             Side::Baseline => &mut self.baseline,
@@ -94,7 +101,7 @@ pub struct Comparison<'a> {
 #[serde(rename_all = "camelCase")]
 pub struct SampleSummary {
     pub sampled_traces: usize,
-    /// The sampled traces whose request type occurs in both samples.
+    /// The sampled traces whose request type occurs in both samples, without any outliers that were left out.
     pub compared_traces: usize,
     /// The number of requests that the sample represents.
     pub estimated_traces: f64,
@@ -126,11 +133,26 @@ pub struct Traffic {
 /// Compares two samples. Every trace must have a positive weight.
 #[must_use]
 pub fn compare<'a>(baseline: &'a [TraceProfile], current: &'a [TraceProfile]) -> Comparison<'a> {
-    let all_types = request_types::group(Pair { baseline, current });
+    let traces = Pair { baseline, current };
+    let (mut types, sampled) = (request_types::group(traces), traces.map(|it| it.len()));
+    let of_all = compare_types(&types, sampled);
+    if of_all.verdict != Verdict::Unchanged {
+        return of_all;
+    }
+    // One timeout can raise the baseline's mean enough to hide that all other requests became slower.
+    types.iter_mut().for_each(RequestType::remove_outliers);
+    let of_typical = compare_types(&types, sampled);
+    match of_typical.verdict {
+        Verdict::Slower => of_typical,
+        _ => of_all,
+    }
+}
+
+fn compare_types<'a>(all_types: &[RequestType<'a>], sampled: Pair<usize>) -> Comparison<'a> {
     let types: Vec<&RequestType<'_>> = all_types.iter().filter(|it| it.is_in_both()).collect();
     let samples = Pair {
-        baseline: summarize(baseline, types.iter().map(|it| it.traces.baseline.len())),
-        current: summarize(current, types.iter().map(|it| it.traces.current.len())),
+        baseline: summarize(all_types, Side::Baseline, sampled.baseline),
+        current: summarize(all_types, Side::Current, sampled.current),
     };
     let added_by_type = types.iter().map(|it| {
         let mean = it.traces.map(|traces| mean_duration(traces));
@@ -139,13 +161,13 @@ pub fn compare<'a>(baseline: &'a [TraceProfile], current: &'a [TraceProfile]) ->
     let added_nanos = ratio(added_by_type.sum(), samples.current.estimated_traces);
     let (verdict, causes) = judge(&types, &samples, added_nanos);
     let change = samples.current.mean_nanos - samples.baseline.mean_nanos;
-    let has_both = !baseline.is_empty() && !current.is_empty();
+    let has_both = sampled.baseline > 0 && sampled.current > 0;
     Comparison {
         verdict,
         added_nanos,
         mix_nanos: if has_both { change - added_nanos } else { 0.0 },
         causes,
-        request_types: summarize_types(&all_types, &samples),
+        request_types: summarize_types(all_types, &samples),
         samples,
     }
 }
@@ -183,11 +205,12 @@ fn judge<'a>(
     (verdict, causes)
 }
 
-fn summarize(traces: &[TraceProfile], compared: impl Iterator<Item = usize>) -> SampleSummary {
-    let traces: Vec<&TraceProfile> = traces.iter().collect();
+fn summarize(types: &[RequestType<'_>], side: Side, sampled_traces: usize) -> SampleSummary {
+    let traces = Vec::from_iter(types.iter().flat_map(|it| it.traces.side(side)).copied());
+    let compared = types.iter().filter(|it| it.is_in_both());
     SampleSummary {
-        sampled_traces: traces.len(),
-        compared_traces: compared.sum(),
+        sampled_traces,
+        compared_traces: compared.map(|it| it.traces.side(side).len()).sum(),
         estimated_traces: weight(&traces),
         mean_nanos: mean_duration(&traces),
     }

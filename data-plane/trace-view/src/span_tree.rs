@@ -8,6 +8,9 @@ use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
 use takt_model::SpanId;
 use takt_trace::SpanColumns;
 
+/// OpenTelemetry's name for a service that has no `service.name`.
+pub const UNKNOWN_SERVICE: &str = "unknown_service";
+
 /// The identity and timing of a span.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct TimedSpan<'a> {
@@ -120,6 +123,12 @@ impl<'a> SpanTree<'a> {
     /// Returns the children of a span, ordered by start.
     pub(crate) fn children(&self, span: usize) -> &[usize] {
         &self.children[span]
+    }
+
+    /// Returns the first child that belongs to another service.
+    pub(crate) fn remote_child(&self, index: usize) -> Option<&TimedSpan<'a>> {
+        let mut children = self.children(index).iter().map(|&child| &self.spans[child]);
+        children.find(|child| child.service != self.spans[index].service)
     }
 
     /// Returns all spans, each after its parent.

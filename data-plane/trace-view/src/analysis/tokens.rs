@@ -37,6 +37,11 @@ pub(super) fn total(tree: &SpanTree<'_>, spans: &[&Span]) -> Option<Tokens> {
     })
 }
 
+/// Returns whether a span reports output tokens.
+pub(super) fn has_output(span: &Span) -> bool {
+    OUTPUT_KEYS.iter().any(|key| count(span, key) > Some(0))
+}
+
 fn sum(tree: &SpanTree<'_>, spans: &[&Span], keys: &[&str]) -> Option<u64> {
     let (mut of_children, mut total) = (vec![None; spans.len()], None);
     for &index in tree.top_down().iter().rev() {

@@ -7,7 +7,7 @@ use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
 use takt_model::TraceId;
 
 use crate::critical_path::critical_path;
-use crate::span_tree::{SpanTree, TimedSpan};
+use crate::span_tree::{SpanTree, TimedSpan, UNKNOWN_SERVICE};
 
 /// The unit of statistical testing: all operations of one service, or all gaps between one caller and one callee.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -91,7 +91,10 @@ pub struct TraceProfile {
 impl TraceProfile {
     /// Returns `None` for a trace without spans. `weight` is the number of requests that the trace represents.
     #[must_use]
-    pub fn new(id: TraceId, weight: f64, spans: Vec<TimedSpan<'_>>) -> Option<Self> {
+    pub fn new(id: TraceId, weight: f64, mut spans: Vec<TimedSpan<'_>>) -> Option<Self> {
+        for span in spans.iter_mut().filter(|span| span.service.is_empty()) {
+            span.service = UNKNOWN_SERVICE;
+        }
         let mut tree = SpanTree::new(spans);
         tree.correct_clock_skew();
         let spans = tree.spans();
@@ -160,6 +163,5 @@ fn callee<'t, 'a>(tree: &'t SpanTree<'a>, index: usize) -> Option<&'t TimedSpan<
         SpanKind::Unspecified => children.len() == 1 && tree.parent(index).is_some_and(is_local),
         _ => false,
     };
-    let remote = children.iter().find(|&&child| !is_local(child));
-    remote.filter(|_| is_client).map(|&child| &spans[child])
+    tree.remote_child(index).filter(|_| is_client)
 }

@@ -36,11 +36,12 @@ fn serial_calls(analysis: &Value) -> Vec<String> {
 #[test]
 fn hotrod_route_calls_are_reported_only_when_they_are_serial() {
     let serial = analyze(&test_data("hotrod-serial.json"));
-    assert_eq!(serial_calls(&serial), ["11 x HTTP GET", "13 x GetDriver"]);
+    // An eleventh `HTTP GET` calls the customer service.
+    assert_eq!(serial_calls(&serial), ["10 x HTTP GET", "13 x GetDriver"]);
     let routes = &serial["serialCalls"][0];
     assert_eq!(routes["parentSpanId"], "9c3834fb5a6fea99");
-    assert_eq!(routes["spanIds"].as_array().unwrap().len(), 11);
-    assert_eq!(routes["totalNanos"].as_u64().unwrap() / 1_000_000, 871);
+    assert_eq!(routes["spanIds"].as_array().unwrap().len(), 10);
+    assert_eq!(routes["totalNanos"].as_u64().unwrap() / 1_000_000, 558);
 
     // The driver service has a real N+1 in both traces.
     let concurrent = analyze(&test_data("hotrod-concurrent.json"));
@@ -59,6 +60,23 @@ fn serial_calls_need_five_repetitions_and_tolerate_rounded_times() {
     assert!(found(4, 100).is_empty());
     assert!(found(10, 150).is_empty());
     assert!(found(10, 0).is_empty());
+}
+
+#[test]
+fn negligible_calls_and_the_turns_of_an_llm_are_not_reported() {
+    let found = |length: u64, output_tokens: &str| {
+        let mut spans = vec![span(1, 0, 0, 2000)];
+        for n in 0..5 {
+            let mut call = span(n + 2, 1, 100 * n, 100 * n + length);
+            let value = json!({"intValue": output_tokens});
+            call["attributes"] = json!([{"key": "gen_ai.usage.output_tokens", "value": value}]);
+            spans.push(call);
+        }
+        serial_calls(&analyze_spans(&spans))
+    };
+    assert_eq!(found(20, "0"), ["5 x call"]);
+    assert!(found(19, "0").is_empty());
+    assert!(found(100, "20").is_empty());
 }
 
 #[test]

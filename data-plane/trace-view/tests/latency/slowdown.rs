@@ -376,3 +376,47 @@ fn too_few_comparable_traces_give_no_verdict() {
     assert_eq!(compare(&few, &few).verdict, Verdict::InsufficientData);
     assert_eq!(compare(&[], &[]).verdict, Verdict::InsufficientData);
 }
+
+#[test]
+fn timeouts_in_the_baseline_do_not_hide_a_slowdown() {
+    let shop = |price| Shop {
+        price,
+        report_percent: 0,
+        ..HEALTHY
+    };
+    let sample = |seed, price, timeouts| {
+        let mut traces = shop(price).sample(seed, TRACES, 1.0);
+        traces.extend(shop(30_000).sample(seed + 1, timeouts, 1.0));
+        traces
+    };
+    let baseline = sample(1, 60, 3);
+    for timeouts in [0, 1] {
+        let current = sample(3, 160, timeouts);
+        let result = compare(&baseline, &current);
+        assert_eq!(services(&result), ["price"]);
+        assert_about(result.added_nanos, 100.0);
+        let before = result.samples.baseline;
+        assert_eq!((before.sampled_traces, before.compared_traces), (203, 200));
+    }
+    assert_eq!(
+        compare(&baseline, &sample(3, 60, 0)).verdict,
+        Verdict::Unchanged
+    );
+}
+
+#[test]
+fn a_cause_without_a_service_name_is_named_as_in_the_service_report() {
+    let sample = |millis: u64| {
+        Vec::from_iter((0..20_u8).map(|number| {
+            let root = TimedSpan {
+                service: "",
+                ..span(1, 0, 0, millis * MS + u64::from(number))
+            };
+            TraceProfile::new(TraceId([number; 16]), 1.0, vec![root]).unwrap()
+        }))
+    };
+    assert_eq!(
+        services(&compare(&sample(10), &sample(50))),
+        ["unknown_service"]
+    );
+}

@@ -6,14 +6,11 @@ import { OperationName } from "../../trace/Name";
 import css from "./Trace.module.css";
 
 const MAX_SHOWN = 2;
-/** Calls that take less of the trace are not worth a warning. */
-const MIN_FRACTION = 0.05;
 
 type Props = { trace: Trace; calls: readonly SerialCalls[]; onChoose: (row: number) => void };
 
 /** Points out repeated calls that ran one after another (the N+1 problem). Shows those that took the most time. */
-export function TraceSerialCalls({ trace, calls: all, onChoose }: Props) {
-  const calls = all.filter(({ totalNanos }) => totalNanos >= MIN_FRACTION * trace.duration);
+export function TraceSerialCalls({ trace, calls, onChoose }: Props) {
   if (calls.length === 0) return null;
   const slowest = calls.toSorted((a, b) => b.totalNanos - a.totalNanos).slice(0, MAX_SHOWN);
   return (
@@ -22,7 +19,8 @@ export function TraceSerialCalls({ trace, calls: all, onChoose }: Props) {
         <p key={call.spanIds[0]}>
           <strong>Possible N+1:</strong> <OperationName service={call.service} name={call.name} /> ran{" "}
           {count(call.count)} times in sequence, for {duration(call.totalNanos)} (
-          {part(call.totalNanos / trace.duration)} of the trace). Batch these calls or run them concurrently.{" "}
+          {part(call.totalNanos / trace.duration)} of the trace). If they are independent, batch them or run them
+          concurrently.{" "}
           <button type="button" onClick={() => onChoose(rowOf(trace, call.spanIds[0]))}>
             Go to the first call
           </button>
