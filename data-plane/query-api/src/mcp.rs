@@ -24,7 +24,7 @@ use rmcp::model::{
 use rmcp::service::{RequestContext as McpContext, RoleServer};
 use rmcp::transport::streamable_http_server::session::never::NeverSessionManager;
 use rmcp::transport::streamable_http_server::{StreamableHttpServerConfig, StreamableHttpService};
-use takt_query::{PARTIAL_HEADER, RequestContext};
+use takt_query::{PARTIAL_HEADER, RequestContext, WARNING_HEADER};
 use tower::ServiceExt as _;
 
 use crate::caller::request_context;
@@ -177,7 +177,14 @@ impl Server {
             Err(never) => match never {},
         };
         let status = response.status();
-        let partial = response.headers().get(PARTIAL_HEADER).cloned();
+        let notes = [
+            (PARTIAL_HEADER, "This result is incomplete"),
+            (WARNING_HEADER, "Warning"),
+        ];
+        let notes = notes.map(|(header, label)| {
+            let text = response.headers().get(header)?.to_str().ok()?;
+            Some(ContentBlock::text(format!("{label}: {text}")))
+        });
         let text = match body::to_bytes(response.into_body(), usize::MAX).await {
             Ok(body) => String::from_utf8_lossy(&body).into_owned(),
             Err(error) => return failed(format!("cannot read the full response: {error}")),
@@ -189,10 +196,7 @@ impl Server {
             ));
         }
         let mut result = result(tool, text, "json");
-        if let Some(missing) = partial.as_ref().and_then(|value| value.to_str().ok()) {
-            let note = format!("This result is incomplete: {missing}");
-            result.content.push(ContentBlock::text(note));
-        }
+        result.content.extend(notes.into_iter().flatten());
         result
     }
 }

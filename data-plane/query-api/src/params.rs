@@ -94,7 +94,7 @@ impl Params {
             (Some(start), Some(end)) if start < end => Ok(Some(TimeRange { start, end })),
             (Some(_), Some(_)) => Err(Invalid::rule(format!("`{end}` must be after `{start}`"))),
             _ => Err(Invalid::rule(format!(
-                "`{start}` and `{end}` must be set together"
+                "`{start}` and `{end}` must be set together, and neither can be 0"
             ))),
         }
     }

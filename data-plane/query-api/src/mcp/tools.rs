@@ -212,6 +212,28 @@ impl Tool {
         }
     }
 
+    /// Rejects unknown arguments of the analysis tools. The tools that Tempo also has ignore them, for compatibility.
+    fn reject_unknown(self, arguments: &JsonObject) -> Result<(), String> {
+        use Tool::{AnalyzeTrace, CompareLatency, Differences, FindValue, Services};
+        if !matches!(
+            self,
+            AnalyzeTrace | CompareLatency | Differences | FindValue | Services
+        ) {
+            return Ok(());
+        }
+        let known = Vec::from_iter(self.arguments().iter().map(|it| it.name));
+        match arguments
+            .keys()
+            .find(|name| !known.contains(&name.as_str()))
+        {
+            Some(name) => Err(format!(
+                "unknown argument {name:?}; the arguments are {}",
+                known.join(", ")
+            )),
+            None => Ok(()),
+        }
+    }
+
     /// The request that a call stands for, or why it cannot be made.
     pub(super) fn step(
         self,
@@ -219,6 +241,7 @@ impl Tool {
         now: UnixNano,
         longest_query: usize,
     ) -> Result<Step, String> {
+        self.reject_unknown(arguments)?;
         let given = Given { arguments, now };
         match self {
             Self::Search => {
@@ -386,7 +409,10 @@ impl<'a> Given<'a> {
     }
 
     fn find(&self) -> Result<Step, String> {
-        let mut parameters = vec![("value", self.required("value")?.to_owned())];
+        let value = self
+            .number("value")?
+            .ok_or(r#"required argument "value" not found"#)?;
+        let mut parameters = vec![("value", value)];
         for name in ["start", "end"] {
             parameters.extend(self.moment(name)?.map(|moment| (name, rfc3339(moment))));
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use takt_model::UnixNano;
+use takt_model::{TimeRange, UnixNano};
 use takt_query::{DifferencesRequest, Invalid, Settings};
 
 use super::{expression, metrics, within};
@@ -24,7 +24,17 @@ pub(crate) fn parse(
     let selection_window = params.time_range("selectionStart", "selectionEnd")?;
     if selection.is_none() && selection_window.is_none() {
         return Err(Invalid::rule(
-            "select spans with `selection`, such as `{ status = error }`, or with `selectionStart` and `selectionEnd`",
+            "select spans with `selection`, such as `{ status = error }`, or with a start and an end for the selection",
+        ));
+    }
+    let window = metrics::window(params, now, max_duration)?;
+    let selection_window = selection_window.map(|it| TimeRange {
+        start: it.start,
+        end: it.end.min(window.end),
+    });
+    if selection_window.is_some_and(|it| it.end <= it.start.max(window.start)) {
+        return Err(Invalid::rule(
+            "the selection is outside the time range; set `start` and `end` so that they include it",
         ));
     }
     let limit = params.count_within("limit", 1..=MAX_LIMIT)?;
@@ -34,7 +44,7 @@ pub(crate) fn parse(
             .unwrap_or(ALL_SPANS)
             .to_owned(),
         selection: selection.unwrap_or(ALL_SPANS).to_owned(),
-        window: metrics::window(params, now, max_duration)?,
+        window,
         selection_window,
         sample_spans: (sample_spans > 0).then_some(sample_spans.into()),
         limit: limit.unwrap_or(DEFAULT_LIMIT) as usize,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use takt_model::{TimeRange, UnixNano};
 use takt_query::request::{LatencyComparison, TraceSet, Window};
 use takt_query::{Invalid, Settings};
+use takt_traceql::Body;
 
 use super::{expression, time, within};
 use crate::params::Params;
@@ -23,10 +24,8 @@ pub(crate) fn parse(
     let max_bytes = settings.max_query_expression_size_bytes;
     let query = expression(params, max_bytes)?.unwrap_or("{}");
     let baseline_query = within(params.get("baselineQ"), max_bytes)?;
-    // An error without the parameter's name would appear to be about `q`.
-    if let Some(text) = baseline_query {
-        takt_traceql::parse(text)
-            .map_err(|error| Invalid::parameter("baselineQ", error.explain(text)))?;
+    for (name, text) in [("q", Some(query)), ("baselineQ", baseline_query)] {
+        text.map_or(Ok(()), |text| check_search(name, text))?;
     }
     let Window::Between(range) = time::search(params, now, longest)? else {
         let text = "a comparison needs a time range: set `start` and `end`, or `since`";
@@ -57,4 +56,17 @@ pub(crate) fn parse(
         },
         sample_size: sample_size.unwrap_or(DEFAULT_SAMPLE_SIZE) as usize,
     })
+}
+
+/// Checks a query here, where the error can say which of the two it is about.
+fn check_search(name: &'static str, text: &str) -> Result<(), Invalid> {
+    let query =
+        takt_traceql::parse(text).map_err(|error| Invalid::parameter(name, error.explain(text)))?;
+    match query.body {
+        Body::Search(_) => Ok(()),
+        Body::Metrics(_) => Err(Invalid::parameter(
+            name,
+            "a metrics query selects no traces; remove the metrics function",
+        )),
+    }
 }

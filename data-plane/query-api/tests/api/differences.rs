@@ -205,6 +205,22 @@ async fn every_condition_matches_its_spans_and_equivalent_ones_share_a_row() {
 }
 
 #[tokio::test]
+async fn a_long_value_is_shown_and_matched_by_its_start() {
+    let fixture = Fixture::open(Settings::default());
+    let prompt = "Say \"é\" (or `\\d`).\n".repeat(100);
+    let mut spans = half_failed(60, |it| it.with("prompt", prompt.as_str()));
+    spans.push(single(60).with("prompt", "another"));
+    fixture.fill(&[spans], Where::Live).await;
+    let result = fixture.get(&path(ERRORS, "")).await.json();
+    let shown = differences(&result)[0]["value"].as_str().unwrap();
+    assert!(prompt.starts_with(shown.strip_suffix('…').unwrap()));
+    let selection = format!("{{ {} }}", conditions(&result)[0]);
+    let selected = fixture.get(&path(&selection, "")).await.json();
+    assert_eq!(selected["selectionSpans"], 30.0);
+    fixture.close().await;
+}
+
+#[tokio::test]
 async fn a_frequent_value_is_found_among_more_ids_than_compare_keeps() {
     let fixture = Fixture::open(Settings {
         metrics: MetricsSettings {
@@ -343,7 +359,10 @@ async fn a_remote_querier_gives_the_same_differences() {
 
 #[tokio::test]
 async fn sampled_traces_count_with_their_weight() {
-    let fixture = Fixture::open(Settings::default());
+    let fixture = Fixture::open(Settings {
+        mcp_server_enabled: true,
+        ..Settings::default()
+    });
     fixture.sample(TenantId::SINGLE).await;
     let of = |trace: usize| match trace % 3 {
         0 => single(trace)
@@ -362,6 +381,9 @@ async fn sampled_traces_count_with_their_weight() {
     assert_eq!(result["baselineSpans"], 200.0);
     assert_eq!(differences(&result)[0]["selection"]["fraction"], 0.8);
     assert!(response.warning.unwrap().contains("traces are sampled"));
+    let called = crate::mcp::call(&fixture, "find-differences", json!({"selection": ERRORS})).await;
+    let note = called["content"][1]["text"].as_str().unwrap();
+    assert!(note.starts_with("Warning: traces are sampled"), "{note}");
     let kept = format!("q={}", escaped("{ } with (extrapolate=false)"));
     assert_eq!(
         fixture.get(&path(ERRORS, &kept)).await.json()["selectionSpans"],
@@ -411,6 +433,9 @@ async fn the_query_limits_the_compared_spans_also_over_mcp() {
         serde_json::from_str(called["content"][0]["text"].as_str().unwrap()).unwrap();
     assert_eq!(result["selectionSpans"], 100.0);
     assert_eq!(conditions(&result), [r#"span.cause = "disk""#]);
+    let unknown = json!({"selection": ERRORS, "since": "5m"});
+    let called = crate::mcp::call(&fixture, "find-differences", unknown).await;
+    assert!(called.to_string().contains("unknown argument"), "{called}");
     // Without a selection or without a baseline, nothing can differ.
     for selection in ["{ }", "{ false }"] {
         assert!(conditions(&fixture.get(&path(selection, "")).await.json()).is_empty());
@@ -429,6 +454,11 @@ async fn invalid_parameters_are_rejected() {
         (ERRORS, metrics.as_str(), "remove the metrics function"),
         (ERRORS, "selectionStart=5", "must be set together"),
         (ERRORS, "selectionStart=5&selectionEnd=5", "must be after"),
+        (
+            ERRORS,
+            "selectionStart=20000&selectionEnd=30000",
+            "outside the time range",
+        ),
         (ERRORS, "limit=0", "invalid limit"),
         (ERRORS, "sampleSpans=-1", "invalid sampleSpans"),
         (ERRORS, "start=20000", "end must be greater than start"),

@@ -191,6 +191,34 @@ async fn a_sample_of_uneven_traffic_has_the_mean_of_all_traces() {
 }
 
 #[tokio::test]
+async fn the_rate_of_a_burst_is_not_applied_to_the_pauses() {
+    let fixture = Fixture::open(Settings::default());
+    let spans = (1007..1300).step_by(20).flat_map(|second| {
+        (0..600).map(move |n| span(&format!("{second}{n:03}"), 1).at(second, 5))
+    });
+    fixture
+        .store_spans(TenantId::SINGLE, &Vec::from_iter(spans))
+        .await;
+    let result = fixture
+        .get("/api/latency/compare?start=1000&end=1300")
+        .await;
+    assert_near(&result.json()["current"]["estimatedTraces"], 9000.0, 1.5);
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn a_span_without_a_start_time_makes_the_comparison_partial() {
+    let fixture = Fixture::open(Settings::default());
+    let mut spans = incident().concat();
+    spans.push(span("250", 3).under(1).at(0, 0));
+    fixture.fill(&[spans], Where::Live).await;
+    let response = fixture.get(COMPARE).await;
+    assert_cart_is_the_cause(&response.json());
+    assert!(response.partial.unwrap().contains("no start time"));
+    fixture.close().await;
+}
+
+#[tokio::test]
 async fn the_read_limit_includes_the_sampled_traces() {
     let fixture = Fixture::open(Settings::default());
     fixture.fill(&incident(), Where::Live).await;
@@ -218,7 +246,9 @@ async fn traces_count_by_their_sample_weights() {
     spans.extend(with_state(requests(240..300, 900), "takt=at:1;back:1"));
     fixture.store_spans(TenantId::SINGLE, &spans).await;
 
-    let weighted = fixture.get(COMPARE).await.json();
+    let response = fixture.get(COMPARE).await;
+    let weighted = response.json();
+    assert!(response.warning.unwrap().contains("traces are sampled"));
     assert_eq!(weighted["verdict"], "unchanged");
     assert_near(&weighted["current"]["estimatedTraces"], 100.0, 1e-6);
     assert_near(&weighted["current"]["meanNanos"], 126.0 * MS, 1e-6);

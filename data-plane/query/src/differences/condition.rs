@@ -8,6 +8,9 @@ use takt_traceql::Static;
 
 use crate::search::respond::any_value;
 
+/// Longer values, such as prompts, are shown and matched by their start.
+const MAX_VALUE_BYTES: usize = 1024;
+
 /// A value of an attribute, or the presence or absence of the attribute.
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct Property {
@@ -17,7 +20,7 @@ pub(super) struct Property {
     /// The value as text.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) value: Option<String>,
-    /// Matches the spans with the property. It can match others too if TraceQL has no literal for the value, as for an array.
+    /// Matches the spans with the property. It can match others too if the value is long, or has no literal in TraceQL.
     condition: String,
 }
 
@@ -32,6 +35,20 @@ enum Match {
 impl Property {
     pub(super) fn value(attribute: &str, value: Value) -> Self {
         let value = any_value(value);
+        let mut property = Self {
+            kind: Match::Value,
+            ..Self::present(attribute)
+        };
+        let shown = property.value.insert(text(&value));
+        if shown.len() > MAX_VALUE_BYTES {
+            shown.truncate(shown.floor_char_boundary(MAX_VALUE_BYTES));
+            if matches!(value.value, Some(Any::StringValue(_))) {
+                let pattern = Static::String(format!("(?s){}.*", regex::escape(shown)));
+                property.condition = format!("{attribute} =~ {pattern}");
+            }
+            shown.push('…');
+            return property;
+        }
         let literals = match &value.value {
             // These two have keywords instead of strings.
             Some(Any::StringValue(keyword)) if ["kind", "status"].contains(&attribute) => {
@@ -40,11 +57,6 @@ impl Property {
             // A condition on an array is true if it is true for any element.
             Some(Any::ArrayValue(array)) => array.values.iter().filter_map(literal).collect(),
             _ => literal(&value).into_iter().collect(),
-        };
-        let mut property = Self {
-            kind: Match::Value,
-            value: Some(text(&value)),
-            ..Self::present(attribute)
         };
         if !literals.is_empty() {
             let equalities = literals.iter().map(|it| format!("{attribute} = {it}"));

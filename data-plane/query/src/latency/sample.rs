@@ -28,7 +28,7 @@ use crate::hints::{self, EXTRAPOLATE};
 use crate::question::{self, Question};
 use crate::request::TraceSet;
 use crate::run::{Run, Source, Split, Sum, gather};
-use crate::series::enable_extrapolation;
+use crate::series::{enable_extrapolation, extrapolation_warnings};
 use crate::sources::{Sources, sources_for};
 use crate::stripes::list_stripes;
 use crate::work::QueryHandle;
@@ -88,29 +88,44 @@ struct Candidate {
 struct Stratum {
     found: Vec<Candidate>,
     unread: Range<u64>,
-    traces_per_nano: f64,
+    /// The time from the oldest found trace to the newest.
+    busy_nanos: u64,
+    /// The time without traces after the newest one, as far as it exceeds `busy_nanos`.
+    idle_nanos: u64,
 }
 
 impl Stratum {
     /// `found` must have the newest trace first.
     fn new(range: &Range<u64>, found: Vec<Candidate>) -> Self {
-        let (mut unread, mut traces_per_nano) = (range.start..range.start, 0.0);
-        if let [newest, .., oldest] = found[..]
-            && found.len() >= TRACES_PER_PROBE
-        {
-            unread.end = oldest.times.start.0;
-            let probed = (newest.times.start.0 - unread.end).max(MIN_PROBED_NANOS);
-            traces_per_nano = (found.len() - 1) as f64 / probed as f64;
-        }
-        Self {
+        let mut stratum = Self {
             found,
-            unread,
-            traces_per_nano,
+            unread: range.start..range.start,
+            busy_nanos: MIN_PROBED_NANOS,
+            idle_nanos: 0,
+        };
+        if let [newest, .., oldest] = stratum.found[..]
+            && stratum.found.len() >= TRACES_PER_PROBE
+        {
+            let (newest, oldest) = (newest.times.start.0, oldest.times.start.0);
+            stratum.unread.end = oldest;
+            stratum.busy_nanos = (newest - oldest).max(MIN_PROBED_NANOS);
+            stratum.idle_nanos = (range.end - newest).saturating_sub(stratum.busy_nanos);
         }
+        stratum
     }
 
+    /// Estimates the traces in the unread period, if the traffic there is as dense as that of the found traces.
     fn unread_traces(&self) -> f64 {
-        self.traces_per_nano * (self.unread.end - self.unread.start) as f64
+        let nanos = (self.unread.end - self.unread.start) as f64;
+        self.found.len().saturating_sub(1) as f64 * nanos / self.busy_nanos as f64
+    }
+
+    /// Returns the number of traces that each found trace represents.
+    ///
+    /// Traces that are followed by a pause may be a burst. The unread period is then assumed to have such pauses too.
+    fn weight(&self) -> f64 {
+        let unread = self.unread.end - self.unread.start;
+        1.0 + unread as f64 / (self.busy_nanos + self.idle_nanos.min(unread)) as f64
     }
 
     /// Hands the older half of the unread period over to another probe, or all of it if one probe is likely to be enough.
@@ -152,17 +167,24 @@ impl<'a> TraceSampler<'a> {
         let whole = search(&query, &range)?;
         let (mut sources, running) = sources_for(&context, &places.here, &whole).await?;
         warnings.append(&mut sources.warnings);
+        let (executor, mut weighted) = (context.executor(), query.clone());
+        enable_extrapolation(executor, self.tenants, &mut weighted);
+        warnings.extend(extrapolation_warnings(
+            executor,
+            self.tenants,
+            &weighted,
+            &places,
+        )?);
+        let is_weighted = weighted.hint(EXTRAPOLATE) == Some(&Static::Bool(true));
         let mut population = Population {
             context,
             tenants: places.here,
-            query: query.clone(),
+            query,
             sources,
             warnings,
         };
         let candidates = self.candidates(&mut population, range).await?;
 
-        enable_extrapolation(population.context.executor(), self.tenants, &mut query);
-        let is_weighted = query.hint(EXTRAPOLATE) == Some(&Static::Bool(true));
         let mut profiles = Vec::new();
         for batch in select(candidates, self.size).chunks(TRACES_PER_READ) {
             let parts = Box::pin(read(&population, batch, is_weighted, running.handle())).await?;
@@ -217,7 +239,7 @@ impl<'a> TraceSampler<'a> {
                 .map(Stratum::split_off);
         }
         let candidates = strata.iter().flat_map(|stratum| {
-            let weight = 1.0 + stratum.unread_traces() / stratum.found.len() as f64;
+            let weight = stratum.weight();
             let found = stratum.found.iter();
             found.map(move |&candidate| Candidate {
                 weight,
@@ -251,6 +273,10 @@ impl<'a> TraceSampler<'a> {
             Sum::Search(best) => best.hits(),
             Sum::All(_) => Vec::new(),
         };
+        if range.start > 0 && hits.iter().any(|hit| hit.start == 0) {
+            let reason = "traces in which a span has no start time were not compared";
+            self.handle.lacks(reason.to_owned());
+        }
         // The search also finds traces that started earlier and were still running. Those are the slow ones.
         let started = hits.into_iter().filter(|hit| range.contains(&hit.start));
         let candidates = started.map(|hit| Candidate {

@@ -12,6 +12,7 @@ use takt_engine::{
 use takt_trace::aggregates::MINUTE;
 use takt_trace::rollup::{DurationHistogram, Rollup};
 use takt_trace::{Kind, SpanColumns, Status, reorder};
+use takt_trace_view::span_tree::UNKNOWN_SERVICE;
 use takt_traceql::{Body, Expr, Filter, Hint, MetricsExpr, Query, Spansets, Stage, Static};
 
 use crate::hints::{SERVICES_NAME, SERVICES_START};
@@ -21,8 +22,6 @@ pub(super) const PLACES: u32 = 1024;
 /// The place of a slot that counts errors. The fine buckets come before it.
 pub(super) const ERRORS: u32 = PLACES - 1;
 
-/// OpenTelemetry's name for a service that has no `service.name`.
-const UNKNOWN_SERVICE: &str = "unknown_service";
 /// Estimated peak memory for counting one span.
 const BYTES_PER_SPAN: usize = 128;
 
@@ -165,7 +164,10 @@ impl ServiceCounter {
     }
 
     fn tally<'a>(&self, rollup: &'a Rollup) -> Counts<'a> {
-        let name = |code: u32| rollup.service(code).unwrap_or(UNKNOWN_SERVICE);
+        let name = |code: u32| match rollup.service(code) {
+            None | Some("") => UNKNOWN_SERVICE,
+            Some(name) => name,
+        };
         let is_wanted = |name: &str| self.service.as_deref().is_none_or(|it| it == name);
         let mut counts = Counts::default();
         for (key, cell) in &rollup.cells {
