@@ -84,12 +84,14 @@ impl Command {
                 if_match,
             } => {
                 let (groups, mut said) = read(&file)?;
+                let is_operators = layer.tenant.is_some() && !layer.user_configurable;
+                let scope = Some(layer.scope());
                 let request = wire::ChangeOverridesRequest {
                     change: Some(wire::Change {
                         if_match,
                         ..wire::Change::default()
                     }),
-                    scope: Some(layer.scope()),
+                    scope: scope.clone(),
                     set: BTreeMap::from([(FIELD.to_owned(), groups.to_string())]),
                     clear: Vec::new(),
                 };
@@ -101,6 +103,14 @@ impl Command {
                     "version {}\n",
                     answer.overrides.as_ref().map_or(0, |layer| layer.version)
                 ));
+                // The rules are stored, so a caller that may not read them must still succeed.
+                let request = client.request(wire::GetOverridesRequest { scope });
+                if is_operators
+                    && let Ok(stored) = service.get_overrides(request).await
+                    && has_own_rules(stored.get_ref())
+                {
+                    said.push_str("warning: these rules have no effect, because the tenant's user-configurable rules replace them\n");
+                }
                 Ok(said)
             }
             Self::Get { layer } => {
@@ -201,6 +211,11 @@ fn compile(rule: &Rule) -> Result<Vec<String>, String> {
         );
     }
     Ok(warnings)
+}
+
+fn has_own_rules(response: &wire::GetOverridesResponse) -> bool {
+    let mut fields = response.effective.iter();
+    fields.any(|it| it.name == FIELD && it.source() == wire::OverrideSource::UserConfigurable)
 }
 
 fn show(answer: &wire::GetOverridesResponse) -> Result<String> {

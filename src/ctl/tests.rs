@@ -109,6 +109,10 @@ async fn the_rules_of_a_tenant_are_set_from_a_file_and_printed_as_one() {
     .assert_eq(&server.ctl("rules get team-1").await);
     let defaults = server.ctl("rules get --defaults").await;
     assert_eq!(defaults, "# from configuration, version 0\ngroups: []\n");
+    let own = server.ctl(&format!("{set} --user-configurable")).await;
+    assert!(!own.contains("warning"), "{own}");
+    let replaced = server.ctl(&set).await;
+    assert!(replaced.contains("have no effect"), "{replaced}");
     server.stop().await;
 }
 

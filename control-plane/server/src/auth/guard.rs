@@ -549,7 +549,7 @@ fn denied(rule: Rule, is_of_tenant: bool) -> Status {
     let (verb, kind) = (rule.verb.name(), rule.kind.name());
     let own = match rule.tenant {
         Some("scope.user_configurable") if !is_of_tenant => {
-            "; to change a tenant's own settings, use the scope `user_configurable` (`--user-configurable TENANT`)"
+            "; to change a tenant's own settings, use the scope `user_configurable` (`--user-configurable`)"
         }
         Some(_) | None => "",
     };
