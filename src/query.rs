@@ -269,7 +269,10 @@ fn render(kind: &Kind, body: &Value, screen: &Screen) -> anyhow::Result<String> 
         Kind::Instant(query) => metrics::instant(body, query, screen),
         Kind::Trace(id) => {
             let spans = tree::spans(body)?;
-            anyhow::ensure!(!spans.is_empty(), "no span of trace {id} was found");
+            anyhow::ensure!(
+                !spans.is_empty(),
+                "no span of trace {id} was found; to search attributes for this value, run `takt query find {id}`"
+            );
             tree::draw(&spans)
         }
         Kind::Analysis => latency::analysis(body, screen),

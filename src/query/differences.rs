@@ -44,6 +44,11 @@ pub(super) fn draw(body: &Value, screen: &Screen) -> String {
         let percent = 100.0 * float(sample, "spans") / float(sample, "totalSpans");
         summary += &format!(", estimated from {percent:.1}% of the stored spans");
     }
+    if selection == 0.0 || baseline == 0.0 {
+        return format!(
+            "{summary}\nA comparison needs spans on both sides. Change the selection or the time range."
+        );
+    }
     let differences = items(body, "differences");
     if differences.is_empty() {
         return format!("{summary}\nNo attribute value is clearly more frequent in the selection.");

@@ -52,7 +52,9 @@ pub(super) fn comparison(body: &Value, screen: &Screen) -> String {
     let verdict = match text(body, "verdict") {
         "slower" => "Requests are slower.",
         "faster" => "Requests are faster.",
-        "unchanged" => "Nothing has changed.",
+        "unchanged" => {
+            "Nothing has changed. If the slowdown began earlier, use a longer `--since`."
+        }
         _ => "There are too few comparable traces. Widen the time range or the filter.",
     };
     let (baseline, current) = (&body["baseline"], &body["current"]);
@@ -65,6 +67,11 @@ pub(super) fn comparison(body: &Value, screen: &Screen) -> String {
         change(body, "addedNanos"),
         change(body, "mixNanos"),
     );
+    let compared = number(current, "comparedTraces");
+    if compared < number(current, "sampledTraces") {
+        out +=
+            &format!("Only {compared} of the current traces are comparable with the baseline.\n");
+    }
     let mut causes = table(&[("CAUSE", Left), ("PER REQUEST", Right), ("EVIDENCE", Left)]);
     for cause in items(body, "causes") {
         let mut evidence = format!(
@@ -187,7 +194,7 @@ mod tests {
         let body = json!({
             "verdict": "slower",
             "baseline": {"meanNanos": 20_000_000, "sampledTraces": 900},
-            "current": {"meanNanos": 50_000_000, "sampledTraces": 800},
+            "current": {"meanNanos": 50_000_000, "sampledTraces": 800, "comparedTraces": 700},
             "addedNanos": 32_000_000,
             "mixNanos": -2_000_000,
             "causes": [{
@@ -201,6 +208,7 @@ mod tests {
                 "Requests are slower.",
                 "Mean duration: 20.0ms in the baseline (900 traces), 50.0ms now (800 traces).",
                 "Change: +32.0ms for the same requests, -2.00ms from the mix of request types.",
+                "Only 700 of the current traces are comparable with the baseline.",
                 "CAUSE PER REQUEST EVIDENCE",
                 "cart +32.0ms 6.0 times the time in 75% of requests, such as f00",
                 "load +25.0ms 5.00ms -> 30.0ms per call",

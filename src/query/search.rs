@@ -17,7 +17,12 @@ pub(super) fn traces(body: &Value, screen: &Screen) -> String {
     }
     let of_sets = keys(traces.iter().flat_map(|trace| items(trace, "spanSets")));
     let of_spans = keys(traces.iter().flat_map(spans));
-    let mut table = Table::new(headings(&of_sets, &of_spans));
+    let mut headings = headings(&of_sets, &of_spans);
+    let errors_column = headings.len();
+    if traces.iter().any(|trace| failed_services(trace).is_some()) {
+        headings.push(("ERRORS IN".to_owned(), Alignment::Left));
+    }
+    let mut table = Table::new(headings);
     for trace in traces {
         for (at, set) in items(trace, "spanSets").iter().enumerate() {
             let mut row = if at == 0 {
@@ -27,6 +32,12 @@ pub(super) fn traces(body: &Value, screen: &Screen) -> String {
             };
             row.push(number(set, "matched").to_string());
             row.extend(values(set, &of_sets));
+            if at == 0
+                && let Some(services) = failed_services(trace)
+            {
+                row.resize(errors_column, String::new());
+                row.push(services);
+            }
             table.push(row, Some(Ink::Strong));
             for span in items(set, "spans") {
                 let mut row = of_span(span);
@@ -70,6 +81,14 @@ fn of_trace(trace: &Value) -> Vec<String> {
         text(trace, "traceID").to_owned(),
         name,
     ]
+}
+
+/// Lists the services that have a failed span in the trace, if there are any.
+fn failed_services(trace: &Value) -> Option<String> {
+    let services = trace["serviceStats"].as_object()?.iter();
+    let failed = services.filter(|(_, counts)| number(counts, "errorCount") > 0);
+    let names = Vec::from_iter(failed.map(|(name, _)| name.as_str()));
+    (!names.is_empty()).then(|| names.join(", "))
 }
 
 fn of_span(span: &Value) -> Vec<String> {
@@ -134,5 +153,14 @@ mod tests {
         "#]]
         .assert_eq(&traces(&body, &Screen::plain()));
         assert_eq!(traces(&json!({}), &Screen::plain()), "no traces match");
+    }
+
+    #[test]
+    fn a_trace_with_errors_names_the_services_that_failed() {
+        let services = json!({"pay": {"errorCount": 1}, "shop": {"spanCount": 1}});
+        let trace = json!({"rootServiceName": "shop", "spanSets": [{}], "serviceStats": services});
+        let table = traces(&json!({"traces": [trace]}), &Screen::plain());
+        let last_cells = table.lines().filter_map(|line| line.rsplit("  ").next());
+        assert_eq!(Vec::from_iter(last_cells), ["ERRORS IN", "pay"]);
     }
 }
