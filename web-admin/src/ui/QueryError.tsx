@@ -5,5 +5,7 @@ export const QueryError = ({ error }: { error: Error | null }) =>
   error && (
     <p role="alert" className={css.error}>
       {error.message}
+      {error.message.includes("exceeds the maximum allowed duration") &&
+        "\nChoose a shorter time range, or raise the tenant's limit read.max_metrics_duration."}
     </p>
   );

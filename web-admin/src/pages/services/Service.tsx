@@ -60,7 +60,10 @@ export function ServicePage() {
 function Details({ service, report, search }: { service: Service; report: Report; search: TracesSearch }) {
   const own = equals("resource.service.name", service.name);
   const id = nodeId({ kind: "service", name: service.name });
-  const hasErrors = report.operations.some(({ current }) => current?.errors);
+  const failing = report.operations.filter(({ current }) => current?.errors);
+  // Failed requests are compared with other requests. Among all spans, the many calls that they make would hide the cause.
+  const kinds = ["server", "consumer"].filter((kind) => failing.some((operation) => operation.kind === kind));
+  const requests = kinds.length > 0 ? [`(${kinds.map((kind) => `kind = ${kind}`).join(" || ")})`] : [];
   return (
     <Sections>
       <div className={css.summary}>
@@ -78,12 +81,12 @@ function Details({ service, report, search }: { service: Service; report: Report
           <Link to="/traces" search={narrowed(search, own)}>
             Traces
           </Link>
-          {hasErrors && (
+          {failing.length > 0 && (
             <>
               <Link to="/traces" search={narrowed(search, own, FAILED)}>
                 Failed traces
               </Link>
-              <Link to="/differences" search={{ ...narrowed(search, own), selection: `{ ${FAILED} }` }}>
+              <Link to="/differences" search={{ ...narrowed(search, own, ...requests), selection: `{ ${FAILED} }` }}>
                 What is different about the errors?
               </Link>
             </>
