@@ -158,7 +158,7 @@ test("pictures of every page", async ({ page, start }) => {
   await stage(takt);
   await sendSample(takt.otlp, "alder-bank");
   await sendFailedPayments(takt.otlp, "alder-bank");
-  await sendOutage(takt.otlp, "delta-retail");
+  await sendOutage(takt, "delta-retail");
   await sendSlowdown(takt.otlp, "baltic-logistics");
   const calls = [
     { name: "GET /accounts", took: 140 },

@@ -218,7 +218,7 @@ test("who keeps a share sees that in a search, and is told what else to keep", a
       tenant,
       recommendation: "anomalies",
     });
-    await sendOutage(takt.otlp);
+    await sendOutage(takt);
     await soon(
       page
         .getByRole("table", { name: "Anomalies" })

@@ -1,6 +1,7 @@
 import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
+import { expect } from "@playwright/test";
 import { each } from "../../src/api/each";
 
 const SAMPLE = fileURLToPath(new URL("../../../tests/golden/shop-3k/shop-3k.otlp.zst", import.meta.url));
@@ -131,9 +132,18 @@ export const sendFailedPayments = (otlp: string, tenant?: string) =>
   });
 
 /** An operation that goes well for long enough to be learned, and then fails. */
-export async function sendOutage(otlp: string, tenant?: string) {
+export async function sendOutage({ url, otlp }: { url: string; otlp: string }, tenant?: string) {
   const span = { name: "POST /transfers", service: "ledger" };
+  const counters = new RegExp(
+    `^takt_sampler_spans_(?:kept|dropped)_total\\{tenant="${tenant ?? "single-tenant"}"\\} (\\d+)`,
+    "gm",
+  );
+  const decidedSpans = async () => {
+    const metrics = await (await fetch(`${url}/metrics`)).text();
+    return [...metrics.matchAll(counters)].reduce((sum, [, count]) => sum + Number(count), 0);
+  };
+  const before = await decidedSpans();
   await sendMany(otlp, 1_000, 200, span, tenant);
-  await new Promise((decided) => setTimeout(decided, 3_000));
+  await expect.poll(decidedSpans, { timeout: 30_000 }).toBeGreaterThanOrEqual(before + 200);
   await sendMany(otlp, 2_000, 40, { ...span, failed: true }, tenant);
 }

@@ -53,8 +53,7 @@ test("a trace ID opens its trace, unless an attribute has the same value", async
 });
 
 test("what an agent said and how many tokens it used is shown in three steps", async ({ page, start }) => {
-  const takt = await start(`control: { auth: { anonymous: admin } }
-overrides: { defaults: { ingestion: { max_attribute_bytes: 262144 } } }`);
+  const takt = await start();
   await sendData(takt.otlp, "agent-helm.json.gz");
   await sendData(takt.otlp, "agent-rag.otlp.jsonl.gz");
   await page.goto(takt.console);

@@ -24,9 +24,12 @@ test("a search without results runs once if the tenant has spans", async ({ page
   await sendTrace(takt.otlp, 0x0ce, [{ name: "GET /once" }]);
   const searches: string[] = [];
   page.on("request", (request) => /api\/search\?.*absent/.test(request.url()) && searches.push(request.url()));
+  await page.clock.install();
   await page.goto(`traces?q=${encodeURIComponent('{ name = "absent" }')}`);
   await expect(page.getByText("No traces match")).toBeVisible();
-  await page.waitForTimeout(2_500);
+  await page.clock.runFor(2_500);
+  // The browser reports requests in order, so a repeated search would be seen before this one.
+  await page.evaluate(() => fetch("/ready").then(({ status }) => status));
   expect(searches).toHaveLength(1);
 });
 
