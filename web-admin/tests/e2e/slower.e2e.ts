@@ -40,5 +40,5 @@ test("a slowdown is attributed to its services, and a quiet period is unchanged"
 
   await page.getByRole("textbox", { name: "TraceQL query" }).fill("{ span.a = ");
   await page.getByRole("button", { name: "Search" }).click();
-  await expect(page.getByRole("alert")).toContainText("invalid TraceQL query");
+  await expect(page.getByRole("alert")).toContainText("invalid q: parse error at line 1");
 });
