@@ -15,8 +15,8 @@ ERRORS = "{ status = error }"
 MAX_FIRST_RANKING_SECONDS = 2
 # The first difference of a sample may be this much smaller than the largest one of all spans.
 MAX_EFFECT_ERROR = 0.02
-# A sample estimates the number of spans from a few row groups, whose sizes vary.
-MAX_COUNT_ERROR = 0.1
+# Maximum relative error of the number of spans that a sample estimates.
+MAX_COUNT_ERROR = 0.01
 MIN_SPEEDUP = 5
 # 100 million shop spans cover more than the default limit of a day.
 ANY_DURATION: Settings = {"overrides.defaults.read.max_metrics_duration": "0s"}
@@ -71,7 +71,8 @@ def measure_first_ranking(binary: Binary, store: Store, runs: int, report: Repor
             responses.append(takt.get(path))
         if problem := ranking_problem(responses[-1], store):
             report.fail(problem)
-            return
+            if responses[-1].status != 200 or not effects(responses[-1]):
+                return
         first = next(iter(effects(responses[-1])))
         if expected.get(first, 0) < max(expected.values()) - MAX_EFFECT_ERROR:
             report.fail(f"`{first}` is ranked first, but the exact ranking is {expected}")
