@@ -476,9 +476,9 @@ impl<'a> Server<'a> {
             settings: self.settings.query.clone(),
             placement: Arc::new(storage.placement.clone()),
             cells,
-            catalogue: storage.catalogue.clone(),
+            catalogue: storage.catalogue.reader(),
             dropped: Some(takt_query::Dropped {
-                catalogue: storage.dropped.clone(),
+                catalogue: storage.dropped.reader(),
                 rejections: distributor.rejections().clone(),
             }),
             view: storage.view.clone(),
@@ -499,7 +499,12 @@ impl<'a> Server<'a> {
     /// Starts the tasks that restore dropped spans, unless the store is read-only.
     fn restorer(&mut self, storage: &Storage, executor: &Executor) -> Restorer {
         let lanes = storage.placement.local_lanes().clone();
-        let restorer = Restorer::new(executor, lanes, &mut self.registry);
+        let restorer = Restorer::new(
+            executor,
+            storage.catalogue.clone(),
+            lanes,
+            &mut self.registry,
+        );
         if !self.settings.storage.read_only {
             let tasks = &self.stages.pipeline.sample;
             tasks.spawn(

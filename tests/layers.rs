@@ -60,6 +60,7 @@ const FLOORS: &[(Floor, &[&str])] = &[
             "takt-journal",
             "takt-kafka",
             "takt-store",
+            "takt-store-reader",
             "takt-live",
             "takt-meter",
             "takt-generator",
@@ -278,17 +279,13 @@ fn the_write_path_imports_in_the_direction_of_a_span() {
     }
 }
 
-/// The only crates with I/O that `query` may link. The storage libraries among them serve both readers and writers.
-/// `query` reaches lanes through the read-only types of `recent`, and the next test covers its use of the bucket.
+/// The only crates with I/O that `query` may link. None of them can change a journal, a live store, a block or the stored usage.
 const READ_PATH: &[&str] = &[
     "takt-cells",
     "takt-follower",
-    "takt-journal",
-    "takt-live",
-    "takt-meter",
     "takt-peers",
     "takt-recent",
-    "takt-store",
+    "takt-store-reader",
 ];
 
 #[test]
@@ -306,61 +303,36 @@ fn the_query_executor_depends_on_no_writer_and_no_api_framework() {
     }
 }
 
-/// Methods of `Store`, `Catalogue` and the journals' `Bucket` that change stored objects or a tenant's list of blocks.
-const STORE_WRITES: &[&str] = &[
-    "abandon_block",
-    "announce_if_late",
-    "commit",
-    "commit_indexed",
-    "delete_block",
-    "delete_partition",
-    "delete_tenant",
-    "hand_over",
-    "purge",
-    "put_block",
-    "quarantine",
-    "restore",
-    "stage",
-    "stage_striped",
-    "sweep",
-    "take_mended",
-    "take_notes",
-    "take_over",
-    "tell",
-    "tidy",
-    "upload_partition",
-    "void_block",
-    "withdraw",
-];
-
-/// Returns the calls of writing methods in the sources of a crate, each with its file.
-fn store_writes(directory: &str) -> Vec<String> {
-    let methods = STORE_WRITES.iter().map(|method| format!(".{method}("));
-    // These names are too common to search for without their receiver.
-    let common = [
-        "bucket().begin(",
-        "catalogue().add(",
-        "catalogue.add(",
-        "catalogue().replace(",
-        "catalogue.replace(",
+/// Returns the source files of a data-plane crate that can write to an object store.
+fn object_store_writers(name: &str) -> Vec<PathBuf> {
+    // A write needs one of these types or methods of `object_store`.
+    const WRITES: [&str; 6] = [
+        "PutPayload",
+        "put_multipart",
+        "objects.put",
+        ".delete",
+        ".copy",
+        ".rename",
     ];
-    let calls: Vec<String> = methods.chain(common.map(str::to_owned)).collect();
-    let mut found = Vec::new();
-    for file in sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join(directory)) {
-        let text = fs::read_to_string(&file).expect("a source can be read");
+    let directory = format!("data-plane/{}/src", name.trim_start_matches("takt-"));
+    let mut files = sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join(directory));
+    files.retain(|file| {
+        let text = fs::read_to_string(file).expect("a source can be read");
         let code: String = text.split_whitespace().collect();
-        let made = calls.iter().filter(|call| code.contains(call.as_str()));
-        found.extend(made.map(|call| format!("{} calls {call}", file.display())));
-    }
-    found
+        code.contains("object_store::") && WRITES.iter().any(|write| code.contains(write))
+    });
+    files
 }
 
 #[test]
-fn the_query_executor_calls_no_method_that_writes_to_the_store() {
-    let writes = store_writes("data-plane/query/src");
-    assert!(writes.is_empty(), "{writes:#?}");
-    // Restoring does write, which shows that the search finds such calls.
-    assert!(!store_writes("data-plane/sampling-ops/src").is_empty());
+fn no_crate_of_the_read_path_writes_to_an_object_store() {
+    for name in READ_PATH.iter().chain(&["takt-query"]) {
+        let writers = object_store_writers(name);
+        assert!(writers.is_empty(), "{writers:#?}");
+    }
+    for name in ["takt-journal", "takt-placement", "takt-store"] {
+        assert!(!object_store_writers(name).is_empty(), "{name} writes");
+    }
 }
 
 #[test]

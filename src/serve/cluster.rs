@@ -9,6 +9,7 @@ use takt_follower::{Following, View, ViewHandle};
 use takt_journal::bucket::{Bucket, LISTING_HOLDS};
 use takt_journal::{Local, Logs as _, Topic};
 use takt_kit::{Problem, Problems};
+use takt_lane::ForQueries;
 use takt_log::Handle;
 use takt_peers::{Census, Identity, Journals, Peers};
 use takt_placement::Placement;
@@ -139,8 +140,8 @@ impl Server<'_> {
             );
         }
         let (view, spool) = (parts.lane.view.clone(), self.spool(cluster).await?);
-        let catalogues = vec![parts.lane.kept.clone(), parts.lane.dropped.clone()];
-        let census = Census::new(bucket, catalogues);
+        let catalogues = vec![parts.lane.kept.reader(), parts.lane.dropped.reader()];
+        let census = Census::new(ForQueries(bucket.clone()), catalogues);
         let settings = bucket::Settings {
             max_adopted: cluster.max_lanes,
             max_request_bytes: self.settings.journal.max_record_bytes,
@@ -148,6 +149,7 @@ impl Server<'_> {
         };
         let parts = bucket::Parts {
             peers: self.peers(Journals::Bucket(census.clone()), &view),
+            bucket,
             census,
             control: self.control_client(parts.control),
             lane: parts.lane,

@@ -163,7 +163,7 @@ mod tests {
     async fn an_election_does_not_wait_for_a_candidate_that_never_responds() {
         let (store, settings) = (Arc::new(InMemory::new()), Settings::default());
         let bucket = Bucket::new(store, "journals".into(), settings, Metrics::default());
-        let journals = Journals::Bucket(Census::new(bucket, Vec::new()));
+        let journals = Journals::Bucket(Census::new(takt_lane::ForQueries(bucket), Vec::new()));
         let own = Identity {
             node: "own".to_owned(),
             zone: String::new(),

@@ -40,7 +40,7 @@ pub(super) struct Roles {
     target: Target,
     pub(super) node: String,
     pub(super) following: Following,
-    pub(super) losses: Losses,
+    pub(super) losses: placement::LossRecords,
     first_view: FirstView,
     cluster: Arc<KafkaCluster>,
     /// Once: balancers are not to lose all processes because Kafka is away.
@@ -59,12 +59,12 @@ impl Server<'_> {
         parts: PlacementParts<'_>,
     ) -> Result<Placement> {
         let (settings, control, lane) = (self.settings, parts.control, parts.lane);
+        let losses = self.losses(cluster)?;
         let partitions = Partitions::new(
             kafka.topic.clone(),
-            checkpoints,
-            self.losses(cluster)?,
+            losses.losses.clone(),
             lane.view.clone(),
-            vec![lane.kept.clone(), lane.dropped.clone()],
+            vec![lane.kept.reader(), lane.dropped.reader()],
         );
         let peers = self.peers(Journals::Kafka(partitions.clone()), &lane.view);
         let kafka = self.kafka(kafka, &control.following)?;
@@ -73,6 +73,8 @@ impl Server<'_> {
             generator_broker: Arc::new(kafka.in_group(&settings.generator.consumer_group)),
             broker: Arc::new(kafka),
             partitions,
+            checkpoints,
+            losses,
             control: self.control_client(control),
             lane,
             generators: parts.generators,
@@ -128,7 +130,7 @@ impl Server<'_> {
         ))
     }
 
-    fn losses(&self, cluster: &Cluster) -> Result<Losses> {
+    fn losses(&self, cluster: &Cluster) -> Result<placement::LossRecords> {
         let (store, root) = takt_store::client(&wire::journal_store(self.settings, cluster))?;
         // A loss concerns the whole cluster, so only the processes that operators look at report it.
         let reports = self
@@ -136,11 +138,9 @@ impl Server<'_> {
             .target
             .has_any(&[Role::ControlPlane, Role::QueryFrontend]);
         let problems = reports.then(|| self.problems.clone());
-        Ok(Losses::new(
-            store,
-            root.join("kafka").join("losses"),
-            problems,
-        ))
+        let dir = root.join("kafka").join("losses");
+        let losses = Losses::new(Arc::clone(&store), dir, problems);
+        Ok(placement::LossRecords { store, losses })
     }
 
     /// Makes no call for a process that neither reads nor writes it.

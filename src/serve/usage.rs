@@ -15,7 +15,6 @@ use takt_kit::Clock;
 use takt_peers::Peers;
 use takt_placement::Placement;
 use takt_query::PARTIAL_HEADER;
-use takt_recent::ReadPlacement as _;
 
 use super::{Storage, peer_http};
 

@@ -5,6 +5,7 @@
 
 mod block_format;
 mod ids;
+pub mod journal;
 mod limits;
 mod named;
 pub mod re2;

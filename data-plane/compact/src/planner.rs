@@ -228,12 +228,12 @@ impl<S: Source> Planner<S> {
             let range = meta.takt.journal?;
             Some((LogId(range.log?), Offset(range.to)))
         };
-        let Some(peers) = self.parts.placement.peers() else {
+        let Some(bucket) = self.parts.placement.journal_bucket() else {
             return Ok(plan::settled(blocks));
         };
         let mut blocks = blocks.to_vec();
         if blocks.iter().any(|meta| range(meta).is_some()) {
-            let marks = peers.journals().bucket().marks().await?;
+            let marks = bucket.marks().await?;
             blocks.retain(|meta| range(meta).is_none_or(|(log, to)| marks.have_passed(log, to)));
         }
         Ok(blocks)

@@ -22,7 +22,7 @@ use takt_lane::FirstView;
 use takt_live::Live;
 use takt_model::{Limits, TenantId};
 use takt_placement::{LONG_REQUEST_BYTES, PartialSuccess, Placement, Route, RouteError};
-use takt_recent::{ReadPlacement as _, Rejections};
+use takt_recent::Rejections;
 use takt_trace::pick::{note_size, noted_size};
 use takt_trace::scan::{Scan, room, scan};
 use tokio::time::Instant;

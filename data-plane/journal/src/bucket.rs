@@ -18,8 +18,6 @@ mod take;
 mod writer;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,10 +28,10 @@ use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt as _, PutMode, PutPayload};
 use parking_lot::Mutex;
 use takt_kit::Tasks;
-use takt_model::{UnixNano, named};
+use takt_model::UnixNano;
+pub use takt_model::journal::{Duty, LISTING_HOLDS, Name};
 use tokio::sync::watch;
 use tokio::time::Instant;
-use uuid::Uuid;
 
 use self::chain::Chain;
 pub use self::entry::{Entry, Head, Kind};
@@ -44,9 +42,6 @@ use crate::{AppendError, Log as _, LogId, Logs, Metrics, Offset, OpenError, Take
 
 /// No process may sleep longer than this and then go on.
 pub const FENCES_KEPT: Duration = Duration::from_hours(30 * 24);
-
-/// A new log stores nothing for so long. So a [listing](Bucket::open) that was begun less long ago has every log with an acknowledged span.
-pub const LISTING_HOLDS: Duration = Duration::from_secs(3);
 
 /// The logs under one name, in the order in which they are taken and ended: an end in the first says that all are done.
 const TOPICS: [Topic; 5] = [
@@ -90,97 +85,6 @@ impl Default for Settings {
             max_record_bytes: 64 << 20,
             notes_kept: 0,
         }
-    }
-}
-
-/// What one process wrote from its start, or from when it lost its last log, as `takt-3.1798221600000.0`; or the notes of a
-/// partition of Kafka, as `build.tempo.0.7`.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Name {
-    pub node: String,
-    /// Milliseconds since the Unix epoch.
-    pub began: u64,
-    /// No two logs of a node that are open at the same time have the same.
-    pub slot: u32,
-}
-
-named! {
-    /// What is done with a partition of Kafka by one process at a time, which keeps notes of it.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-    pub enum Duty {
-        Build => "build",
-        Sample => "sample",
-        Generate => "generate",
-    }
-}
-
-impl Duty {
-    #[must_use]
-    pub fn lease(self, partition: u32) -> String {
-        format!("{}/{partition}", self.name())
-    }
-}
-
-impl Name {
-    #[must_use]
-    pub fn of_partition(duty: Duty, topic: &str, partition: u32) -> Self {
-        Self {
-            node: format!("{}.{topic}", duty.name()),
-            began: 0,
-            slot: partition,
-        }
-    }
-
-    /// None for the log of a process.
-    #[must_use]
-    pub fn duty(&self) -> Option<Duty> {
-        let (duty, _) = self.node.split_once('.').filter(|_| self.began == 0)?;
-        Duty::ALL.into_iter().find(|it| it.name() == duty)
-    }
-
-    /// The lease that says who should have it.
-    #[must_use]
-    pub fn lease(&self) -> String {
-        match self.duty() {
-            Some(duty) => duty.lease(self.slot),
-            None => format!("journal/{self}"),
-        }
-    }
-
-    /// Whether a lease is that of some log.
-    #[must_use]
-    pub fn is_lease(lease: &str) -> bool {
-        let kind = lease.split_once('/').map(|(kind, _)| kind);
-        kind == Some("journal") || Duty::ALL.iter().any(|duty| Some(duty.name()) == kind)
-    }
-
-    /// That of one of its topics.
-    #[must_use]
-    pub fn id(&self, topic: Topic) -> LogId {
-        let name = format!("{self}/{}", topic.0);
-        LogId(Uuid::new_v5(&Uuid::NAMESPACE_URL, name.as_bytes()))
-    }
-}
-
-impl fmt::Display for Name {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}.{}", self.node, self.began, self.slot)
-    }
-}
-
-impl FromStr for Name {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let read = || {
-            let mut parts = text.rsplitn(3, '.');
-            Some(Self {
-                slot: parts.next()?.parse().ok()?,
-                began: parts.next()?.parse().ok()?,
-                node: parts.next()?.to_owned(),
-            })
-        };
-        read().ok_or_else(|| format!("`{text}` is not a valid journal name"))
     }
 }
 

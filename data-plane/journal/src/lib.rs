@@ -29,50 +29,13 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+pub use takt_model::journal::{LogId, Offset, Topic};
 use takt_model::{TenantId, UnixNano};
 use tokio::sync::watch;
-use uuid::Uuid;
 
 pub use cuts::{Covered, Cut, Cuts, Note, Seen};
 pub use local::{Fsync, Journal, Local, Settings};
 pub use metrics::Metrics;
-
-/// The number of a record; the first one of a log is 0, and none is given out twice.
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
-)]
-pub struct Offset(pub u64);
-
-/// Which log it is, among all that ever were.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct LogId(pub Uuid);
-
-impl fmt::Display for LogId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-/// What the records of a log are; an engine has a log for each.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Topic(pub &'static str);
-
-impl Topic {
-    /// Spans on their way into blocks.
-    pub const SPANS: Self = Self("spans");
-    /// Spans of which a sampler has yet to say whether they are kept.
-    pub const ARRIVALS: Self = Self("arrivals");
-    /// Spans that a sampler dropped.
-    pub const DROPPED: Self = Self("dropped");
-    /// What a sampler said.
-    pub const DECISIONS: Self = Self("decisions");
-    /// What a metrics generator has counted, and how far.
-    pub const SERIES: Self = Self("series");
-    /// Samples of those series, on their way to who takes them by remote write.
-    pub const SAMPLES: Self = Self("samples");
-    /// Spans that are acknowledged from a disk, on their way into a bucket.
-    pub const SPOOL: Self = Self("spool");
-}
 
 /// One record as it was appended.
 #[derive(Debug, Clone, PartialEq, Eq)]

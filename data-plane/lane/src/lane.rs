@@ -14,6 +14,7 @@ use takt_recent::{LaneReader, LiveReader};
 use takt_store::Catalogue;
 use tokio::sync::{mpsc, oneshot};
 
+use crate::ForQueries;
 use crate::builder::{self, BlockBuilder};
 use crate::parts::LaneMetrics;
 use crate::sampler::{self, Sampler, SamplerHandle};
@@ -167,9 +168,10 @@ impl Lane {
             Kind::Sampler(_) => (None, live),
             Kind::Builder | Kind::Reader(_) => (live, None),
         };
+        let reader = |live| -> Arc<dyn LiveReader> { Arc::new(ForQueries(live)) };
         LaneReader {
-            kept: kept.map(LiveReader::new),
-            dropped: dropped.map(LiveReader::new),
+            kept: kept.map(reader),
+            dropped: dropped.map(reader),
             sampler: self.sampler_handle().map(|it| it.reader.clone()),
             tenure: self.tenure.clone(),
         }

@@ -9,10 +9,10 @@ use takt_follower::View;
 use takt_journal::AppendError;
 use takt_meter::Meter;
 use takt_model::{TenantId, UnixNano};
-use takt_recent::{LaneReader, ReadPlacement};
+use takt_recent::{LaneReader, ReadMeter, ReadPlacement};
 use tokio::sync::watch;
 
-use crate::Lane;
+use crate::{ForQueries, Lane};
 
 /// The lanes that run in this process. Clones share the set.
 #[derive(Debug, Clone, Default)]
@@ -119,14 +119,20 @@ impl Lanes {
         locks.retain(|_, lock| Arc::strong_count(lock) > 1);
         Arc::clone(locks.entry(tenant.clone()).or_default())
     }
+
+    /// Returns the meter of the lane that accepts new spans.
+    #[must_use]
+    pub fn meter(&self) -> Option<Meter> {
+        self.own()?.live.meter().cloned()
+    }
 }
 
 impl ReadPlacement for Lanes {
-    fn lanes(&self) -> Vec<LaneReader> {
-        self.all().iter().map(|lane| lane.to_reader()).collect()
+    fn read_meter(&self) -> Option<Arc<dyn ReadMeter>> {
+        Some(Arc::new(ForQueries(self.meter()?)))
     }
 
-    fn meter(&self) -> Option<Meter> {
-        self.own()?.live.meter().cloned()
+    fn lanes(&self) -> Vec<LaneReader> {
+        self.all().iter().map(|lane| lane.to_reader()).collect()
     }
 }

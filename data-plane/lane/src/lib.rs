@@ -12,6 +12,7 @@
 
 pub mod builder;
 mod first_view;
+mod for_queries;
 mod lane;
 mod lanes;
 mod parts;
@@ -19,6 +20,7 @@ pub mod sampler;
 pub mod set_aside;
 
 pub use first_view::FirstView;
+pub use for_queries::ForQueries;
 pub use lane::{Context, Lane, PurgeRequest};
 pub use lanes::Lanes;
 pub use parts::{LaneSettings, Metrics, Parts, Settings, Stages, Topics};

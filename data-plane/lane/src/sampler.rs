@@ -33,6 +33,7 @@ use takt_sampling::{Copied, Resumed, Window};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::ForQueries;
 use allowance::Allowances;
 use arriving::ArrivalDecoder;
 use checkpoints::{Checkpoints, LatestCheckpoints};
@@ -144,7 +145,11 @@ impl Sampler {
         };
         let Taken { log, intake, .. } = sampler.parts.arrivals.clone();
         let handle = SamplerHandle {
-            reader: SamplerReader::new(Arc::clone(&log), Arc::clone(&sampler.window), progress),
+            reader: SamplerReader::new(
+                Arc::new(ForQueries(Arc::clone(&log))),
+                Arc::clone(&sampler.window),
+                progress,
+            ),
             log,
             intake,
             truncated_to: sampler.truncated_to.subscribe(),

@@ -14,7 +14,6 @@
 mod consumer;
 mod metrics;
 mod open;
-mod segment;
 mod tenant;
 
 use std::collections::BTreeMap;
@@ -32,7 +31,7 @@ use tokio::sync::watch;
 
 pub use consumer::ConsumeError;
 pub use metrics::Metrics;
-pub use segment::Segment;
+pub use takt_trace::Segment;
 pub use tenant::{Sealed, SegmentSize};
 
 use tenant::{CutPolicy, TenantLive};

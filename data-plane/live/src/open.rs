@@ -5,6 +5,7 @@
 //! on in a piece that was let go, at the cost of what came meanwhile, and readers copy small neighbours
 //! into one while others hold them.
 
+use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -20,6 +21,12 @@ const SMALL: usize = 4096;
 pub(crate) struct Piece {
     pub(crate) columns: SpanColumns,
     pub(crate) arrivals: Arrivals,
+}
+
+impl Borrow<SpanColumns> for Piece {
+    fn borrow(&self) -> &SpanColumns {
+        &self.columns
+    }
 }
 
 #[derive(Debug, Clone, Default)]

@@ -9,10 +9,9 @@ use parking_lot::{Mutex, RwLock};
 use takt_journal::{Covered, Cut, Offset};
 use takt_model::{BlockId, TimeRange, TraceId, UnixNano};
 use takt_trace::decode::{Appended, DecodeLimits, Decoder, Malformed};
-use takt_trace::{SpanColumns, reorder};
+use takt_trace::{Segment, SpanColumns, reorder};
 
 use crate::open::{Ahead, Arrivals, Open, Piece, joined};
-use crate::segment::Segment;
 
 /// What one cut takes along and what it leaves live.
 #[derive(Debug, Clone, Copy)]
@@ -240,7 +239,7 @@ impl TenantLive {
         let state = self.state.lock();
         let open = state.open.pieces().iter().rev();
         let open = open.filter(|piece| !piece.columns.is_empty());
-        let open = open.map(Segment::open);
+        let open = open.cloned().map(Segment::shared);
         let known = self.known.read();
         let sealed = known
             .sealed

@@ -10,10 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use parking_lot::Mutex;
-use takt_journal::Topic;
-use takt_journal::bucket::{Bucket, LISTING_HOLDS, Name};
-use takt_store::Catalogue;
+use takt_model::journal::{LISTING_HOLDS, Name, Topic};
+use takt_store_reader::CatalogueReader;
 use tokio::time::{Instant, timeout};
 
 /// How often the bucket is listed without a reason.
@@ -43,15 +43,22 @@ pub struct Account {
     pub is_unsure: bool,
 }
 
+/// Lists the open journals in the bucket.
+#[async_trait]
+pub trait OpenJournals: std::fmt::Debug + Send + Sync {
+    /// Returns `None` if the request fails.
+    async fn list(&self) -> Option<BTreeSet<Name>>;
+}
+
 /// Clones are the same.
 #[derive(Debug, Clone)]
 pub struct Census(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    bucket: Bucket,
+    journals: Box<dyn OpenJournals>,
     /// They are outdated whenever blocks may have come that nobody will tell of.
-    catalogues: Vec<Catalogue>,
+    catalogues: Vec<CatalogueReader>,
     state: Mutex<State>,
     /// Held by who lists; when that was last in vain.
     listing: tokio::sync::Mutex<Option<Instant>>,
@@ -86,22 +93,17 @@ struct Open {
 
 impl Census {
     #[must_use]
-    pub fn new(bucket: Bucket, catalogues: Vec<Catalogue>) -> Self {
+    pub fn new(journals: impl OpenJournals + 'static, catalogues: Vec<CatalogueReader>) -> Self {
         let state = State {
             doubted: Some(0),
             ..State::default()
         };
         Self(Arc::new(Inner {
-            bucket,
+            journals: Box::new(journals),
             catalogues,
             state: Mutex::new(state),
             listing: tokio::sync::Mutex::default(),
         }))
-    }
-
-    #[must_use]
-    pub fn bucket(&self) -> &Bucket {
-        &self.0.bucket
     }
 
     /// From now on this process answers for a log, which is open.
@@ -236,7 +238,7 @@ impl Census {
             state.begun
         };
         let began = Instant::now();
-        let Ok(Ok(listed)) = timeout(PATIENCE, self.0.bucket.open()).await else {
+        let Ok(Some(listed)) = timeout(PATIENCE, self.0.journals.list()).await else {
             *failed = Some(Instant::now());
             return false;
         };
@@ -263,7 +265,7 @@ impl Census {
     }
 
     fn outdate(&self) {
-        self.0.catalogues.iter().for_each(Catalogue::outdate);
+        self.0.catalogues.iter().for_each(CatalogueReader::outdate);
     }
 }
 

@@ -23,8 +23,8 @@ use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use takt_follower::{Member, Role, View, ViewHandle};
-use takt_journal::bucket::{Bucket, Name};
 use takt_kit::Tasks;
+use takt_model::journal::Name;
 use takt_policy::shards;
 use takt_wire::takt::ingest::v1::ingest_service_client::IngestServiceClient;
 use takt_wire::takt::ingest::v1::{GreetRequest, GreetResponse};
@@ -33,7 +33,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use tonic::Status;
 use tonic::transport::Channel;
 
-pub use census::{Account, Census, Tenure};
+pub use census::{Account, Census, OpenJournals, Tenure};
 pub use losses::{Loss, Losses};
 pub use partitions::Partitions;
 
@@ -64,15 +64,6 @@ pub enum Journals {
 }
 
 impl Journals {
-    /// Where it is noted what is in blocks.
-    #[must_use]
-    pub fn bucket(&self) -> &Bucket {
-        match self {
-            Self::Bucket(census) => census.bucket(),
-            Self::Kafka(partitions) => partitions.notes(),
-        }
-    }
-
     fn census(&self) -> Option<&Census> {
         match self {
             Self::Bucket(census) => Some(census),
@@ -411,17 +402,23 @@ fn parse_names(logs: &[String]) -> Vec<Name> {
 
 #[cfg(test)]
 mod tests {
-    use object_store::memory::InMemory;
-    use takt_journal::Metrics;
-    use takt_journal::bucket::{Duty, Settings};
+    use takt_model::journal::Duty;
 
     use super::*;
 
+    #[derive(Debug)]
+    struct NoJournals;
+
+    #[async_trait::async_trait]
+    impl OpenJournals for NoJournals {
+        async fn list(&self) -> Option<BTreeSet<Name>> {
+            Some(BTreeSet::new())
+        }
+    }
+
     #[test]
     fn the_claim_of_an_unreachable_process_to_an_open_journal_is_ignored() {
-        let (store, settings) = (Arc::new(InMemory::new()), Settings::default());
-        let bucket = Bucket::new(store, "journals".into(), settings, Metrics::default());
-        let census = Census::new(bucket, Vec::new());
+        let census = Census::new(NoJournals, Vec::new());
         let log = Name::of_partition(Duty::Build, "spans", 0);
         census.hold(&log);
         let own = Identity {

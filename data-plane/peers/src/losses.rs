@@ -1,4 +1,4 @@
-//! Records in the bucket that a Kafka partition lost records before their spans were stored (ADR 80).
+//! Lists the Kafka partitions that lost records before their spans were stored (ADR 80).
 //!
 //! Each loss is an empty object named `<milliseconds>.<journal name>`. It makes results partial until an operator dismisses it.
 
@@ -9,11 +9,10 @@ use std::time::Duration;
 
 use futures::TryStreamExt as _;
 use object_store::path::Path;
-use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt as _, PutPayload};
-use takt_journal::OpenError;
-use takt_journal::bucket::{Duty, Name};
+use object_store::{ObjectMeta, ObjectStore};
 use takt_kit::{Problem, Problems};
 use takt_model::UnixNano;
+use takt_model::journal::{Duty, Name};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
@@ -78,20 +77,11 @@ impl Losses {
         }))
     }
 
-    /// # Errors
-    /// When the bucket does not accept the report.
-    pub async fn report(&self, loss: &Loss) -> Result<(), OpenError> {
-        let path = self.path(loss);
-        self.0.store.put(&path, PutPayload::new()).await?;
-        self.outdate();
-        Ok(())
-    }
-
     /// Reads the losses from the bucket.
     ///
     /// # Errors
     /// When the bucket cannot be listed.
-    pub async fn list(&self) -> Result<Vec<Loss>, OpenError> {
+    pub async fn list(&self) -> Result<Vec<Loss>, object_store::Error> {
         let listed = self.0.store.list(Some(&self.0.dir));
         let listed: Vec<ObjectMeta> = listed.try_collect().await?;
         let parse = |object: &ObjectMeta| {
@@ -104,23 +94,8 @@ impl Losses {
         Ok(listed.iter().filter_map(parse).collect())
     }
 
-    /// Deletes all losses and returns them.
-    ///
-    /// # Errors
-    /// When the bucket rejects a request. Some losses may have been deleted.
-    pub async fn dismiss(&self) -> Result<Vec<Loss>, OpenError> {
-        let losses = self.list().await?;
-        for loss in &losses {
-            match self.0.store.delete(&self.path(loss)).await {
-                Ok(()) | Err(object_store::Error::NotFound { .. }) => self.outdate(),
-                Err(error) => return Err(error.into()),
-            }
-        }
-        Ok(losses)
-    }
-
     /// Makes the next query list the bucket again.
-    pub(crate) fn outdate(&self) {
+    pub fn outdate(&self) {
         self.0.version.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -166,7 +141,9 @@ impl Losses {
         *self.0.known.lock() = Known { losses, version };
     }
 
-    fn path(&self, loss: &Loss) -> Path {
+    /// Returns the object that records a loss.
+    #[must_use]
+    pub fn path(&self, loss: &Loss) -> Path {
         let name = format!("{}.{}", loss.detected.0.div_ceil(MILLISECOND), loss.log);
         self.0.dir.clone().join(name)
     }

@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use takt_follower::{View, ViewHandle};
-use takt_journal::bucket::{Bucket, Duty, Name};
+use takt_model::journal::{Duty, Name};
 use takt_model::{TenantId, UnixNano};
-use takt_store::Catalogue;
+use takt_store_reader::CatalogueReader;
 
 use crate::losses::describe;
 use crate::{Losses, Tenure};
@@ -25,10 +25,9 @@ pub struct Partitions(Arc<Inner>);
 #[derive(Debug)]
 struct Inner {
     topic: String,
-    notes: Bucket,
     losses: Losses,
     view: ViewHandle,
-    catalogues: Vec<Catalogue>,
+    catalogues: Vec<CatalogueReader>,
     /// Of those who have answered for each log lately.
     terms: Mutex<BTreeMap<Name, VecDeque<u64>>>,
     /// At the last look.
@@ -39,26 +38,18 @@ impl Partitions {
     #[must_use]
     pub fn new(
         topic: String,
-        notes: Bucket,
         losses: Losses,
         view: ViewHandle,
-        catalogues: Vec<Catalogue>,
+        catalogues: Vec<CatalogueReader>,
     ) -> Self {
         Self(Arc::new(Inner {
             topic,
-            notes,
             losses,
             view,
             catalogues,
             terms: Mutex::default(),
             open: Mutex::default(),
         }))
-    }
-
-    /// Where it is noted what of them is in blocks.
-    #[must_use]
-    pub fn notes(&self) -> &Bucket {
-        &self.0.notes
     }
 
     #[must_use]
@@ -142,7 +133,7 @@ impl Partitions {
     }
 
     pub(crate) fn outdate(&self) {
-        self.0.catalogues.iter().for_each(Catalogue::outdate);
+        self.0.catalogues.iter().for_each(CatalogueReader::outdate);
         self.0.losses.outdate();
     }
 }
@@ -153,19 +144,16 @@ mod tests {
 
     use object_store::memory::InMemory;
     use object_store::throttle::{ThrottleConfig, ThrottledStore};
-    use takt_journal::Metrics;
-    use takt_journal::bucket::Settings;
 
     use super::*;
 
     #[tokio::test]
     async fn results_are_partial_while_the_list_of_losses_cannot_be_read() {
         let store = ThrottledStore::new(InMemory::new(), ThrottleConfig::default());
-        let (store, settings) = (Arc::new(store), Settings::default());
-        let notes = Bucket::new(store.clone(), "notes".into(), settings, Metrics::default());
+        let store = Arc::new(store);
         let losses = Losses::new(store.clone(), "losses".into(), None);
         let (topic, view) = ("spans".to_owned(), ViewHandle::default());
-        let partitions = Partitions::new(topic, notes, losses, view, Vec::new());
+        let partitions = Partitions::new(topic, losses, view, Vec::new());
         assert_eq!(partitions.lost_since(&[], UnixNano(0)).await, None);
 
         store.config_mut(|config| config.wait_list_per_call = Duration::from_hours(1));

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use takt_generator::Generators;
 use takt_journal::OpenError;
+use takt_journal::bucket::Bucket;
 use takt_journal::bucket::Name;
 use takt_kit::Tasks;
 use takt_lane::{Lane, Lanes, Topics};
@@ -47,6 +48,7 @@ pub struct Settings {
 #[derive(Debug)]
 pub struct Parts {
     pub peers: Peers,
+    pub bucket: Bucket,
     pub census: Census,
     pub control: Arc<dyn Control>,
     pub lane: takt_lane::Parts,
@@ -184,7 +186,7 @@ impl BucketCluster {
 
     async fn create_journal(&self) -> Result<Journal, OpenError> {
         let (tasks, parts) = (LaneTasks::default(), &self.parts);
-        let (bucket, now) = (parts.census.bucket(), parts.lane.clock.now());
+        let (bucket, now) = (&parts.bucket, parts.lane.clock.now());
         let held = bucket.begin(self.node(), now, &tasks.journal).await?;
         let topics = Topics::take(&held, &held).await?;
         let (life, settings) = (Lifecycle { held, tasks }, self.settings.lane.clone());
@@ -316,7 +318,7 @@ impl BucketCluster {
         loop {
             sleep(SWEEP_EVERY).await;
             let now = self.parts.lane.clock.now();
-            if let Err(error) = self.parts.census.bucket().sweep(now).await {
+            if let Err(error) = self.parts.bucket.sweep(now).await {
                 tracing::warn!(%error, "cannot delete the remaining objects of old journals");
             }
         }

@@ -29,7 +29,7 @@ impl Placement {
     pub async fn flush(&self) -> bool {
         match self {
             Self::Local(_) => self.flush_here().await.is_some(),
-            Self::Bucket(cluster) => match cluster.parts.census.bucket().open().await {
+            Self::Bucket(cluster) => match cluster.parts.bucket.open().await {
                 Ok(open) => {
                     let flushed = self.flush_at(cluster.peers(), |_| true).await;
                     flushed.includes(&open)

@@ -5,6 +5,7 @@
 //! owner (`owner`). A job that fails is restarted, and does not stop the others.
 
 mod broker;
+mod losses;
 mod metrics;
 mod owner;
 mod plan;
@@ -22,16 +23,18 @@ use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use takt_follower::{Role, View};
 use takt_generator::Generators;
+use takt_journal::bucket::Bucket;
 use takt_journal::bucket::{Duty, Name};
 use takt_kit::Tasks;
 use takt_lane::{FirstView, Lane, Lanes};
 use takt_meter::Meter;
-use takt_peers::{Losses, Partitions, Peers, Tenure};
+use takt_peers::{Partitions, Peers, Tenure};
 use takt_policy::shards::Standing;
 use takt_wire::takt::control::v1::{PartitionReport, RingPurpose};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 pub use self::broker::Broker;
+pub use self::losses::LossRecords;
 pub use self::metrics::Metrics;
 use self::strays::Strays;
 use crate::leases::Leases;
@@ -73,6 +76,9 @@ pub struct Parts {
     /// The same Kafka cluster, in the consumer group of the metrics generators.
     pub generator_broker: Arc<dyn Broker>,
     pub partitions: Partitions,
+    /// Stores the checkpoints of the partitions.
+    pub checkpoints: Bucket,
+    pub losses: LossRecords,
     pub control: Arc<dyn Control>,
     pub lane: takt_lane::Parts,
     pub generators: Generators,
@@ -157,8 +163,8 @@ impl KafkaCluster {
     }
 
     #[must_use]
-    pub fn losses(&self) -> &Losses {
-        self.parts.partitions.losses()
+    pub fn losses(&self) -> &LossRecords {
+        &self.parts.losses
     }
 
     /// Checks that this live store has replayed each of its partitions.

@@ -19,11 +19,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use takt_journal::bucket::Bucket;
 use takt_journal::bucket::Name;
+use takt_lane::ForQueries;
 use takt_lane::{Context, Lane, Lanes, Stages, Topics};
 use takt_meter::Meter;
 use takt_peers::Peers;
-use takt_recent::{LaneReader, ReadPlacement};
+use takt_recent::{LaneReader, ReadMeter, ReadPlacement};
 
 use crate::bucket::BucketCluster;
 pub use crate::control::{Control, ControlPlane};
@@ -93,6 +95,25 @@ impl Placement {
         }
     }
 
+    /// Returns the meter that counts this process's usage.
+    #[must_use]
+    pub fn meter(&self) -> Option<Meter> {
+        match self {
+            Self::Local(_) | Self::Bucket(_) => self.local_lanes().meter(),
+            Self::Kafka(cluster) => Some(cluster.parts.meter.clone()),
+        }
+    }
+
+    /// Returns the bucket that has a cluster's journals, or its checkpoints of Kafka partitions.
+    #[must_use]
+    pub fn journal_bucket(&self) -> Option<&Bucket> {
+        match self {
+            Self::Local(_) => None,
+            Self::Bucket(cluster) => Some(&cluster.parts.bucket),
+            Self::Kafka(cluster) => Some(&cluster.parts.checkpoints),
+        }
+    }
+
     fn spool(&self) -> Option<&bucket::Spool> {
         match self {
             Self::Bucket(cluster) => cluster.parts.spool.as_ref(),
@@ -107,11 +128,8 @@ impl ReadPlacement for Placement {
         self.local_lanes().lanes()
     }
 
-    fn meter(&self) -> Option<Meter> {
-        match self {
-            Self::Local(_) | Self::Bucket(_) => self.local_lanes().meter(),
-            Self::Kafka(cluster) => Some(cluster.parts.meter.clone()),
-        }
+    fn read_meter(&self) -> Option<Arc<dyn ReadMeter>> {
+        Some(Arc::new(ForQueries(self.meter()?)))
     }
 
     fn peers(&self) -> Option<&Peers> {

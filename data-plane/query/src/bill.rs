@@ -1,23 +1,23 @@
-//! Who pays for what a query uses.
+//! Charges a query's usage to its tenants.
 
 use std::sync::Arc;
 
 use takt_follower::ViewHandle;
 use takt_kit::Clock;
-use takt_meter::{Dimension, Meter};
 use takt_model::TenantId;
+use takt_recent::{ReadMeter, ReadUsage};
 
 #[derive(Debug)]
 pub(crate) struct Bill {
-    pub(crate) meter: Meter,
+    pub(crate) meter: Arc<dyn ReadMeter>,
     pub(crate) view: ViewHandle,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) tenants: Vec<TenantId>,
 }
 
 impl Bill {
-    /// Of several tenants each has an equal part, and the first what is left over.
-    pub(crate) fn add(&self, dimension: Dimension, quantity: u64) {
+    /// Divides `quantity` equally among the tenants. The first also gets the remainder.
+    pub(crate) fn add(&self, usage: ReadUsage, quantity: u64) {
         if quantity == 0 {
             return;
         }
@@ -26,7 +26,7 @@ impl Bill {
         let mut over = quantity % all;
         for tenant in &self.tenants {
             let part = quantity / all + std::mem::take(&mut over);
-            self.meter.add(tenant, &view, now, (dimension, part));
+            self.meter.add(tenant, &view, now, usage, part);
         }
     }
 }

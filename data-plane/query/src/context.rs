@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use takt_journal::Topic;
 use takt_kit::Credential;
 use takt_model::TenantId;
+use takt_model::journal::Topic;
 use takt_policy::sight::Sight;
-use takt_store::{Catalogue, Store};
+use takt_store_reader::{CatalogueReader, StoreReader};
 use takt_traceql::{Filter, Query, Static};
 
 use crate::executor::Executor;
@@ -135,7 +135,7 @@ impl RequestContext {
 
     /// Returns the catalogue of the traces that this context reads.
     #[must_use]
-    pub fn catalogue(&self) -> &Catalogue {
+    pub fn catalogue(&self) -> &CatalogueReader {
         let parts = &self.executor.shared().parts;
         match (self.dataset, &parts.dropped) {
             (Dataset::Dropped, Some(dropped)) => &dropped.catalogue,
@@ -145,7 +145,7 @@ impl RequestContext {
 
     /// Returns the store of the traces that this context reads.
     #[must_use]
-    pub fn store(&self) -> &Store {
+    pub fn store(&self) -> &StoreReader {
         self.catalogue().store()
     }
 

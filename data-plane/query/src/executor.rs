@@ -5,11 +5,10 @@ use std::sync::Arc;
 use takt_cells::Cells;
 use takt_follower::{View, ViewHandle};
 use takt_kit::{Clock, Shares};
-use takt_meter::{Dimension, Meter};
 use takt_model::{Limits, TenantId, UnixNano};
 use takt_peers::Peers;
-use takt_recent::{ReadPlacement, Rejections};
-use takt_store::Catalogue;
+use takt_recent::{ReadMeter, ReadPlacement, ReadUsage, Rejections};
+use takt_store_reader::CatalogueReader;
 
 use crate::bill::Bill;
 use crate::dropped::Settled;
@@ -34,7 +33,7 @@ pub struct Parts {
     /// Locates the spans that are not yet in blocks.
     pub placement: Arc<dyn ReadPlacement>,
     /// Lists the blocks of kept traces.
-    pub catalogue: Catalogue,
+    pub catalogue: CatalogueReader,
     /// `None` if dropped traces are not stored.
     pub dropped: Option<Dropped>,
     pub cells: Cells,
@@ -47,7 +46,7 @@ pub struct Parts {
 #[derive(Debug, Clone)]
 pub struct Dropped {
     /// Lists the blocks of traces that sampling dropped.
-    pub catalogue: Catalogue,
+    pub catalogue: CatalogueReader,
     /// The spans that the distributor rejected.
     pub rejections: Rejections,
 }
@@ -207,7 +206,7 @@ impl Executor {
     pub(crate) fn inspected(&self, tenants: &[TenantId], bytes: u64) {
         self.metrics().bytes_inspected.inc_by(bytes);
         if let Some(bill) = self.bill(tenants) {
-            bill.add(Dimension::QueriedBytes, bytes);
+            bill.add(ReadUsage::QueriedBytes, bytes);
         }
     }
 
@@ -224,8 +223,8 @@ impl Executor {
 
     /// Returns this process's usage meter, if it has one.
     #[must_use]
-    pub fn meter(&self) -> Option<Meter> {
-        self.placement().meter()
+    pub fn meter(&self) -> Option<Arc<dyn ReadMeter>> {
+        self.placement().read_meter()
     }
 }
 

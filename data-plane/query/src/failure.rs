@@ -84,7 +84,7 @@ pub enum Failure {
     #[error("context canceled")]
     Cancelled,
     #[error("a block cannot be read: {0}")]
-    Store(#[from] takt_store::Error),
+    Store(#[from] takt_store_reader::Error),
     #[error("a block is damaged: {0}")]
     Block(#[from] takt_block::Error),
     /// A querier says so, or all blocks are like that.

@@ -15,13 +15,13 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use takt_block::TraceFilter;
-use takt_journal::Topic;
-use takt_journal::bucket::{Duty, Name};
-use takt_live::Segment;
+use takt_model::journal::Topic;
+use takt_model::journal::{Duty, Name};
 use takt_model::{BlockId, TenantId, TraceId};
 use takt_peers::{Census, Journals, Tenure};
 use takt_recent::{LaneReader, LiveReader, SamplerReader};
-use takt_store::News;
+use takt_store_reader::News;
+use takt_trace::Segment;
 
 pub use self::observe::{Observed, Standing, observe};
 use self::partitions::kafka_snapshot;
@@ -203,7 +203,7 @@ async fn local_snapshot(
     let lives = lanes
         .iter()
         .map(|lane| lane.live_of(context.dataset().topic()).cloned());
-    let lives: Vec<Option<LiveReader>> = lives.collect();
+    let lives: Vec<Option<Arc<dyn LiveReader>>> = lives.collect();
     let progress = lanes.iter().map(|lane| lane_progress(context, lane));
     let mut progress = join_all(progress).await;
     if let Some(own) = progress.first_mut() {

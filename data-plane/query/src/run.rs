@@ -30,8 +30,8 @@ use futures::future::BoxFuture;
 use futures::stream::{FuturesOrdered, StreamExt as _};
 use takt_block::{Meta, TraceFilter};
 use takt_engine::Best;
-use takt_live::Segment;
 use takt_model::{TenantId, TraceId, UnixNano};
+use takt_trace::Segment;
 use takt_trace::TraceSummary;
 
 use self::job::{Cost, Done, Found, Job};

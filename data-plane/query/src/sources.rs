@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use takt_block::Meta;
-use takt_live::Segment;
 use takt_model::{BlockId, TenantId, TimeRange, TraceId};
 use takt_peers::{Journals, Peers};
+use takt_trace::Segment;
 
 use crate::context::{Dataset, RequestContext};
 use crate::dropped::pending::sources_with_pending;

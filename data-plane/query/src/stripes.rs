@@ -8,7 +8,7 @@ use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use takt_block::partition::{IndexedBlock, Partition};
 use takt_block::{BlockKey, Meta, StripeKey, TraceFilter};
 use takt_model::{BlockId, TenantId, TraceId};
-use takt_store::{Blocks, Error, Partitions, Store};
+use takt_store_reader::{Blocks, Error, Partitions, StoreReader};
 
 use crate::failure::Failure;
 use crate::work::{QueryHandle, in_order};
@@ -59,7 +59,7 @@ impl Stripes {
 
 /// Returns the stripes for which `keep` is true, in the order of their blocks. `keep` must be true for their blocks too.
 pub async fn list_stripes(
-    store: &Store,
+    store: &StoreReader,
     blocks: &[Arc<Meta>],
     keep: &(dyn Fn(&Meta) -> bool + Sync),
 ) -> Stripes {
@@ -86,7 +86,7 @@ pub async fn list_stripes(
 /// # Errors
 /// When a filter cannot be read.
 pub async fn load_filters(
-    store: &Store,
+    store: &StoreReader,
     stripes: Vec<Arc<Meta>>,
     max_bytes: usize,
 ) -> Result<(Vec<Arc<Meta>>, Vec<Arc<Meta>>), Failure> {
@@ -117,7 +117,7 @@ pub async fn load_filters(
 
 /// Returns the stripes that may have a trace, the newest block first. If a partition cannot be read, the filters of its blocks are.
 pub(crate) async fn locate_trace(
-    store: &Store,
+    store: &StoreReader,
     tenant: &TenantId,
     blocks: &Blocks,
     id: TraceId,

@@ -19,10 +19,10 @@ use takt_block::BlockKey;
 use takt_kit::Credential;
 use takt_kit::clock::thread_time;
 use takt_kit::shares::{Refused, Share, Shares};
-use takt_live::Segment;
-use takt_meter::Dimension;
 use takt_model::TenantId;
-use takt_store::Unreadable;
+use takt_recent::ReadUsage;
+use takt_store_reader::Unreadable;
+use takt_trace::Segment;
 use takt_trace::SpanColumns;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
@@ -159,7 +159,7 @@ const GROUPS_AHEAD: usize = 3;
 impl Drop for Query {
     fn drop(&mut self) {
         if let Some(bill) = &self.bill {
-            bill.add(Dimension::QueriedCpuNanoseconds, *self.cpu.get_mut());
+            bill.add(ReadUsage::QueriedCpuNanoseconds, *self.cpu.get_mut());
         }
     }
 }
@@ -231,7 +231,7 @@ impl QueryHandle {
     }
 
     /// Notes that a block cannot be read, so the result is partial.
-    pub(crate) fn skips(&self, block: BlockKey, error: takt_store::Error) {
+    pub(crate) fn skips(&self, block: BlockKey, error: takt_store_reader::Error) {
         let _nothing = self.given::<()>(block, Err(error.into()));
     }
 

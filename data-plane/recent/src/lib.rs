@@ -3,22 +3,22 @@
 //! This crate is the only connection between the write path and the read path. The write path implements [`ReadPlacement`],
 //! and queries call it.
 
-mod live;
 mod rejections;
 mod sampler;
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use takt_journal::Topic;
-use takt_journal::bucket::Name;
-use takt_meter::Meter;
+use takt_follower::View;
+use takt_model::journal::{Name, Topic};
+use takt_model::{TenantId, TraceId, UnixNano};
 use takt_peers::{Peers, Tenure};
+use takt_trace::Segment;
 
-pub use live::LiveReader;
 pub use rejections::{MAX_TRACES_PER_REQUEST, Rejections};
-pub use sampler::{SamplerProgress, SamplerReader};
+pub use sampler::{JournalEnd, SamplerProgress, SamplerReader};
 
 /// Tells a query where the recent spans are. The default methods describe a single process.
 #[async_trait]
@@ -27,7 +27,7 @@ pub trait ReadPlacement: fmt::Debug + Send + Sync {
     fn lanes(&self) -> Vec<LaneReader>;
 
     /// Returns the meter that counts this process's usage.
-    fn meter(&self) -> Option<Meter>;
+    fn read_meter(&self) -> Option<Arc<dyn ReadMeter>>;
 
     /// Returns the other processes of the cluster, which have the other lanes.
     fn peers(&self) -> Option<&Peers> {
@@ -49,9 +49,9 @@ pub trait ReadPlacement: fmt::Debug + Send + Sync {
 #[derive(Debug, Clone)]
 pub struct LaneReader {
     /// The live store of kept spans. A sampler of a Kafka partition has none, because it writes those spans to Kafka.
-    pub kept: Option<LiveReader>,
+    pub kept: Option<Arc<dyn LiveReader>>,
     /// The live store of the spans that the sampler dropped.
-    pub dropped: Option<LiveReader>,
+    pub dropped: Option<Arc<dyn LiveReader>>,
     pub sampler: Option<SamplerReader>,
     /// Identifies the lane's journal in a cluster.
     pub tenure: Option<Tenure>,
@@ -60,10 +60,43 @@ pub struct LaneReader {
 impl LaneReader {
     /// Returns the live store for [`Topic::DROPPED`], or otherwise the one for kept spans.
     #[must_use]
-    pub fn live_of(&self, topic: Topic) -> Option<&LiveReader> {
+    pub fn live_of(&self, topic: Topic) -> Option<&Arc<dyn LiveReader>> {
         match topic {
             Topic::DROPPED => self.dropped.as_ref(),
             _ => self.kept.as_ref(),
         }
     }
+}
+
+/// Read-only access to a live store.
+#[async_trait]
+pub trait LiveReader: fmt::Debug + Send + Sync {
+    /// Returns a tenant's segments. It can block while it merges small ones.
+    fn segments(&self, tenant: &TenantId) -> Vec<Segment>;
+
+    /// Waits until the store has every span that was acknowledged before this call. Returns false after `max_wait`.
+    async fn catch_up(&self, max_wait: Duration) -> bool;
+
+    /// Returns how far the store is behind its journal.
+    fn lag(&self) -> Duration;
+
+    /// Returns whether a trace has exceeded the tenant's `max_bytes_per_trace`.
+    fn is_oversized(&self, tenant: &TenantId, trace: TraceId) -> bool;
+}
+
+/// The usage that the read path causes.
+#[derive(Debug, Clone, Copy)]
+pub enum ReadUsage {
+    QueriedBytes,
+    QueriedCpuNanoseconds,
+    /// Bytes of dropped spans that were restored.
+    RestoredBytes,
+}
+
+/// Counts the read path's usage. The write path stores and reports the counts.
+pub trait ReadMeter: fmt::Debug + Send + Sync {
+    fn add(&self, tenant: &TenantId, view: &View, at: UnixNano, usage: ReadUsage, quantity: u64);
+
+    /// Returns the cost attribution of ingested bytes, in the Prometheus text format.
+    fn costs(&self, now: UnixNano) -> String;
 }

@@ -3,12 +3,23 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use parking_lot::Mutex;
-use takt_journal::{Log, Offset};
+use takt_model::journal::Offset;
 use takt_model::{TenantId, TraceId};
 use takt_sampling::{Copied, Decision, Timing, Traffic, Window};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
+
+/// The end of the journal that a sampler reads.
+#[async_trait]
+pub trait JournalEnd: std::fmt::Debug + Send + Sync {
+    /// Returns the offset after the last acknowledged record.
+    async fn end(&self) -> Offset;
+
+    /// Returns the age of the last record read, if newer records may exist.
+    fn lag(&self) -> Duration;
+}
 
 /// The positions that a sampler publishes.
 #[derive(Debug, Clone)]
@@ -24,7 +35,7 @@ pub struct SamplerProgress {
 /// Reads the progress and the decisions of a sampler. Clones refer to the same sampler.
 #[derive(Debug, Clone)]
 pub struct SamplerReader {
-    log: Arc<dyn Log>,
+    log: Arc<dyn JournalEnd>,
     window: Arc<Mutex<Window>>,
     progress: SamplerProgress,
 }
@@ -32,7 +43,11 @@ pub struct SamplerReader {
 impl SamplerReader {
     /// `log` is the journal in which spans wait for the sampler.
     #[must_use]
-    pub fn new(log: Arc<dyn Log>, window: Arc<Mutex<Window>>, progress: SamplerProgress) -> Self {
+    pub fn new(
+        log: Arc<dyn JournalEnd>,
+        window: Arc<Mutex<Window>>,
+        progress: SamplerProgress,
+    ) -> Self {
         Self {
             log,
             window,

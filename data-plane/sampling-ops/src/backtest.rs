@@ -10,13 +10,13 @@ use std::time::Duration;
 
 use futures::{FutureExt as _, TryStreamExt as _};
 use takt_block::Meta;
-use takt_live::Segment;
 use takt_model::{TenantId, TimeRange, TraceId, UnixNano};
 use takt_policy::trace_state::{self, Told};
 use takt_query::scan::{list_sources, list_stripes, recorded_decisions};
 use takt_query::work::{Lease, QueryHandle, in_order};
 use takt_query::{Executor, Failure, Invalid, RequestContext};
 use takt_sampling::{Backtest, Outcome, Policies};
+use takt_trace::Segment;
 use takt_trace::{Projection, SpanColumns};
 use takt_wire::takt::admin::v1::TraceCounts;
 

@@ -171,7 +171,9 @@ async fn repair_stripe(
         // Nothing is written for a tenant that is being deleted.
         if context.executor().view().admit(&meta.tenant).is_ok() {
             let traces = traces.iter().map(|(id, _)| (*id, Cause::Split));
-            let restored = restore_traces(context, &meta.tenant, traces.collect()).await?;
+            let restored =
+                restore_traces(context, &restorer.catalogue, &meta.tenant, traces.collect())
+                    .await?;
             restorer.repaired.inc_by(restored.traces as u64);
         }
     }

@@ -12,11 +12,12 @@ use takt_block::{Meta, Spec};
 use takt_kit::Tasks;
 use takt_lane::Lanes;
 use takt_lane::sampler::SamplerHandle;
-use takt_meter::Dimension;
 use takt_model::{TenantId, TraceId};
 use takt_query::scan::{RestoreReason, read_trace};
 use takt_query::{Executor, Failure, RequestContext};
+use takt_recent::ReadUsage;
 use takt_sampling::{Decision, Timing};
+use takt_store::Catalogue;
 use takt_trace::{Projection, SpanColumns, reorder};
 
 use crate::single_tenant;
@@ -48,14 +49,21 @@ pub(crate) enum Cause {
 pub struct Restorer {
     /// The context of the background tasks.
     pub(crate) context: RequestContext,
+    /// The list of kept blocks, to which restored traces are added.
+    pub(crate) catalogue: Catalogue,
     pub(crate) lanes: Lanes,
     pub(crate) repaired: Counter,
 }
 
 impl Restorer {
-    /// `lanes` are the lanes of this process.
+    /// `catalogue` is the one that `executor` reads, and `lanes` are the lanes of this process.
     #[must_use]
-    pub fn new(executor: &Executor, lanes: Lanes, registry: &mut Registry) -> Self {
+    pub fn new(
+        executor: &Executor,
+        catalogue: Catalogue,
+        lanes: Lanes,
+        registry: &mut Registry,
+    ) -> Self {
         let repaired = Counter::default();
         registry.register(
             "takt_query_traces_mended",
@@ -64,6 +72,7 @@ impl Restorer {
         );
         Self {
             context: RequestContext::new(executor),
+            catalogue,
             lanes,
             repaired,
         }
@@ -83,7 +92,7 @@ impl Restorer {
         let _lock = self.lanes.restore_lock(tenant).lock_owned().await;
         let traces = BTreeSet::from_iter(ids).into_iter();
         let traces = traces.map(|id| (*id, self.cause(tenant, *id))).collect();
-        let restored = Box::pin(restore_traces(context, tenant, traces)).await?;
+        let restored = Box::pin(restore_traces(context, &self.catalogue, tenant, traces)).await?;
         for sampler in self.samplers() {
             ids.iter().for_each(|id| sampler.restored(tenant, *id));
         }
@@ -130,7 +139,10 @@ impl Restorer {
             .collect();
         // Nothing is written for a tenant that is being deleted.
         let exists = self.context.executor().view().admit(&tenant).is_ok();
-        if exists && let Err(error) = restore_traces(&self.context, &tenant, wanted).await {
+        if exists
+            && let Err(error) =
+                restore_traces(&self.context, &self.catalogue, &tenant, wanted).await
+        {
             tracing::warn!(%tenant, %error, "cannot restore the earlier spans of traces that were kept because of a late span; retrying");
         } else {
             sampler.revived(&tenant, &traces);
@@ -155,6 +167,7 @@ impl Restorer {
 /// Restores traces. The caller must hold the tenant's [`Lanes::restore_lock`].
 pub(crate) async fn restore_traces(
     context: &RequestContext,
+    catalogue: &Catalogue,
     tenant: &TenantId,
     traces: Vec<(TraceId, Cause)>,
 ) -> Result<Restored, Failure> {
@@ -171,12 +184,12 @@ pub(crate) async fn restore_traces(
         held.hold(2 * bytes)?;
         parts.push(spans);
         if bytes >= BLOCK_BYTES {
-            write_block(context, tenant, std::mem::take(&mut parts)).await?;
+            write_block(context, catalogue, tenant, std::mem::take(&mut parts)).await?;
             bytes = 0;
         }
     }
     if !parts.is_empty() {
-        write_block(context, tenant, parts).await?;
+        write_block(context, catalogue, tenant, parts).await?;
     }
     Ok(restored)
 }
@@ -220,6 +233,7 @@ async fn spans_to_restore(
 /// first, so either the redaction finds this block, or this function finds that the spans are gone.
 async fn write_block(
     context: &RequestContext,
+    catalogue: &Catalogue,
     tenant: &TenantId,
     parts: Vec<SpanColumns>,
 ) -> Result<(), Failure> {
@@ -237,23 +251,23 @@ async fn write_block(
     let encoded =
         takt_kit::blocking(move || takt_block::write(&reorder::join(&parts), &spec)).await;
     let encoded = encoded.map_err(|error| Failure::Internal(error.to_string()))?;
-    context.store().put_block(&encoded).await?;
+    catalogue.store().put_block(&encoded).await?;
     if let Err(failure) = ensure_still_dropped(context, tenant, &ids).await {
         // Other processes may have listed the block. Nothing is written for a tenant that is being deleted.
         if context.executor().view().admit(tenant).is_ok()
-            && let Err(error) = context.catalogue().withdraw(tenant, block).await
+            && let Err(error) = catalogue.withdraw(tenant, block).await
         {
             tracing::warn!(%tenant, %block, %error, "a restore of dropped traces was aborted, and the block that it wrote cannot be removed from the list of blocks");
         }
-        context.store().delete_block(tenant, block).await?;
+        catalogue.store().delete_block(tenant, block).await?;
         return Err(failure);
     }
-    context.catalogue().announce_if_late(tenant, block).await?;
-    context.catalogue().add(encoded.meta);
+    catalogue.announce_if_late(tenant, block).await?;
+    catalogue.add(encoded.meta);
     let executor = context.executor();
     if let Some(meter) = executor.meter().filter(|_| bytes > 0) {
-        let usage = (Dimension::KeptBytes, bytes);
-        meter.add(tenant, &executor.view(), executor.now(), usage);
+        let usage = ReadUsage::RestoredBytes;
+        meter.add(tenant, &executor.view(), executor.now(), usage, bytes);
     }
     Ok(())
 }

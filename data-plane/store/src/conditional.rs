@@ -3,8 +3,9 @@
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutPayload};
 use takt_kit::Problem;
+use takt_store_reader::failed;
 
-use crate::{CLOCK, Error, Store, failed};
+use crate::{CLOCK, Error, Store};
 
 /// A store's response to a conditional write.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -76,7 +77,7 @@ impl Store {
     /// When this process may not write, or a plain write fails too.
     pub async fn conditional_writes(&self) -> Result<ConditionalWrites, Error> {
         self.ensure_writable()?;
-        let path = self.prefix.clone().join(CLOCK);
+        let path = self.prefix().clone().join(CLOCK);
         ConditionalWrites::probe(&*self.objects, &path).await
     }
 }

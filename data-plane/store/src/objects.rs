@@ -1,78 +1,19 @@
-//! The objects that the catalogue reads and writes.
+//! Writes and deletes single objects, including those of the catalogue.
 
-use std::sync::Arc;
-
+use bytes::Bytes;
 use object_store::path::Path;
-use object_store::{Attributes, ObjectMeta, ObjectStoreExt as _, PutMode, PutOptions, PutPayload};
-use takt_model::{TenantId, UnixNano};
+use object_store::{Attributes, ObjectStoreExt as _, PutMode, PutOptions, PutPayload};
+use takt_model::TenantId;
+use takt_store_reader::catalogue::{Change, Index};
+use takt_store_reader::failed;
+use takt_store_reader::objects::persist;
 
-use crate::catalogue::{Change, Index, NoIndex};
-use crate::{Error, Store, failed};
-
-/// Sorts behind the ids of blocks, so that one listing finds both what is new of them and this.
-pub(crate) const OURS: &str = "takt";
-pub(crate) const INDEX: &str = "index";
-pub(crate) const CHANGES: &str = "changes";
-pub(crate) const PARTITIONS: &str = "partitions";
-/// To store what must not be there yet, and to delete.
-const ATTEMPTS: u32 = 3;
+use crate::{Error, Store};
 
 impl Store {
-    pub(crate) fn tenant(&self, tenant: &TenantId) -> Path {
-        self.prefix.clone().join(tenant.as_str())
-    }
-
-    pub(crate) fn index_path(&self, tenant: &TenantId) -> Path {
-        self.tenant(tenant).join(OURS).join(INDEX)
-    }
-
-    pub(crate) fn change_path(&self, tenant: &TenantId, number: u64) -> Path {
-        let name = format!("{number:020}");
-        self.tenant(tenant).join(OURS).join(CHANGES).join(name)
-    }
-
-    /// The index and its version, if there is one. A damaged one is as good as none: it is made anew from the blocks.
-    pub(crate) async fn index(
-        &self,
-        tenant: &TenantId,
-    ) -> Result<Option<(String, Arc<Index>)>, Error> {
-        let path = self.index_path(tenant);
-        let found = match self.objects.get(&path).await {
-            Ok(found) => found,
-            Err(object_store::Error::NotFound { .. }) => return Ok(None),
-            Err(source) => return Err(failed(&path, source)),
-        };
-        let (version, stored_at) = (version(&found.meta), modified(&found.meta));
-        let bytes = found.bytes().await;
-        let bytes = bytes.map_err(|source| failed(&path, source))?;
-        self.metrics.read(bytes.len());
-        match Index::from_bytes(&bytes) {
-            Ok(index) => Ok(Some((version, Arc::new(index.stored_at(stored_at))))),
-            Err(NoIndex::Damaged(reason)) => {
-                tracing::error!(%path, reason, "the tenant's block index is damaged; listing all of its blocks instead");
-                Ok(None)
-            }
-            Err(NoIndex::Later(reason)) => Err(Error::Catalogue {
-                path: path.to_string(),
-                reason,
-            }),
-        }
-    }
-
     pub(crate) async fn put_index(&self, tenant: &TenantId, index: &Index) -> Result<(), Error> {
         let (path, bytes) = (self.index_path(tenant), index.to_bytes().into());
         self.put(path, bytes, Attributes::default()).await
-    }
-
-    pub(crate) async fn change(&self, tenant: &TenantId, number: u64) -> Result<Change, Error> {
-        let path = self.change_path(tenant, number);
-        let error = |source| failed(&path, source);
-        let found = self.objects.get(&path).await.map_err(error)?;
-        let bytes = found.bytes().await.map_err(error)?;
-        Change::from_json(&bytes).map_err(|reason| Error::Catalogue {
-            path: path.to_string(),
-            reason,
-        })
     }
 
     /// False when there is another change of this number.
@@ -90,6 +31,20 @@ impl Store {
         self.delete(&self.change_path(tenant, number)).await
     }
 
+    pub(crate) async fn put(
+        &self,
+        path: Path,
+        bytes: Bytes,
+        attributes: Attributes,
+    ) -> Result<(), Error> {
+        self.ensure_writable()?;
+        self.metrics().written(bytes.len());
+        let payload = PutPayload::from_bytes(bytes);
+        let stored = self.objects.put_opts(&path, payload, attributes.into());
+        stored.await.map_err(|source| failed(&path, source))?;
+        Ok(())
+    }
+
     /// Stores an object that must not be there yet. False when another one is: a request whose answer was lost
     /// may have stored this one, so what is there is compared.
     pub(crate) async fn create(&self, path: Path, bytes: Vec<u8>) -> Result<bool, Error> {
@@ -98,7 +53,7 @@ impl Store {
             mode: PutMode::Create,
             ..PutOptions::default()
         };
-        self.metrics.written(bytes.len());
+        self.metrics().written(bytes.len());
         let create = || async {
             let payload = PutPayload::from(bytes.clone());
             let stored = self.objects.put_opts(&path, payload, options.clone());
@@ -135,66 +90,5 @@ impl Store {
             }
         };
         persist(path, delete).await
-    }
-}
-
-/// Does something again that the client does not repeat when an answer breaks off.
-pub(crate) async fn persist<T, F>(path: &Path, mut ask: impl FnMut() -> F) -> Result<T, Error>
-where
-    F: Future<Output = Result<T, object_store::Error>>,
-{
-    let mut attempts = 0;
-    loop {
-        match ask().await {
-            Err(source) if again(&source, &mut attempts) => {}
-            answer => return answer.map_err(|source| failed(path, source)),
-        }
-    }
-}
-
-/// Whether to try once more what the client does not repeat by itself, since for others a second time is not the same.
-fn again(error: &object_store::Error, attempts: &mut u32) -> bool {
-    *attempts += 1;
-    *attempts < ATTEMPTS && matches!(error, object_store::Error::Generic { .. })
-}
-
-pub(crate) fn modified(object: &ObjectMeta) -> UnixNano {
-    let nanos = object.last_modified.timestamp_nanos_opt();
-    UnixNano(
-        nanos
-            .and_then(|nanos| u64::try_from(nanos).ok())
-            .unwrap_or(0),
-    )
-}
-
-/// Returns a value that changes when an object is replaced. Azure quotes an `ETag` in a GET response but not in a listing, so
-/// quotes are removed.
-pub(crate) fn version(object: &ObjectMeta) -> String {
-    match &object.e_tag {
-        Some(tag) => tag.trim_matches('"').to_owned(),
-        None => {
-            let modified = object.last_modified.timestamp_nanos_opt();
-            format!("{}-{}", modified.unwrap_or(0), object.size)
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_etag_is_the_same_version_with_and_without_quotes() {
-        let of = |tag: &str| {
-            version(&ObjectMeta {
-                location: Path::from("a/takt/index"),
-                last_modified: std::time::UNIX_EPOCH.into(),
-                size: 1,
-                e_tag: Some(tag.to_owned()),
-                version: None,
-            })
-        };
-        assert_eq!(of("\"0x8D93C7D4629C227\""), of("0x8D93C7D4629C227"));
-        assert_ne!(of("\"0x8D93C7D4629C227\""), of("0x8D93C7D463004D6"));
     }
 }

@@ -14,7 +14,6 @@ mod tests;
 mod url;
 
 use std::fmt;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,6 +24,7 @@ use object_store::client::HttpConnector;
 use object_store::list::PaginatedListStore;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
+use takt_store_reader::listing::DirectoryLister;
 
 pub use self::credentials::CredentialsError;
 pub use self::environment::Environment;
@@ -32,7 +32,6 @@ use self::network::Connector;
 pub use self::protection::DataProtection;
 pub use self::url::open_url;
 use crate::Error;
-use crate::listing::DirectoryLister;
 
 /// Where blocks are and how to get there; the names are Tempo's.
 #[derive(Debug, Clone)]
@@ -279,43 +278,6 @@ fn local(path: &std::path::Path, read_only: bool) -> Result<Client, Error> {
         prefix: Path::default(),
         identity: "the user of this process".to_owned(),
     })
-}
-
-/// A directory of this machine, and not whatever else may stand in its place one day.
-#[derive(Debug, Clone)]
-pub(crate) struct Files {
-    pub(crate) path: PathBuf,
-    /// Device and number.
-    id: (u64, u64),
-}
-
-impl Files {
-    pub(crate) fn new(path: &std::path::Path) -> Result<Self, Error> {
-        let id = file_id(path).map_err(|source| Error::Directory {
-            path: path.to_owned(),
-            source,
-        })?;
-        let path = path.to_owned();
-        Ok(Self { path, id })
-    }
-
-    /// Without this, blocks would go below a disk that is not mounted any more, and those on it would be as good as gone.
-    pub(crate) fn ensure_there(&self) -> Result<(), Error> {
-        let source = match file_id(&self.path) {
-            Ok(id) if id == self.id => return Ok(()),
-            Ok(_) => std::io::Error::other(
-                "the directory was replaced after Takt started; if its disk was unmounted, mount the disk again; if you replaced the directory on purpose, restart Takt",
-            ),
-            Err(error) => error,
-        };
-        let path = self.path.clone();
-        Err(Error::Directory { path, source })
-    }
-}
-
-fn file_id(path: &std::path::Path) -> std::io::Result<(u64, u64)> {
-    let found = std::fs::metadata(path)?;
-    Ok((found.dev(), found.ino()))
 }
 
 /// Deletes staged files, `<object>#<number>`, that were last written to so long ago, and directories that are empty then. Returns

@@ -18,47 +18,35 @@ use object_store::{
     ObjectMeta, ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
 use takt_model::BlockId;
+use takt_store_reader::Connection;
 
 use self::disk::DiskCache;
 use self::hedge::Hedger;
-use crate::{Settings, Store};
+use crate::{Metrics, Settings};
 
-impl Store {
-    /// Adds hedged reads and the disk cache, if `settings` enable them.
-    pub(crate) fn with_ranged_reads(self, settings: &Settings) -> Self {
-        let cache = settings.disk_cache.as_ref();
-        let cache = cache.and_then(|cache| DiskCache::open(cache, &self.metrics));
-        if cache.is_none() && settings.hedge_requests_at.is_zero() {
-            return self;
-        }
-        let hedger = Hedger::new(settings.hedge_requests_at, self.metrics.hedges.clone());
-        let cached = RangedReads {
-            inner: Arc::clone(&self.objects),
-            hedger: Arc::new(hedger),
-            cache,
-            bypass_cache: false,
-        };
-        let uncached = RangedReads {
-            bypass_cache: true,
-            ..cached.clone()
-        };
-        Self {
-            objects: Arc::new(cached),
-            uncached_objects: Arc::new(uncached),
-            ..self
-        }
+/// Adds hedged reads and the disk cache, if `settings` enable them.
+pub(crate) fn add_ranged_reads(
+    connection: &mut Connection,
+    settings: &Settings,
+    metrics: &Metrics,
+) {
+    let cache = settings.disk_cache.as_ref();
+    let cache = cache.and_then(|cache| DiskCache::open(cache, metrics));
+    if cache.is_none() && settings.hedge_requests_at.is_zero() {
+        return;
     }
-
-    /// Returns a handle whose reads neither use nor fill the disk cache. Other caches are not affected.
-    ///
-    /// Use it to see what the bucket really contains, and for data that is read only once.
-    #[must_use]
-    pub fn uncached(&self) -> Self {
-        Self {
-            objects: Arc::clone(&self.uncached_objects),
-            ..self.clone()
-        }
-    }
+    let hedger = Hedger::new(settings.hedge_requests_at, metrics.hedges.clone());
+    let cached = RangedReads {
+        inner: Arc::clone(&connection.objects),
+        hedger: Arc::new(hedger),
+        cache,
+        bypass_cache: false,
+    };
+    connection.uncached_objects = Arc::new(RangedReads {
+        bypass_cache: true,
+        ..cached.clone()
+    });
+    connection.objects = Arc::new(cached);
 }
 
 /// A client that caches and hedges unconditional GETs of a bounded range, and forwards all other requests.

@@ -1,24 +1,19 @@
-//! What only Tempo's formats have, and what a Tempo on the same bucket needs (ADR 72).
+//! Writes the objects that a Tempo on the same bucket needs, and protects Tempo's own blocks (ADR 72).
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{Attributes, ObjectStoreExt as _};
-use takt_block::vparquet::{Footer, bloom, tenant_index};
-use takt_block::{Encoded, Fetched, Meta, Reader};
-use takt_model::{BlockFormat, BlockId, TenantId, TraceId, UnixNano};
+use takt_block::vparquet::tenant_index;
+use takt_block::{Encoded, Meta};
+use takt_model::{BlockFormat, BlockId, TenantId, UnixNano};
+use takt_store_reader::catalogue::Index;
+use takt_store_reader::listing::Names;
+use takt_store_reader::tempo::{COMPACTED, NO_COMPACT, bloom_name};
+use takt_store_reader::{META, failed};
 
-use crate::catalogue::Index;
-use crate::listing::Names;
-use crate::shared::{Key, Role};
-use crate::stripes::damaged;
-use crate::{Error, META, Store, failed};
-
-/// The meta of a block that counts no more.
-pub(crate) const COMPACTED: &str = "meta.compacted.json";
-/// Keeps Tempo from merging a block.
-pub(crate) const NO_COMPACT: &str = "nocompact.flg";
+use crate::{Error, Store};
 
 impl Store {
     /// The same store, in which blocks that Tempo wrote may be replaced and deleted, or not.
@@ -46,84 +41,6 @@ impl Store {
     ) -> Result<(), Error> {
         let foreign = metas.into_iter().find(|meta| !self.owns(meta));
         foreign.map_or(Ok(()), |meta| Err(Error::Foreign(meta.block)))
-    }
-
-    /// Whether a block may hold a trace; false is certain. Where its meta does not tell, its bloom filter does.
-    ///
-    /// # Errors
-    /// When that cannot be read.
-    pub async fn may_hold(&self, meta: &Meta, trace: TraceId) -> Result<bool, Error> {
-        if meta.takt.filter.is_some() || meta.block_format() == BlockFormat::Native {
-            return Ok(meta.may_hold(trace));
-        }
-        let at_hand = self.caches.opened_at_hand(meta.stripe_key()).await;
-        if let Some(opened) = at_hand.filter(|it| it.meta().takt.stored >= meta.takt.stored) {
-            return Ok(opened.find(trace).is_some());
-        }
-        let name = bloom_name(bloom::shard(trace, bloom::shards(meta)));
-        let key = Key::new(Role::Index, meta, &[name.as_bytes()]);
-        let (object, missed) = self
-            .part(&self.shared, key, self.bloom(meta, &name))
-            .await?;
-        // Without a filter the block itself tells; `verify` names the damage.
-        let Ok(may) = bloom::may_hold(&object, trace) else {
-            return Ok(true);
-        };
-        if let Some(key) = missed {
-            self.shared.put(key, || object);
-        }
-        Ok(may)
-    }
-
-    /// Empty if it is missing.
-    async fn bloom(&self, meta: &Meta, name: &str) -> Result<Bytes, Error> {
-        match self.object(meta, name).await {
-            Err(Error::Object {
-                source: object_store::Error::NotFound { .. },
-                ..
-            }) => Ok(Bytes::new()),
-            object => object,
-        }
-    }
-
-    /// Whether Tempo's block builder may still write a block anew.
-    ///
-    /// # Errors
-    /// When the store does not say.
-    pub async fn is_provisional(&self, meta: &Meta) -> Result<bool, Error> {
-        let flag = self.path(&meta.tenant, meta.block, NO_COMPACT);
-        Ok(meta.is_foreign() && self.has(&flag).await?)
-    }
-
-    pub(crate) async fn open_vparquet(&self, meta: &Meta) -> Result<Arc<Reader>, Error> {
-        let read = |ranges| self.data(meta, ranges);
-        let (own, footer) = (
-            meta.clone(),
-            read(vec![Footer::range(meta)]).await?.concat(),
-        );
-        let footer = takt_kit::spawn_blocking(move || Footer::parse(own, &footer.into()));
-        let footer = footer.await?.map_err(damaged(meta))?;
-        let ranges = footer.ranges().map_err(damaged(meta))?;
-        let fetched = Fetched::new(&ranges, read(ranges.clone()).await?);
-        self.metrics.opens.inc();
-        let opened = takt_kit::spawn_blocking(move || footer.open(&fetched));
-        let opened = opened.await?.map_err(damaged(meta))?;
-        Ok(Arc::new(Reader::Vparquet(Box::new(opened))))
-    }
-
-    /// A trace that its filter does not have is not found by its id.
-    pub(crate) async fn verify_blooms(&self, opened: &Reader) -> Result<(), Error> {
-        let (meta, mut traces) = (opened.meta(), opened.trace_ids().to_vec());
-        let shard = |trace: &TraceId| bloom::shard(*trace, bloom::shards(meta));
-        traces.sort_by_cached_key(shard);
-        for traces in traces.chunk_by(|one, next| shard(one) == shard(next)) {
-            let object = self.bloom(meta, &bloom_name(shard(&traces[0]))).await?;
-            let is_there = |trace: &TraceId| matches!(bloom::may_hold(&object, *trace), Ok(true));
-            if !traces.iter().all(is_there) {
-                return Err(damaged(meta)(takt_block::Error::Bloom));
-            }
-        }
-        Ok(())
     }
 
     /// The filters of a block, and the flag of one that does not count yet.
@@ -234,8 +151,4 @@ impl Store {
 
 fn is_flagged(meta: &Meta) -> bool {
     meta.block_format() != BlockFormat::Native && !meta.takt.replaces.is_empty()
-}
-
-fn bloom_name(shard: u32) -> String {
-    format!("bloom-{shard}")
 }

@@ -7,8 +7,9 @@ use object_store::path::Path;
 use object_store::{Attributes, WriteMultipart};
 use takt_block::Extent;
 use takt_kit::Tasks;
+use takt_store_reader::failed;
 
-use crate::{Error, Store, failed};
+use crate::{Error, Store};
 
 /// Size of the parts of a multipart upload. Smaller objects take one request.
 const PART_BYTES: usize = 8 << 20;
@@ -95,7 +96,7 @@ impl Upload {
                 let finished = parts.finish().await;
                 finished.map_err(|source| failed(&self.path, source))?;
                 let size = usize::try_from(self.size).unwrap_or(usize::MAX);
-                self.store.metrics.written(size);
+                self.store.metrics().written(size);
             }
         }
         Ok(Extent {

@@ -23,6 +23,7 @@ pub mod projection;
 pub mod reorder;
 pub mod rollup;
 pub mod scan;
+mod segment;
 pub mod split;
 pub mod stamp;
 pub mod truncation;
@@ -39,3 +40,4 @@ pub use columns::{
 };
 pub use dict::Dict;
 pub use projection::{Column, Projection};
+pub use segment::Segment;

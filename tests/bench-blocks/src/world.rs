@@ -66,7 +66,7 @@ impl World {
             },
             placement: Arc::new(lanes.clone()),
             cells: takt_cells::Cells::alone(ViewHandle::default()),
-            catalogue: catalogue.clone(),
+            catalogue: catalogue.reader(),
             dropped: None,
             view: ViewHandle::default(),
             clock: Arc::new(SystemClock),
@@ -82,7 +82,7 @@ impl World {
             config: Box::new(String::new),
         };
         let state = ApiState {
-            restorer: Restorer::new(&executor, lanes, registry),
+            restorer: Restorer::new(&executor, catalogue.clone(), lanes, registry),
             executor,
             metrics: takt_query_api::Metrics::register(registry),
             pages: Arc::new(pages),

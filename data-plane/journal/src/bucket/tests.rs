@@ -4,6 +4,7 @@ use bytes::Bytes;
 use object_store::memory::InMemory;
 use object_store::throttle::{ThrottleConfig, ThrottledStore};
 use takt_model::TenantId;
+use uuid::Uuid;
 
 use super::*;
 use crate::Note;

@@ -16,7 +16,6 @@ use takt_journal::bucket::Name;
 use takt_journal::{AppendError, OpenError};
 use takt_kit::Tasks;
 use takt_lane::Topics;
-use takt_recent::ReadPlacement as _;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use super::{BucketCluster, TICK};
@@ -97,7 +96,7 @@ impl BucketCluster {
     }
 
     async fn replay(&self, log: &Name, stop: &Tasks) -> Result<(), LaneError> {
-        let (tasks, bucket) = (LaneTasks::default(), self.parts.census.bucket());
+        let (tasks, bucket) = (LaneTasks::default(), &self.parts.bucket);
         let held = bucket.take_over(log.clone(), self.node(), &tasks.journal);
         let topics = match Topics::take(&held, &held).await {
             Err(OpenError::Ended) => return Ok(held.end().await?),

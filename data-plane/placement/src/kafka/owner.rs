@@ -55,7 +55,7 @@ impl KafkaCluster {
 
     /// Fences the previous owner of a partition's checkpoints.
     async fn fence(&self, name: &Name) -> Result<Lifecycle, LaneError> {
-        let (tasks, bucket) = (LaneTasks::default(), self.parts.partitions.notes());
+        let (tasks, bucket) = (LaneTasks::default(), &self.parts.checkpoints);
         let held = bucket.take_notes(name.clone(), self.node(), &tasks.journal);
         let held = held.await?;
         Ok(Lifecycle { held, tasks })

@@ -38,7 +38,7 @@ impl KafkaCluster {
         let tasks = LaneTasks::default();
         let source = tasks.journal.child();
         let open = async {
-            let checkpoints = self.parts.partitions.notes().follow(&name).await?;
+            let checkpoints = self.parts.checkpoints.follow(&name).await?;
             let opened = Opened::Followed(name.id(Topic::SPANS), checkpoints.cuts().clone());
             let spans = self.open_partition(&name, Topic::SPANS, opened, &source);
             Ok::<_, LaneError>((spans.await?, checkpoints))

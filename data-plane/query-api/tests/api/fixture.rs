@@ -295,6 +295,7 @@ pub(crate) struct Fixture {
     dropped: Dropped,
     view: ViewHandle,
     pub(crate) executor: Executor,
+    dropped_catalogue: Catalogue,
     restorer: Restorer,
     router: Router,
     tasks: Tasks,
@@ -349,8 +350,9 @@ impl Fixture {
         };
         let live = Live::new(takt_live::Settings::default(), live_parts);
         live.begin(&cuts);
+        let dropped_catalogue = catalogue(dir.path().join("dropped"), store_cache_bytes);
         let dropped = Dropped {
-            catalogue: catalogue(dir.path().join("dropped"), store_cache_bytes),
+            catalogue: dropped_catalogue.reader(),
             rejections: takt_recent::Rejections::default(),
         };
         let catalogue = catalogue(dir.path().join("blocks"), store_cache_bytes);
@@ -359,14 +361,14 @@ impl Fixture {
             settings,
             placement: Arc::new(lanes.clone()),
             cells: Cells::alone(view.clone()),
-            catalogue: catalogue.clone(),
+            catalogue: catalogue.reader(),
             dropped: Some(dropped.clone()),
             view: view.clone(),
             clock: Arc::new(SystemClock),
             metrics: takt_query::Metrics::register(&mut entered),
         };
         let executor = Executor::new(parts).unwrap();
-        let restorer = Restorer::new(&executor, lanes, &mut entered);
+        let restorer = Restorer::new(&executor, catalogue.clone(), lanes, &mut entered);
         let state = ApiState {
             executor: executor.clone(),
             restorer: restorer.clone(),
@@ -380,6 +382,7 @@ impl Fixture {
             live,
             catalogue,
             dropped,
+            dropped_catalogue,
             view,
             executor,
             restorer,
@@ -396,7 +399,7 @@ impl Fixture {
             settings,
             placement: Arc::new(Lanes::from(lane)),
             cells: Cells::alone(self.view.clone()),
-            catalogue: self.catalogue.clone(),
+            catalogue: self.catalogue.reader(),
             dropped: Some(self.dropped.clone()),
             view: self.view.clone(),
             clock: Arc::new(SystemClock),
@@ -500,7 +503,7 @@ impl Fixture {
 
     /// Writes spans to a block of dropped traces.
     pub(crate) async fn drop_spans(&self, tenant: &str, spans: &[Span]) {
-        store_block(&self.dropped.catalogue, tenant, spans).await;
+        store_block(&self.dropped_catalogue, tenant, spans).await;
     }
 
     /// Writes spans straight to a block, which is faster than sending them.
@@ -536,7 +539,7 @@ impl Fixture {
     /// Damages an object of the first block of dropped traces.
     pub(crate) fn damage_dropped(&self, object: &str) {
         self.damage_in("dropped", 0, object);
-        self.dropped.catalogue.forget(&TenantId::single());
+        self.dropped_catalogue.forget(&TenantId::single());
     }
 
     fn damage_in(&self, store: &str, block: usize, object: &str) {
@@ -645,12 +648,16 @@ async fn store_block(catalogue: &Catalogue, tenant: &str, spans: &[Span]) {
     catalogue.add(encoded.meta);
 }
 
-/// Returns the HTTP API of an executor.
+/// Returns the HTTP API of an executor. It restores traces to a separate store in memory.
 pub(crate) fn pages_of(executor: &Executor) -> Router {
-    let registry = &mut Registry::default();
+    let (registry, metrics) = (&mut Registry::default(), takt_store::Metrics::default());
+    let objects = Arc::new(object_store::memory::InMemory::new());
+    let store = Store::over(objects, "".into(), 0, metrics.clone());
+    let polling = takt_store::catalogue::Settings::default();
+    let catalogue = Catalogue::new(store, polling, Arc::new(SystemClock), metrics);
     let state = ApiState {
         executor: executor.clone(),
-        restorer: Restorer::new(executor, Lanes::default(), registry),
+        restorer: Restorer::new(executor, catalogue, Lanes::default(), registry),
         metrics: takt_query_api::Metrics::register(registry),
         pages: Arc::new(pages(Arc::default())),
     };

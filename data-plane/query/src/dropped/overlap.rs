@@ -30,7 +30,7 @@ pub fn is_recent(meta: &Meta, now: UnixNano) -> bool {
 
 pub(super) fn last_arrival(meta: &Meta) -> UnixNano {
     let arrived = meta.takt.arrived.map(|arrived| arrived.end);
-    arrived.unwrap_or_else(|| takt_store::catalogue::cut(meta.block))
+    arrived.unwrap_or_else(|| takt_store_reader::catalogue::cut(meta.block))
 }
 
 /// Returns the traces that are in both a kept and a dropped stripe. The stripes must have their trace filters loaded.

@@ -11,8 +11,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use moka::sync::Cache;
 use takt_block::{BlockKey, Meta, TraceFilter};
-use takt_live::Segment;
 use takt_model::{TenantId, TimeRange};
+use takt_trace::Segment;
 use takt_trace::{Projection, SpanColumns, reorder};
 use tokio::time::Instant;
 

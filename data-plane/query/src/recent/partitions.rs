@@ -8,10 +8,10 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use takt_follower::Role;
-use takt_journal::bucket::{Duty, Name};
+use takt_model::journal::{Duty, Name};
 use takt_model::{TenantId, TraceId};
 use takt_peers::{Partitions, Peers};
-use takt_store::News;
+use takt_store_reader::News;
 use tokio::time::{Instant, timeout_at};
 
 use super::remote::peer_snapshot;

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use takt_live::Segment;
 use takt_model::{BlockId, TenantId, TraceId};
 use takt_peers::{Peer, Tenure};
-use takt_store::News;
+use takt_store_reader::News;
+use takt_trace::Segment;
 use takt_trace::{SpanColumns, TraceSummary};
 use takt_wire::takt::query::v1::live_service_client::LiveServiceClient;
 use takt_wire::takt::query::v1::{self as proto, ask_request::Ask, ask_response::Answer};

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use futures::stream::{self, BoxStream, StreamExt as _};
 use parking_lot::Mutex;
-use takt_live::Segment;
 use takt_model::{TenantId, TraceId};
+use takt_trace::Segment;
 use takt_trace::SpanColumns;
 use takt_wire::takt::query::v1::live_service_server::{self, LiveServiceServer};
 use takt_wire::takt::query::v1::{self as proto, ask_request::Ask, ask_response::Answer};

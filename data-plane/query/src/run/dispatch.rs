@@ -10,7 +10,7 @@ use prost::Message as _;
 use takt_block::{Meta, StripeKey};
 use takt_model::{BlockFormat, TimeRange};
 use takt_peers::Seat;
-use takt_store::shared::{self, Role};
+use takt_store_reader::shared::{self, Role};
 
 use super::job::{Cost, Done, Found, Job};
 use super::wire;

@@ -8,7 +8,7 @@ use futures::future::join_all;
 use takt_block::partition::{IndexedBlock, Partition, PartitionId, SplitTrace, decode_splits};
 use takt_block::{BlockKey, Extent, Meta, StripeKey};
 use takt_model::TenantId;
-use takt_store::{Error, Store};
+use takt_store_reader::{Error, StoreReader};
 use takt_trace::rollup::Rollup;
 
 use super::splits::Wanted;
@@ -57,7 +57,7 @@ impl<'a> Requests<'a> {
         request.extents.push(extent);
     }
 
-    async fn read(self, store: &Store) -> Vec<(Request<'a>, Result<Vec<Bytes>, Error>)> {
+    async fn read(self, store: &StoreReader) -> Vec<(Request<'a>, Result<Vec<Bytes>, Error>)> {
         let mut reads = Vec::new();
         for request in self.0.into_values() {
             reads.push(async move {
@@ -92,7 +92,7 @@ pub(super) struct SplitLists {
 }
 
 pub(super) async fn split_lists(
-    store: &Store,
+    store: &StoreReader,
     blocks: &[Arc<Meta>],
     partitions: &TenantPartitions,
     ignored: &[PartitionId],
@@ -126,7 +126,7 @@ pub(super) async fn split_lists(
 
 /// Returns the rollups of whole blocks. Those that cannot be read are left out.
 pub(crate) async fn block_rollups(
-    store: &Store,
+    store: &StoreReader,
     blocks: &[Arc<Meta>],
     partitions: &TenantPartitions,
     with_detail: bool,
@@ -146,7 +146,7 @@ pub(crate) async fn block_rollups(
 
 /// Reads one part of each block's rollup from the block's partition.
 async fn block_parts(
-    store: &Store,
+    store: &StoreReader,
     blocks: &[Arc<Meta>],
     partitions: &TenantPartitions,
     part: impl Fn(&IndexedBlock) -> Option<Extent>,
@@ -169,7 +169,7 @@ async fn block_parts(
 
 /// Returns the rollups of stripes, which must be grouped by block. Those that cannot be read are left out.
 pub(super) async fn stripe_rollups(
-    store: &Store,
+    store: &StoreReader,
     stripes: &[Arc<Meta>],
 ) -> HashMap<StripeKey, EncodedRollup> {
     let mut reads = Vec::new();

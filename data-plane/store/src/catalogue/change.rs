@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use takt_block::partition::{Partition, PartitionId};
 use takt_block::{Encoded, Meta, Spec};
 use takt_model::{BlockId, TenantId, UnixNano};
+use takt_store_reader::catalogue::{Change, MARGIN, cut};
+use takt_store_reader::{DATA, INDEX, META, StoredMeta};
 
-use super::tenant::MARGIN;
-use super::{Blocks, Catalogue, Change, Indexing, Partitions, cut};
-use crate::{BlockUpload, DATA, Error, INDEX, META, StoredMeta};
+use super::Catalogue;
+use crate::{BlockUpload, Blocks, Error, Partitions};
 
 /// Why a change was not made.
 #[derive(Debug, thiserror::Error)]
@@ -42,6 +44,17 @@ pub enum Disposal {
     Expire,
     /// They are expired already, and are deleted. Their replacements become expired blocks.
     ReplaceExpired,
+}
+
+/// The part of a commit that changes partitions.
+#[derive(Debug, Clone, Default)]
+pub struct Indexing {
+    /// A partition whose object is stored.
+    pub adds: Option<Partition>,
+    pub removes: Vec<PartitionId>,
+    /// If the new partition has blocks that were not indexed before: the partitions that it was compared with. The commit fails if
+    /// other blocks were indexed since, because neither side would list the traces that they share.
+    pub compared_with: Option<Arc<Partitions>>,
 }
 
 /// The state that blocks must be in for a change to be committed.
@@ -339,7 +352,7 @@ impl Catalogue {
         let _listing = entry.listing.lock().await;
         loop {
             self.look(tenant, &entry).await?;
-            entry.polls.lock().note_listing();
+            entry.note_listing();
             if entry.has_made(&change) {
                 return Ok(true);
             }

@@ -6,11 +6,13 @@ use std::sync::Arc;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use takt_block::Meta;
 use takt_model::{BlockId, TenantId};
+use takt_store_reader::catalogue::{Change, cut};
+use takt_store_reader::tempo::{COMPACTED, NO_COMPACT};
+use takt_store_reader::{META, StoredMeta};
 
 use super::change::Precondition;
-use super::{Blocks, Catalogue, Change, CommitError, Unreadable, cut};
-use crate::tempo::{COMPACTED, NO_COMPACT};
-use crate::{Error, META, StoredMeta};
+use super::{Catalogue, CommitError};
+use crate::{Blocks, Error, Unreadable};
 
 /// Number of metadata objects that are read or moved concurrently.
 const CONCURRENT_REQUESTS: usize = 32;

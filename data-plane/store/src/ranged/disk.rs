@@ -27,11 +27,11 @@ use object_store::path::Path;
 use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
 use takt_kit::Tasks;
+use takt_store_reader::DiskCacheMetrics;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::RangeResponse;
-use crate::metrics::DiskCacheMetrics;
 use crate::{DiskCacheSettings, Metrics};
 
 /// Limits how long the cache keeps an object that another process has deleted.

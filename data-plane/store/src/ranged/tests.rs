@@ -8,9 +8,10 @@ use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::throttle::{ThrottleConfig, ThrottledStore};
 use object_store::{GetOptions, ObjectStore, ObjectStoreExt as _};
+use takt_store_reader::Connection;
 use tokio::time::sleep;
 
-use crate::{DiskCacheSettings, Metrics, Settings, Store};
+use crate::{DiskCacheSettings, Metrics, Settings};
 
 const OWN: &str = "shop/01900000-0000-7000-8000-000000000001/data.parquet";
 const FOREIGN: &str = "shop/01900000-0000-4000-8000-000000000001/data.parquet";
@@ -18,7 +19,8 @@ const FOREIGN: &str = "shop/01900000-0000-4000-8000-000000000001/data.parquet";
 struct Fixture {
     /// Changes made here are those of another process.
     bucket: Arc<InMemory>,
-    store: Store,
+    store: Connection,
+    metrics: Metrics,
     _dir: tempfile::TempDir,
 }
 
@@ -31,10 +33,12 @@ impl Fixture {
             ..ThrottleConfig::default()
         };
         let client = Arc::new(ThrottledStore::new(Arc::clone(&bucket), config));
-        let store = open(client, dir.path());
+        let metrics = Metrics::default();
+        let store = open(client, dir.path(), &metrics);
         let fixture = Self {
             bucket,
             store,
+            metrics,
             _dir: dir,
         };
         fixture.put(OWN, "old bytes").await;
@@ -48,7 +52,7 @@ impl Fixture {
     }
 }
 
-fn open(client: Arc<dyn ObjectStore>, dir: &std::path::Path) -> Store {
+fn open(client: Arc<dyn ObjectStore>, dir: &std::path::Path, metrics: &Metrics) -> Connection {
     let settings = Settings {
         hedge_requests_at: Duration::from_secs(1),
         disk_cache: Some(DiskCacheSettings {
@@ -58,11 +62,13 @@ fn open(client: Arc<dyn ObjectStore>, dir: &std::path::Path) -> Store {
         }),
         ..Settings::local(dir.to_owned())
     };
-    Store::over(client, Path::default(), 0, Metrics::default()).with_ranged_reads(&settings)
+    let mut connection = Connection::new(client, Path::default());
+    super::add_ranged_reads(&mut connection, &settings, metrics);
+    connection
 }
 
 /// Reads the first three bytes of an object, and waits until the cache has written them.
-async fn read(store: &Store, path: &str) -> Option<Bytes> {
+async fn read(store: &Connection, path: &str) -> Option<Bytes> {
     let path = Path::from(path);
     let bytes = store.objects.get_range(&path, 0..3).await.ok();
     // Paused time advances only when the queued write has finished.
@@ -78,7 +84,7 @@ async fn own_objects_are_cached_and_tempos_are_not() {
         fixture.put(path, "new bytes").await;
         assert_eq!(read(&fixture.store, path).await.unwrap(), expected);
     }
-    let metrics = &fixture.store.metrics.disk_cache;
+    let metrics = &fixture.metrics.disk_cache;
     assert_eq!((metrics.hits.get(), metrics.misses.get()), (1, 1));
 }
 
@@ -88,7 +94,8 @@ async fn uncached_whole_and_conditional_reads_see_the_bucket() {
     let (store, path) = (&fixture.store, Path::from(OWN));
     read(store, OWN).await.unwrap();
     fixture.put(OWN, "new bytes").await;
-    assert_eq!(read(&store.uncached(), OWN).await.unwrap(), "new");
+    let uncached = store.uncached_objects.get_range(&path, 0..3).await;
+    assert_eq!(uncached.unwrap(), "new");
     let whole = store.objects.get(&path).await.unwrap();
     assert_eq!(whole.bytes().await.unwrap(), "new bytes");
     let options = GetOptions::new().with_range(Some(0..3_u64));
@@ -116,9 +123,9 @@ async fn writing_or_deleting_an_object_erases_only_its_ranges() {
     store.objects.put(&path, "new bytes".into()).await.unwrap();
     store.objects.get_range(&path, 4..9).await.unwrap();
     assert_eq!(read(store, OWN).await.unwrap(), "new");
-    store.uncached().objects.delete(&path).await.unwrap();
+    store.uncached_objects.delete(&path).await.unwrap();
     assert_eq!(read(store, OWN).await, None);
-    assert_eq!(store.metrics.disk_cache.bytes.get(), 3 + 16);
+    assert_eq!(fixture.metrics.disk_cache.bytes.get(), 3 + 16);
 }
 
 #[tokio::test(start_paused = true)]
@@ -140,14 +147,14 @@ async fn a_slow_body_is_hedged() {
     for path in [OWN, OWN, FOREIGN] {
         assert_eq!(read(&fixture.store, path).await.unwrap(), "old");
     }
-    assert_eq!(fixture.store.metrics.hedges.get(), 2);
+    assert_eq!(fixture.metrics.hedges.get(), 2);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_unusable_directory_disables_the_cache() {
     let fixture = Fixture::new(Duration::ZERO).await;
     let file = tempfile::NamedTempFile::new().unwrap();
-    let store = open(fixture.bucket, file.path());
+    let store = open(fixture.bucket, file.path(), &fixture.metrics);
     assert_eq!(read(&store, OWN).await.unwrap(), "old");
-    assert_eq!(store.metrics.disk_cache.errors.get(), 1);
+    assert_eq!(fixture.metrics.disk_cache.errors.get(), 1);
 }

@@ -136,6 +136,11 @@ impl Environment {
             broker: Arc::new(self.clone()),
             generator_broker: Arc::new(self.clone()),
             partitions: partitions.clone(),
+            checkpoints: process.bucket.clone(),
+            losses: placement::LossRecords {
+                store: Arc::new(process.link.clone()),
+                losses: partitions.losses().clone(),
+            },
             control: Arc::new(self.clone()),
             lane: self.lane_parts(),
             generators: Generators::new(takt_generator::Settings::default(), generators),

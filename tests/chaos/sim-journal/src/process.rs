@@ -60,6 +60,7 @@ impl Clock for World {
 pub(crate) struct Process {
     pub(crate) node: String,
     pub(crate) link: Link,
+    pub(crate) bucket: bucket::Bucket,
     pub(crate) journals: Journals,
     pub(crate) catalogue: Catalogue,
     pub(crate) metrics: takt_journal::Metrics,
@@ -150,19 +151,23 @@ impl World {
         let catalogue = self.catalogue(&link, "blocks");
         let (bucket, catalogues) = (
             self.journal(&link, metrics.clone()),
-            vec![catalogue.clone()],
+            vec![catalogue.reader()],
         );
         let journals = match self.deployment {
-            Deployment::Bucket => Journals::Bucket(Census::new(bucket, catalogues)),
+            Deployment::Bucket => Journals::Bucket(Census::new(
+                takt_lane::ForQueries(bucket.clone()),
+                catalogues,
+            )),
             Deployment::Kafka => {
                 let losses = Losses::new(Arc::new(link.clone()), "losses".into(), None);
                 let (topic, view) = (crate::kafka::TOPIC.to_owned(), view.clone());
-                Journals::Kafka(Partitions::new(topic, bucket, losses, view, catalogues))
+                Journals::Kafka(Partitions::new(topic, losses, view, catalogues))
             }
         };
         let process = Arc::new(Process {
             node,
             link,
+            bucket,
             journals,
             catalogue,
             metrics,
@@ -300,6 +305,7 @@ impl Environment {
         };
         let parts = placement::Parts {
             peers: self.process.peers(),
+            bucket: self.process.bucket.clone(),
             census: census.clone(),
             control: Arc::new(self.clone()),
             lane: self.lane_parts(),

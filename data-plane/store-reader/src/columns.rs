@@ -10,9 +10,9 @@ use takt_trace::{Projection, SpanColumns};
 use tokio::task::JoinError;
 
 use crate::stripes::damaged;
-use crate::{Decode, Decoded, Error, Store};
+use crate::{Decode, Decoded, Error, StoreReader};
 
-impl Store {
+impl StoreReader {
     /// Returns the spans of a row group, or of some of its `rows`, and caches them unless the projection is [`Projection::All`].
     /// `worker` runs the decoding on a thread that may block.
     ///

@@ -6,18 +6,16 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use takt_block::Meta;
 use takt_block::partition::{IndexedBlock, Partition, PartitionId, SplitLists};
-use takt_model::{BlockId, TenantId, UnixNano};
+use takt_model::{BlockId, TenantId};
 
-use super::{Catalogue, Change, Tidied};
-use crate::Error;
-use crate::listing::Names;
+use super::{CatalogueReader, Change};
 
 /// The partitions of a tenant, as its index stores them.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct PartitionState {
+pub struct PartitionState {
     pub(super) current: Vec<Partition>,
     /// Partitions that were replaced and may still be stored, with the time of their replacement in Unix nanoseconds.
-    pub(super) retired: BTreeMap<PartitionId, u64>,
+    pub retired: BTreeMap<PartitionId, u64>,
 }
 
 impl PartitionState {
@@ -25,7 +23,7 @@ impl PartitionState {
         self.current.is_empty() && self.retired.is_empty()
     }
 
-    pub(super) fn has(&self, id: PartitionId) -> bool {
+    pub fn has(&self, id: PartitionId) -> bool {
         self.current.iter().any(|partition| partition.id == id)
     }
 
@@ -105,23 +103,12 @@ impl Partitions {
         lists.map(|(at, entry)| (&self.all[*at], &self.all[*at].splits[*entry]))
     }
 
-    pub(super) fn indexed(&self) -> impl Iterator<Item = BlockId> {
+    pub fn indexed(&self) -> impl Iterator<Item = BlockId> {
         self.indexed.keys().copied()
     }
 }
 
-/// The part of a commit that changes partitions.
-#[derive(Debug, Clone, Default)]
-pub struct Indexing {
-    /// A partition whose object is stored.
-    pub adds: Option<Partition>,
-    pub removes: Vec<PartitionId>,
-    /// If the new partition has blocks that were not indexed before: the partitions that it was compared with. The commit fails if
-    /// other blocks were indexed since, because neither side would list the traces that they share.
-    pub compared_with: Option<Arc<Partitions>>,
-}
-
-impl Catalogue {
+impl CatalogueReader {
     /// Returns the partitions that failed a read in this process, or that the last listing did not find with the right size.
     #[must_use]
     pub fn suspects(&self, tenant: &TenantId) -> Vec<Arc<Partition>> {
@@ -133,35 +120,5 @@ impl Catalogue {
         };
         let all = blocks.partitions.all().iter();
         all.filter(is_suspect).cloned().collect()
-    }
-
-    /// Deletes the partitions that were retired at a time that `is_past_grace`, and those that were stored before `abandoned` and
-    /// never committed.
-    pub(super) async fn sweep_partitions(
-        &self,
-        tenant: &TenantId,
-        state: &PartitionState,
-        found: &Names,
-        is_past_grace: impl Fn(UnixNano) -> bool,
-        abandoned: UnixNano,
-        tidied: &mut Tidied,
-    ) -> Result<(), Error> {
-        for (id, object) in &found.partitions {
-            let is_over = match state.retired.get(id) {
-                _ if state.has(*id) => false,
-                Some(at) => is_past_grace(UnixNano(*at)),
-                None if object.modified <= abandoned => true,
-                None => {
-                    let begun = super::cut(BlockId(*id)).min(object.modified);
-                    tidied.unfinished_partitions.push((*id, begun));
-                    false
-                }
-            };
-            if is_over {
-                self.store.delete_partition(tenant, *id).await?;
-                self.store.suspects.lock().remove(id);
-            }
-        }
-        Ok(())
     }
 }

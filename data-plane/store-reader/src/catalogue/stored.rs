@@ -16,27 +16,27 @@ use super::tenant::MARGIN;
 /// Blocks that came and went at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Change {
-    pub(crate) at: UnixNano,
-    pub(crate) adds: Vec<Meta>,
-    pub(crate) removes: Vec<BlockId>,
+pub struct Change {
+    pub at: UnixNano,
+    pub adds: Vec<Meta>,
+    pub removes: Vec<BlockId>,
     /// Blocks that were found to be damaged, and how.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) damaged: BTreeMap<BlockId, String>,
+    pub damaged: BTreeMap<BlockId, String>,
     /// Those of `removes` that can be restored until a later change removes them again.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) expires: Vec<BlockId>,
+    pub expires: Vec<BlockId>,
     /// Those of `adds` that an earlier change had expired.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) restores: Vec<BlockId>,
+    pub restores: Vec<BlockId>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) adds_partitions: Vec<Partition>,
+    pub adds_partitions: Vec<Partition>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) removes_partitions: Vec<PartitionId>,
+    pub removes_partitions: Vec<PartitionId>,
 }
 
 impl Change {
-    pub(crate) fn to_json(&self) -> Vec<u8> {
+    pub fn to_json(&self) -> Vec<u8> {
         serde_json::to_vec(&versioned(self)).expect("text and numbers serialise")
     }
 
@@ -56,24 +56,24 @@ pub(crate) enum NoIndex {
 /// Everything that was known at one moment.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Index {
+pub struct Index {
     /// Changes before this one are in it.
-    pub(crate) next_change: u64,
+    pub next_change: u64,
     /// Blocks whose ids are before this one were looked for, if their ids tell when they were cut.
-    pub(crate) listed: BlockId,
-    pub(crate) blocks: Vec<Meta>,
+    pub listed: BlockId,
+    pub blocks: Vec<Meta>,
     /// Blocks without a readable meta, and why.
-    pub(crate) unreadable: BTreeMap<BlockId, String>,
+    pub unreadable: BTreeMap<BlockId, String>,
     /// Those of them whose metas could be read.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) damaged: BTreeSet<BlockId>,
+    pub damaged: BTreeSet<BlockId>,
     /// Blocks that count no more and may still be stored, and since when.
-    pub(crate) removed: BTreeMap<BlockId, UnixNano>,
+    pub removed: BTreeMap<BlockId, UnixNano>,
     /// Those of `removed` that can be restored.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) expired: BTreeSet<BlockId>,
+    pub expired: BTreeSet<BlockId>,
     #[serde(default, skip_serializing_if = "PartitionState::is_empty")]
-    pub(crate) partitions: PartitionState,
+    pub partitions: PartitionState,
 }
 
 /// Returns the id from which readers must list blocks, given an index that was made at `time`.
@@ -90,7 +90,7 @@ impl Index {
         self
     }
 
-    pub(crate) fn to_bytes(&self) -> Vec<u8> {
+    pub fn to_bytes(&self) -> Vec<u8> {
         // The frame has a checksum, so a flipped bit cannot change which blocks are active.
         takt_block::to_compressed_json(&versioned(self))
     }

@@ -30,24 +30,24 @@ takt_kit::metrics! {
         )]
         pub(crate) damaged_partitions: Counter,
         #[metric("takt_store_hedges", "Ranged reads sent a second time (hedged) because the bucket was slow")]
-        pub(crate) hedges: Counter,
-        pub(crate) disk_cache: DiskCacheMetrics,
+        pub hedges: Counter,
+        pub disk_cache: DiskCacheMetrics,
     }
 }
 
 takt_kit::metrics! {
     #[derive(Debug, Clone, Default)]
-    pub(crate) struct DiskCacheMetrics {
+    pub struct DiskCacheMetrics {
         #[metric("takt_store_disk_cache_hits", "Ranges read from the disk cache")]
-        pub(crate) hits: Counter,
+        pub hits: Counter,
         #[metric("takt_store_disk_cache_misses", "Ranges requested from the bucket because the disk cache could not return them")]
-        pub(crate) misses: Counter,
+        pub misses: Counter,
         #[metric("takt_store_disk_cache_errors", "Disk cache operations that failed, timed out or found a damaged entry")]
-        pub(crate) errors: Counter,
+        pub errors: Counter,
         #[metric("takt_store_disk_cache_dropped_writes", "Ranges not cached because they were too large or the write queue was full")]
-        pub(crate) dropped_writes: Counter,
+        pub dropped_writes: Counter,
         #[metric("takt_store_disk_cache_bytes", "Size of the entries in the disk cache")]
-        pub(crate) bytes: Gauge,
+        pub bytes: Gauge,
     }
 }
 
@@ -81,7 +81,7 @@ impl Metrics {
         self.read_bytes.inc_by(bytes as u64);
     }
 
-    pub(crate) fn written(&self, bytes: usize) {
+    pub fn written(&self, bytes: usize) {
         self.written_bytes.inc_by(bytes as u64);
     }
 }

@@ -1,29 +1,28 @@
-//! Reads and writes the objects of partitions: `<tenant>/takt/partitions/<id>` (ADR 87).
+//! Reads the objects of partitions: `<tenant>/takt/partitions/<id>` (ADR 87).
 
 use std::ops::Range;
 
 use bytes::Bytes;
+use object_store::ObjectStoreExt as _;
 use object_store::path::Path;
-use object_store::{Attributes, ObjectStoreExt as _};
 use takt_block::Extent;
 use takt_block::partition::{Buckets, Partition, PartitionId, Run, StripeId};
 use takt_model::TenantId;
 
 use crate::cache::{Part, PartKey};
 use crate::objects::{OURS, PARTITIONS};
-use crate::upload::Upload;
-use crate::{Error, Store, failed};
+use crate::{Error, StoreReader, failed};
 
-/// Reads one partition. Damage is reported as [`Error::Partition`], and makes [`Catalogue::suspects`](crate::Catalogue::suspects)
+/// Reads one partition. Damage is reported as [`Error::Partition`], and makes [`CatalogueReader::suspects`](crate::CatalogueReader::suspects)
 /// return the partition.
 #[derive(Debug, Clone, Copy)]
 pub struct PartitionReader<'a> {
-    store: &'a Store,
+    store: &'a StoreReader,
     tenant: &'a TenantId,
     partition: &'a Partition,
 }
 
-impl Store {
+impl StoreReader {
     #[must_use]
     pub fn partition<'a>(
         &'a self,
@@ -37,19 +36,12 @@ impl Store {
         }
     }
 
-    /// Begins the object of a partition. Queries use it once it is [committed](crate::Catalogue::commit_indexed).
-    #[must_use]
-    pub fn upload_partition(&self, tenant: &TenantId, id: PartitionId) -> Upload {
-        Upload::new(self, self.partition_path(tenant, id), Attributes::default())
+    /// Forgets that a partition was found to be damaged.
+    pub fn clear_suspicion(&self, partition: PartitionId) {
+        self.suspects.lock().remove(&partition);
     }
 
-    /// # Errors
-    /// When the store is unreachable.
-    pub async fn delete_partition(&self, tenant: &TenantId, id: PartitionId) -> Result<(), Error> {
-        self.delete(&self.partition_path(tenant, id)).await
-    }
-
-    fn partition_path(&self, tenant: &TenantId, id: PartitionId) -> Path {
+    pub fn partition_path(&self, tenant: &TenantId, id: PartitionId) -> Path {
         let directory = self.tenant(tenant).join(OURS).join(PARTITIONS);
         directory.join(id.to_string())
     }
@@ -128,7 +120,7 @@ impl PartitionReader<'_> {
         if crc != self.partition.crc {
             return Err(self.damaged(takt_block::Error::Checksum("the object")));
         }
-        self.store.suspects.lock().remove(&self.partition.id);
+        self.store.clear_suspicion(self.partition.id);
         Ok(())
     }
 

@@ -20,7 +20,7 @@ use super::poll::Polls;
 use super::stored::{Change, Index, listed_at};
 use super::{Listed, cut};
 use crate::listing::{ListedObject, Names};
-use crate::{Error, Metrics, Store, StoredMeta};
+use crate::{Error, Metrics, StoreReader, StoredMeta};
 
 /// So many blocks that are not in the index are worth writing it anew.
 const UNTIDY: usize = 10;
@@ -31,7 +31,7 @@ const AT_ONCE: usize = 32;
 const BACKLOG_FILTER_BYTES: usize = 4 << 20;
 /// Clocks may differ by this, and a block may be stored so long after its id was made, and still be found by what
 /// is newer than the index. Later ones are found when the index is written anew.
-pub(super) const MARGIN: Duration = Duration::from_secs(900);
+pub const MARGIN: Duration = Duration::from_secs(900);
 
 /// The blocks of a tenant at one moment.
 #[derive(Debug, Clone, Default)]
@@ -54,10 +54,11 @@ pub struct Unreadable {
     pub reason: String,
 }
 
+/// The state of one tenant in memory.
 #[derive(Debug)]
-pub(super) struct Entry {
+pub struct Entry {
     /// Held while the store is listed, or a change is committed.
-    pub(super) listing: Arc<tokio::sync::Mutex<()>>,
+    pub listing: Arc<tokio::sync::Mutex<()>>,
     pub(super) polls: Mutex<Polls>,
     /// Held while announced blocks are read, so that concurrent queries read each once.
     learning: tokio::sync::Mutex<()>,
@@ -111,7 +112,13 @@ impl Entry {
         }
     }
 
-    pub(super) fn blocks(&self) -> Arc<Blocks> {
+    /// Records that the store has just been listed, which postpones the next poll.
+    pub fn note_listing(&self) {
+        let mut polls = self.polls.lock();
+        (polls.listed_at, polls.failure) = (Some(Instant::now()), None);
+    }
+
+    pub fn blocks(&self) -> Arc<Blocks> {
         self.blocks.load_full()
     }
 
@@ -153,7 +160,7 @@ impl Entry {
     /// Reads the metas of blocks that others told of.
     pub(super) async fn learn(
         &self,
-        store: &Store,
+        store: &StoreReader,
         tenant: &TenantId,
         blocks: &[BlockId],
     ) -> Result<(), Error> {
@@ -176,28 +183,28 @@ impl Entry {
     }
 
     /// Blocks that were found to be damaged, and those whose metas cannot be read.
-    pub(super) fn unreadable(&self) -> (Vec<BlockId>, Vec<BlockId>) {
+    pub fn unreadable(&self) -> (Vec<BlockId>, Vec<BlockId>) {
         let state = self.state.lock();
         let all = state.unreadable.keys().copied();
         all.partition(|block| state.damaged.contains(block))
     }
 
-    pub(super) fn has(&self, block: BlockId) -> bool {
+    pub fn has(&self, block: BlockId) -> bool {
         let state = self.state.lock();
         state.metas.contains_key(&block) || state.unreadable.contains_key(&block)
     }
 
     /// Whether a block is active and its metadata is readable.
-    pub(super) fn has_meta(&self, block: BlockId) -> bool {
+    pub fn has_meta(&self, block: BlockId) -> bool {
         self.state.lock().metas.contains_key(&block)
     }
 
-    pub(super) fn is_expired(&self, block: BlockId) -> bool {
+    pub fn is_expired(&self, block: BlockId) -> bool {
         self.state.lock().expired.contains(&block)
     }
 
     /// Whether what a change does is so already.
-    pub(super) fn has_made(&self, change: &Change) -> bool {
+    pub fn has_made(&self, change: &Change) -> bool {
         let state = self.state.lock();
         let expires = BTreeSet::from_iter(&change.expires);
         let is_removed = |block: &BlockId| {
@@ -217,7 +224,7 @@ impl Entry {
             && !(change.removes_partitions.iter()).any(|id| state.partitions.has(*id))
     }
 
-    pub(super) fn partitions(&self) -> PartitionState {
+    pub fn partitions(&self) -> PartitionState {
         self.state.lock().partitions.clone()
     }
 
@@ -226,13 +233,13 @@ impl Entry {
         state.listed_partitions.get(&partition).map(|it| it.size)
     }
 
-    pub(super) fn has_index(&self) -> bool {
+    pub fn has_index(&self) -> bool {
         let state = self.state.lock();
         state.index.is_some() || state.wrote_index
     }
 
     /// There is one from now on; the next look reads it.
-    pub(super) fn wrote_index(&self) {
+    pub fn wrote_index(&self) {
         self.state.lock().wrote_index = true;
     }
 
@@ -258,11 +265,11 @@ impl Entry {
             || state.index.as_ref().is_some_and(is_hidden)
     }
 
-    pub(super) fn next_change(&self) -> u64 {
+    pub fn next_change(&self) -> u64 {
         self.state.lock().next_change
     }
 
-    pub(super) fn apply(&self, number: u64, change: Change) {
+    pub fn apply(&self, number: u64, change: Change) {
         let mut state = self.state.lock();
         state.changes.insert(number, Arc::new(change.clone()));
         state.apply(number, &change);
@@ -271,7 +278,7 @@ impl Entry {
 
     /// Blocks of which something is stored though they do not count, and whether they may go: replaced or deleted at a time that
     /// `is_past_grace`, last written to before `begun` and never finished, or a void from before `voided`. Expired blocks stay.
-    pub(super) fn leftovers(
+    pub fn leftovers(
         &self,
         all: &Names,
         is_past_grace: impl Fn(UnixNano) -> bool,
@@ -294,18 +301,18 @@ impl Entry {
     }
 
     /// Blocks that have a meta and do not count.
-    pub(super) fn uncounted(&self, all: &Names) -> Vec<BlockId> {
+    pub fn uncounted(&self, all: &Names) -> Vec<BlockId> {
         let voids = self.state.lock().voids.clone();
         let blocks = all.blocks.difference(&voids).copied();
         blocks.filter(|block| !self.has(*block)).collect()
     }
 
-    pub(super) fn has_removed(&self, block: BlockId) -> bool {
+    pub fn has_removed(&self, block: BlockId) -> bool {
         self.state.lock().removed.contains_key(&block)
     }
 
     /// The index as it should be written, of what was found by a look that began at `looked_at`.
-    pub(super) fn index(&self, looked_at: UnixNano) -> Index {
+    pub fn index(&self, looked_at: UnixNano) -> Index {
         let (listed, state) = (listed_at(looked_at), self.state.lock());
         // What the store refused is looked for again.
         let refused = state.refused.first().copied();

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::{AT_ONCE, Entry, MARGIN, State, limit_filter};
 use crate::catalogue::{Change, Index, cut};
 use crate::listing::{ListedObject, Names};
-use crate::{Error, Store, StoredMeta};
+use crate::{Error, StoreReader, StoredMeta};
 
 /// The objects that a poll has read, before they are applied to the tenant's state.
 struct Found {
@@ -46,7 +46,7 @@ impl Entry {
     /// Reads what is newer than the index; beside a Tempo, everything: its ids tell no time, and its merges make no changes.
     pub(in crate::catalogue) async fn look(
         &self,
-        store: &Store,
+        store: &StoreReader,
         tenant: &TenantId,
     ) -> Result<(), Error> {
         let everywhere = async || {
@@ -83,9 +83,9 @@ impl Entry {
     }
 
     /// Reads everything, whatever the index says.
-    pub(in crate::catalogue) async fn look_everywhere(
+    pub async fn look_everywhere(
         &self,
-        store: &Store,
+        store: &StoreReader,
         tenant: &TenantId,
     ) -> Result<Names, Error> {
         let began = Instant::now();
@@ -113,7 +113,7 @@ impl Entry {
     /// The index that was read last, or else the one that is there.
     async fn any_index(
         &self,
-        store: &Store,
+        store: &StoreReader,
         tenant: &TenantId,
     ) -> Result<Option<(String, Arc<Index>)>, Error> {
         let known = self.state.lock().index.clone();
@@ -126,7 +126,7 @@ impl Entry {
     /// Reads the objects behind the names that are not known yet.
     async fn read(
         &self,
-        store: &Store,
+        store: &StoreReader,
         tenant: &TenantId,
         mut index: Option<(String, Arc<Index>)>,
         names: &Names,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use takt_block::{Meta, Reader};
 use takt_trace::SpanColumns;
 
-use crate::{Error, Store};
+use crate::{Error, StoreReader};
 
 /// The spans of one row group.
 #[derive(Debug)]
@@ -20,14 +20,14 @@ pub struct Group {
 /// The row groups of a block that are not read yet.
 #[derive(Debug)]
 pub struct Groups<'a> {
-    store: &'a Store,
+    store: &'a StoreReader,
     /// The last first.
     stripes: Vec<Arc<Meta>>,
     /// A stripe that has more groups, and the number of the next.
     open: Option<(Arc<Reader>, usize)>,
 }
 
-impl Store {
+impl StoreReader {
     /// Begins to read a block, or one stripe of a block.
     ///
     /// # Errors

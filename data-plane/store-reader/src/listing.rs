@@ -16,44 +16,44 @@ use takt_model::{BlockId, TenantId, UnixNano};
 use crate::catalogue::Index;
 use crate::objects::{CHANGES, INDEX, OURS, PARTITIONS, modified, persist, version};
 use crate::tempo::COMPACTED;
-use crate::{DATA, Error, META, Store};
+use crate::{DATA, Error, META, StoreReader};
 
 /// The names below a tenant, from some block on.
 #[derive(Debug, Default)]
-pub(crate) struct Names {
+pub struct Names {
     /// Those with a `meta.json`.
-    pub(crate) blocks: BTreeSet<BlockId>,
+    pub blocks: BTreeSet<BlockId>,
     /// When that was stored.
-    pub(crate) metas: BTreeMap<BlockId, UnixNano>,
+    pub metas: BTreeMap<BlockId, UnixNano>,
     /// Those with anything, and when that was written last.
-    pub(crate) objects: BTreeMap<BlockId, UnixNano>,
+    pub objects: BTreeMap<BlockId, UnixNano>,
     /// The objects of each that a native block does not have.
-    pub(crate) others: BTreeMap<BlockId, Vec<String>>,
+    pub others: BTreeMap<BlockId, Vec<String>>,
     /// Those that Tempo takes for merged or deleted.
-    pub(crate) compacted: BTreeSet<BlockId>,
+    pub compacted: BTreeSet<BlockId>,
     /// Whether there is a list of blocks for Tempo.
-    pub(crate) has_tenant_index: bool,
+    pub has_tenant_index: bool,
     /// Which version of the index is there.
-    pub(crate) index: Option<String>,
-    pub(crate) changes: Vec<ChangeName>,
-    pub(crate) partitions: BTreeMap<PartitionId, ListedObject>,
+    pub index: Option<String>,
+    pub changes: Vec<ChangeName>,
+    pub partitions: BTreeMap<PartitionId, ListedObject>,
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct ListedObject {
-    pub(crate) size: u64,
-    pub(crate) modified: UnixNano,
+pub struct ListedObject {
+    pub size: u64,
+    pub modified: UnixNano,
 }
 
 #[derive(Debug)]
-pub(crate) struct ChangeName {
-    pub(crate) number: u64,
-    pub(crate) modified: UnixNano,
+pub struct ChangeName {
+    pub number: u64,
+    pub modified: UnixNano,
 }
 
 /// A client that can list the directories after an offset. Only buckets have one.
 #[derive(Clone)]
-pub(crate) struct DirectoryLister(pub(crate) Arc<dyn PaginatedListStore>);
+pub struct DirectoryLister(pub Arc<dyn PaginatedListStore>);
 
 impl fmt::Debug for DirectoryLister {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -89,7 +89,7 @@ impl DirectoryLister {
     }
 }
 
-impl Store {
+impl StoreReader {
     /// Lists a tenant's objects. With `from`, it skips the blocks that have lower ids.
     pub(crate) async fn names(
         &self,

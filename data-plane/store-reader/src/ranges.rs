@@ -7,12 +7,12 @@ use futures::future::try_join_all;
 use object_store::ObjectStoreExt as _;
 use object_store::path::Path;
 
-use crate::Store;
+use crate::StoreReader;
 
 /// Ranges that are closer than this share a request. The client's own limit of 1 MiB would read a whole row group for one trace.
 const MAX_GAP: u64 = 64 << 10;
 
-impl Store {
+impl StoreReader {
     /// Returns the bytes of each range, or fewer if the object is shorter.
     pub(crate) async fn ranges(
         &self,

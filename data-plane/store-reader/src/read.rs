@@ -14,13 +14,13 @@ use tokio::time::timeout;
 
 use crate::shared::{Key, Role, SharedCaches};
 use crate::stripes::{LENGTH_WITHIN, damaged};
-use crate::{DATA, Error, INDEX, Store, failed};
+use crate::{DATA, Error, INDEX, StoreReader, failed};
 
 /// The decoding of fetched bytes, which takes CPU time.
 pub type Decode = Box<dyn FnOnce() -> Decoded + Send>;
 pub type Decoded = Result<SpanColumns, takt_block::Error>;
 
-impl Store {
+impl StoreReader {
     /// Reads all of a block, past every cache and checksum.
     ///
     /// # Errors

@@ -12,7 +12,7 @@ use tokio::sync::{OwnedMutexGuard, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::tenant::Entry;
-use super::{Catalogue, Listed, News};
+use super::{CatalogueReader, Listed, News};
 use crate::Error;
 
 /// How long a query waits for each step of a poll if there is a previous list.
@@ -24,28 +24,23 @@ const BACKOFF: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(super) struct Polls {
     /// The moment as of which the list is complete.
-    listed_at: Option<Instant>,
+    pub(super) listed_at: Option<Instant>,
     /// The duration of the last successful poll, and the events that it is known to include.
     took: Duration,
     includes: Events,
-    failure: Option<(Instant, String)>,
+    pub(super) failure: Option<(Instant, String)>,
     is_scheduled: bool,
 }
 
 /// Counts of the events that make a list out of date before its time.
 #[derive(Debug, Clone, Copy, Default)]
 struct Events {
-    /// Calls of [`Catalogue::outdate`].
+    /// Calls of [`CatalogueReader::outdate`].
     outdated: u64,
     changes: u64,
 }
 
 impl Polls {
-    /// Records that the store has just been listed for another purpose.
-    pub(super) fn note_listing(&mut self) {
-        (self.listed_at, self.failure) = (Some(Instant::now()), None);
-    }
-
     /// Returns `None` once the list has less time left than two polls take.
     fn until_early_poll(&self, interval: Duration) -> Option<Duration> {
         let left = interval.saturating_sub(self.listed_at?.elapsed() + 2 * self.took);
@@ -58,7 +53,7 @@ impl Polls {
     }
 }
 
-impl Catalogue {
+impl CatalogueReader {
     pub(super) async fn polled(&self, tenant: &TenantId, news: &News) -> Result<Listed, Error> {
         let entry = self.entry(tenant);
         let wanted = Events {

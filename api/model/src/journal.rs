@@ -1,0 +1,132 @@
+//! Names and positions of journals, which the write path and the read path share.
+
+use std::str::FromStr;
+use std::time::Duration;
+
+use derive_more::Display;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::named;
+
+/// The number of a record in its log. The first is 0, and numbers are never reused.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
+)]
+pub struct Offset(pub u64);
+
+/// The globally unique ID of a log.
+#[derive(
+    Debug, Display, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
+pub struct LogId(pub Uuid);
+
+/// The kind of records in a log. A journal has one log for each topic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Topic(pub &'static str);
+
+impl Topic {
+    /// Spans on their way into blocks.
+    pub const SPANS: Self = Self("spans");
+    /// Spans that wait for a sampling decision.
+    pub const ARRIVALS: Self = Self("arrivals");
+    /// Spans that a sampler dropped.
+    pub const DROPPED: Self = Self("dropped");
+    /// A sampler's decisions.
+    pub const DECISIONS: Self = Self("decisions");
+    /// A metrics generator's series and its position.
+    pub const SERIES: Self = Self("series");
+    /// Samples of those series that wait for remote write.
+    pub const SAMPLES: Self = Self("samples");
+    /// Spans that were acknowledged from the local disk and wait for upload to the bucket.
+    pub const SPOOL: Self = Self("spool");
+}
+
+/// A new journal in a bucket stores nothing for this long. A more recent listing therefore has every journal with an acknowledged span.
+pub const LISTING_HOLDS: Duration = Duration::from_secs(3);
+
+/// The name of a journal in a bucket. It has either the spans of one process, as in `takt-3.1798221600000.0`, or the checkpoints of a
+/// Kafka partition, as in `build.tempo.0.7`.
+#[derive(Debug, Display, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[display("{node}.{began}.{slot}")]
+pub struct Name {
+    pub node: String,
+    /// Milliseconds since the Unix epoch.
+    pub began: u64,
+    /// Distinguishes the journals of a node that are open at the same time.
+    pub slot: u32,
+}
+
+named! {
+    /// Work on a Kafka partition that one process does at a time, with its own checkpoints.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+    pub enum Duty {
+        Build => "build",
+        Sample => "sample",
+        Generate => "generate",
+    }
+}
+
+impl Duty {
+    #[must_use]
+    pub fn lease(self, partition: u32) -> String {
+        format!("{}/{partition}", self.name())
+    }
+}
+
+impl Name {
+    #[must_use]
+    pub fn of_partition(duty: Duty, topic: &str, partition: u32) -> Self {
+        Self {
+            node: format!("{}.{topic}", duty.name()),
+            began: 0,
+            slot: partition,
+        }
+    }
+
+    /// Returns `None` for the journal of a process.
+    #[must_use]
+    pub fn duty(&self) -> Option<Duty> {
+        let (duty, _) = self.node.split_once('.').filter(|_| self.began == 0)?;
+        Duty::ALL.into_iter().find(|it| it.name() == duty)
+    }
+
+    /// Returns the name of the lease that selects the journal's owner.
+    #[must_use]
+    pub fn lease(&self) -> String {
+        match self.duty() {
+            Some(duty) => duty.lease(self.slot),
+            None => format!("journal/{self}"),
+        }
+    }
+
+    /// Returns whether a lease belongs to a journal.
+    #[must_use]
+    pub fn is_lease(lease: &str) -> bool {
+        let kind = lease.split_once('/').map(|(kind, _)| kind);
+        kind == Some("journal") || Duty::ALL.iter().any(|duty| Some(duty.name()) == kind)
+    }
+
+    /// Returns the ID of the journal's log for `topic`.
+    #[must_use]
+    pub fn id(&self, topic: Topic) -> LogId {
+        let name = format!("{self}/{}", topic.0);
+        LogId(Uuid::new_v5(&Uuid::NAMESPACE_URL, name.as_bytes()))
+    }
+}
+
+impl FromStr for Name {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let read = || {
+            let mut parts = text.rsplitn(3, '.');
+            Some(Self {
+                slot: parts.next()?.parse().ok()?,
+                began: parts.next()?.parse().ok()?,
+                node: parts.next()?.to_owned(),
+            })
+        };
+        read().ok_or_else(|| format!("`{text}` is not a valid journal name"))
+    }
+}

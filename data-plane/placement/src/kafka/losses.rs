@@ -1,0 +1,40 @@
+//! Records and dismisses the losses that [`Losses`] lists.
+
+use std::sync::Arc;
+
+use object_store::{ObjectStore, ObjectStoreExt as _, PutPayload};
+use takt_journal::OpenError;
+use takt_peers::{Loss, Losses};
+
+/// Changes the list of Kafka data losses. Every method fails if the bucket rejects a request.
+#[derive(Debug, Clone)]
+pub struct LossRecords {
+    /// The bucket that `losses` reads.
+    pub store: Arc<dyn ObjectStore>,
+    pub losses: Losses,
+}
+
+impl LossRecords {
+    pub(super) async fn report(&self, loss: &Loss) -> Result<(), OpenError> {
+        let path = self.losses.path(loss);
+        self.store.put(&path, PutPayload::new()).await?;
+        self.losses.outdate();
+        Ok(())
+    }
+
+    pub async fn list(&self) -> Result<Vec<Loss>, OpenError> {
+        Ok(self.losses.list().await?)
+    }
+
+    /// Deletes all losses and returns them. After an error, some may have been deleted.
+    pub async fn dismiss(&self) -> Result<Vec<Loss>, OpenError> {
+        let losses = self.list().await?;
+        for loss in &losses {
+            match self.store.delete(&self.losses.path(loss)).await {
+                Ok(()) | Err(object_store::Error::NotFound { .. }) => self.losses.outdate(),
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(losses)
+    }
+}

@@ -1,0 +1,361 @@
+//! Reads blocks from object storage, and keeps each tenant's list of blocks current.
+//!
+//! This crate has no code that changes the object store, and it does not hand out its client. `takt-store` adds the writes.
+//!
+//! - A block is `<prefix>/<tenant>/<block>/{data.parquet, index, meta.json}`. `meta.json` is stored last, so a listed block is
+//!   complete. Tempo's blocks are read in place.
+//! - [`CatalogueReader`] loads a tenant's list of blocks on first use.
+//! - [Partitions] index the blocks of large tenants, so that a query finds a trace or a value without opening the blocks.
+//! - A read fetches only the bytes that a query needs, and merges nearby ranges into one request.
+//! - Caches have a size limit, and can have [shared] caches behind them.
+//!
+//! Start reading at [`StoreReader`], then [`CatalogueReader`].
+
+mod cache;
+pub mod catalogue;
+mod columns;
+mod files;
+mod groups;
+pub mod listing;
+mod metrics;
+pub mod objects;
+mod partitions;
+mod ranges;
+mod read;
+pub mod shared;
+mod stripes;
+pub mod tempo;
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt as _};
+use parking_lot::Mutex;
+use takt_block::Meta;
+use takt_block::partition::PartitionId;
+use takt_kit::StoreAccess;
+use takt_model::{BlockId, TenantId, UnixNano};
+
+pub use catalogue::{Blocks, CatalogueReader, News, Partitions, Unreadable};
+pub use files::Files;
+pub use groups::{Group, Groups};
+pub use metrics::{DiskCacheMetrics, Metrics};
+pub use partitions::PartitionReader;
+pub use read::{Decode, Decoded};
+
+use cache::Caches;
+use objects::persist;
+use shared::SharedCaches;
+
+pub const DATA: &str = "data.parquet";
+pub const INDEX: &str = "index";
+pub const META: &str = "meta.json";
+
+/// Why the store could not do what was asked.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("cannot open the object store: {0}")]
+    Open(#[source] object_store::Error),
+    /// The credentials, the CA file or a URL cannot be used.
+    #[error("cannot access the object store: {0}")]
+    Setup(String),
+    #[error("cannot tell whether the bucket keeps deleted objects: {0}")]
+    Protection(String),
+    #[error("local storage `{path}`: {source}")]
+    Directory {
+        path: PathBuf,
+        source: std::io::Error,
+    },
+    #[error("object `{path}`: {source}")]
+    Object {
+        path: String,
+        source: object_store::Error,
+    },
+    #[error("block `{block}`: {source}")]
+    Block {
+        block: BlockId,
+        source: takt_block::Error,
+    },
+    #[error("index partition `{partition}`: {source}")]
+    Partition {
+        partition: PartitionId,
+        source: takt_block::Error,
+    },
+    /// Shared by all who waited for the same read.
+    #[error("{0}")]
+    Shared(Arc<Error>),
+    #[error("the object store did not respond in time")]
+    Slow,
+    #[error(
+        "`{path}` cannot be read: {reason}; if it is damaged, delete it and the tenant's `takt/index`, and Takt rebuilds the index"
+    )]
+    Catalogue { path: String, reason: String },
+    #[error("a different block with id `{0}` already exists")]
+    Taken(BlockId),
+    #[error(
+        "block `{0}` was written by Tempo, so Takt does not modify it; once Tempo no longer uses this bucket, set `storage.adopt_tempo_blocks`"
+    )]
+    Foreign(BlockId),
+    /// A mistake in the caller, never in the data.
+    #[error("block `{0}` can only be opened stripe by stripe")]
+    Striped(BlockId),
+    #[error("this process may not change the store: {0}")]
+    Denied(String),
+    #[error("a block decoding thread stopped unexpectedly")]
+    Thread(#[from] tokio::task::JoinError),
+}
+
+impl Error {
+    /// The block that is damaged, if that is what is wrong.
+    #[must_use]
+    pub fn damaged(&self) -> Option<BlockId> {
+        match self {
+            Self::Block { block, .. } => Some(*block),
+            Self::Shared(error) => error.damaged(),
+            _ => None,
+        }
+    }
+}
+
+/// The connection to an object store.
+#[derive(Debug, Clone)]
+pub struct Connection {
+    pub objects: Arc<dyn ObjectStore>,
+    /// The client for [`StoreReader::uncached`].
+    pub uncached_objects: Arc<dyn ObjectStore>,
+    pub lister: Option<listing::DirectoryLister>,
+    /// The directory, if the objects are local files.
+    pub files: Option<Files>,
+    pub prefix: Path,
+}
+
+impl Connection {
+    /// Returns a connection with one client for all requests.
+    #[must_use]
+    pub fn new(objects: Arc<dyn ObjectStore>, prefix: Path) -> Self {
+        Self {
+            uncached_objects: Arc::clone(&objects),
+            objects,
+            lister: None,
+            files: None,
+            prefix,
+        }
+    }
+}
+
+/// A read-only handle to the object store. Clones share connections and caches.
+#[derive(Debug, Clone)]
+pub struct StoreReader {
+    objects: Arc<dyn ObjectStore>,
+    uncached_objects: Arc<dyn ObjectStore>,
+    lister: Option<listing::DirectoryLister>,
+    files: Option<Files>,
+    prefix: Path,
+    access: StoreAccess,
+    caches: Caches,
+    shared: SharedCaches,
+    /// Partitions that this process has found to be damaged.
+    suspects: Arc<Mutex<BTreeSet<PartitionId>>>,
+    metrics: Metrics,
+}
+
+/// The content of a block's `meta.json`.
+#[derive(Debug)]
+pub enum StoredMeta {
+    Block(Arc<Meta>),
+    /// Of another format or version, or damaged; and why that is known.
+    Unreadable(String),
+    /// Not there: the block is being written or deleted.
+    Absent,
+    /// A marker that keeps an unfinished block from ever being finished.
+    Void,
+}
+
+impl StoreReader {
+    #[must_use]
+    pub fn new(connection: Connection, cache_bytes: u64, metrics: Metrics) -> Self {
+        Self {
+            objects: connection.objects,
+            uncached_objects: connection.uncached_objects,
+            lister: connection.lister,
+            files: connection.files,
+            prefix: connection.prefix,
+            access: StoreAccess::default(),
+            caches: Caches::new(cache_bytes),
+            shared: SharedCaches::default(),
+            suspects: Arc::default(),
+            metrics,
+        }
+    }
+
+    /// Adds shared caches, in which the reader looks for indexes and footers first.
+    #[must_use]
+    pub fn with_shared_caches(self, shared: SharedCaches) -> Self {
+        Self { shared, ..self }
+    }
+
+    #[must_use]
+    pub fn with_access(self, access: StoreAccess) -> Self {
+        Self { access, ..self }
+    }
+
+    #[must_use]
+    pub fn with_prefix(self, prefix: Path) -> Self {
+        Self { prefix, ..self }
+    }
+
+    /// Returns a handle whose reads neither use nor fill the disk cache. Other caches are not affected.
+    ///
+    /// Use it to see what the bucket really contains, and for data that is read only once.
+    #[must_use]
+    pub fn uncached(&self) -> Self {
+        Self {
+            objects: Arc::clone(&self.uncached_objects),
+            ..self.clone()
+        }
+    }
+
+    #[must_use]
+    pub fn prefix(&self) -> &Path {
+        &self.prefix
+    }
+
+    #[must_use]
+    pub fn metrics(&self) -> &Metrics {
+        &self.metrics
+    }
+
+    /// Returns the directory of a store on the local disk.
+    #[must_use]
+    pub fn files(&self) -> Option<&Files> {
+        self.files.as_ref()
+    }
+
+    #[must_use]
+    pub fn access(&self) -> &StoreAccess {
+        &self.access
+    }
+
+    /// Returns the shared caches, which queries also use for job results.
+    #[must_use]
+    pub fn shared(&self) -> &SharedCaches {
+        &self.shared
+    }
+
+    /// Checks that the directory of a local store has not been replaced.
+    pub fn ensure_there(&self) -> Result<(), Error> {
+        self.files.iter().try_for_each(Files::ensure_there)
+    }
+
+    /// Whether a block exists.
+    ///
+    /// # Errors
+    /// When the store does not say.
+    pub async fn has_block(&self, tenant: &TenantId, block: BlockId) -> Result<bool, Error> {
+        self.has(&self.path(tenant, block, META)).await
+    }
+
+    /// Returns whether an object exists.
+    pub async fn has(&self, path: &Path) -> Result<bool, Error> {
+        Ok(self.stored_at(path).await?.is_some())
+    }
+
+    /// Returns when an object was written, by the store's clock, or `None` if it does not exist.
+    pub async fn stored_at(&self, path: &Path) -> Result<Option<UnixNano>, Error> {
+        match self.objects.head(path).await {
+            Ok(found) => Ok(Some(objects::modified(&found))),
+            Err(object_store::Error::NotFound { .. }) => Ok(None),
+            Err(source) => Err(failed(path, source)),
+        }
+    }
+
+    /// The tenants that have objects. Names that are no tenant's are left out.
+    ///
+    /// # Errors
+    /// When the store cannot be listed.
+    pub async fn list_tenants(&self) -> Result<Vec<TenantId>, Error> {
+        let names = self.list_names(&self.prefix).await?;
+        // Of what a tenant id may hold, object paths escape the asterisk only.
+        Ok(names
+            .iter()
+            .filter_map(|name| TenantId::new(&name.replace("%2A", "*")).ok())
+            .collect())
+    }
+
+    /// Reads a block's meta.
+    ///
+    /// # Errors
+    /// When the object is there and cannot be read.
+    pub async fn meta(&self, tenant: &TenantId, block: BlockId) -> Result<StoredMeta, Error> {
+        self.meta_in(tenant, block, META).await
+    }
+
+    pub async fn meta_in(
+        &self,
+        tenant: &TenantId,
+        block: BlockId,
+        object: &str,
+    ) -> Result<StoredMeta, Error> {
+        let path = self.path(tenant, block, object);
+        let found = match self.objects.get(&path).await {
+            Ok(found) => found,
+            Err(object_store::Error::NotFound { .. }) => return Ok(StoredMeta::Absent),
+            Err(source) => return Err(failed(&path, source)),
+        };
+        let stored = objects::modified(&found.meta);
+        let bytes = found
+            .bytes()
+            .await
+            .map_err(|source| failed(&path, source))?;
+        self.metrics.read(bytes.len());
+        Ok(match Meta::from_json(&bytes) {
+            Err(_) if bytes == void(tenant, block) => StoredMeta::Void,
+            // Its objects would be looked for there.
+            Ok(meta) if meta.tenant != *tenant || meta.block != block => {
+                StoredMeta::Unreadable(format!(
+                    "the block's metadata belongs to a different block, `{}/{}`",
+                    meta.tenant, meta.block
+                ))
+            }
+            Ok(mut meta) => {
+                meta.takt.stored = meta.is_foreign().then_some(stored);
+                StoredMeta::Block(Arc::new(meta))
+            }
+            Err(error) => StoredMeta::Unreadable(error.to_string()),
+        })
+    }
+
+    /// The names directly below a prefix, in order.
+    async fn list_names(&self, prefix: &Path) -> Result<Vec<String>, Error> {
+        self.ensure_there()?;
+        let list = || self.objects.list_with_delimiter(Some(prefix));
+        let listed = persist(prefix, list).await?;
+        let mut names: Vec<String> = listed
+            .common_prefixes
+            .iter()
+            .filter_map(|path| path.filename().map(str::to_owned))
+            .collect();
+        names.sort();
+        Ok(names)
+    }
+
+    pub fn path(&self, tenant: &TenantId, block: BlockId, object: &str) -> Path {
+        self.tenant(tenant).join(block.to_string()).join(object)
+    }
+}
+
+/// Reads as a meta of Tempo's without traces at time 0, so that a Tempo on the same bucket neither opens it nor stumbles.
+pub fn void(tenant: &TenantId, block: BlockId) -> Vec<u8> {
+    let (format, time) = (takt_block::FORMAT, "1970-01-01T00:00:00Z");
+    let tenant = serde_json::Value::from(tenant.as_str());
+    format!(r#"{{"format":"{format}","blockID":"{block}","tenantID":{tenant},"startTime":"{time}","endTime":"{time}","totalObjects":0,"size":0,"void":true}}"#).into_bytes()
+}
+
+pub fn failed(path: &Path, source: object_store::Error) -> Error {
+    Error::Object {
+        path: path.to_string(),
+        source,
+    }
+}

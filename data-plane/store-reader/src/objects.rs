@@ -1,0 +1,133 @@
+//! Reads the objects of a tenant's catalogue.
+
+use std::sync::Arc;
+
+use object_store::path::Path;
+use object_store::{ObjectMeta, ObjectStoreExt as _};
+use takt_model::{TenantId, UnixNano};
+
+use crate::catalogue::{Change, Index, NoIndex};
+use crate::{Error, StoreReader, failed};
+
+/// Sorts behind the ids of blocks, so that one listing finds both what is new of them and this.
+pub(crate) const OURS: &str = "takt";
+pub(crate) const INDEX: &str = "index";
+pub(crate) const CHANGES: &str = "changes";
+pub const PARTITIONS: &str = "partitions";
+/// Maximum number of attempts in [`persist`].
+const ATTEMPTS: u32 = 3;
+
+impl StoreReader {
+    pub fn tenant(&self, tenant: &TenantId) -> Path {
+        self.prefix.clone().join(tenant.as_str())
+    }
+
+    pub fn index_path(&self, tenant: &TenantId) -> Path {
+        self.tenant(tenant).join(OURS).join(INDEX)
+    }
+
+    pub fn change_path(&self, tenant: &TenantId, number: u64) -> Path {
+        let name = format!("{number:020}");
+        self.tenant(tenant).join(OURS).join(CHANGES).join(name)
+    }
+
+    /// The index and its version, if there is one. A damaged one is as good as none: it is made anew from the blocks.
+    pub(crate) async fn index(
+        &self,
+        tenant: &TenantId,
+    ) -> Result<Option<(String, Arc<Index>)>, Error> {
+        let path = self.index_path(tenant);
+        let found = match self.objects.get(&path).await {
+            Ok(found) => found,
+            Err(object_store::Error::NotFound { .. }) => return Ok(None),
+            Err(source) => return Err(failed(&path, source)),
+        };
+        let (version, stored_at) = (version(&found.meta), modified(&found.meta));
+        let bytes = found.bytes().await;
+        let bytes = bytes.map_err(|source| failed(&path, source))?;
+        self.metrics.read(bytes.len());
+        match Index::from_bytes(&bytes) {
+            Ok(index) => Ok(Some((version, Arc::new(index.stored_at(stored_at))))),
+            Err(NoIndex::Damaged(reason)) => {
+                tracing::error!(%path, reason, "the tenant's block index is damaged; listing all of its blocks instead");
+                Ok(None)
+            }
+            Err(NoIndex::Later(reason)) => Err(Error::Catalogue {
+                path: path.to_string(),
+                reason,
+            }),
+        }
+    }
+
+    pub async fn change(&self, tenant: &TenantId, number: u64) -> Result<Change, Error> {
+        let path = self.change_path(tenant, number);
+        let error = |source| failed(&path, source);
+        let found = self.objects.get(&path).await.map_err(error)?;
+        let bytes = found.bytes().await.map_err(error)?;
+        Change::from_json(&bytes).map_err(|reason| Error::Catalogue {
+            path: path.to_string(),
+            reason,
+        })
+    }
+}
+
+/// Does something again that the client does not repeat when an answer breaks off.
+pub async fn persist<T, F>(path: &Path, mut ask: impl FnMut() -> F) -> Result<T, Error>
+where
+    F: Future<Output = Result<T, object_store::Error>>,
+{
+    let mut attempts = 0;
+    loop {
+        match ask().await {
+            Err(source) if again(&source, &mut attempts) => {}
+            answer => return answer.map_err(|source| failed(path, source)),
+        }
+    }
+}
+
+/// Whether to try once more what the client does not repeat by itself, since for others a second time is not the same.
+fn again(error: &object_store::Error, attempts: &mut u32) -> bool {
+    *attempts += 1;
+    *attempts < ATTEMPTS && matches!(error, object_store::Error::Generic { .. })
+}
+
+pub(crate) fn modified(object: &ObjectMeta) -> UnixNano {
+    let nanos = object.last_modified.timestamp_nanos_opt();
+    UnixNano(
+        nanos
+            .and_then(|nanos| u64::try_from(nanos).ok())
+            .unwrap_or(0),
+    )
+}
+
+/// Returns a value that changes when an object is replaced. Azure quotes an `ETag` in a GET response but not in a listing, so
+/// quotes are removed.
+pub(crate) fn version(object: &ObjectMeta) -> String {
+    match &object.e_tag {
+        Some(tag) => tag.trim_matches('"').to_owned(),
+        None => {
+            let modified = object.last_modified.timestamp_nanos_opt();
+            format!("{}-{}", modified.unwrap_or(0), object.size)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_etag_is_the_same_version_with_and_without_quotes() {
+        let of = |tag: &str| {
+            version(&ObjectMeta {
+                location: Path::from("a/takt/index"),
+                last_modified: std::time::UNIX_EPOCH.into(),
+                size: 1,
+                e_tag: Some(tag.to_owned()),
+                version: None,
+            })
+        };
+        assert_eq!(of("\"0x8D93C7D4629C227\""), of("0x8D93C7D4629C227"));
+        assert_ne!(of("\"0x8D93C7D4629C227\""), of("0x8D93C7D463004D6"));
+    }
+}
