@@ -145,6 +145,7 @@ async fn whoever_keeps_rows_has_what_the_state_says() {
     let (done, mut finished) = tokio::sync::mpsc::channel(8);
     for pace in 0..8_u64 {
         let (mut watch, done) = (fixture.watch(Moment::default()), done.clone());
+        let mut applied = fixture.log.applied();
         tasks.spawn("subscriber", async move {
             let mut kept = Kept::default();
             while let Some(heard) = watch.next().await {
@@ -153,8 +154,9 @@ async fn whoever_keeps_rows_has_what_the_state_says() {
                     done.send(kept).await.unwrap();
                     break;
                 }
-                // Some keep up and some do not.
-                tokio::time::sleep(Duration::from_millis(pace * 5)).await;
+                // Some subscribers keep up, and others fall behind by more than `changes_kept`.
+                let resume_at = Revision((kept.revision.0 + pace * 3).min(200));
+                applied.wait_for(|at| *at >= resume_at).await.unwrap();
             }
             Ok::<(), std::convert::Infallible>(())
         });
