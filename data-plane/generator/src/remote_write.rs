@@ -27,8 +27,8 @@ use takt_model::TenantId;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 pub use self::encode::WriteRequest;
-pub use self::send::client_builder;
 use self::send::{Failure, Sender};
+pub use self::send::{SendError, client_builder, send_once};
 use crate::{Metrics, metrics};
 
 const VERSION: HeaderName = HeaderName::from_static("x-prometheus-remote-write-version");

@@ -14,7 +14,7 @@ use http::{HeaderMap, StatusCode};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use reqwest::{Client, Url};
-use takt_generator::remote_write::client_builder;
+use takt_generator::remote_write::{SendError, client_builder, send_once};
 use takt_kit::{Backoff, Tasks};
 use takt_model::TenantId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -156,19 +156,6 @@ struct Courier<T> {
     retries: Counter,
 }
 
-/// Why one request came to nothing.
-#[derive(Debug, thiserror::Error)]
-enum Refusal {
-    #[error("no response from the endpoint")]
-    Silence(#[source] reqwest::Error),
-    #[error("{status}: {body}")]
-    Status {
-        status: StatusCode,
-        body: String,
-        retry_after: Option<Duration>,
-    },
-}
-
 impl<T: Send + Sync + 'static> Courier<T> {
     async fn run(
         self,
@@ -199,16 +186,16 @@ impl<T: Send + Sync + 'static> Courier<T> {
         let deadline = Instant::now() + self.retry_for;
         let mut backoff = BACKOFF;
         loop {
-            let Err(refusal) = self.send(tenant, body.clone()).await else {
+            let Err(error) = self.send(tenant, body.clone()).await else {
                 self.delivered.inc_by(count);
                 return;
             };
-            let wait = refusal.retry_after(backoff.delay());
+            let wait = retry_delay(&error, backoff.delay());
             let next = wait.map(|wait| Instant::now() + wait);
             let Some(next) = next.filter(|next| *next < deadline && !tasks.is_stopped()) else {
                 self.lost.inc_by(count);
                 tracing::warn!(
-                    error = &refusal as &dyn std::error::Error,
+                    error = &error as &dyn std::error::Error,
                     queue = self.route.name,
                     %tenant,
                     count,
@@ -222,41 +209,28 @@ impl<T: Send + Sync + 'static> Courier<T> {
         }
     }
 
-    async fn send(&self, tenant: &TenantId, body: Bytes) -> Result<(), Refusal> {
+    async fn send(&self, tenant: &TenantId, body: Bytes) -> Result<(), SendError> {
         let request = self
             .client
             .post(self.route.url.clone())
             .headers(self.route.headers.clone())
             .header("X-Scope-OrgID", tenant.as_str())
             .body(body);
-        let answer = request.send().await.map_err(Refusal::Silence)?;
-        let status = answer.status();
-        if status.is_success() {
-            return Ok(());
-        }
-        let retry_after = takt_kit::retry_after(answer.headers());
-        let body = answer.text().await.unwrap_or_default();
-        Err(Refusal::Status {
-            status,
-            body: body.chars().take(200).collect(),
-            retry_after,
-        })
+        send_once(request).await.map(drop)
     }
 }
 
-impl Refusal {
-    /// How long to wait before the same can be tried again; `None` if that cannot help.
-    fn retry_after(&self, backoff: Duration) -> Option<Duration> {
-        match self {
-            Self::Silence(_) => Some(backoff),
-            Self::Status {
-                status,
-                retry_after,
-                ..
-            } => {
-                let passes = status.is_server_error() || *status == StatusCode::TOO_MANY_REQUESTS;
-                passes.then(|| retry_after.unwrap_or(backoff).max(backoff))
-            }
+/// Returns how long to wait before a retry, or `None` if a retry cannot help.
+fn retry_delay(error: &SendError, backoff: Duration) -> Option<Duration> {
+    match error {
+        SendError::NoResponse(_) => Some(backoff),
+        SendError::Status {
+            status,
+            retry_after,
+            ..
+        } => {
+            let is_temporary = status.is_server_error() || *status == StatusCode::TOO_MANY_REQUESTS;
+            is_temporary.then(|| retry_after.unwrap_or(backoff).max(backoff))
         }
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use prost::Message as _;
-use reqwest::{Client, ClientBuilder, Response};
+use reqwest::{Client, ClientBuilder, RequestBuilder, Response};
 use takt_follower::ViewHandle;
 use takt_journal::{Log, Offset};
 use takt_model::TenantId;
@@ -21,6 +21,13 @@ const AT_ONCE: usize = 16;
 const TENANT: HeaderName = HeaderName::from_static("x-scope-orgid");
 /// A receiver of 1.0 may take a request of 2.0 for an empty one. It does not answer with this.
 const WRITTEN: &str = "x-prometheus-remote-write-samples-written";
+/// Statuses that mean that the request itself is wrong. An operator can fix the cause of any other status, so those are retried.
+const INVALID_REQUEST: [StatusCode; 4] = [
+    StatusCode::BAD_REQUEST,
+    StatusCode::CONFLICT,
+    StatusCode::PAYLOAD_TOO_LARGE,
+    StatusCode::UNPROCESSABLE_ENTITY,
+];
 
 #[derive(Debug)]
 pub(super) struct Sender {
@@ -47,6 +54,54 @@ pub fn client_builder(timeout: Duration) -> ClientBuilder {
         .timeout(timeout)
         .user_agent(concat!("takt/", env!("CARGO_PKG_VERSION")))
         .redirect(reqwest::redirect::Policy::none())
+}
+
+/// Why an endpoint did not accept a request.
+#[derive(Debug, thiserror::Error)]
+pub enum SendError {
+    #[error("no response from the endpoint")]
+    NoResponse(#[source] reqwest::Error),
+    #[error("{status}: {body}")]
+    Status {
+        status: StatusCode,
+        /// The start of the response body.
+        body: String,
+        retry_after: Option<Duration>,
+    },
+}
+
+/// Sends a request once. The caller decides which errors to retry.
+///
+/// # Errors
+/// When there is no response, or its status is not 2xx.
+pub async fn send_once(request: RequestBuilder) -> Result<Response, SendError> {
+    let mut response = request.send().await.map_err(SendError::NoResponse)?;
+    let status = response.status();
+    if status.is_success() {
+        return Ok(response);
+    }
+    let retry_after = takt_kit::retry_after(response.headers());
+    let start = response.chunk().await.ok().flatten().unwrap_or_default();
+    let body = String::from_utf8_lossy(&start[..start.len().min(300)]);
+    Err(SendError::Status {
+        status,
+        body: body.trim().to_owned(),
+        retry_after,
+    })
+}
+
+impl From<SendError> for Failure {
+    fn from(error: SendError) -> Self {
+        match &error {
+            SendError::NoResponse(source) => Self::ForNow(takt_kit::cause(source), Duration::ZERO),
+            SendError::Status { status, .. } if INVALID_REQUEST.contains(status) => {
+                Self::ForGood(error.to_string())
+            }
+            SendError::Status { retry_after, .. } => {
+                Self::ForNow(error.to_string(), retry_after.unwrap_or_default())
+            }
+        }
+    }
 }
 
 impl Sender {
@@ -81,12 +136,12 @@ impl Sender {
             .client
             .post(self.endpoint.url.clone())
             .headers(self.headers(tenant));
-        let answer = request
-            .body(body)
-            .send()
-            .await
-            .map_err(|error| Failure::ForNow(takt_kit::cause(&error), Duration::ZERO))?;
-        self.judge(answer).await
+        let response = send_once(request.body(body)).await?;
+        if self.endpoint.version == Version::Two && !response.headers().contains_key(WRITTEN) {
+            let why = "the receiver does not support remote write 2.0; set `protobuf_message: prometheus.WriteRequest`";
+            return Err(Failure::ForNow(why.to_owned(), Duration::ZERO));
+        }
+        Ok(())
     }
 
     async fn body(&self, offset: Offset) -> std::io::Result<Vec<u8>> {
@@ -129,32 +184,5 @@ impl Sender {
         }
         headers.extend(self.endpoint.version.headers());
         headers
-    }
-
-    async fn judge(&self, mut answer: Response) -> Result<(), Failure> {
-        let status = answer.status();
-        if status.is_success() {
-            return match self.endpoint.version == Version::Two && !answer.headers().contains_key(WRITTEN) {
-                true => Err(Failure::ForNow("the receiver does not support remote write 2.0; set `protobuf_message: prometheus.WriteRequest`".to_owned(), Duration::ZERO)),
-                false => Ok(()),
-            };
-        }
-        let wait = takt_kit::retry_after(answer.headers());
-        let begin = answer.chunk().await.ok().flatten().unwrap_or_default();
-        let why = format!(
-            "{status}: {}",
-            String::from_utf8_lossy(&begin[..begin.len().min(300)]).trim()
-        );
-        // These say that the request is wrong. All others are of the receiver or of how it is called, and can be mended.
-        let of_request = [
-            StatusCode::BAD_REQUEST,
-            StatusCode::CONFLICT,
-            StatusCode::PAYLOAD_TOO_LARGE,
-            StatusCode::UNPROCESSABLE_ENTITY,
-        ];
-        Err(match of_request.contains(&status) {
-            true => Failure::ForGood(why),
-            false => Failure::ForNow(why, wait.unwrap_or_default()),
-        })
     }
 }
