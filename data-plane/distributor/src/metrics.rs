@@ -31,17 +31,35 @@ struct TenantKey {
     tenant: String,
 }
 
-#[derive(Debug)]
-pub(crate) struct DistributorMetrics {
-    pub(crate) push_duration: Histogram,
-    pub(crate) routing: takt_placement::RouteMetrics,
-    ingress_bytes: Family<Tenant, Counter>,
-    received_bytes: Family<Tenant, Counter>,
-    received_spans: Family<Tenant, Counter>,
-    rejected_spans: Family<TenantReason, Counter>,
-    rejected_bytes: Family<TenantReason, Counter>,
-    truncated_attributes: Family<TenantKey, Counter>,
-    tenants: TenantNames<Arc<TenantCounters>>,
+takt_kit::metrics! {
+    #[derive(Debug)]
+    pub(crate) struct DistributorMetrics {
+        #[metric("tempo_distributor_push_duration_seconds", "Time from receiving a complete request to acknowledging it")]
+        pub(crate) push_duration: Histogram,
+        pub(crate) routing: takt_placement::RouteMetrics,
+        #[metric("tempo_distributor_ingress_bytes", "Bytes of spans received, before limits are applied")]
+        ingress_bytes: Family<Tenant, Counter>,
+        #[metric("tempo_distributor_bytes_received", "Bytes of spans accepted and acknowledged")]
+        received_bytes: Family<Tenant, Counter>,
+        #[metric("tempo_distributor_spans_received", "Spans accepted and acknowledged")]
+        received_spans: Family<Tenant, Counter>,
+        #[metric(
+            "tempo_discarded_spans",
+            "Spans rejected, by reason; if a request is rejected before its number of spans is known, it counts as one span"
+        )]
+        rejected_spans: Family<TenantReason, Counter>,
+        #[metric(
+            "takt_ingest_refused_bytes",
+            "Bytes of spans rejected, by reason; a request rejected before decompression counts with its compressed size"
+        )]
+        rejected_bytes: Family<TenantReason, Counter>,
+        #[metric(
+            "takt_distributor_truncated_attributes",
+            "Attributes that exceeded max_attribute_bytes, by key; after 20 keys of a tenant, further ones count as __other__"
+        )]
+        truncated_attributes: Family<TenantKey, Counter>,
+        tenants: TenantNames<Arc<TenantCounters>>,
+    }
 }
 
 /// The counters of one tenant.
@@ -69,11 +87,7 @@ impl DistributorMetrics {
             truncated_attributes: Family::default(),
             tenants: TenantNames::default(),
         };
-        registry.register(
-            "tempo_distributor_push_duration_seconds",
-            "Time from receiving a complete request to acknowledging it",
-            metrics.push_duration.clone(),
-        );
+        metrics.register_fields(registry);
         registry.register(
             "takt_distributor_handed_bytes",
             "Bytes of spans sent to the process that owns their trace",
@@ -83,36 +97,6 @@ impl DistributorMetrics {
             "takt_distributor_diverted_pieces",
             "Batches of spans sent to a fallback process because the process that owns the traces did not accept the batch",
             metrics.routing.diverted.clone(),
-        );
-        registry.register(
-            "tempo_distributor_ingress_bytes",
-            "Bytes of spans received, before limits are applied",
-            metrics.ingress_bytes.clone(),
-        );
-        registry.register(
-            "tempo_distributor_bytes_received",
-            "Bytes of spans accepted and acknowledged",
-            metrics.received_bytes.clone(),
-        );
-        registry.register(
-            "tempo_distributor_spans_received",
-            "Spans accepted and acknowledged",
-            metrics.received_spans.clone(),
-        );
-        registry.register(
-            "tempo_discarded_spans",
-            "Spans rejected, by reason; if a request is rejected before its number of spans is known, it counts as one span",
-            metrics.rejected_spans.clone(),
-        );
-        registry.register(
-            "takt_ingest_refused_bytes",
-            "Bytes of spans rejected, by reason; a request rejected before decompression counts with its compressed size",
-            metrics.rejected_bytes.clone(),
-        );
-        registry.register(
-            "takt_distributor_truncated_attributes",
-            "Attributes that exceeded max_attribute_bytes, by key; after 20 keys of a tenant, further ones count as __other__",
-            metrics.truncated_attributes.clone(),
         );
         metrics
     }

@@ -36,14 +36,21 @@ struct Over {
     transport: &'static str,
 }
 
-#[derive(Debug)]
-pub(crate) struct Metrics {
-    accepted_spans: Family<Source, BareCounter>,
-    refused_spans: Family<Source, BareCounter>,
-    refused_requests: Family<Reason, Counter>,
-    connections: Family<Over, Gauge>,
-    refused_connections: Family<Over, Counter>,
-    tenants: [TenantNames<Spans>; Transport::COUNT],
+takt_kit::metrics! {
+    #[derive(Debug, Default)]
+    pub(crate) struct Metrics {
+        #[metric("tempo_receiver_accepted_spans", "Spans accepted and acknowledged")]
+        accepted_spans: Family<Source, BareCounter>,
+        #[metric("tempo_receiver_refused_spans", "Spans rejected, individually or as part of a rejected request")]
+        refused_spans: Family<Source, BareCounter>,
+        #[metric("takt_receive_refused_requests", "Rejected requests, by reason")]
+        refused_requests: Family<Reason, Counter>,
+        #[metric("takt_receive_connections", "Open connections to the receivers")]
+        connections: Family<Over, Gauge>,
+        #[metric("takt_receive_refused_connections", "Connections closed immediately because the connection limit was reached")]
+        refused_connections: Family<Over, Counter>,
+        tenants: [TenantNames<Spans>; Transport::COUNT],
+    }
 }
 
 /// The span counts of one tenant over one transport.
@@ -55,39 +62,8 @@ pub(crate) struct Spans {
 
 impl Metrics {
     pub(crate) fn register(registry: &mut Registry, in_flight: Shares) -> Self {
-        let metrics = Self {
-            accepted_spans: Family::default(),
-            refused_spans: Family::default(),
-            refused_requests: Family::default(),
-            connections: Family::default(),
-            refused_connections: Family::default(),
-            tenants: Default::default(),
-        };
-        registry.register(
-            "tempo_receiver_accepted_spans",
-            "Spans accepted and acknowledged",
-            metrics.accepted_spans.clone(),
-        );
-        registry.register(
-            "tempo_receiver_refused_spans",
-            "Spans rejected, individually or as part of a rejected request",
-            metrics.refused_spans.clone(),
-        );
-        registry.register(
-            "takt_receive_refused_requests",
-            "Rejected requests, by reason",
-            metrics.refused_requests.clone(),
-        );
-        registry.register(
-            "takt_receive_connections",
-            "Open connections to the receivers",
-            metrics.connections.clone(),
-        );
-        registry.register(
-            "takt_receive_refused_connections",
-            "Connections closed immediately because the connection limit was reached",
-            metrics.refused_connections.clone(),
-        );
+        let metrics = Self::default();
+        metrics.register_fields(registry);
         registry.register_collector(Box::new(InFlight(in_flight)));
         metrics
     }
