@@ -49,7 +49,7 @@ takt_kit::metrics! {
         connections: Family<Over, Gauge>,
         #[metric("takt_receive_refused_connections", "Connections closed immediately because the connection limit was reached")]
         refused_connections: Family<Over, Counter>,
-        tenants: [TenantNames<Spans>; Transport::COUNT],
+        tenants: [TenantNames<Spans>; Transport::ALL.len()],
     }
 }
 

@@ -5,38 +5,23 @@ use takt_kit::Code;
 
 use crate::refusal::Refusal;
 
-/// A port with its protocol, or a topic.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Transport {
-    /// Of OTLP, like the next.
-    Grpc,
-    Http,
-    JaegerGrpc,
-    JaegerHttp,
-    JaegerCompact,
-    JaegerBinary,
-    Zipkin,
-    Kafka,
+takt_model::named! {
+    /// A port with its protocol, or a topic. Its name appears in metrics and logs.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub enum Transport {
+        /// Of OTLP, like the next.
+        Grpc => "grpc",
+        Http => "http",
+        JaegerGrpc => "jaeger_grpc",
+        JaegerHttp => "jaeger_thrift_http",
+        JaegerCompact => "jaeger_thrift_compact",
+        JaegerBinary => "jaeger_thrift_binary",
+        Zipkin => "zipkin",
+        Kafka => "kafka",
+    }
 }
 
 impl Transport {
-    pub(crate) const COUNT: usize = Self::Kafka as usize + 1;
-
-    /// In metrics and logs.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Grpc => "grpc",
-            Self::Http => "http",
-            Self::JaegerGrpc => "jaeger_grpc",
-            Self::JaegerHttp => "jaeger_thrift_http",
-            Self::JaegerCompact => "jaeger_thrift_compact",
-            Self::JaegerBinary => "jaeger_thrift_binary",
-            Self::Zipkin => "zipkin",
-            Self::Kafka => "kafka",
-        }
-    }
-
     /// The section of the configuration that it is in.
     pub(crate) fn receiver(self) -> &'static str {
         match self {

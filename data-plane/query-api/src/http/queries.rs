@@ -42,23 +42,14 @@ const FORM: &[u8] = b"application/x-www-form-urlencoded";
 const MAX_FORM_BYTES: usize = 2 << 20;
 const FORM_WITHIN: Duration = Duration::from_secs(20);
 
-/// The endpoint's kind in Tempo's query metrics.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum Op {
-    Traces,
-    Search,
-    Metadata,
-    Metrics,
-}
-
-impl Op {
-    const fn name(self) -> &'static str {
-        match self {
-            Self::Traces => "traces",
-            Self::Search => "search",
-            Self::Metadata => "metadata",
-            Self::Metrics => "metrics",
-        }
+takt_model::named! {
+    /// The endpoint's kind in Tempo's query metrics.
+    #[derive(Debug, Clone, Copy)]
+    pub(super) enum Op {
+        Traces => "traces",
+        Search => "search",
+        Metadata => "metadata",
+        Metrics => "metrics",
     }
 }
 

@@ -10,19 +10,12 @@ use super::Refusal;
 use super::document::{Meta, SpanRef, Warning};
 use crate::value::{self, Plain, hex, service};
 
-/// Which of the two traces, for the words of a warning.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum Side {
-    Base,
-    Compare,
-}
-
-impl Side {
-    const fn name(self) -> &'static str {
-        match self {
-            Self::Base => "base",
-            Self::Compare => "compare",
-        }
+takt_model::named! {
+    /// Which of the two traces, for the words of a warning.
+    #[derive(Debug, Clone, Copy)]
+    pub(super) enum Side {
+        Base => "base",
+        Compare => "compare",
     }
 }
 
