@@ -1,7 +1,6 @@
 //! An answer that takes its time ends when whoever asked may no longer have it.
 
 use std::error::Error;
-use std::fmt;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -15,6 +14,8 @@ type BoxError = Box<dyn Error + Send + Sync>;
 const PIECE: usize = 256 << 10;
 
 /// A body up to the moment when its end is there: then with the trailers that this comes to, and broken off without any.
+#[derive(derive_more::Debug)]
+#[debug("Lasting {{ .. }}")]
 pub struct Lasting<B> {
     /// `None` once it has ended early.
     body: Option<B>,
@@ -30,12 +31,6 @@ impl<B> Lasting<B> {
             rest: Bytes::new(),
             end: Box::pin(end),
         }
-    }
-}
-
-impl<B> fmt::Debug for Lasting<B> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Lasting").finish_non_exhaustive()
     }
 }
 

@@ -10,7 +10,8 @@ use rustls::server::WebPkiClientVerifier;
 use tokio_rustls::TlsAcceptor;
 
 /// Who listens, and whom they trust, as PEM.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Tls {{ clients: {clients:?}, .. }}")]
 pub struct Tls {
     pub certificates: Vec<u8>,
     pub private_key: Vec<u8>,
@@ -24,14 +25,6 @@ pub enum Clients {
     /// They may; one that nobody of these signed ends the connection.
     Asked(Vec<u8>),
     Required(Vec<u8>),
-}
-
-impl std::fmt::Debug for Tls {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Tls")
-            .field("clients", &self.clients)
-            .finish_non_exhaustive()
-    }
 }
 
 impl std::fmt::Debug for Clients {
@@ -61,14 +54,9 @@ const CERTIFICATES: &str = "certificates";
 const AUTHORITIES: &str = "client CA certificates";
 
 /// Accepts encrypted connections. Cheap to clone.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Acceptor(..)")]
 pub struct Acceptor(pub(crate) TlsAcceptor);
-
-impl std::fmt::Debug for Acceptor {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Acceptor").finish_non_exhaustive()
-    }
-}
 
 impl Acceptor {
     /// For connections that then speak one of `protocols`.

@@ -33,18 +33,13 @@ pub enum DialError {
 }
 
 /// What a node shows to others and expects of them, as PEM.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Credentials {{ .. }}")]
 pub struct Credentials {
     pub certificate: Vec<u8>,
     pub key: Vec<u8>,
     /// Who signs the certificates of the others.
     pub authority: Vec<u8>,
-}
-
-impl Debug for Credentials {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Credentials").finish_non_exhaustive()
-    }
 }
 
 /// Over TCP, with TLS on both sides or without any.

@@ -151,7 +151,8 @@ pub struct Cluster {
 }
 
 /// Cheap to clone.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Members {{ node: {node:?}, .. }}")]
 pub(crate) struct Members {
     pub(crate) node: NodeId,
     /// Where the others reach this node.
@@ -168,14 +169,6 @@ pub(crate) struct Members {
     /// When a leader last sent entries or a heartbeat.
     pub(crate) heard: Arc<parking_lot::Mutex<Option<tokio::time::Instant>>>,
     pub(crate) election_timeout: Duration,
-}
-
-impl std::fmt::Debug for Members {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Members")
-            .field("node", &self.node)
-            .finish_non_exhaustive()
-    }
 }
 
 impl Members {

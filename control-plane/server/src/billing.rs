@@ -3,7 +3,6 @@
 mod to_wire;
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::ops::Bound;
 use std::str::FromStr;
 
@@ -287,16 +286,11 @@ fn invoice_standing(methods: &mut Methods) {
 }
 
 /// Where something stands in the books: lists over several tenants go by it.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display("{tenant}/{id}")]
 struct Place {
     tenant: TenantId,
     id: Uuid,
-}
-
-impl fmt::Display for Place {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.tenant, self.id)
-    }
 }
 
 impl FromStr for Place {

@@ -1,6 +1,5 @@
 //! Lets a dry run say how much a change of retention would delete. The control plane knows no blocks, so the binary supplies that.
 
-use std::fmt;
 use std::sync::Arc;
 
 use futures::FutureExt as _;
@@ -59,7 +58,8 @@ impl RetentionChange {
 type Describe = dyn Fn(RetentionChange) -> BoxFuture<'static, Vec<String>> + Send + Sync;
 
 /// Describes what a [`RetentionChange`] would delete, in sentences.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("RetentionPreview")]
 pub struct RetentionPreview(Arc<Describe>);
 
 impl RetentionPreview {
@@ -74,11 +74,5 @@ impl RetentionPreview {
             true => (self.0)(change).await,
             false => Vec::new(),
         }
-    }
-}
-
-impl fmt::Debug for RetentionPreview {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("RetentionPreview")
     }
 }

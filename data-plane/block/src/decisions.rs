@@ -1,7 +1,6 @@
 //! The decision index: what sampling decided about each trace of a block, in a byte or two beside its [`TraceFilter`].
 
 use std::collections::HashMap;
-use std::fmt;
 use std::sync::Arc;
 
 use base64::Engine as _;
@@ -103,7 +102,8 @@ impl Decision {
 }
 
 /// For each entry of a block's [`TraceFilter`], in its order, the number of one of a few decisions.
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize, derive_more::Debug)]
+#[debug("Decisions({})", distinct.len())]
 pub struct Decisions {
     distinct: Arc<[Decision]>,
     /// Little-endian, of [`width`] bytes each; from 1 on, and 0 for a trace that has to be read.
@@ -163,12 +163,6 @@ impl Decisions {
 
     pub(crate) fn memory(&self) -> usize {
         self.codes.len() + size_of_val(&*self.distinct)
-    }
-}
-
-impl fmt::Debug for Decisions {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Decisions({})", self.distinct.len())
     }
 }
 

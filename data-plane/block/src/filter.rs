@@ -1,6 +1,5 @@
 //! Which traces a block may hold, in five bytes each, so that nobody opens it for others.
 
-use std::fmt;
 use std::sync::Arc;
 
 use base64::Engine as _;
@@ -10,7 +9,8 @@ use takt_model::TraceId;
 
 /// The first 40 bits of a hash of each trace id, in order, without repetitions. Of a million traces one that
 /// is not there seems to be in a million lookups.
-#[derive(Clone, PartialEq, Eq, Default)]
+#[derive(Clone, PartialEq, Eq, Default, derive_more::Debug)]
+#[debug("TraceFilter({})", self.0.len())]
 pub struct TraceFilter(Arc<[[u8; BYTES]]>);
 
 const BYTES: usize = 5;
@@ -83,12 +83,6 @@ impl TraceFilter {
 
     pub(crate) fn memory(&self) -> usize {
         self.0.len() * BYTES
-    }
-}
-
-impl fmt::Debug for TraceFilter {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "TraceFilter({})", self.0.len())
     }
 }
 

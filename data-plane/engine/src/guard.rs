@@ -1,7 +1,6 @@
 //! What an evaluation may use, and long loops that can be stopped.
 
 use std::cell::Cell;
-use std::fmt;
 use std::ops::Range;
 
 use takt_model::TimeRange;
@@ -9,7 +8,8 @@ use takt_model::TimeRange;
 use crate::bitmap::Bitmap;
 
 /// What an evaluation is about and what it may use.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, derive_more::Debug)]
+#[debug("Scope {{ window: {window:?}, skip: {skip:?}, .. }}")]
 pub struct Scope<'a> {
     /// Traces must overlap it.
     pub window: TimeRange,
@@ -20,15 +20,6 @@ pub struct Scope<'a> {
     /// Asked with all the bytes that the evaluation would hold, before it takes what grows with the
     /// data; no stops it with [`Stopped::OverBudget`].
     pub may_hold: &'a dyn Fn(usize) -> bool,
-}
-
-impl fmt::Debug for Scope<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Scope")
-            .field("window", &self.window)
-            .field("skip", &self.skip)
-            .finish_non_exhaustive()
-    }
 }
 
 /// Why an evaluation ended before its end.

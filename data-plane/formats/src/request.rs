@@ -23,6 +23,8 @@ use crate::{Error, MAX_JSON_SPAN, MAX_WITHOUT_IDS};
 const GROUP_BYTES: usize = 256;
 
 /// An `ExportTraceServiceRequest` that is being written.
+#[derive(derive_more::Debug)]
+#[debug("Request {{ .. }}")]
 pub struct Request<'a> {
     /// By encoded resource, or none for that of the batch: how many came before it, and by scope the spans as fields.
     groups: BTreeMap<Option<Vec<u8>>, (usize, Scopes)>,
@@ -60,12 +62,6 @@ pub(crate) struct Scoped {
     pub(crate) untimed_duration: Option<u64>,
     /// Whether the span has the tag `otel.status_code`.
     has_status_code: bool,
-}
-
-impl fmt::Debug for Request<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Request").finish_non_exhaustive()
-    }
 }
 
 impl<'a> Request<'a> {

@@ -1,8 +1,8 @@
 //! Scrapes under way. Each has a copy of its tenant's series for as long as its client takes, so a tenant has few.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::sync::{Arc, Weak};
-use std::{fmt, io};
 
 use parking_lot::Mutex;
 use takt_kit::{Code, Reject};
@@ -24,6 +24,8 @@ pub(crate) struct Scraped {
 }
 
 /// Pieces of text, or an error where it was ended for later ones.
+#[derive(derive_more::Debug)]
+#[debug("Scrape {{ .. }}")]
 pub struct Scrape(Arc<Rest>);
 
 impl Scraped {
@@ -79,12 +81,6 @@ impl Iterator for Scrape {
                 "this scrape was aborted to make room for newer scrapes",
             ))),
         }
-    }
-}
-
-impl fmt::Debug for Scrape {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Scrape").finish_non_exhaustive()
     }
 }
 

@@ -23,7 +23,6 @@ mod tests;
 mod topics;
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -111,6 +110,8 @@ pub enum Error {
 #[derive(Debug, Clone)]
 pub struct Kafka(Arc<Inner>, Arc<str>);
 
+#[derive(derive_more::Debug)]
+#[debug("Kafka({})", settings.topic)]
 struct Inner {
     settings: Settings,
     context: Context,
@@ -121,12 +122,6 @@ struct Inner {
     clock: Arc<dyn Clock>,
     metrics: Metrics,
     tasks: Tasks,
-}
-
-impl fmt::Debug for Inner {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Kafka({})", self.settings.topic)
-    }
 }
 
 impl Kafka {

@@ -1,6 +1,5 @@
 //! One partition as a log.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -39,6 +38,8 @@ const RESET_ERRORS: [RDKafkaErrorCode; 6] = [
     RDKafkaErrorCode::UnknownTopicOrPartition,
 ];
 
+#[derive(derive_more::Debug)]
+#[debug("Partition({}, {number})", topic.0)]
 struct Partition {
     kafka: Kafka,
     topic: Topic,
@@ -67,12 +68,6 @@ struct Continuity {
     confirmed: Instant,
     /// When something last indicated a reset, unless the partition has been verified since.
     doubted: Option<Instant>,
-}
-
-impl fmt::Debug for Partition {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Partition({}, {})", self.topic.0, self.number)
-    }
 }
 
 pub(crate) type Consumer = Client<StreamConsumer<Context>>;

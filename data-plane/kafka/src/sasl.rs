@@ -69,7 +69,8 @@ trait TokenSource: Send + Sync + 'static {
 }
 
 /// Keeps the token of all clients of one connection current. The default has no token, for connections that need none.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, derive_more::Debug)]
+#[debug("Tokens")]
 pub struct Tokens(Arc<Mutex<State>>);
 
 #[derive(Default)]
@@ -78,13 +79,6 @@ struct State {
     clients: Vec<Weak<dyn Native>>,
     /// The error of the last refresh, if it failed.
     failure: Option<String>,
-}
-
-/// Omits the token.
-impl fmt::Debug for Tokens {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Tokens")
-    }
 }
 
 impl Tokens {

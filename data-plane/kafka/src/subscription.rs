@@ -23,6 +23,8 @@ const RETRY: Duration = Duration::from_secs(1);
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
 /// Each message is given out at least once.
+#[derive(derive_more::Debug)]
+#[debug("Subscription({topic})")]
 pub struct Subscription {
     consumer: Client<StreamConsumer<Context>>,
     context: Context,
@@ -32,12 +34,6 @@ pub struct Subscription {
     warnings: Throttle,
     from_first: bool,
     is_subscribed: bool,
-}
-
-impl fmt::Debug for Subscription {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Subscription({})", self.topic)
-    }
 }
 
 impl Subscription {

@@ -47,6 +47,8 @@ pub trait Control: fmt::Debug + Send + Sync {
 }
 
 /// Implements [`Control`] with gRPC calls.
+#[derive(derive_more::Debug)]
+#[debug("ControlPlane {{ .. }}")]
 pub struct ControlPlane<S> {
     pub replicas: Replicas<S>,
     pub following: Following,
@@ -55,12 +57,6 @@ pub struct ControlPlane<S> {
     pub incarnation: u64,
     pub report_every: Duration,
     pub clock: Arc<dyn Clock>,
-}
-
-impl<S> fmt::Debug for ControlPlane<S> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ControlPlane").finish_non_exhaustive()
-    }
 }
 
 #[async_trait]

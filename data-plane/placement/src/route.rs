@@ -35,19 +35,14 @@ pub struct PartialSuccess {
 }
 
 /// Why spans were not accepted.
-#[derive(Debug)]
+#[derive(Debug, derive_more::From)]
 pub enum RouteError {
     TooManyTraces,
     /// The spans may still be stored, so they must not be sent to another process.
     OutcomeUnknown,
     /// The spans are not stored, and another process may accept them.
+    #[from]
     Journal(AppendError),
-}
-
-impl From<AppendError> for RouteError {
-    fn from(error: AppendError) -> Self {
-        Self::Journal(error)
-    }
 }
 
 /// Accepts the spans of traces that this process owns in a cluster.

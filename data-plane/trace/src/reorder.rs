@@ -77,6 +77,8 @@ pub fn cluster(columns: &SpanColumns) -> SpanColumns {
 }
 
 /// Finds parents trace by trace, for those who need them of few traces.
+#[derive(derive_more::Debug)]
+#[debug("Parents {{ .. }}")]
 pub struct Parents<'a>(Walker<'a>);
 
 impl<'a> Parents<'a> {
@@ -98,12 +100,6 @@ impl<'a> Parents<'a> {
     #[must_use]
     pub fn of_rows(&self) -> &[u32] {
         &self.0.parents
-    }
-}
-
-impl std::fmt::Debug for Parents<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Parents").finish_non_exhaustive()
     }
 }
 

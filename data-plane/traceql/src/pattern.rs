@@ -1,12 +1,11 @@
 //! A regular expression that must match the whole text.
 
-use std::fmt;
-
 use regex::Regex;
 use takt_model::re2::Expression;
 
 /// RE2 syntax, anchored at both ends; `.` also matches a line break.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Pattern({text:?})")]
 pub struct Pattern {
     text: String,
     regex: Regex,
@@ -76,11 +75,5 @@ impl Pattern {
 impl PartialEq for Pattern {
     fn eq(&self, other: &Self) -> bool {
         self.text == other.text
-    }
-}
-
-impl fmt::Debug for Pattern {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Pattern({:?})", self.text)
     }
 }

@@ -32,7 +32,7 @@ pub(crate) struct Row {
 }
 
 /// The queue before the file.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Behind {
     queue: Mutex<Queue>,
     /// There is something to write, or an end to it.
@@ -91,21 +91,13 @@ struct Recent {
 }
 
 /// What goes into one commit.
-#[derive(Default)]
+#[derive(Default, derive_more::Debug)]
+#[debug("Lot {{ entries: {}, history: {}, .. }}", entries.len(), history.len())]
 struct Lot {
     entries: Vec<(u64, Vec<u8>)>,
     appended: Vec<IOFlushed<TypeConfig>>,
     history: Vec<Arc<Row>>,
     applied: Option<Vec<u8>>,
-}
-
-impl std::fmt::Debug for Lot {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Lot")
-            .field("entries", &self.entries.len())
-            .field("history", &self.history.len())
-            .finish_non_exhaustive()
-    }
 }
 
 impl Lot {
@@ -149,16 +141,6 @@ fn put(
     match applied {
         Some(position) => put_value(txn, APPLIED, position),
         None => Ok(()),
-    }
-}
-
-impl Default for Behind {
-    fn default() -> Self {
-        Self {
-            queue: Mutex::default(),
-            wake: Notify::new(),
-            written: watch::Sender::default(),
-        }
     }
 }
 

@@ -40,6 +40,8 @@ pub(super) struct Question {
 pub struct Unanswered(#[from] casbin::Error);
 
 /// The rules of `rules.csv`.
+#[derive(derive_more::Debug)]
+#[debug("Casbin(..)")]
 pub(super) struct Casbin(Enforcer);
 
 impl Casbin {
@@ -61,12 +63,6 @@ impl Casbin {
             }
         }
         Ok(Self(enforcer))
-    }
-}
-
-impl fmt::Debug for Casbin {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Casbin(..)")
     }
 }
 

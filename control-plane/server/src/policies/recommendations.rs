@@ -1,6 +1,5 @@
 //! Recommendations. The control plane has no traces to find them by; it adds what one says, and remembers what nobody wants to hear of.
 
-use std::fmt;
 use std::sync::Arc;
 
 use futures::FutureExt as _;
@@ -18,7 +17,8 @@ use crate::request::tenant;
 type Advice = Result<wire::ListRecommendationsResponse, Status>;
 
 /// Says what to add to a set, by its tenant's traces.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Advisor")]
 pub struct Advisor(Arc<dyn Fn(wire::PolicySet) -> BoxFuture<'static, Advice> + Send + Sync>);
 
 impl Advisor {
@@ -37,12 +37,6 @@ impl Default for Advisor {
         Self::new(move |_| async move {
             Err(Reject::new(Code::NotFound, "TRACES_NOT_HERE", text).status())
         })
-    }
-}
-
-impl fmt::Debug for Advisor {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Advisor")
     }
 }
 

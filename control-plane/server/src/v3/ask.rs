@@ -38,18 +38,13 @@ pub(super) struct Ask<'a> {
 }
 
 /// Who said no, and so whether it is recorded.
-#[derive(Debug)]
+#[derive(Debug, derive_more::From)]
 pub(super) enum Refused {
     /// A call did, and it is.
     Called(Status),
     /// It never came to a call.
+    #[from]
     NotCalled(Status),
-}
-
-impl From<Status> for Refused {
-    fn from(status: Status) -> Self {
-        Self::NotCalled(status)
-    }
 }
 
 pub(super) type Result<T> = std::result::Result<T, Refused>;

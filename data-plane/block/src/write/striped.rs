@@ -2,7 +2,6 @@
 //!
 //! Each stripe is first encoded as a small block. Its column chunks are then copied into the large Parquet file.
 
-use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -35,6 +34,8 @@ pub struct Appended {
 }
 
 /// A striped block that is being written.
+#[derive(derive_more::Debug)]
+#[debug("StripedWriter({})", spec.block)]
 pub struct StripedWriter {
     spec: Spec,
     /// The keys that have a column, by [`Scope`].
@@ -47,12 +48,6 @@ pub struct StripedWriter {
     stripes: Vec<Meta>,
     /// One for each stripe. They are stored next to each other, so that one request reads them all.
     rollups: Vec<Option<Vec<u8>>>,
-}
-
-impl fmt::Debug for StripedWriter {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "StripedWriter({})", self.spec.block)
-    }
 }
 
 impl StripedWriter {

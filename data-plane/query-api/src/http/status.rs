@@ -1,7 +1,6 @@
 //! The pages for operators: readiness, metrics, version, configuration and limits.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::fmt::Write as _;
 
 use axum::extract::{Path, Query, State};
@@ -21,6 +20,8 @@ use crate::response;
 type Text = Box<dyn Fn() -> String + Send + Sync>;
 
 /// The contents of the status pages, which the binary provides. The functions are called for every request.
+#[derive(derive_more::Debug)]
+#[debug("Pages {{ build: {build:?}, .. }}")]
 pub struct Pages {
     /// Where the process listens and what to try, for the page at `/`.
     pub first_steps: String,
@@ -33,14 +34,6 @@ pub struct Pages {
     pub services: Text,
     /// The effective configuration as YAML, secrets masked.
     pub config: Text,
-}
-
-impl fmt::Debug for Pages {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Pages")
-            .field("build", &self.build)
-            .finish_non_exhaustive()
-    }
 }
 
 /// The response of `/api/status/buildinfo`. Grafana enables features according to `version`.
