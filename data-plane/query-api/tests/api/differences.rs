@@ -311,6 +311,28 @@ async fn the_intervals_of_a_sample_cover_the_exact_fractions_and_shrink_as_it_gr
 }
 
 #[tokio::test]
+async fn a_sample_counts_all_spans_although_row_groups_differ_in_size() {
+    let fixture = Fixture::open(Settings::default());
+    // Each block has row groups of 45, 45 and 10 spans.
+    for block in 0..30 {
+        let span = |trace: usize| match single(block * 100 + trace).at(100 + block as u64, 5) {
+            span if trace.is_multiple_of(2) => span.failed(""),
+            span => span,
+        };
+        let spans = Vec::from_iter((0..100).map(span));
+        fixture.store_in_row_groups(&spans, 45).await;
+    }
+    for size in [1, 500, 1000] {
+        let query = path(ERRORS, &format!("sampleSpans={size}"));
+        let result = fixture.get(&query).await.json();
+        assert_eq!(result["sample"]["totalSpans"], 3000, "{result}");
+        let spans = number(&result["selectionSpans"]) + number(&result["baselineSpans"]);
+        assert_eq!(spans.round(), 3000.0, "{result}");
+    }
+    fixture.close().await;
+}
+
+#[tokio::test]
 async fn a_sample_does_not_miss_a_rare_or_short_or_recent_selection() {
     let fixture = Fixture::open(Settings::default());
     store_uneven_blocks(&fixture).await;

@@ -503,12 +503,17 @@ impl Fixture {
 
     /// Writes spans to a block of dropped traces.
     pub(crate) async fn drop_spans(&self, tenant: &str, spans: &[Span]) {
-        store_block(&self.dropped_catalogue, tenant, spans).await;
+        store_block(&self.dropped_catalogue, tenant, spans, None).await;
+    }
+
+    /// Stores spans of the only tenant as one block, with row groups of `rows` spans.
+    pub(crate) async fn store_in_row_groups(&self, spans: &[Span], rows: u32) {
+        store_block(&self.catalogue, TenantId::SINGLE, spans, Some(rows)).await;
     }
 
     /// Writes spans straight to a block, which is faster than sending them.
     pub(crate) async fn store_spans(&self, tenant: &str, spans: &[Span]) {
-        store_block(&self.catalogue, tenant, spans).await;
+        store_block(&self.catalogue, tenant, spans, None).await;
     }
 
     /// Returns the file of one of the single tenant's objects.
@@ -634,7 +639,7 @@ impl Fixture {
     }
 }
 
-async fn store_block(catalogue: &Catalogue, tenant: &str, spans: &[Span]) {
+async fn store_block(catalogue: &Catalogue, tenant: &str, spans: &[Span], group_rows: Option<u32>) {
     let (mut columns, max_attribute_bytes) = (SpanColumns::default(), 0);
     let limits = DecodeLimits {
         max_attribute_bytes,
@@ -643,7 +648,11 @@ async fn store_block(catalogue: &Catalogue, tenant: &str, spans: &[Span]) {
     decoded.unwrap();
     let block = takt_kit::ids::block(&SystemClock);
     let spec = Spec::new(block, TenantId::new(tenant).unwrap());
-    let encoded = takt_block::write(&columns, &spec).unwrap();
+    let encoded = match group_rows {
+        Some(rows) => takt_block::write_groups(&columns, &spec, rows),
+        None => takt_block::write(&columns, &spec),
+    };
+    let encoded = encoded.unwrap();
     catalogue.store().put_block(&encoded).await.unwrap();
     catalogue.add(encoded.meta);
 }

@@ -21,8 +21,6 @@ const MIN_ROW_GROUPS_PER_SIDE: usize = 4;
 /// A side needs no larger sample if at least this fraction of it is in strata that were read completely.
 const MIN_COMPLETE_FRACTION: f64 = 0.9;
 const GROWTH: usize = 4;
-/// Assumed size of a row group in a block that Tempo wrote, whose metadata has no span count.
-const DEFAULT_ROW_GROUP_SPANS: u64 = 128 << 10;
 
 pub(super) const BASELINE: usize = 0;
 pub(super) const SELECTION: usize = 1;
@@ -40,6 +38,8 @@ pub(super) struct Stratum {
     row_groups: Vec<RowGroup>,
     /// Number of row groups or segments that were counted.
     counted: usize,
+    /// Number of spans in the counted row groups. The last row group of a block can be much smaller than the others.
+    counted_spans: u64,
     subsamples: Vec<Partial>,
     /// For each side, the number of counted row groups that contain it.
     occurrences: [usize; 2],
@@ -105,11 +105,13 @@ async fn read_sample(
             let others = strata.iter().map(Stratum::memory).sum::<usize>() - strata[at].memory();
             let stratum = &mut strata[at];
             let more = stratum.row_groups[stratum.counted..*size].to_vec();
-            run.read_row_groups(&more, |found| {
-                stratum.add(found);
-                memory.hold(others + stratum.memory())
-            })
-            .await?;
+            let spans = run
+                .read_row_groups(&more, |found| {
+                    stratum.add(found);
+                    memory.hold(others + stratum.memory())
+                })
+                .await?;
+            stratum.counted_spans += spans;
         }
         if is_sufficient(&strata, SELECTION) && is_sufficient(&strata, BASELINE) {
             return Ok(Some(strata));
@@ -156,13 +158,6 @@ fn is_sufficient(strata: &[Stratum], side: usize) -> bool {
         || complete > MIN_COMPLETE_FRACTION * total
 }
 
-fn spans_of(row_group: &RowGroup) -> u64 {
-    match row_group.meta.takt.spans {
-        0 => DEFAULT_ROW_GROUP_SPANS,
-        spans => spans.div_ceil(row_group.meta.read_groups().into()),
-    }
-}
-
 impl Sample {
     /// Returns `None` if all spans were read.
     pub(super) fn size(&self) -> Option<SampleSize> {
@@ -199,10 +194,9 @@ impl Stratum {
     }
 
     fn size(&self) -> SampleSize {
-        let spans = || self.row_groups.iter().map(spans_of);
         SampleSize {
-            spans: spans().take(self.counted).sum(),
-            total_spans: spans().sum(),
+            spans: self.counted_spans,
+            total_spans: self.row_groups.iter().map(RowGroup::estimated_spans).sum(),
         }
     }
 
@@ -211,7 +205,7 @@ impl Stratum {
         let mut before = 0;
         let is_needed = |row_group: &&RowGroup| {
             let is_needed = before < spans;
-            before += spans_of(row_group);
+            before += row_group.estimated_spans();
             is_needed
         };
         let needed = self.row_groups.iter().take_while(is_needed).count();

@@ -11,9 +11,13 @@ use takt_block::Meta;
 use super::candidates::Candidates;
 use super::job::{Done, Found, Job};
 use super::{Run, ask_recent, ask_stored};
+use crate::context::RequestContext;
 use crate::failure::Failure;
 use crate::stripes::list_stripes;
 use crate::work::in_order;
+
+/// Assumed size of a row group in a block that Tempo wrote, whose metadata has no span count.
+const DEFAULT_ROW_GROUP_SPANS: u64 = 128 << 10;
 
 /// One row group of a block or stripe.
 #[derive(Debug, Clone)]
@@ -22,7 +26,33 @@ pub(crate) struct RowGroup {
     pub(crate) number: u32,
 }
 
-type Read = BoxFuture<'static, Result<Done, Failure>>;
+impl RowGroup {
+    /// Divides the spans of the block equally among its row groups, which needs no request.
+    pub(crate) fn estimated_spans(&self) -> u64 {
+        let groups = u64::from(self.meta.read_groups());
+        match self.meta.takt.spans {
+            0 => DEFAULT_ROW_GROUP_SPANS,
+            spans => (spans + u64::from(self.number)) / groups,
+        }
+    }
+
+    /// Returns the real number of spans if the block's total is known too, so that the two can be compared.
+    async fn spans(&self, context: &RequestContext) -> u64 {
+        if self.meta.takt.spans == 0 || self.meta.read_groups() == 1 {
+            return self.estimated_spans();
+        }
+        let number = self.number as usize;
+        match context.store().opened(&self.meta).await {
+            Ok(opened) if number < opened.groups() => opened.group_spans(number).into(),
+            Ok(_) => 0,
+            // The job reports an unreadable block.
+            Err(_) => self.estimated_spans(),
+        }
+    }
+}
+
+/// Yields the result of a source, and its number of stored spans.
+type Read = BoxFuture<'static, Result<(Done, u64), Failure>>;
 
 impl Run {
     /// Lists the row groups that may contain matching spans.
@@ -46,22 +76,28 @@ impl Run {
     }
 
     /// Calls `visit` with the result of each row group, in order. An unreadable one is empty, and makes the query partial.
+    /// Returns the number of spans in the row groups.
     pub(crate) async fn read_row_groups(
         &mut self,
         groups: &[RowGroup],
         visit: impl FnMut(Found) -> Result<(), Failure>,
-    ) -> Result<(), Failure> {
+    ) -> Result<u64, Failure> {
         let mut reads = Vec::new();
-        for RowGroup { meta, number } in groups {
+        for group in groups.iter().cloned() {
+            let number = group.number as usize;
             let job = Job {
                 question: Arc::clone(&self.question),
-                meta: Arc::clone(meta),
-                groups: *number as usize..*number as usize + 1,
+                meta: Arc::clone(&group.meta),
+                groups: number..number + 1,
                 skip: Arc::default(),
                 rollup: None,
             };
             let (context, handle) = (self.context.clone(), self.handle.clone());
-            reads.push(async move { ask_stored(&context, job, &handle).await }.boxed());
+            let read = async move {
+                let done = ask_stored(&context, job, &handle).await?;
+                Ok((done, group.spans(&context).await))
+            };
+            reads.push(read.boxed());
         }
         self.read(reads, visit).await
     }
@@ -76,23 +112,26 @@ impl Run {
             let (context, handle) = (self.context.clone(), self.handle.clone());
             let question = Arc::clone(&self.question);
             let read = async move {
-                ask_recent(&context, &recent, question, Arc::default(), &handle).await
+                let done = ask_recent(&context, &recent, question, Arc::default(), &handle).await?;
+                Ok((done, 0))
             };
             reads.push(read.boxed());
         }
-        self.read(reads, visit).await
+        self.read(reads, visit).await.map(drop)
     }
 
     async fn read(
         &mut self,
         reads: Vec<Read>,
         mut visit: impl FnMut(Found) -> Result<(), Failure>,
-    ) -> Result<(), Failure> {
+    ) -> Result<u64, Failure> {
+        let mut all_spans = 0;
         let mut results = in_order(reads, self.at_once());
-        while let Some(done) = results.try_next().await? {
+        while let Some((done, spans)) = results.try_next().await? {
             self.add_cost(done.cost)?;
             visit(done.found)?;
+            all_spans += spans;
         }
-        Ok(())
+        Ok(all_spans)
     }
 }
