@@ -52,9 +52,9 @@ pub(super) async fn list(catalogue: &Catalogue, args: List) -> Result<()> {
             format!("{:#}\n", Value::from(metas))
         }
         Output::Table => {
-            let words = ["TENANT", "BLOCK", "FORMAT", "WRITER", "START", "END"]
-                .map(|it| (it.to_owned(), Left));
-            let numbers = ["TRACES", "SIZE"].map(|it| (it.to_owned(), Right));
+            let words =
+                ["TENANT", "BLOCK", "FORMAT", "WRITER", "START", "END"].map(|it| (it, Left));
+            let numbers = ["TRACES", "SIZE"].map(|it| (it, Right));
             let mut table = Table::new([&words[..], &numbers].concat());
             for meta in &selected.metas {
                 let (tenant, block) = (meta.tenant.to_string(), meta.block.to_string());
@@ -120,10 +120,7 @@ pub(super) async fn inspect(catalogue: &Catalogue, args: Inspect) -> Result<()> 
             format!("{facts:#}\n")
         }
         Output::Table => {
-            let mut table = Table::new(vec![
-                ("BYTES".to_owned(), Right),
-                ("COLUMN".to_owned(), Left),
-            ]);
+            let mut table = Table::new([("BYTES", Right), ("COLUMN", Left)]);
             for (name, bytes) in columns {
                 table.push(
                     vec![bytes.to_string(), harmless(&name, "").into_owned()],

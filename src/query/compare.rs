@@ -66,24 +66,14 @@ pub(super) fn draw(series: &[Series], screen: &Screen) -> String {
         })
         .collect();
     rows.sort_by(|(_, _, a), (_, _, b)| b.difference().total_cmp(&a.difference()));
-    let headings = [
+    let mut table = Table::new([
         ("SELECTION", Alignment::Right),
         ("BASELINE", Alignment::Right),
         ("ATTRIBUTE", Alignment::Left),
         ("VALUE", Alignment::Left),
-    ];
-    let headings = headings.map(|(name, alignment)| (name.to_owned(), alignment));
-    let mut table = Table::new(headings.to_vec());
-    for (
-        key,
-        value,
-        Counts {
-            selection,
-            baseline,
-        },
-    ) in rows
-    {
-        let shares = [selection, baseline].map(|share| format!("{share:.1}%"));
+    ]);
+    for (key, value, counts) in rows {
+        let shares = [counts.selection, counts.baseline].map(|share| format!("{share:.1}%"));
         let mut row = shares.to_vec();
         row.extend([key.to_owned(), value.to_owned()]);
         table.push(row, None);

@@ -53,14 +53,13 @@ pub(super) fn draw(body: &Value, screen: &Screen) -> String {
     if differences.is_empty() {
         return format!("{summary}\nNo attribute value is clearly more frequent in the selection.");
     }
-    let headings = [
+    let mut table = Table::new([
         ("SELECTION", Alignment::Right),
         ("95% CI", Alignment::Right),
         ("BASELINE", Alignment::Right),
         ("95% CI", Alignment::Right),
         ("CONDITION", Alignment::Left),
-    ];
-    let mut table = Table::new(headings.map(|(name, it)| (name.to_owned(), it)).to_vec());
+    ]);
     for difference in differences {
         let mut row = Vec::new();
         for side in ["selection", "baseline"] {

@@ -28,8 +28,7 @@ pub(super) fn matches(body: &Value, screen: &Screen) -> String {
 
 fn table(traces: &[Value]) -> Table {
     let headings = ["START", "TRACE", "SERVICE", "SPAN", "ATTRIBUTE"];
-    let headings = headings.map(|name| (name.to_owned(), Alignment::Left));
-    let mut table = Table::new(headings.into());
+    let mut table = Table::new(headings.map(|name| (name, Alignment::Left)));
     for trace in traces {
         for span in items(trace, "spans") {
             let keys = items(span, "attributes").iter().filter_map(Value::as_str);

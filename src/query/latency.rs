@@ -1,6 +1,6 @@
 //! `takt query slower` and `takt query analyze`.
 
-use console::Alignment::{self, Left, Right};
+use console::Alignment::{Left, Right};
 use serde_json::Value;
 
 use super::json::{float, items, number, text};
@@ -72,7 +72,7 @@ pub(super) fn comparison(body: &Value, screen: &Screen) -> String {
         out +=
             &format!("Only {compared} of the current traces are comparable with the baseline.\n");
     }
-    let mut causes = table(&[("CAUSE", Left), ("PER REQUEST", Right), ("EVIDENCE", Left)]);
+    let mut causes = Table::new([("CAUSE", Left), ("PER REQUEST", Right), ("EVIDENCE", Left)]);
     for cause in items(body, "causes") {
         let mut evidence = format!(
             "{:.1} times the time in {:.0}% of requests",
@@ -120,7 +120,7 @@ fn contribution_row(contribution: &Value) -> Vec<String> {
 
 /// Draws the operations of one trace, followed by its serial calls and tokens.
 pub(super) fn analysis(body: &Value, screen: &Screen) -> String {
-    let mut operations = table(&[
+    let mut operations = Table::new([
         ("SERVICE", Left),
         ("OPERATION", Left),
         ("SPANS", Right),
@@ -151,11 +151,6 @@ pub(super) fn analysis(body: &Value, screen: &Screen) -> String {
         format!("LLM tokens: {input} input, {output} output.")
     }));
     lines.join("\n")
-}
-
-fn table(headings: &[(&str, Alignment)]) -> Table {
-    let owned = |&(name, alignment): &(&str, Alignment)| (name.to_owned(), alignment);
-    Table::new(headings.iter().map(owned).collect())
 }
 
 /// Formats the size of a time in nanoseconds, without its sign.

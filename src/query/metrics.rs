@@ -53,10 +53,7 @@ pub(super) fn instant(body: &Value, query: &MetricsExpr, screen: &Screen) -> Str
     }
     let unit = unit(query);
     series.sort_by(|a, b| b.peak().total_cmp(&a.peak()));
-    let mut table = Table::new(vec![
-        ("VALUE".to_owned(), Alignment::Right),
-        ("SERIES".to_owned(), Alignment::Left),
-    ]);
+    let mut table = Table::new([("VALUE", Alignment::Right), ("SERIES", Alignment::Left)]);
     for series in &series {
         let values = series.points.iter().map(|(_, value)| unit.show(*value));
         table.push(vec![values.collect(), series.name()], None);
@@ -160,10 +157,9 @@ fn summary(series: &Series, unit: Unit) -> String {
 }
 
 fn listed(series: &[Series], unit: Unit, screen: &Screen) -> String {
-    let headings = ["MIN", "MAX", "LAST"].map(|name| (name.to_owned(), Alignment::Right));
-    let mut headings = headings.to_vec();
-    headings.push((format!("{} MORE SERIES", series.len()), Alignment::Left));
-    let mut table = Table::new(headings);
+    let more = format!("{} MORE SERIES", series.len());
+    let numbers = ["MIN", "MAX", "LAST"].map(|name| (name, Alignment::Right));
+    let mut table = Table::new([&numbers[..], &[(more.as_str(), Alignment::Left)]].concat());
     for series in series {
         let values = spread(series).map(|values| values.map(|value| unit.show(value)));
         let mut row = values.unwrap_or_default().to_vec();

@@ -17,10 +17,18 @@ pub(super) fn traces(body: &Value, screen: &Screen) -> String {
     }
     let of_sets = keys(traces.iter().flat_map(|trace| items(trace, "spanSets")));
     let of_spans = keys(traces.iter().flat_map(spans));
-    let mut headings = headings(&of_sets, &of_spans);
+    let mut headings = vec![
+        ("START", Alignment::Left),
+        ("DURATION", Alignment::Right),
+        ("TRACE", Alignment::Left),
+        ("NAME", Alignment::Left),
+        ("MATCHED", Alignment::Right),
+    ];
+    let more = of_sets.iter().chain(&of_spans);
+    headings.extend(more.map(|key| (*key, Alignment::Left)));
     let errors_column = headings.len();
     if traces.iter().any(|trace| failed_services(trace).is_some()) {
-        headings.push(("ERRORS IN".to_owned(), Alignment::Left));
+        headings.push(("ERRORS IN", Alignment::Left));
     }
     let mut table = Table::new(headings);
     for trace in traces {
@@ -51,22 +59,6 @@ pub(super) fn traces(body: &Value, screen: &Screen) -> String {
         }
     }
     table.draw(screen)
-}
-
-fn headings(of_sets: &[&str], of_spans: &[&str]) -> Vec<(String, Alignment)> {
-    let fixed = [
-        ("START", Alignment::Left),
-        ("DURATION", Alignment::Right),
-        ("TRACE", Alignment::Left),
-        ("NAME", Alignment::Left),
-        ("MATCHED", Alignment::Right),
-    ];
-    let more = of_sets.iter().chain(of_spans);
-    fixed
-        .into_iter()
-        .chain(more.map(|key| (*key, Alignment::Left)))
-        .map(|(name, alignment)| (name.to_owned(), alignment))
-        .collect()
 }
 
 fn of_trace(trace: &Value) -> Vec<String> {

@@ -82,10 +82,10 @@ fn table(
     screen: &Screen,
     labels: impl Fn(&Value) -> [String; 2],
 ) -> String {
-    let left = headings.map(|it| (it.to_owned(), Alignment::Left));
+    let left = headings.map(|it| (it, Alignment::Left));
     let right = ["RATE", "ERRORS", "P50", "P95", "P99", "P95 BEFORE"];
-    let right = right.map(|it| (it.to_owned(), Alignment::Right));
-    let mut table = Table::new(left.into_iter().chain(right).collect());
+    let right = right.map(|it| (it, Alignment::Right));
+    let mut table = Table::new(left.into_iter().chain(right));
     for row in rows {
         let cell = |period: &str, show: &dyn Fn(&Value) -> String| {
             row.get(period).map_or_else(|| "-".to_owned(), show)

@@ -14,9 +14,10 @@ pub(crate) struct Table {
 }
 
 impl Table {
-    pub(crate) fn new(headings: Vec<(String, Alignment)>) -> Self {
+    pub(crate) fn new<'a>(headings: impl IntoIterator<Item = (&'a str, Alignment)>) -> Self {
+        let owned = |(name, alignment): (&str, Alignment)| (name.to_owned(), alignment);
         Self {
-            headings,
+            headings: headings.into_iter().map(owned).collect(),
             rows: Vec::new(),
         }
     }
@@ -83,10 +84,7 @@ mod tests {
     use super::*;
 
     fn table() -> Table {
-        let mut table = Table::new(vec![
-            ("N".to_owned(), Alignment::Right),
-            ("NAME".to_owned(), Alignment::Left),
-        ]);
+        let mut table = Table::new([("N", Alignment::Right), ("NAME", Alignment::Left)]);
         table.push(vec!["1000".to_owned(), "Käthe".to_owned()], None);
         table.push(
             vec!["7".to_owned(), "a name too long for it".to_owned()],

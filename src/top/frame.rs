@@ -102,9 +102,9 @@ impl Frame {
     }
 
     fn tenant_table(&self, room: usize) -> Table {
-        let mut headings = vec![("TENANT".to_owned(), Left)];
-        headings.extend(RATES.map(|(heading, _)| (heading.to_owned(), Right)));
-        headings.push(("REASON".to_owned(), Left));
+        let mut headings = vec![("TENANT", Left)];
+        headings.extend(RATES.map(|(heading, _)| (heading, Right)));
+        headings.push(("REASON", Left));
         let mut table = Table::new(headings);
         let row = |name: &str, rates: [f64; RATES.len()], reasons: &str| {
             let mut cells = vec![harmless(name, "").into_owned()];
@@ -135,12 +135,11 @@ impl Frame {
     }
 
     fn slowest_table(&self) -> Table {
-        let headings = [
+        let mut table = Table::new([
             ("DURATION", Right),
             ("TENANT", Left),
             ("SLOWEST QUERIES (LAST 5 MINUTES)", Left),
-        ];
-        let mut table = Table::new(headings.map(|(name, side)| (name.to_owned(), side)).into());
+        ]);
         for slow in self.slowest.iter().take(SLOWEST_SHOWN) {
             let cells = [&Unit::Seconds.show(slow.seconds), &slow.tenant, &slow.query];
             table.push(
