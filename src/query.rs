@@ -180,6 +180,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
 }
 
 fn question(args: &Args) -> anyhow::Result<Question> {
+    let mut own_params = Vec::new();
     let (path, kind) = match (&args.query, &args.command) {
         (Some(query), None) => match (body(query)?, args.instant) {
             (Body::Search(_), false) => ("api/search".to_owned(), Kind::Search),
@@ -193,11 +194,21 @@ fn question(args: &Args) -> anyhow::Result<Question> {
             Command::Trace { id } => (format!("api/v2/traces/{id}"), Kind::Trace(id.clone())),
             Command::Analyze { id } => (format!("api/v2/traces/{id}/analysis"), Kind::Analysis),
             Command::Slower(slower) => return Ok(slower.question(args)),
-            Command::Find { .. } => ("api/v2/find".to_owned(), Kind::Find),
-            Command::Tags { .. } => ("api/v2/search/tags".to_owned(), Kind::Tags),
+            Command::Find { value } => {
+                own_params.push(("value", Some(value.clone())));
+                ("api/v2/find".to_owned(), Kind::Find)
+            }
+            Command::Tags { scope } => {
+                own_params.push(("scope", scope.clone()));
+                ("api/v2/search/tags".to_owned(), Kind::Tags)
+            }
             Command::Values { .. } => ("api/v2/search/tag".to_owned(), Kind::Values),
-            Command::Differences(_) => ("api/differences".to_owned(), Kind::Differences),
+            Command::Differences(differences) => {
+                own_params = differences.params();
+                ("api/differences".to_owned(), Kind::Differences)
+            }
             Command::Services { name, calls } => {
+                own_params.push(("service", name.clone()));
                 let view = services::View::new(name.as_deref(), *calls);
                 ("api/services".to_owned(), Kind::Services(view))
             }
@@ -208,31 +219,10 @@ fn question(args: &Args) -> anyhow::Result<Question> {
         (None, None) => bail!("a query or a subcommand is required; see `--help`"),
     };
     let mut path: Vec<String> = path.split('/').map(str::to_owned).collect();
-    let mut own_params = Vec::new();
-    let scope = match &args.command {
-        Some(Command::Differences(differences)) => {
-            own_params = differences.params();
-            None
-        }
-        Some(Command::Values { name }) => {
-            path.extend([name.clone(), "values".to_owned()]);
-            None
-        }
-        Some(Command::Tags { scope }) => scope.clone(),
-        Some(
-            Command::Trace { .. }
-            | Command::Find { .. }
-            | Command::Analyze { .. }
-            | Command::Slower(_)
-            | Command::Services { .. },
-        )
-        | None => None,
-    };
-    let (value, service) = match &args.command {
-        Some(Command::Find { value }) => (Some(value.clone()), None),
-        Some(Command::Services { name, .. }) => (None, name.clone()),
-        _ => (None, None),
-    };
+    // An attribute name is one path segment, even if it contains a slash.
+    if let Some(Command::Values { name }) = &args.command {
+        path.extend([name.clone(), "values".to_owned()]);
+    }
     let params = [
         ("q", args.query.clone()),
         ("since", args.since.clone()),
@@ -242,9 +232,6 @@ fn question(args: &Args) -> anyhow::Result<Question> {
         ("spss", args.spans.map(|spans| spans.to_string())),
         ("page", args.page.clone()),
         ("step", args.step.clone()),
-        ("scope", scope),
-        ("value", value),
-        ("service", service),
     ];
     let params = params
         .into_iter()
