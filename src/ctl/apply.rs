@@ -348,7 +348,8 @@ pub(super) fn changes(answer: &DynamicMessage) -> Result<Vec<String>> {
     let json = show::json(&outcome)?;
     let events = json["events"].as_array().into_iter().flatten();
     let events = events.map(Value::to_string);
-    Ok(events.chain(show::warnings(&outcome)).collect())
+    let warnings = show::warnings(&outcome.transcode_to()?);
+    Ok(events.chain(warnings).collect())
 }
 
 /// A dry run knows nothing of those before it, so what needs one of the things to be `made` is refused. Says so, if that is why.

@@ -10,6 +10,7 @@ use prost_reflect::{
     SerializeOptions, Value,
 };
 use takt_domain::ledger::Currency;
+use takt_wire::takt::admin::v1::Outcome;
 use uuid::Uuid;
 
 use super::schema::OUTCOME;
@@ -36,7 +37,7 @@ pub(super) fn show(message: &DynamicMessage, output: Output) -> Result<String> {
     Ok(match output {
         Output::Json => escaped(&serde_json::to_string_pretty(&json(message)?)?),
         Output::Yaml => serde_saphyr::to_string(&json(message)?)?,
-        Output::Table => people(message),
+        Output::Table => people(message)?,
     })
 }
 
@@ -62,9 +63,9 @@ pub(super) fn json(message: &DynamicMessage) -> Result<serde_json::Value> {
 }
 
 /// The outcome of a change in a line, lists of things as tables, single things line by line.
-fn people(message: &DynamicMessage) -> String {
+fn people(message: &DynamicMessage) -> Result<String> {
     if let Some(text) = difference(message) {
-        return text;
+        return Ok(text);
     }
     let mut text = String::new();
     let mut scalars = Vec::new();
@@ -72,7 +73,7 @@ fn people(message: &DynamicMessage) -> String {
         let value = message.get_field(&field);
         match (&*value, field.kind()) {
             (Value::Message(inner), Kind::Message(of)) if of.full_name() == OUTCOME => {
-                text.push_str(&outcome(inner));
+                text.push_str(&outcome(&inner.transcode_to::<Outcome>()?));
             }
             (Value::Message(inner), _) if message.has_field(&field) => {
                 if message
@@ -99,7 +100,7 @@ fn people(message: &DynamicMessage) -> String {
         }
     }
     text.push_str(&table(&scalars));
-    text
+    Ok(text)
 }
 
 /// What differs between what stood `before` and `after`, field by field; `None` where a message is about something else.
@@ -163,35 +164,21 @@ fn gather(prefix: &str, message: &DynamicMessage, leaves: &mut BTreeMap<String, 
 }
 
 /// What a change came to.
-fn outcome(outcome: &DynamicMessage) -> String {
-    let number = |name| {
-        outcome
-            .get_field_by_name(name)
-            .and_then(|value| value.as_u64())
-            .unwrap_or(0)
-    };
-    let dry_run = outcome
-        .get_field_by_name("dry_run")
-        .and_then(|value| value.as_bool());
-    let sentences = outcome.get_field_by_name("sentences");
-    let sentences = sentences.as_deref().and_then(Value::as_list);
-    let events = sentences.unwrap_or_default().iter();
-    let events: Vec<&str> = events.filter_map(Value::as_str).collect();
-    let revision = number("revision");
-    let repeated = outcome.get_field_by_name("repeated");
-    if repeated.is_some_and(|value| value.as_bool() == Some(true)) {
+fn outcome(outcome: &Outcome) -> String {
+    let revision = outcome.revision;
+    if outcome.repeated {
         return format!("revision {revision}, already applied\n");
     }
-    let mut text = match (dry_run, events.len()) {
-        (Some(true), 0) => "nothing to do\n".to_owned(),
-        (Some(true), 1) => "1 event would be written:\n".to_owned(),
-        (Some(true), count) => format!("{count} events would be written:\n"),
+    let mut text = match (outcome.dry_run, outcome.sentences.len()) {
+        (true, 0) => "nothing to do\n".to_owned(),
+        (true, 1) => "1 event would be written:\n".to_owned(),
+        (true, count) => format!("{count} events would be written:\n"),
         (_, 0) => format!("revision {revision}, nothing to do\n"),
         (_, 1) => format!("revision {revision}, 1 event\n"),
         (_, count) => format!("revision {revision}, {count} events\n"),
     };
-    if dry_run == Some(true) {
-        for event in events {
+    if outcome.dry_run {
+        for event in &outcome.sentences {
             let _infallible = writeln!(text, "  {event}");
         }
     }
@@ -202,13 +189,8 @@ fn outcome(outcome: &DynamicMessage) -> String {
 }
 
 /// Returns a line for each warning of an outcome.
-pub(super) fn warnings(outcome: &DynamicMessage) -> Vec<String> {
-    let warnings = outcome.get_field_by_name("warnings");
-    let warnings = warnings.as_deref().and_then(Value::as_list);
-    let texts = warnings
-        .unwrap_or_default()
-        .iter()
-        .filter_map(Value::as_str);
+pub(super) fn warnings(outcome: &Outcome) -> Vec<String> {
+    let texts = outcome.warnings.iter();
     texts
         .map(|text| format!("warning: {}", harmless(text, "")))
         .collect()
