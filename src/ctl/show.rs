@@ -14,7 +14,7 @@ use takt_wire::takt::admin::v1::Outcome;
 use uuid::Uuid;
 
 use super::schema::OUTCOME;
-use super::table::{Columns, harmless, obeyed, table};
+use super::table::{Columns, harmless, json_escaped, table};
 use super::{attention, money, text, usage};
 
 /// What names a thing, see resources.proto.
@@ -35,23 +35,11 @@ pub(super) enum Output {
 /// When the answer cannot be written in this form.
 pub(super) fn show(message: &DynamicMessage, output: Output) -> Result<String> {
     Ok(match output {
-        Output::Json => escaped(&serde_json::to_string_pretty(&json(message)?)?),
+        // JSON allows some characters that terminals obey.
+        Output::Json => json_escaped(&serde_json::to_string_pretty(&json(message)?)?, "\n") + "\n",
         Output::Yaml => serde_saphyr::to_string(&json(message)?)?,
         Output::Table => people(message)?,
     })
-}
-
-/// JSON allows some characters that terminals obey.
-fn escaped(json: &str) -> String {
-    let mut text = String::with_capacity(json.len() + 1);
-    for c in json.chars() {
-        if obeyed(c) && c != '\n' {
-            let _infallible = write!(text, "\\u{:04x}", u32::from(c));
-        } else {
-            text.push(c);
-        }
-    }
-    text + "\n"
 }
 
 /// With the names of the contract, numbers as numbers, and nothing that is not set.

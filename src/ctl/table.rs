@@ -37,7 +37,7 @@ impl Columns {
 }
 
 /// What a terminal may obey: control characters, and those that turn the direction of text.
-pub(super) fn obeyed(c: char) -> bool {
+fn obeyed(c: char) -> bool {
     let turns_text =
         matches!(c, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     c.is_control() || turns_text
@@ -63,18 +63,24 @@ pub(crate) fn harmless<'a>(cell: &'a str, but: &str) -> Cow<'a, str> {
 /// Text that a spreadsheet would run as a formula gets a leading `'`. Control characters other than tabs and
 /// line feeds are escaped as in JSON, so a cell with JSON keeps its value.
 pub(crate) fn csv_cell(text: &str) -> String {
-    let mut cell = String::with_capacity(text.len());
+    let mut cell = json_escaped(text, "\t\n");
     if text.trim_start().starts_with(['=', '+', '-', '@']) {
-        cell.push('\'');
-    }
-    for c in text.chars() {
-        if obeyed(c) && !matches!(c, '\t' | '\n') {
-            let _infallible = write!(cell, "\\u{:04x}", u32::from(c));
-        } else {
-            cell.push(c);
-        }
+        cell.insert(0, '\'');
     }
     cell
+}
+
+/// Escapes the characters that a terminal may obey as JSON does, except those in `but`.
+pub(super) fn json_escaped(text: &str, but: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for c in text.chars() {
+        if obeyed(c) && !but.contains(c) {
+            let _infallible = write!(escaped, "\\u{:04x}", u32::from(c));
+        } else {
+            escaped.push(c);
+        }
+    }
+    escaped
 }
 
 #[cfg(test)]
