@@ -109,53 +109,40 @@ fn main() -> ExitCode {
 
 fn run(command: Command) -> anyhow::Result<ExitCode> {
     match command {
-        Command::Version => {
-            println!("takt {}", env!("CARGO_PKG_VERSION"));
-            Ok(ExitCode::SUCCESS)
-        }
-        Command::CheckConfig(file) => config::check(file.config.as_deref(), file.target),
+        Command::CheckConfig(file) => return config::check(file.config.as_deref(), file.target),
+        Command::Migrate(args) => return runtime()?.block_on(migrate::run(args)),
+        Command::Doctor(args) => return runtime()?.block_on(doctor::run(args)),
+        Command::Version => println!("takt {}", env!("CARGO_PKG_VERSION")),
         Command::PrintConfig(file) => {
-            print!(
-                "{}",
-                config::load(file.config.as_deref(), file.target)?.to_yaml()
-            );
-            Ok(ExitCode::SUCCESS)
+            let config = config::load(file.config.as_deref(), file.target)?;
+            print!("{}", config.to_yaml());
         }
         Command::Serve(file) => {
             let config = config::load(file.config.as_deref(), file.target)?;
             runtime()?.block_on(serve::serve(config))?;
-            Ok(ExitCode::SUCCESS)
         }
-        Command::Send(args) => done(runtime()?.block_on(send::run(args))),
-        Command::Query(args) => done(runtime()?.block_on(query::run(args))),
-        Command::Sampling(args) => done(runtime()?.block_on(sampling::run(args))),
-        Command::Canary(args) => done(runtime()?.block_on(canary::run(args))),
-        Command::Migrate(args) => runtime()?.block_on(migrate::run(args)),
-        Command::Ctl(args) => done(runtime()?.block_on(ctl::run(args))),
-        Command::Block(args) => done(runtime()?.block_on(block::run(args))),
-        Command::Store(args) => done(runtime()?.block_on(store::run(args))),
-        Command::Doctor(args) => runtime()?.block_on(doctor::run(args)),
-        Command::Top(args) => done(runtime()?.block_on(top::run(args))),
+        Command::Send(args) => runtime()?.block_on(send::run(args))?,
+        Command::Query(args) => runtime()?.block_on(query::run(args))?,
+        Command::Sampling(args) => runtime()?.block_on(sampling::run(args))?,
+        Command::Canary(args) => runtime()?.block_on(canary::run(args))?,
+        Command::Ctl(args) => runtime()?.block_on(ctl::run(args))?,
+        Command::Block(args) => runtime()?.block_on(block::run(args))?,
+        Command::Store(args) => runtime()?.block_on(store::run(args))?,
+        Command::Top(args) => runtime()?.block_on(top::run(args))?,
         Command::Ready(connection) => {
             let (runtime, pages) = (runtime()?, connection.pages()?);
-            print!(
-                "{}",
-                runtime.block_on(pages.text(connection.endpoint(), "/ready"))?
-            );
-            Ok(ExitCode::SUCCESS)
+            let text = runtime.block_on(pages.text(connection.endpoint(), "/ready"))?;
+            print!("{text}");
         }
-        Command::Completion { shell } => done(help::completion(shell)),
-        Command::Man { dir } => done(help::man(&dir)),
+        Command::Completion { shell } => help::completion(shell)?,
+        Command::Man { dir } => help::man(&dir)?,
     }
+    Ok(ExitCode::SUCCESS)
 }
 
 fn is_closed(error: &anyhow::Error) -> bool {
     let error = error.downcast_ref::<std::io::Error>();
     error.is_some_and(|error| error.kind() == std::io::ErrorKind::BrokenPipe)
-}
-
-fn done(result: anyhow::Result<()>) -> anyhow::Result<ExitCode> {
-    result.map(|()| ExitCode::SUCCESS)
 }
 
 fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
