@@ -45,6 +45,13 @@ impl Sees {
     }
 }
 
+/// Returns the message in a gRPC request body, if the body is exactly one uncompressed message.
+pub(crate) fn single_message(body: &[u8]) -> Option<&[u8]> {
+    let (&[compressed, length @ ..], message) = body.split_first_chunk::<5>()?;
+    let is_whole = usize::try_from(u32::from_be_bytes(length)) == Ok(message.len());
+    (compressed == 0 && is_whole).then_some(message)
+}
+
 pub(crate) fn tenant(text: &str) -> Result<TenantId, Status> {
     TenantId::new(text).map_err(|error| invalid("TENANT_INVALID", error.to_string()))
 }

@@ -318,10 +318,7 @@ impl Guard {
         frame: Option<&Bytes>,
         call: &mut Call,
     ) -> Result<Sees, (Status, &'static str)> {
-        let about = frame.and_then(|frame| {
-            let tenant = self.0.requests.tenant(call.method, frame);
-            tenant.unwrap_or_default()
-        });
+        let about = frame.and_then(|frame| self.0.requests.tenant(call.method, frame));
         let named = || self.0.requests.named(call.method, frame?);
         let is_of_tenant = about.is_some();
         call.tenant = about.clone().or_else(named);
@@ -436,7 +433,7 @@ impl Guard {
         response: Response,
     ) -> Response {
         let unread = status.code() == tonic::Code::Internal
-            && frame.is_some_and(|frame| self.0.requests.read(call.method, frame).is_err());
+            && frame.is_some_and(|frame| self.0.requests.read(call.method, frame).is_none());
         if unread {
             let (status, reason) = malformed();
             return self.refuse(call, status, reason);

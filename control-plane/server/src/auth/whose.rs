@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor, Value};
+use prost_reflect::{DescriptorPool, DynamicMessage, Kind, MessageDescriptor};
 use takt_model::TenantId;
 use takt_wire::methods::AdminMethod;
 
 use super::rules::rule;
+use crate::request::single_message;
 
 /// The requests of all methods.
 #[derive(Debug)]
@@ -34,10 +35,6 @@ pub enum RuleError {
         path: &'static str,
     },
 }
-
-/// It cannot be read.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Unreadable;
 
 impl Requests {
     pub(super) fn describe() -> Result<Self, RuleError> {
@@ -78,29 +75,22 @@ impl Requests {
         self.0.get(&method).is_none_or(|request| request.streams)
     }
 
-    /// The tenant a request is about; none if it is about the whole installation.
-    pub(super) fn tenant(
-        &self,
-        method: AdminMethod,
-        frame: &Bytes,
-    ) -> Result<Option<TenantId>, Unreadable> {
+    /// The tenant a request is about; none if it is about the whole installation, or cannot be read.
+    pub(super) fn tenant(&self, method: AdminMethod, frame: &Bytes) -> Option<TenantId> {
         let rule = rule(method);
-        if rule.tenant.is_none() {
-            return Ok(None);
-        }
+        let paths = [Some(rule.tenant?), rule.or];
         let message = self.read(method, frame)?;
         let said = |path| text(&message, path).filter(|text| !text.is_empty());
         if rule.beyond.and_then(said).is_some() {
-            return Ok(None);
+            return None;
         }
-        let tenant = [rule.tenant, rule.or].into_iter().flatten().find_map(said);
-        let tenant = tenant.map(|tenant| TenantId::new(&tenant));
-        tenant.transpose().map_err(|_| Unreadable)
+        let tenant = paths.into_iter().flatten().find_map(said)?;
+        TenantId::new(&tenant).ok()
     }
 
     /// The tenant a request names, whether it is only about that or not: for the record.
     pub(super) fn named(&self, method: AdminMethod, frame: &Bytes) -> Option<TenantId> {
-        let message = self.read(method, frame).ok()?;
+        let message = self.read(method, frame)?;
         let tenant = ["tenant", "scope.tenant"]
             .into_iter()
             .find_map(|path| text(&message, path));
@@ -108,53 +98,28 @@ impl Requests {
     }
 
     /// One request in its frame.
-    pub(super) fn read(
-        &self,
-        method: AdminMethod,
-        frame: &Bytes,
-    ) -> Result<DynamicMessage, Unreadable> {
-        let request = self.0.get(&method).ok_or(Unreadable)?;
-        let (head, message) = frame.split_at_checked(5).ok_or(Unreadable)?;
-        let [compressed, length @ ..] = head else {
-            return Err(Unreadable);
-        };
-        let length = length
-            .try_into()
-            .map(u32::from_be_bytes)
-            .map_err(|_| Unreadable)?;
-        if *compressed != 0 || usize::try_from(length) != Ok(message.len()) {
-            return Err(Unreadable);
-        }
-        DynamicMessage::decode(request.message.clone(), message).map_err(|_| Unreadable)
+    pub(super) fn read(&self, method: AdminMethod, frame: &Bytes) -> Option<DynamicMessage> {
+        let request = self.0.get(&method)?;
+        DynamicMessage::decode(request.message.clone(), single_message(frame)?).ok()
     }
 }
 
 fn is_text(message: &MessageDescriptor, path: &str) -> bool {
-    let (name, rest) = match path.split_once('.') {
-        Some((name, rest)) => (name, Some(rest)),
-        None => (path, None),
+    let kind = |name: &str| {
+        let field = message.get_field_by_name(name);
+        field.filter(|it| !it.is_list()).map(|it| it.kind())
     };
-    let Some(field) = message
-        .get_field_by_name(name)
-        .filter(|field| !field.is_list())
-    else {
-        return false;
-    };
-    match (field.kind(), rest) {
-        (prost_reflect::Kind::String, None) => true,
-        (prost_reflect::Kind::Message(inner), Some(rest)) => is_text(&inner, rest),
-        _ => false,
+    match path.split_once('.') {
+        Some((name, rest)) => {
+            matches!(kind(name), Some(Kind::Message(inner)) if is_text(&inner, rest))
+        }
+        None => kind(path) == Some(Kind::String),
     }
 }
 
 fn text(message: &DynamicMessage, path: &str) -> Option<String> {
-    let (name, rest) = match path.split_once('.') {
-        Some((name, rest)) => (name, Some(rest)),
-        None => (path, None),
-    };
-    match (message.get_field_by_name(name)?.as_ref(), rest) {
-        (Value::String(text), None) => Some(text.clone()),
-        (Value::Message(inner), Some(rest)) => text(inner, rest),
-        _ => None,
+    match path.split_once('.') {
+        Some((name, rest)) => text(message.get_field_by_name(name)?.as_message()?, rest),
+        None => Some(message.get_field_by_name(path)?.as_str()?.to_owned()),
     }
 }

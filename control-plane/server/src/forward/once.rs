@@ -6,6 +6,8 @@ use prost::Message;
 use takt_wire::methods::AdminMethod;
 use takt_wire::takt::admin::v1 as wire;
 
+use crate::request::single_message;
+
 /// In front of the one message of a unary call: whether it is compressed, and how long it is.
 const PREFIX: usize = 5;
 
@@ -24,11 +26,7 @@ pub(crate) fn is_dry_run(method: AdminMethod, body: &Bytes) -> bool {
 
 /// The one message of a call, and the change it begins with; `None` if it cannot be read here, as when it is compressed.
 fn read(body: &Bytes) -> Option<(&[u8], wire::Change)> {
-    let message = body.get(PREFIX..)?;
-    let length = u32::from_be_bytes(body.get(1..PREFIX)?.try_into().ok()?);
-    if body.first() != Some(&0) || usize::try_from(length) != Ok(message.len()) {
-        return None;
-    }
+    let message = single_message(body)?;
     let head = Head::decode(message).ok()?;
     Some((message, head.change.unwrap_or_default()))
 }
