@@ -304,8 +304,7 @@ fn explain_status(error: anyhow::Error, endpoint: &str) -> anyhow::Error {
         Err(other) => return other,
     };
     let message = status.message().to_owned();
-    let details = status.get_error_details();
-    let reason = details.error_info().map(|info| info.reason.clone());
+    let reason = status.get_details_error_info().map(|info| info.reason);
     match (status.code(), reason) {
         (tonic::Code::Unavailable | tonic::Code::DeadlineExceeded | tonic::Code::Cancelled, _) => {
             let endpoint = endpoint.to_owned();

@@ -371,8 +371,7 @@ fn already_gone(error: &anyhow::Error) -> bool {
     let Some(status) = error.downcast_ref::<tonic::Status>() else {
         return false;
     };
-    let details = status.get_error_details();
-    let reason = details.error_info().map(|info| info.reason.clone());
+    let reason = status.get_details_error_info().map(|info| info.reason);
     status.code() == tonic::Code::NotFound
         || reason.is_some_and(|reason| reason.ends_with("_DELETED"))
 }

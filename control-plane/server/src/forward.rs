@@ -201,11 +201,8 @@ enum Broken {
 /// it is open what becomes of the call.
 fn is_for(response: &Response, reasons: &[&str]) -> bool {
     let status = Status::from_header_map(response.headers());
-    status.is_some_and(|status| {
-        let details = status.get_error_details();
-        let named = details.error_info();
-        named.is_some_and(|info| reasons.contains(&info.reason.as_str()))
-    })
+    let info = status.and_then(|status| status.get_details_error_info());
+    info.is_some_and(|info| reasons.contains(&info.reason.as_str()))
 }
 
 fn unsent(error: &(dyn std::error::Error + 'static)) -> bool {

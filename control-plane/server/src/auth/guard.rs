@@ -229,8 +229,7 @@ impl Guard {
 
     /// What they sent could not become a call.
     pub(crate) fn not_called(&self, known: Known, status: &Status) {
-        let details = status.get_error_details();
-        let reason = details.error_info().map(|info| info.reason.clone());
+        let reason = status.get_details_error_info().map(|info| info.reason);
         self.record(known.call, status.code(), reason.unwrap_or_default());
     }
 
@@ -458,8 +457,7 @@ impl Guard {
             | tonic::Code::DataLoss => false,
         };
         if refusal {
-            let details = status.get_error_details();
-            let reason = details.error_info().map(|info| info.reason.clone());
+            let reason = status.get_details_error_info().map(|info| info.reason);
             self.record(call, status.code(), reason.unwrap_or_default());
         }
         response
