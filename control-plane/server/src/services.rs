@@ -27,7 +27,7 @@ use crate::request::Actor;
 use crate::rows::encoded::Encoded;
 use crate::scheduler::Scheduler;
 use crate::subscribe::ControlApi;
-use crate::v3::{V3, V3Parts};
+use crate::v3::V3;
 use crate::voters::Voters;
 use crate::{Advisor, RetentionPreview};
 use crate::{
@@ -197,14 +197,14 @@ impl Services {
     /// The admin API in the shapes of Grafana's enterprise products, HTTP and JSON, under `/admin/api/v3` and `/adaptive-traces/api/v1`.
     /// Its calls are those of [`Services::routes`], past the same guard.
     pub fn v3(&self, guard: &Guard) -> Router {
-        let api = V3::new(V3Parts {
+        let api = V3 {
             guard: guard.clone(),
             grpc: self.guarded(guard),
             clock: Arc::clone(&self.shared.clock),
             licences: self.licences(),
             cluster: Arc::clone(&self.name),
             multitenancy: self.shared.multitenancy,
-        });
+        };
         api.router()
     }
 

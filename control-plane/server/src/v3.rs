@@ -28,15 +28,12 @@ use tonic::Status;
 
 use crate::auth::Guard;
 use crate::licences::warning::Warning;
+use answer::Answer;
 use ask::Ask;
 use route::{APIS, Route};
 
-/// Cheap to clone.
-#[derive(Debug, Clone)]
-pub(crate) struct V3(Arc<V3Parts>);
-
 #[derive(Debug)]
-pub(crate) struct V3Parts {
+pub(crate) struct V3 {
     pub(crate) guard: Guard,
     /// The services, with the guard before them.
     pub(crate) grpc: Router,
@@ -48,17 +45,14 @@ pub(crate) struct V3Parts {
 }
 
 impl V3 {
-    pub(crate) fn new(parts: V3Parts) -> Self {
-        Self(Arc::new(parts))
-    }
-
     pub(crate) fn router(self) -> Router {
+        let api = Arc::new(self);
         let mut router = Router::new();
         for (base, routes) in APIS {
-            let nothing = any(|| async { answer::refusal(&nothing_there()) });
+            let nothing = any(|| async { answer::refusal(false, &nothing_there()) });
             router = router.route(&format!("{base}/{{*rest}}"), nothing);
             for &route in *routes {
-                let api = self.clone();
+                let api = Arc::clone(&api);
                 let serve = move |request| api.serve(route, request);
                 let path = format!("{base}{}", route.path);
                 router = router.route(&path, on(route.verb, serve));
@@ -67,17 +61,17 @@ impl V3 {
         router
     }
 
-    async fn serve(self, route: Route, request: Request) -> Response {
+    async fn serve(self: Arc<Self>, route: Route, request: Request) -> Response {
         match self.answer(route, request).await {
             Ok(response) => response,
-            Err(status) => answer::refusal_on(route.names_one(), &status),
+            Err(status) => answer::refusal(route.names_one(), &status),
         }
     }
 
     async fn answer(&self, route: Route, request: Request) -> Result<Response, Status> {
         let (head, body) = request.into_parts();
         let peer = head.extensions.get::<Peer>().cloned();
-        let guard = &self.0.guard;
+        let guard = &self.guard;
         let known = guard
             .known(route.method, &head.headers, peer.as_ref())
             .await?;
@@ -89,17 +83,15 @@ impl V3 {
             }
         };
         let ask = Ask {
-            parts: &self.0,
+            api: self,
             caller: known.caller.clone(),
             peer,
             head: &head,
             body,
         };
         match (route.answer)(&ask).await {
-            Ok(answer) => {
-                let mut response = answer.show();
-                let licences = &self.0.licences;
-                licences.tell(&known.caller, response.headers_mut());
+            Ok(Answer(mut response)) => {
+                self.licences.tell(&known.caller, response.headers_mut());
                 Ok(response)
             }
             Err(ask::Refused::Called(status)) => Err(status),

@@ -85,7 +85,7 @@ pub(super) async fn delete(ask: &Ask<'_>) -> Result<Answer> {
         policy: which(ask).await?,
     };
     ask.call(&request).await?;
-    Ok(Answer::Gone)
+    Ok(Answer::gone())
 }
 
 pub(super) async fn recommendations(ask: &Ask<'_>) -> Result<Answer> {
@@ -113,7 +113,7 @@ pub(super) async fn apply(ask: &Ask<'_>) -> Result<Answer> {
         recommendation: ask.name().await?,
     };
     ask.call(&request).await?;
-    Ok(Answer::Gone)
+    Ok(Answer::gone())
 }
 
 pub(super) async fn dismiss(ask: &Ask<'_>) -> Result<Answer> {
@@ -123,7 +123,7 @@ pub(super) async fn dismiss(ask: &Ask<'_>) -> Result<Answer> {
         recommendation: ask.name().await?,
     };
     ask.call(&request).await?;
-    Ok(Answer::Gone)
+    Ok(Answer::gone())
 }
 
 /// Clients insist on UUIDs: a policy's is its number.

@@ -5,24 +5,13 @@ use http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, RETRY_AFTER, WWW_AUTHENTIC
 use http::{HeaderName, HeaderValue, StatusCode};
 use serde::Serialize;
 use tonic::{Code, Status};
-use tonic_types::{ErrorDetails, StatusExt as _};
+use tonic_types::StatusExt as _;
 
 use super::precondition::etag;
 
 /// What became of a request.
 #[derive(Debug)]
-pub(super) enum Answer {
-    /// A thing at a version.
-    One {
-        json: Vec<u8>,
-        version: u64,
-    },
-    /// What has no version: lists, and what is worked out.
-    Many {
-        json: Vec<u8>,
-    },
-    Gone,
-}
+pub(super) struct Answer(pub(super) Response);
 
 /// A list in its envelope.
 #[derive(Debug, Serialize)]
@@ -51,25 +40,19 @@ struct Field<'a> {
 }
 
 impl Answer {
+    /// A thing at a version.
     pub(super) fn one(thing: &impl Serialize, version: u64) -> Result<Self, Status> {
-        let json = json(thing)?;
-        Ok(Self::One { json, version })
+        let (tag, json) = ([(ETAG, etag(version))], json(thing)?);
+        Ok(Self((StatusCode::OK, HEAD, tag, json).into_response()))
     }
 
+    /// What has no version: lists, and what is worked out.
     pub(super) fn many(things: &impl Serialize) -> Result<Self, Status> {
-        let json = json(things)?;
-        Ok(Self::Many { json })
+        Ok(Self((StatusCode::OK, HEAD, json(things)?).into_response()))
     }
 
-    pub(super) fn show(self) -> Response {
-        match self {
-            Self::One { json, version } => {
-                let tag = [(ETAG, etag(version))];
-                (StatusCode::OK, HEAD, tag, json).into_response()
-            }
-            Self::Many { json } => (StatusCode::OK, HEAD, json).into_response(),
-            Self::Gone => StatusCode::NO_CONTENT.into_response(),
-        }
+    pub(super) fn gone() -> Self {
+        Self(StatusCode::NO_CONTENT.into_response())
     }
 }
 
@@ -84,27 +67,20 @@ fn json(thing: &impl Serialize) -> Result<Vec<u8>, Status> {
 }
 
 /// On a route that `names_one`, or not.
-pub(super) fn refusal_on(names_one: bool, status: &Status) -> Response {
+pub(super) fn refusal(names_one: bool, status: &Status) -> Response {
     let details = status.get_error_details();
-    // Its name stays taken, but there is nothing at it.
-    if names_one && reason(&details) == "TENANT_DELETED" {
-        return shown(StatusCode::NOT_FOUND, status, &details);
-    }
-    refusal(status)
-}
-
-pub(super) fn refusal(status: &Status) -> Response {
-    let details = status.get_error_details();
-    shown(code(status, reason(&details)), status, &details)
-}
-
-fn shown(code: StatusCode, status: &Status, details: &ErrorDetails) -> Response {
+    let reason = details.error_info().map_or("", |info| info.reason.as_str());
+    let code = match reason {
+        // Its name stays taken, but there is nothing at it.
+        "TENANT_DELETED" if names_one => StatusCode::NOT_FOUND,
+        _ => code(status, reason),
+    };
     let fields = details.bad_request();
     let fields = fields.map_or(&[][..], |request| &request.field_violations);
     let body = Refusal {
         status: "error",
         error: status.message(),
-        reason: reason(details),
+        reason,
         fields: fields.iter().map(field).collect(),
     };
     let body = serde_json::to_vec(&body).unwrap_or_default();
@@ -120,10 +96,6 @@ fn shown(code: StatusCode, status: &Status, details: &ErrorDetails) -> Response 
         headers.insert(RETRY_AFTER, HeaderValue::from(wait.as_secs().max(1)));
     }
     response
-}
-
-fn reason(details: &ErrorDetails) -> &str {
-    details.error_info().map_or("", |info| &info.reason)
 }
 
 /// Fields are named as in the contract; those at fault here are called as in JSON.

@@ -16,7 +16,7 @@ use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 use tower::ServiceExt as _;
 
-use super::V3Parts;
+use super::V3;
 use super::answer::List;
 use super::precondition::Precondition;
 use crate::auth::Caller;
@@ -30,7 +30,7 @@ const MAX_ITEMS: usize = 10_000;
 /// A request of somebody we know.
 #[derive(Debug)]
 pub(super) struct Ask<'a> {
-    pub(super) parts: &'a V3Parts,
+    pub(super) api: &'a V3,
     pub(super) caller: Caller,
     pub(super) peer: Option<Peer>,
     pub(super) head: &'a Parts,
@@ -51,11 +51,11 @@ pub(super) type Result<T> = std::result::Result<T, Refused>;
 
 impl<'a> Ask<'a> {
     pub(super) fn cluster(&self) -> &'a str {
-        &self.parts.cluster
+        &self.api.cluster
     }
 
     pub(super) fn now(&self) -> u64 {
-        self.parts.clock.now().0
+        self.api.clock.now().0
     }
 
     /// Whom it is about where the path does not say. Whether the caller may is for the guard.
@@ -65,7 +65,7 @@ impl<'a> Ask<'a> {
             return Ok(String::from_utf8_lossy(named.as_bytes()).into_owned());
         }
         match Credentials::read(headers) {
-            _ if !self.parts.multitenancy => Ok(TenantId::single().to_string()),
+            _ if !self.api.multitenancy => Ok(TenantId::single().to_string()),
             Ok(Credentials::Secret { tenants, .. }) if tenants.len() == 1 => {
                 Ok(tenants[0].to_string())
             }
@@ -160,7 +160,7 @@ impl<'a> Ask<'a> {
         if let Some(peer) = self.peer.clone() {
             extensions.insert(peer);
         }
-        let Ok(response) = self.parts.grpc.clone().oneshot(request).await;
+        let Ok(response) = self.api.grpc.clone().oneshot(request).await;
         let (head, body) = response.into_parts();
         said(&head.headers)?;
         let body = body.collect().await;

@@ -87,7 +87,7 @@ pub(super) async fn delete(ask: &Ask<'_>) -> Result<Answer> {
         reason: String::new(),
     };
     ask.call(&request).await?;
-    Ok(Answer::Gone)
+    Ok(Answer::gone())
 }
 
 pub(super) async fn features(ask: &Ask<'_>) -> Result<Answer> {

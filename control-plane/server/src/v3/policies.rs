@@ -105,7 +105,7 @@ pub(super) async fn delete(ask: &Ask<'_>) -> Result<Answer> {
         change: Some(ask.change(Some(ask.precondition()?))?),
     };
     ask.call(&request).await?;
-    Ok(Answer::Gone)
+    Ok(Answer::gone())
 }
 
 async fn read(ask: &Ask<'_>, name: String) -> Result<wire::AccessPolicy> {

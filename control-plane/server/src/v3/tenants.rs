@@ -90,7 +90,7 @@ pub(super) async fn delete(ask: &Ask<'_>) -> Result<Answer> {
         change: Some(ask.change(Some(ask.precondition()?))?),
     };
     ask.call(&request).await?;
-    Ok(Answer::Gone)
+    Ok(Answer::gone())
 }
 
 fn wanted(ask: &Ask<'_>) -> Result<Wanted> {

@@ -78,7 +78,7 @@ pub(super) async fn delete(ask: &Ask<'_>) -> Result<Answer> {
         change: Some(ask.change(Some(ask.precondition()?))?),
     };
     ask.call(&request).await?;
-    Ok(Answer::Gone)
+    Ok(Answer::gone())
 }
 
 fn shown(ask: &Ask<'_>, token: Option<wire::Token>, secret: String) -> Result<Answer> {
