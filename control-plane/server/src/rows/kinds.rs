@@ -51,9 +51,9 @@ pub(crate) fn page(
         },
         Resource::PolicySet => {
             let sets = state.policies.sets_from(from);
-            of_tenants(resource, sets, after, tenant, limit)
+            of_each(resource, sets, unnamed, after, tenant, limit)
         }
-        Resource::Account => of_tenants(resource, books(), after, tenant, limit),
+        Resource::Account => of_each(resource, books(), unnamed, after, tenant, limit),
         Resource::Segment => {
             let indexes = state.decisions.tenants_from(from);
             let ids = |index: &Index| index.rows().map(|row| row.segment.id.to_string()).collect();
@@ -101,19 +101,9 @@ pub(crate) fn page(
     }
 }
 
-/// The one of each tenant.
-fn of_tenants<'a, T>(
-    resource: Resource,
-    tenants: impl Iterator<Item = (&'a TenantId, T)>,
-    after: Option<&Subject>,
-    only: Option<&TenantId>,
-    limit: usize,
-) -> Vec<Subject> {
-    let tenants = tenants.map(|(tenant, _)| Subject::of_tenant(resource, tenant));
-    let tenants = tenants.skip_while(|found| Some(found) <= after);
-    let tenants =
-        tenants.take_while(|found| only.is_none_or(|only| found.tenant.as_ref() == Some(only)));
-    tenants.take(limit).collect()
+/// Returns the names for a kind of which each tenant has one resource, whose name is empty.
+fn unnamed<T>(_: T) -> Vec<String> {
+    vec![String::new()]
 }
 
 /// Those of each tenant, by name.
