@@ -107,8 +107,7 @@ fn time(from: Option<u64>, to: Option<u64>) -> TimeRange {
 fn segment_id(text: &str) -> Result<SegmentId, Status> {
     let id = Uuid::parse_str(text).map(SegmentId);
     id.map_err(|_| {
-        let text: String = text.chars().take(64).collect();
-        let message = format!("segment id `{text}` is not a UUID");
+        let message = format!("segment id `{text:.64}` is not a UUID");
         invalid("SEGMENT_ID_INVALID", message)
     })
 }

@@ -95,8 +95,7 @@ fn find(state: &State, name: &str) -> Result<wire::Operation, Status> {
         _ => None,
     };
     found.ok_or_else(|| {
-        let name: String = name.chars().take(200).collect();
-        let text = format!("operation `{name}` is unknown");
+        let text = format!("operation `{name:.200}` is unknown");
         Reject::new(Code::NotFound, "OPERATION_UNKNOWN", text).status()
     })
 }

@@ -38,8 +38,7 @@ impl<K: Display + Clone> Page<K> {
     ) -> Result<Self, Status> {
         let after = (!token.is_empty()).then(|| key(token)).transpose();
         let after = after.map_err(|_| {
-            let token: String = token.chars().take(64).collect();
-            let text = format!("`{token}` is not a valid page token for this list");
+            let text = format!("`{token:.64}` is not a valid page token for this list");
             invalid("PAGE_TOKEN_INVALID", text)
         })?;
         let size = size(asked);

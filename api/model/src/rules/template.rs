@@ -34,10 +34,7 @@ pub enum TemplateError {
 /// The name of an attribute as a label of Prometheus: everything but letters and digits becomes `_`.
 #[must_use]
 pub fn label_name(attribute: &str) -> String {
-    let mut name: String = attribute
-        .chars()
-        .map(|c| if c.is_ascii_alphanumeric() { c } else { '_' })
-        .collect();
+    let mut name = crate::sanitised(attribute);
     if name.is_empty() || name.starts_with(|c: char| c.is_ascii_digit()) {
         name.insert(0, '_');
     }

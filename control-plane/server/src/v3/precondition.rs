@@ -67,8 +67,8 @@ fn unreadable() -> Status {
 
 /// A tag it may be, but none of ours.
 fn never_was(tag: &str) -> Status {
-    let tag: String = tag.chars().take(64).collect();
-    let text = format!("version `{tag}` in `If-Match` does not match any version of this resource");
+    let text =
+        format!("version `{tag:.64}` in `If-Match` does not match any version of this resource");
     Reject::new(Code::Conflict, "VERSION_MISMATCH", text).status()
 }
 
