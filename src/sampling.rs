@@ -108,10 +108,8 @@ pub(crate) async fn run(args: Args) -> Result<()> {
         Command::Import { file } => imported(&file)?,
         Command::Export { file, to } => exported(&file, to)?,
         Command::Anomalies => {
-            let path = ["api", "sampling", "anomalies"].map(str::to_owned);
-            anomalies(&without_control_characters(
-                client.get(&path, &[]).await?.body,
-            ))
+            let answer = client.get(&["api", "sampling", "anomalies"], &[]).await?;
+            anomalies(&without_control_characters(answer.body))
         }
         Command::Explain {
             traces,
@@ -144,7 +142,7 @@ pub(crate) async fn run(args: Args) -> Result<()> {
             traces.into_iter().map(|id| id + "\n").collect()
         }
         Command::Simulate { file, since, spans } => {
-            let path = ["api", "sampling", "simulate"].map(str::to_owned);
+            let path = ["api", "sampling", "simulate"];
             let set = ctl::policy_set(&file)?;
             let mut asked = vec![("since", since)];
             asked.extend(spans.map(|spans| ("spans", spans.to_string())));
@@ -167,7 +165,7 @@ fn listed(traces: Vec<String>) -> Result<Vec<String>> {
 
 /// What became of each trace, by a route below `/api/sampling`.
 async fn fates(client: &Client, route: &str, traces: &[String]) -> Result<Vec<Value>> {
-    let (path, mut all) = (["api", "sampling", route].map(str::to_owned), Vec::new());
+    let (path, mut all) = (["api", "sampling", route], Vec::new());
     for ids in traces.chunks(IDS_AT_ONCE) {
         let answer = client.get(&path, &[("ids", ids.join(","))]).await?;
         all.extend_from_slice(items(&without_control_characters(answer.body), "traces"));
@@ -177,7 +175,7 @@ async fn fates(client: &Client, route: &str, traces: &[String]) -> Result<Vec<Va
 
 /// Fails if one of the traces is not among the kept ones afterwards.
 async fn restore(client: &Client, traces: &[String]) -> Result<()> {
-    let path = ["api", "sampling", "restore"].map(str::to_owned);
+    let path = ["api", "sampling", "restore"];
     let (mut restored, mut spans, mut lacking) = (0, 0, Vec::new());
     for ids in traces.chunks(IDS_AT_ONCE) {
         let params = [("ids", ids.join(","))];
@@ -259,7 +257,6 @@ async fn found(client: &Client, query: &str, since: String, limit: usize) -> Res
         name: "dropped".to_owned(),
         value: takt_traceql::Static::Bool(true),
     });
-    let path = ["api", "search"].map(str::to_owned);
     let (mut found, mut page) = (Vec::new(), None);
     loop {
         let params = [
@@ -271,7 +268,7 @@ async fn found(client: &Client, query: &str, since: String, limit: usize) -> Res
             .into_iter()
             .chain(page.map(|page| ("page", page)))
             .collect();
-        let answer = client.get(&path, &params).await?;
+        let answer = client.get(&["api", "search"], &params).await?;
         found.extend(
             items(&answer.body, "traces")
                 .iter()

@@ -319,7 +319,7 @@ impl<'a> Both<'a> {
         params: &[(&str, &str)],
         window: Option<Window>,
     ) -> Result<[Value; 2]> {
-        let path: Vec<String> = path.split('/').map(str::to_owned).collect();
+        let path: Vec<&str> = path.split('/').collect();
         let times = window
             .iter()
             .flat_map(|it| [("start", it.start), ("end", it.end)]);
@@ -333,7 +333,7 @@ impl<'a> Both<'a> {
 }
 
 /// A search that has reached its limit is not whole either, but who asked can see that.
-async fn whole(client: &Client, path: &[String], params: &[(&str, String)]) -> Result<Value> {
+async fn whole(client: &Client, path: &[&str], params: &[(&str, String)]) -> Result<Value> {
     let answer = client.get(path, params).await?;
     let found = items(&answer.body, "traces").len().to_string();
     let is_full = params.contains(&("limit", found));

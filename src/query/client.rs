@@ -69,7 +69,7 @@ impl Client {
     /// Asks for the path made of `segments`, each escaped where needed.
     pub(crate) async fn get(
         &self,
-        segments: &[String],
+        segments: &[impl AsRef<str>],
         params: &[(&str, String)],
     ) -> anyhow::Result<Answer> {
         let url = url(&self.base, segments);
@@ -83,7 +83,7 @@ impl Client {
     /// Posts a body, if there is one, to the path made of `segments`.
     pub(crate) async fn post(
         &self,
-        segments: &[String],
+        segments: &[impl AsRef<str>],
         params: &[(&str, String)],
         body: Vec<u8>,
     ) -> anyhow::Result<Answer> {
@@ -142,7 +142,7 @@ fn message(body: &Value) -> Option<String> {
     Some(format!("{prefix}: {message}"))
 }
 
-fn url(base: &Url, segments: &[String]) -> Url {
+fn url(base: &Url, segments: &[impl AsRef<str>]) -> Url {
     let mut url = base.clone();
     if let Ok(mut path) = url.path_segments_mut() {
         path.pop_if_empty().extend(segments);
