@@ -297,10 +297,7 @@ fn gone(wanted: Option<&Value>, there: Option<&Value>) -> Value {
 /// Only if it still is as it was when the difference was made.
 fn version(current: Option<&Map<String, Value>>) -> Option<Value> {
     let version = current?.get("version")?;
-    Some(Value::Object(Map::from_iter([(
-        "if_match".to_owned(),
-        version.clone(),
-    )])))
+    Some(serde_json::json!({ "if_match": version }))
 }
 
 fn title(noun: &Noun, fields: &Map<String, Value>) -> String {

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use anyhow::{Result, bail};
+use anyhow::{Context as _, Result, bail};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
 use super::schema::{Schema, is_thing, kebab};
@@ -83,19 +83,12 @@ fn find(schema: &Schema, name: &str) -> Result<MessageDescriptor> {
         .filter(is_thing)
         .collect();
     let wanted = kebab(name);
-    match things
-        .iter()
-        .find(|message| kebab(message.name()) == wanted)
-    {
-        Some(message) => Ok(message.clone()),
-        None => {
-            let known: Vec<String> = things.iter().map(|message| kebab(message.name())).collect();
-            bail!(
-                "unknown resource `{name}`; known resources are {}",
-                known.join(", ")
-            )
-        }
-    }
+    let found = things.iter().find(|it| kebab(it.name()) == wanted);
+    found.cloned().with_context(|| {
+        let known: Vec<String> = things.iter().map(|message| kebab(message.name())).collect();
+        let known = known.join(", ");
+        format!("unknown resource `{name}`; known resources are {known}")
+    })
 }
 
 /// What a field consists of, or each value of a map.
