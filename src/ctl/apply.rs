@@ -319,16 +319,11 @@ fn identity(noun: &Noun) -> Vec<String> {
 
 /// What the server would write. A thing that is gone already (a tombstone in a list) is nothing to delete.
 async fn try_out(client: &Client, step: &Step<'_>) -> Result<Vec<String>> {
-    let mut json = step.json.clone();
-    if let Value::Object(map) = &mut json {
-        let change = map
-            .entry("change")
-            .or_insert_with(|| Value::Object(Map::new()));
-        if let Value::Object(change) = change {
-            change.insert("dry_run".to_owned(), Value::Bool(true));
-        }
-    }
-    let request = flags::message(step.verb.method.input(), json)?;
+    let mut request = flags::message(step.verb.method.input(), step.json.clone())?;
+    let change = request.get_field_by_name_mut("change");
+    let change = change.and_then(prost_reflect::Value::as_message_mut);
+    let change = change.context("this request does not support a dry run")?;
+    change.set_field_by_name("dry_run", prost_reflect::Value::Bool(true));
     let answer = match client.unary(step.verb, request).await {
         Ok(answer) => answer,
         Err(error) if step.verb.name == "delete" && already_gone(&error) => return Ok(Vec::new()),

@@ -288,6 +288,25 @@ async fn what_a_document_says_is_carried_out_or_told() {
     server.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dry_run_writes_nothing_whatever_a_document_says_about_the_change() {
+    let server = Server::start().await;
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("wanted.yaml");
+    for change in ["", "{}", "{ dry_run: false }", "{ dryRun: false }"] {
+        std::fs::write(
+            &file,
+            format!("kind: tenant\ntenant: a\nchange: {change}\n"),
+        )
+        .unwrap();
+        let command = format!("apply -f {} --dry-run", file.display());
+        let plan = server.ctl(&command).await;
+        assert!(plan.contains("tenant a"), "{change}: {plan}");
+        assert!(server.try_ctl("tenant get a").await.is_err(), "{change}");
+    }
+    server.stop().await;
+}
+
 #[tokio::test]
 async fn wrong_arguments_are_told_before_anything_is_sent() {
     let wrong = [
