@@ -2,7 +2,6 @@
 //! and answers all of them.
 
 use std::collections::VecDeque;
-use std::fmt;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -21,18 +20,12 @@ use crate::{Append, AppendError, Cuts, Metrics, Note, Offset};
 type Answer = Result<Offset, AppendError>;
 
 /// The handle: hands entries to the thread and joins it at the end.
+#[derive(derive_more::Debug)]
+#[debug("Writer {{ limit: {limit}, .. }}")]
 pub(crate) struct Writer {
     queue: Arc<Queue>,
     limit: usize,
     thread: Mutex<Option<JoinHandle<()>>>,
-}
-
-impl fmt::Debug for Writer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Writer")
-            .field("limit", &self.limit)
-            .finish_non_exhaustive()
-    }
 }
 
 #[derive(Default)]

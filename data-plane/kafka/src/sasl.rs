@@ -7,7 +7,6 @@ mod oauth;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -24,9 +23,10 @@ const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
-/// The way in which Takt authenticates to the brokers.
-#[derive(Clone)]
+/// The way in which Takt authenticates to the brokers. `Debug` omits the password.
+#[derive(Clone, derive_more::Debug)]
 pub enum Sasl {
+    #[debug("Sasl({mechanism}, {username})")]
     Password {
         /// Kafka's name for the mechanism: `PLAIN`, `SCRAM-SHA-256` or `SCRAM-SHA-512`.
         mechanism: String,
@@ -34,24 +34,11 @@ pub enum Sasl {
         password: String,
     },
     /// Needs [`Tokens::oauth`].
+    #[debug("Sasl({_0:?})")]
     OAuth(OAuthClient),
     /// Needs [`Tokens::msk_iam`].
+    #[debug("Sasl(AWS_MSK_IAM, {region})")]
     MskIam { region: String },
-}
-
-/// Omits the password.
-impl fmt::Debug for Sasl {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Password {
-                mechanism,
-                username,
-                ..
-            } => write!(f, "Sasl({mechanism}, {username})"),
-            Self::OAuth(client) => write!(f, "Sasl({client:?})"),
-            Self::MskIam { region } => write!(f, "Sasl(AWS_MSK_IAM, {region})"),
-        }
-    }
 }
 
 /// A token for SASL OAUTHBEARER.

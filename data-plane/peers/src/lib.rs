@@ -12,7 +12,6 @@ mod partitions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -84,6 +83,8 @@ impl Journals {
 #[derive(Debug, Clone)]
 pub struct Peers(Arc<Inner>);
 
+#[derive(derive_more::Debug)]
+#[debug("{own:?}")]
 struct Inner {
     own: Identity,
     view: ViewHandle,
@@ -92,12 +93,6 @@ struct Inner {
     known: Mutex<Known>,
     answering: Gauge,
     silent: Gauge,
-}
-
-impl fmt::Debug for Inner {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.own.fmt(f)
-    }
 }
 
 #[derive(Debug, Default)]

@@ -6,7 +6,6 @@
 pub(crate) mod join;
 mod parameters;
 
-use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -66,6 +65,8 @@ impl Read for Spans {
 }
 
 /// What other cells answer.
+#[derive(derive_more::Debug)]
+#[debug("Elsewhere({cells} cells)")]
 pub(crate) struct Elsewhere<T> {
     answers: BoxFuture<'static, Answers<T>>,
     /// Nobody has to be asked here.
@@ -75,12 +76,6 @@ pub(crate) struct Elsewhere<T> {
 }
 
 type Answers<T> = Vec<(String, Result<Answer<T>, Failure>)>;
-
-impl<T> fmt::Debug for Elsewhere<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Elsewhere({} cells)", self.cells)
-    }
-}
 
 impl<T: Send + 'static> Elsewhere<T> {
     /// Goes on asking while some work of this cell is done.

@@ -1,7 +1,6 @@
 //! Lists the objects of a tenant.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::sync::Arc;
 
 use futures::TryStreamExt as _;
@@ -52,14 +51,9 @@ pub struct ChangeName {
 }
 
 /// A client that can list the directories after an offset. Only buckets have one.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("DirectoryLister")]
 pub struct DirectoryLister(pub Arc<dyn PaginatedListStore>);
-
-impl fmt::Debug for DirectoryLister {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("DirectoryLister")
-    }
-}
 
 impl DirectoryLister {
     /// Lists the blocks of `dir` from the id `from` on, and assumes that each has a `meta.json`.

@@ -88,16 +88,12 @@ struct Cache {
 
 type Item = (Key, Bytes, OwnedSemaphorePermit);
 
+#[derive(derive_more::Debug)]
+#[debug("Connection {{ .. }}")]
 struct Connection {
     client: Box<dyn Client>,
     /// Why a read has failed last.
     failure: watch::Sender<String>,
-}
-
-impl std::fmt::Debug for Connection {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Connection").finish_non_exhaustive()
-    }
 }
 
 impl SharedCaches {

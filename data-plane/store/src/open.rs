@@ -13,7 +13,6 @@ mod protection;
 mod tests;
 mod url;
 
-use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -100,7 +99,9 @@ pub enum Backend {
 }
 
 /// Amazon S3 or a compatible store. Without keys, the [`Environment`] selects the identity.
-#[derive(Clone, Default)]
+/// `Debug` omits the keys, because settings are logged.
+#[derive(Clone, Default, derive_more::Debug)]
+#[debug("S3 {{ bucket: {bucket:?}, endpoint: {endpoint:?}, .. }}")]
 pub struct S3 {
     pub bucket: String,
     pub prefix: Option<String>,
@@ -134,8 +135,9 @@ pub struct Gcs {
     pub service_account_file: Option<PathBuf>,
 }
 
-/// Azure Blob Storage. Without a key or a client ID, the [`Environment`] selects the identity.
-#[derive(Clone, Default)]
+/// Azure Blob Storage. Without a key or a client ID, the [`Environment`] selects the identity. `Debug` omits the key.
+#[derive(Clone, Default, derive_more::Debug)]
+#[debug("Azure {{ container_name: {container_name:?}, endpoint: {endpoint:?}, .. }}")]
 pub struct Azure {
     pub container_name: String,
     pub storage_account_name: String,
@@ -144,26 +146,6 @@ pub struct Azure {
     pub user_assigned_id: Option<String>,
     pub prefix: Option<String>,
     pub endpoint: Option<String>,
-}
-
-/// Without the keys: settings get logged.
-impl fmt::Debug for S3 {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("S3")
-            .field("bucket", &self.bucket)
-            .field("endpoint", &self.endpoint)
-            .finish_non_exhaustive()
-    }
-}
-
-/// Without the key: settings get logged.
-impl fmt::Debug for Azure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Azure")
-            .field("container_name", &self.container_name)
-            .field("endpoint", &self.endpoint)
-            .finish_non_exhaustive()
-    }
 }
 
 /// A client of the backend, and the prefix below which everything is.

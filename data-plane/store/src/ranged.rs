@@ -5,7 +5,6 @@ mod hedge;
 #[cfg(test)]
 mod tests;
 
-use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -50,7 +49,8 @@ pub(crate) fn add_ranged_reads(
 }
 
 /// A client that caches and hedges unconditional GETs of a bounded range, and forwards all other requests.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, derive_more::Display)]
+#[display("{inner}")]
 struct RangedReads {
     inner: Arc<dyn ObjectStore>,
     hedger: Arc<Hedger>,
@@ -104,12 +104,6 @@ fn plain_range(options: &GetOptions) -> Option<Range<u64>> {
 fn is_foreign(path: &Path) -> bool {
     let directory = path.as_ref().rsplit('/').nth(1);
     directory.is_some_and(|name| name.parse::<BlockId>().is_ok_and(BlockId::is_foreign))
-}
-
-impl fmt::Display for RangedReads {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.inner)
-    }
 }
 
 #[async_trait]

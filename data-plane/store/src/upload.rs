@@ -1,7 +1,5 @@
 //! Writes an object that may be larger than memory.
 
-use std::fmt;
-
 use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{Attributes, WriteMultipart};
@@ -16,6 +14,8 @@ const PART_BYTES: usize = 8 << 20;
 const PARTS_IN_FLIGHT: usize = 2;
 
 /// An object that becomes visible when it is [finished](Self::finish).
+#[derive(derive_more::Debug)]
+#[debug("Upload({path})")]
 pub struct Upload {
     store: Store,
     path: Path,
@@ -25,12 +25,6 @@ pub struct Upload {
     /// The first bytes, until there are enough for a multipart upload.
     buffered: Vec<u8>,
     parts: Option<WriteMultipart>,
-}
-
-impl fmt::Debug for Upload {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Upload({})", self.path)
-    }
 }
 
 impl Upload {

@@ -1,7 +1,6 @@
 //! Tokens from the OAuth client credentials grant (RFC 6749, section 4.4).
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -14,8 +13,9 @@ use super::{Token, TokenSource, Tokens};
 /// Assumed if the response has no `expires_in`.
 const DEFAULT_LIFETIME_SECONDS: u64 = 120;
 
-/// The OAuth client as which Takt requests its tokens.
-#[derive(Clone)]
+/// The OAuth client as which Takt requests its tokens. `Debug` omits the secret.
+#[derive(Clone, derive_more::Debug)]
+#[debug("OAuthClient {{ token_url: {token_url:?}, id: {id:?}, .. }}")]
 pub struct OAuthClient {
     pub token_url: String,
     pub id: String,
@@ -23,16 +23,6 @@ pub struct OAuthClient {
     pub scope: Option<String>,
     /// SASL extensions that go to the brokers with each token.
     pub extensions: BTreeMap<String, String>,
-}
-
-/// Omits the secret.
-impl fmt::Debug for OAuthClient {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("OAuthClient")
-            .field("token_url", &self.token_url)
-            .field("id", &self.id)
-            .finish_non_exhaustive()
-    }
 }
 
 impl Tokens {

@@ -1,7 +1,6 @@
 //! Live segments of another process.
 
 use std::error::Error as _;
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -39,6 +38,8 @@ pub(crate) struct Remote {
 }
 
 /// The snapshot is kept as long as this is.
+#[derive(derive_more::Debug)]
+#[debug("Session({})", peer.address)]
 struct Session {
     peer: Peer,
     snapshot: u64,
@@ -46,12 +47,6 @@ struct Session {
     logs: String,
     timeout: Duration,
     _open: Mutex<Streaming<proto::OpenResponse>>,
-}
-
-impl fmt::Debug for Session {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Session({})", self.peer.address)
-    }
 }
 
 pub(super) fn client(peer: &Peer) -> LiveServiceClient<Channel> {

@@ -23,16 +23,11 @@ named! {
 }
 
 /// Stands for one value, for ever: blocks do not change.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("{}", self.name())]
 pub struct Key {
     pub(super) role: Role,
     secret: Digest,
-}
-
-impl std::fmt::Debug for Key {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.name())
-    }
 }
 
 impl Key {

@@ -36,18 +36,11 @@ pub enum Topology {
     Sentinel(String, Credentials),
 }
 
-#[derive(Clone, Default)]
+#[derive(Clone, Default, derive_more::Debug)]
+#[debug("Credentials {{ username: {username:?}, .. }}")]
 pub struct Credentials {
     pub username: Option<String>,
     pub password: Option<String>,
-}
-
-impl std::fmt::Debug for Credentials {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let mut shown = f.debug_struct("Credentials");
-        shown.field("username", &self.username);
-        shown.finish_non_exhaustive()
-    }
 }
 
 /// `to` with what `value` holds, if anything.

@@ -1,7 +1,6 @@
 //! Google's workload identity federation (AIP-4117): exchanges a token of another issuer for a Google access token.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -87,7 +86,9 @@ impl Exchanged {
     }
 }
 
-/// Provides access tokens, and refreshes each one after half of its lifetime.
+/// Provides access tokens, and refreshes each one after half of its lifetime. `Debug` omits the tokens.
+#[derive(derive_more::Debug)]
+#[debug("Federation({})", account.audience)]
 pub(super) struct Federation {
     account: ExternalAccount,
     client: HttpClient,
@@ -98,13 +99,6 @@ struct CachedToken {
     credential: Arc<GcpCredential>,
     refresh_at: Instant,
     expires_at: Instant,
-}
-
-/// Omits the tokens.
-impl fmt::Debug for Federation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Federation({})", self.account.audience)
-    }
 }
 
 impl Federation {

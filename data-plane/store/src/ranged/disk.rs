@@ -13,11 +13,11 @@ mod tests;
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
 use std::fs::{self, File};
+use std::io;
 use std::ops::Range;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::sync::{Arc, Once};
 use std::time::Duration;
-use std::{fmt, io};
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use aws_lc_rs::digest::{SHA256, digest};
@@ -50,7 +50,9 @@ const TAG_BYTES: u64 = 16;
 const GENERATIONS: usize = 1024;
 
 /// A handle to the cache. The background task ends when the last clone is dropped.
-#[derive(Clone)]
+/// `Debug` omits the index, which contains the encryption keys.
+#[derive(Clone, derive_more::Debug)]
+#[debug("DiskCache {{ .. }}")]
 pub(super) struct DiskCache {
     ring: Arc<Ring>,
     reads: Arc<Semaphore>,
@@ -236,13 +238,6 @@ impl DiskCache {
             _permit: permit.ok()?,
         };
         self.queue.try_send(write).ok()
-    }
-}
-
-/// Omits the index, which contains the encryption keys.
-impl fmt::Debug for DiskCache {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("DiskCache").finish_non_exhaustive()
     }
 }
 
