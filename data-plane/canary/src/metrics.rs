@@ -14,10 +14,14 @@ struct Labels {
     check: &'static str,
 }
 
-#[derive(Debug)]
-pub struct Metrics {
-    failures: Family<Labels, Counter>,
-    freshness: Family<Labels, Histogram>,
+takt_kit::metrics! {
+    #[derive(Debug)]
+    pub struct Metrics {
+        #[metric("takt_canary_failures", "Canary checks that did not pass before their timeout")]
+        failures: Family<Labels, Counter>,
+        #[metric("takt_canary_freshness_seconds", "Time from sending a canary trace until a check passed")]
+        freshness: Family<Labels, Histogram>,
+    }
 }
 
 impl Metrics {
@@ -29,16 +33,7 @@ impl Metrics {
                 Histogram::new(exponential_buckets(0.01, 2.0, 15))
             }),
         };
-        registry.register(
-            "takt_canary_failures",
-            "Canary checks that did not pass before their timeout",
-            metrics.failures.clone(),
-        );
-        registry.register(
-            "takt_canary_freshness_seconds",
-            "Time from sending a canary trace until a check passed",
-            metrics.freshness.clone(),
-        );
+        metrics.register_fields(registry);
         metrics
     }
 

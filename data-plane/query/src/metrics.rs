@@ -22,22 +22,37 @@ pub(crate) struct TenantLabel {
     pub(crate) tenant: String,
 }
 
-/// Handles to the metrics; clones count together.
-#[derive(Debug, Clone, Default)]
-pub struct Metrics {
-    queries: Family<QueryLabels, Counter>,
-    queries_within_slo: Family<QueryLabels, Counter>,
-    pub(crate) bytes_inspected: Counter,
-    pub(crate) queue_length: Family<TenantLabel, Gauge>,
-    pub(crate) discarded: Family<TenantLabel, Counter>,
-    pub(crate) memory: Gauge,
-    pub(crate) behind: Counter,
-    pub(crate) job_cache_hits: Counter,
-    pub(crate) job_cache_misses: Counter,
-    pub(crate) job_retries: Counter,
-    pub(crate) job_hedges: Counter,
-    pub(crate) slowest: Slowest,
-    tenants: TenantNames<String>,
+takt_kit::metrics! {
+    /// Handles to the metrics; clones count together.
+    #[derive(Debug, Clone, Default)]
+    pub struct Metrics {
+        #[metric("tempo_query_frontend_queries", "Queries completed or cancelled")]
+        queries: Family<QueryLabels, Counter>,
+        #[metric(
+            "tempo_query_frontend_queries_within_slo",
+            "Queries that count as successful for the SLO: all queries except those that failed with a server error"
+        )]
+        queries_within_slo: Family<QueryLabels, Counter>,
+        #[metric("tempo_query_frontend_bytes_inspected", "Bytes of column data read by queries")]
+        pub(crate) bytes_inspected: Counter,
+        #[metric("tempo_query_frontend_queue_length", "Queries in progress")]
+        pub(crate) queue_length: Family<TenantLabel, Gauge>,
+        #[metric("tempo_query_frontend_discarded_requests", "Queries rejected because too many were already in progress")]
+        pub(crate) discarded: Family<TenantLabel, Counter>,
+        pub(crate) memory: Gauge,
+        #[metric("takt_query_behind", "Queries that stopped waiting for the live store to catch up, and so may have missed the newest spans")]
+        pub(crate) behind: Counter,
+        #[metric("takt_query_job_cache_hits", "Query jobs served from the job cache")]
+        pub(crate) job_cache_hits: Counter,
+        #[metric("takt_query_job_cache_misses", "Cacheable query jobs that were not in the job cache and had to run")]
+        pub(crate) job_cache_misses: Counter,
+        #[metric("takt_query_job_retries", "Query jobs retried after a failure")]
+        pub(crate) job_retries: Counter,
+        #[metric("takt_query_job_hedges", "Slow query jobs for which a duplicate (hedged) job was started")]
+        pub(crate) job_hedges: Counter,
+        pub(crate) slowest: Slowest,
+        tenants: TenantNames<String>,
+    }
 }
 
 impl Metrics {
@@ -45,71 +60,14 @@ impl Metrics {
     #[must_use]
     pub fn register(registry: &mut Registry) -> Self {
         let metrics = Self::default();
-        let frontend = registry.sub_registry_with_prefix("tempo_query_frontend");
-        frontend.register(
-            "queries",
-            "Queries completed or cancelled",
-            metrics.queries.clone(),
-        );
-        frontend.register(
-            "queries_within_slo",
-            "Queries that count as successful for the SLO: all queries except those that failed with a server error",
-            metrics.queries_within_slo.clone(),
-        );
-        frontend.register(
-            "bytes_inspected",
-            "Bytes of column data read by queries",
-            metrics.bytes_inspected.clone(),
-        );
-        frontend.register(
-            "queue_length",
-            "Queries in progress",
-            metrics.queue_length.clone(),
-        );
-        frontend.register(
-            "discarded_requests",
-            "Queries rejected because too many were already in progress",
-            metrics.discarded.clone(),
-        );
-
-        let own = registry.sub_registry_with_prefix("takt_query");
-        own.register_with_unit(
-            "memory",
+        metrics.register_fields(registry);
+        registry.register_with_unit(
+            "takt_query_memory",
             "Memory in use by queries",
             Unit::Bytes,
             metrics.memory.clone(),
         );
-        own.register("behind", "Queries that stopped waiting for the live store to catch up, and so may have missed the newest spans", metrics.behind.clone());
-
-        metrics.register_jobs(own);
         metrics
-    }
-
-    fn register_jobs(&self, own: &mut Registry) {
-        for (name, help, counter) in [
-            (
-                "job_cache_hits",
-                "Query jobs served from the job cache",
-                &self.job_cache_hits,
-            ),
-            (
-                "job_cache_misses",
-                "Cacheable query jobs that were not in the job cache and had to run",
-                &self.job_cache_misses,
-            ),
-            (
-                "job_retries",
-                "Query jobs retried after a failure",
-                &self.job_retries,
-            ),
-            (
-                "job_hedges",
-                "Slow query jobs for which a duplicate (hedged) job was started",
-                &self.job_hedges,
-            ),
-        ] {
-            own.register(name, help, counter.clone());
-        }
     }
 
     pub(crate) fn tenant(&self, tenant: &TenantId) -> TenantLabel {
