@@ -9,7 +9,7 @@ mod rank;
 mod sample;
 
 use serde::Serialize;
-use takt_engine::{Interval, MetricsOptions};
+use takt_engine::Interval;
 use takt_model::{Route, TenantId, TimeRange};
 use takt_traceql::{
     Body, Compare, Filter, Function, Hint, MetricsExpr, MetricsQuery, Query, Static,
@@ -164,15 +164,7 @@ fn compile(context: &RequestContext, query: Query, window: TimeRange) -> Result<
         end: window.end.0,
         step: window.end.0 - window.start.0,
     };
-    let options = MetricsOptions {
-        exemplars: 0,
-        max_groups: context.settings().metrics.max_groups,
-        extrapolate: false,
-        sample: None,
-        bound: None,
-        precise: false,
-    };
-    let options = options.with_hints(&query.hints);
+    let options = question::metrics_options(&query, 0, context.settings().metrics.max_groups);
     let metrics = question::Metrics::new(&takt_traceql::optimise(query), interval, options)?;
     Ok(Question::Metrics(metrics))
 }

@@ -93,6 +93,23 @@ impl Search {
     }
 }
 
+/// Returns the options of a metrics query: these limits, and the effects of its hints.
+pub(crate) fn metrics_options(
+    query: &Query,
+    exemplars: usize,
+    max_groups: usize,
+) -> MetricsOptions {
+    let options = MetricsOptions {
+        exemplars,
+        max_groups,
+        extrapolate: false,
+        sample: None,
+        bound: None,
+        precise: false,
+    };
+    options.with_hints(&query.hints)
+}
+
 fn plans(
     expr: &MetricsExpr,
     interval: Interval,

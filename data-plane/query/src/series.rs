@@ -125,7 +125,8 @@ pub async fn plan_metrics(
         end: window.end.0,
         step: request.step,
     };
-    let options = metrics_options(context, &query, &request);
+    let max_groups = context.settings().metrics.max_groups;
+    let options = question::metrics_options(&query, request.exemplars as usize, max_groups);
     let (run_context, question, asked) =
         restrict_to_visible(context, tenants, query, interval, options)?;
     if places.cells() > 1 && !question.is_span_local() {
@@ -260,23 +261,6 @@ fn restrict_to_visible(
         Question::Metrics(metrics),
         Some(labels),
     ))
-}
-
-/// Combines the parameters and hints with the configured limits.
-fn metrics_options(
-    context: &RequestContext,
-    query: &Query,
-    request: &request::Metrics,
-) -> MetricsOptions {
-    let options = MetricsOptions {
-        exemplars: request.exemplars as usize,
-        max_groups: context.settings().metrics.max_groups,
-        extrapolate: false,
-        sample: None,
-        bound: None,
-        precise: false,
-    };
-    options.with_hints(&query.hints)
 }
 
 impl MetricsRun {

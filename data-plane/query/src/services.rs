@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use futures::{FutureExt as _, TryStreamExt as _};
 use takt_block::Meta;
-use takt_engine::{Interval, MetricsOptions};
+use takt_engine::Interval;
 use takt_model::{TenantId, TimeRange};
 use takt_trace::aggregates::MINUTE;
 use takt_traceql::{Filter, Query};
@@ -129,15 +129,8 @@ fn compile(
         end: nanos(periods.end),
         step: nanos(periods.step),
     };
-    let options = MetricsOptions {
-        exemplars: 0,
-        max_groups: context.settings().metrics.max_groups,
-        extrapolate: false,
-        sample: None,
-        bound: None,
-        precise: false,
-    };
-    let metrics = question::Metrics::new(query, interval, options.with_hints(&query.hints))?;
+    let options = question::metrics_options(query, 0, context.settings().metrics.max_groups);
+    let metrics = question::Metrics::new(query, interval, options)?;
     Ok(Arc::new(Question::Metrics(metrics)))
 }
 

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use takt_block::Meta;
 use takt_engine::{
-    Bounds, Candidate, Cells, Group, Interval, Mean, MetricsOptions, Partial, Sampling,
-    SearchOptions, SetHit, SpanHit, Sum, TagScope, TagSearch, TagValue, TagValueType, TraceHit,
-    Value,
+    Bounds, Candidate, Cells, Group, Interval, Mean, MetricsOptions, NEWEST_FIRST, Partial,
+    Sampling, SearchOptions, SetHit, SpanHit, Sum, TagScope, TagSearch, TagValue, TagValueType,
+    TraceHit, Value,
 };
 use takt_model::{SpanId, TimeRange, TraceId, UnixNano};
-use takt_traceql::{Filter, Order, OrderKey};
+use takt_traceql::Filter;
 use takt_wire::takt::query::v1::{
     self as proto, list_question, run_request, run_response, tag_question, value,
 };
@@ -132,10 +132,7 @@ fn search_question(search: &proto::SearchQuestion) -> Result<Question, Failure> 
     let options = SearchOptions {
         limit: search.limit as usize,
         spans_per_set: search.spans_per_set as usize,
-        order: query.order.unwrap_or(Order {
-            key: OrderKey::Start,
-            ascending: false,
-        }),
+        order: query.order.unwrap_or(NEWEST_FIRST),
         after: search
             .after
             .as_ref()
@@ -157,18 +154,11 @@ fn metrics_question(metrics: &proto::MetricsQuestion) -> Result<Question, Failur
         end: metrics.end,
         step: metrics.step,
     };
-    let options = MetricsOptions {
-        exemplars: metrics.exemplars as usize,
-        max_groups: metrics.max_groups as usize,
-        extrapolate: false,
-        sample: None,
-        bound: None,
-        precise: false,
-    };
+    let exemplars = metrics.exemplars as usize;
     // Who asks has applied the hint, and may want more for a job of a few steps.
     let options = MetricsOptions {
-        exemplars: options.exemplars,
-        ..options.with_hints(&query.hints)
+        exemplars,
+        ..question::metrics_options(&query, exemplars, metrics.max_groups as usize)
     };
     let mut question = question::Metrics::new(&query, interval, options)?;
     if !metrics.seen.is_empty() {
