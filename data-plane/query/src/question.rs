@@ -242,17 +242,17 @@ impl Question {
         }
     }
 
-    /// The plans, if the aggregates of a block can answer them all.
-    pub(crate) fn on_aggregates(&self, block: &Meta) -> Option<&[MetricsPlan]> {
-        let Self::Metrics(Metrics {
-            plans,
-            seen: None,
-            services: None,
-            ..
-        }) = self
-        else {
+    /// Returns the plans of a metrics query, unless it has a label policy or is for a service report.
+    fn plain_plans(&self) -> Option<&[MetricsPlan]> {
+        let Self::Metrics(metrics) = self else {
             return None;
         };
+        (metrics.seen.is_none() && metrics.services.is_none()).then_some(metrics.plans.as_slice())
+    }
+
+    /// The plans, if the aggregates of a block can answer them all.
+    pub(crate) fn on_aggregates(&self, block: &Meta) -> Option<&[MetricsPlan]> {
+        let plans = self.plain_plans()?;
         let starts = block.takt.starts.filter(|_| block.takt.is_aggregated)?;
         plans
             .iter()
@@ -262,15 +262,7 @@ impl Question {
 
     /// Returns the plans if the rollup of a block or stripe can answer them all.
     pub(crate) fn on_rollups(&self, block: &Meta) -> Option<&[MetricsPlan]> {
-        let Self::Metrics(Metrics {
-            plans,
-            seen: None,
-            services: None,
-            ..
-        }) = self
-        else {
-            return None;
-        };
+        let plans = self.plain_plans()?;
         let starts = block.takt.starts?;
         (plans.iter().all(|plan| plan.fits_rollups(starts))).then_some(plans)
     }

@@ -23,7 +23,7 @@ use crate::answer::Answer;
 use crate::context::RequestContext;
 use crate::failure::{Failure, Invalid};
 use crate::question::{self, Question};
-use crate::run::job::{Cost, Done, Found};
+use crate::run::job::{Done, Found};
 use crate::run::prefetch::{EncodedRollup, block_rollups};
 use crate::run::{Run, Sum};
 use crate::series::{enable_extrapolation, extrapolation_warnings, route_metrics};
@@ -220,14 +220,6 @@ fn count_rollup(
     };
     let mut held = handle.lease();
     held.hold(2 * rollup.memory())?;
-    Ok(Some(Done {
-        found: Found::Metrics(vec![counter.count_rollup(&rollup)]),
-        cost: Cost {
-            jobs: 1,
-            bytes: encoded.size() as u64,
-            spans: meta.takt.spans,
-            traces: meta.traces,
-            ..Cost::default()
-        },
-    }))
+    let partials = vec![counter.count_rollup(&rollup)];
+    Ok(Some(Done::from_rollup(partials, encoded, meta)))
 }

@@ -69,6 +69,20 @@ impl std::ops::AddAssign for Cost {
 }
 
 impl Done {
+    /// Returns the result of a job that counted the rollup of a block or stripe.
+    pub(crate) fn from_rollup(partials: Vec<Partial>, rollup: &EncodedRollup, meta: &Meta) -> Self {
+        Self {
+            found: Found::Metrics(partials),
+            cost: Cost {
+                jobs: 1,
+                bytes: rollup.size() as u64,
+                spans: meta.takt.spans,
+                traces: meta.traces,
+                ..Cost::default()
+            },
+        }
+    }
+
     /// What a job comes to that found nothing.
     pub(crate) fn nothing(question: &Question) -> Self {
         Self {
@@ -306,16 +320,7 @@ impl Job {
             let each = |plan| accumulate_rollup(&rollup, plan, scope);
             plans.iter().map(each).collect()
         })?;
-        Ok(Done {
-            found: Found::Metrics(partials),
-            cost: Cost {
-                jobs: 1,
-                bytes: encoded.size() as u64,
-                spans: self.meta.takt.spans,
-                traces: self.meta.traces,
-                ..Cost::default()
-            },
-        })
+        Ok(Done::from_rollup(partials, encoded, &self.meta))
     }
 
     /// What a list has to say of a block without its columns, if that is all.
