@@ -39,3 +39,12 @@ pub struct FoundTrace {
     pub metrics: TraceByIdMetrics,
     pub missing: Vec<String>,
 }
+
+/// Appends the messages that `messages` does not contain yet.
+pub(crate) fn add_new(messages: &mut Vec<String>, more: Vec<String>) {
+    for message in more {
+        if !messages.contains(&message) {
+            messages.push(message);
+        }
+    }
+}

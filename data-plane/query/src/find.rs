@@ -8,7 +8,7 @@ use takt_model::{TenantId, TraceId};
 use takt_traceql::Static;
 use takt_wire::tempopb::{SearchResponse, Span, TraceSearchMetadata};
 
-use crate::answer::Answer;
+use crate::answer::{Answer, add_new};
 use crate::context::RequestContext;
 use crate::failure::Failure;
 use crate::request::{Search, TraceById, What, Window};
@@ -204,14 +204,5 @@ fn text(attribute: &KeyValue) -> Option<&str> {
         Some(text)
     } else {
         None
-    }
-}
-
-/// Appends the messages that `messages` does not contain yet.
-fn add_new(messages: &mut Vec<String>, more: Vec<String>) {
-    for message in more {
-        if !messages.contains(&message) {
-            messages.push(message);
-        }
     }
 }

@@ -8,7 +8,7 @@ use takt_model::TenantId;
 use takt_trace_view::analysis::TraceAnalysis;
 use takt_trace_view::slowdown;
 
-use crate::answer::Answer;
+use crate::answer::{Answer, add_new};
 use crate::context::RequestContext;
 use crate::failure::Failure;
 use crate::request::{LatencyComparison, TraceById};
@@ -86,11 +86,8 @@ pub async fn compare_latency(
     let compare = move |_: &_| {
         let comparison = slowdown::compare(&baseline.profiles, &current.profiles);
         let mut answer = Answer::new(encode(comparison, &missing)?, missing);
-        for warning in baseline.warnings.into_iter().chain(current.warnings) {
-            if !answer.warnings.contains(&warning) {
-                answer.warnings.push(warning);
-            }
-        }
+        add_new(&mut answer.warnings, baseline.warnings);
+        add_new(&mut answer.warnings, current.warnings);
         Ok(answer)
     };
     context.workers().run(running.handle(), compare).await

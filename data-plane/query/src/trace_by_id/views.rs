@@ -5,7 +5,7 @@ use takt_model::TenantId;
 use takt_trace_view::{View, decoded, diff};
 
 use super::{TraceResult, find_trace};
-use crate::answer::{Answer, FoundTrace};
+use crate::answer::{Answer, FoundTrace, add_new};
 use crate::context::RequestContext;
 use crate::failure::Failure;
 use crate::request::{Diff, TraceById};
@@ -79,11 +79,7 @@ pub async fn trace_diff(
     )
     .await?;
     let mut missing = base.missing;
-    for reason in compare.missing {
-        if !missing.contains(&reason) {
-            missing.push(reason);
-        }
-    }
+    add_new(&mut missing, compare.missing);
     let (base, compare) = (base.proto, compare.proto);
     let encoded = base.len().saturating_add(compare.len());
     let limit = context.executor().limits(tenants).max_bytes_per_trace.0;
