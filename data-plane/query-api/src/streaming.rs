@@ -117,7 +117,7 @@ impl Handler {
     /// Streams a result that has no intermediate messages.
     fn whole<T: Split>(&self, mut call: Call, answer: Answer<T>) -> Answered<T> {
         let packet = self.0.settings().max_grpc_streaming_packet_size;
-        let messages = stream::iter(call.last(answer, packet).map_err(refused)?);
+        let messages = stream::iter(call.last(answer, packet)?);
         let messages = messages.map(move |message| {
             let _until_sent = &call;
             message
@@ -258,7 +258,7 @@ impl<R: Steps> Stepping<R> {
                 }
                 let run = stepping.run.take()?;
                 if let Err(failure) = stepping.step(run).await {
-                    stepping.ready.push_back(Err(refused(failure)));
+                    stepping.ready.push_back(Err(failure.into()));
                 }
             }
         })
@@ -293,82 +293,70 @@ impl StreamingQuerier for Streaming {
     type MetricsQueryRangeStream = Messages<QueryRangeResponse>;
     type MetricsQueryInstantStream = Messages<QueryInstantResponse>;
 
-    async fn search(
-        &self,
-        request: Request<SearchRequest>,
-    ) -> Result<Response<Self::SearchStream>, Status> {
+    async fn search(&self, request: Request<SearchRequest>) -> Answered<SearchResponse> {
         let handler = self.handler(&request);
-        let stepping = handler.start_search(request).await.map_err(refused)?;
+        let stepping = handler.start_search(request).await?;
         Ok(Response::new(stepping.messages()))
     }
 
     async fn search_tags(
         &self,
         request: Request<SearchTagsRequest>,
-    ) -> Result<Response<Self::SearchTagsStream>, Status> {
+    ) -> Answered<SearchTagsResponse> {
         let handler = self.handler(&request);
-        let (call, found) = handler.tag_names(request).await.map_err(refused)?;
+        let (call, found) = handler.tag_names(request).await?;
         handler.whole(call, found.version_1())
     }
 
     async fn search_tags_v2(
         &self,
         request: Request<SearchTagsRequest>,
-    ) -> Result<Response<Self::SearchTagsV2Stream>, Status> {
+    ) -> Answered<SearchTagsV2Response> {
         let handler = self.handler(&request);
-        let (call, found) = handler.tag_names(request).await.map_err(refused)?;
+        let (call, found) = handler.tag_names(request).await?;
         handler.whole(call, found.version_2())
     }
 
     async fn search_tag_values(
         &self,
         request: Request<SearchTagValuesRequest>,
-    ) -> Result<Response<Self::SearchTagValuesStream>, Status> {
+    ) -> Answered<SearchTagValuesResponse> {
         let handler = self.handler(&request);
-        let found = async {
-            let call = handler.enter(request.metadata())?;
-            let values = handler.values(request.get_ref())?;
-            let found = takt_query::tag_values_v1(&handler.0, &call.tenants, &values);
-            let found = call.deadline.within(found).await?;
-            Ok((call, found))
-        };
-        let (call, found) = found.await.map_err(refused)?;
+        let call = handler.enter(request.metadata())?;
+        let values = handler.values(request.get_ref())?;
+        let found = takt_query::tag_values_v1(&handler.0, &call.tenants, &values);
+        let found = call.deadline.within(found).await?;
         handler.whole(call, found)
     }
 
     async fn search_tag_values_v2(
         &self,
         request: Request<SearchTagValuesRequest>,
-    ) -> Result<Response<Self::SearchTagValuesV2Stream>, Status> {
+    ) -> Answered<SearchTagValuesV2Response> {
         let handler = self.handler(&request);
-        let found = async {
-            let call = handler.enter(request.metadata())?;
-            let values = handler.values(request.get_ref())?;
-            let found = takt_query::tag_values_v2(&handler.0, &call.tenants, &values);
-            let found = call.deadline.within(found).await?;
-            Ok((call, found))
-        };
-        let (call, found) = found.await.map_err(refused)?;
+        let call = handler.enter(request.metadata())?;
+        let values = handler.values(request.get_ref())?;
+        let found = takt_query::tag_values_v2(&handler.0, &call.tenants, &values);
+        let found = call.deadline.within(found).await?;
         handler.whole(call, found)
     }
 
     async fn metrics_query_range(
         &self,
         request: Request<QueryRangeRequest>,
-    ) -> Result<Response<Self::MetricsQueryRangeStream>, Status> {
+    ) -> Answered<QueryRangeResponse> {
         let handler = self.handler(&request);
         let params = range_params(request.get_ref());
         let stepping = handler
             .start_metrics(request.metadata(), &params, false, |run| run)
-            .await
-            .map_err(refused)?;
+            .await?;
         Ok(Response::new(stepping.messages()))
     }
 
     async fn metrics_query_instant(
         &self,
         request: Request<QueryInstantRequest>,
-    ) -> Result<Response<Self::MetricsQueryInstantStream>, Status> {
+    ) -> Answered<QueryInstantResponse> {
         let handler = self.handler(&request);
         let asked = request.get_ref();
         let params = Params::from_iter([
@@ -378,8 +366,7 @@ impl StreamingQuerier for Streaming {
         ]);
         let stepping = handler
             .start_metrics(request.metadata(), &params, true, Instantly)
-            .await
-            .map_err(refused)?;
+            .await?;
         Ok(Response::new(stepping.messages()))
     }
 }
@@ -415,10 +402,6 @@ impl Handler {
             self.0.executor().now(),
         )?)
     }
-}
-
-fn refused(failure: Failure) -> Status {
-    failure.to_grpc()
 }
 
 /// A search's fields under the names the HTTP API has for them, so that one set of rules serves both.

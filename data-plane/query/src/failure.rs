@@ -116,6 +116,12 @@ impl From<takt_trace_view::Error> for Failure {
     }
 }
 
+impl From<Failure> for tonic::Status {
+    fn from(failure: Failure) -> Self {
+        failure.to_grpc()
+    }
+}
+
 impl Failure {
     #[must_use]
     pub fn status(&self) -> StatusCode {

@@ -202,10 +202,7 @@ impl live_service_server::LiveService for LiveService {
         &self,
         request: Request<proto::OpenRequest>,
     ) -> Result<Response<Self::OpenStream>, Status> {
-        let (opened, kept) = self
-            .opened(request.into_inner())
-            .await
-            .map_err(|it| it.to_grpc())?;
+        let (opened, kept) = self.opened(request.into_inner()).await?;
         let snapshot = opened.snapshot;
         let opened = stream::iter([Ok(opened)]);
         if kept.is_empty() {
@@ -243,10 +240,7 @@ impl live_service_server::LiveService for LiveService {
         let ask = ask.ok_or_else(|| {
             Status::unimplemented("this version of Takt does not support the request")
         })?;
-        let answer = self
-            .answer(&tenant, &segment, ask)
-            .await
-            .map_err(|it| it.to_grpc())?;
+        let answer = self.answer(&tenant, &segment, ask).await?;
         Ok(Response::new(proto::AskResponse {
             answer: Some(answer),
         }))
@@ -257,7 +251,7 @@ impl live_service_server::LiveService for LiveService {
         request: Request<proto::ObserveRequest>,
     ) -> Result<Response<proto::ObserveResponse>, Status> {
         let request = request.into_inner();
-        let tenant = tenant(&request.tenant).map_err(|it| it.to_grpc())?;
+        let tenant = tenant(&request.tenant)?;
         let about = request.trace_id.as_slice().try_into().ok().map(TraceId);
         let observed = serde_json::to_vec(&observe_local(&self.executor, &tenant, about).await);
         let observed = observed.map_err(|error| Status::internal(error.to_string()))?;
