@@ -85,18 +85,20 @@ impl Metrics {
     }
 }
 
-/// The scope of a tag.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Scope {
-    /// Everywhere.
-    None,
-    Intrinsic,
-    Trace,
-    Span,
-    Resource,
-    Event,
-    Link,
-    Instrumentation,
+takt_model::named! {
+    /// The scope of a tag. The names are the values of the `scope` parameter.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub enum Scope {
+        /// Everywhere.
+        None => "none",
+        Intrinsic => "intrinsic",
+        Trace => "trace",
+        Span => "span",
+        Resource => "resource",
+        Event => "event",
+        Link => "link",
+        Instrumentation => "instrumentation",
+    }
 }
 
 /// A request for tag names.

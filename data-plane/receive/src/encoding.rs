@@ -7,17 +7,19 @@ use takt_kit::Share;
 
 use crate::refusal::Refusal;
 
-/// How a request is packed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Encoding {
-    Identity,
-    Gzip,
-    Zstd,
-    Snappy,
-    /// Its frame format.
-    Lz4,
-    /// Called `deflate` or `zlib`; senders disagree whether a zlib header belongs there, so both are read.
-    Deflate,
+takt_model::named! {
+    /// How a request is packed.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub(crate) enum Encoding {
+        Identity => "identity",
+        Gzip => "gzip",
+        Zstd => "zstd",
+        Snappy => "snappy",
+        /// Its frame format.
+        Lz4 => "lz4",
+        /// Called `deflate` or `zlib`; senders disagree whether a zlib header belongs there, so both are read.
+        Deflate => "deflate",
+    }
 }
 
 /// What `Accept-Encoding` says when an encoding is refused.
@@ -122,14 +124,7 @@ impl Encoding {
     }
 
     fn corrupt(self, error: std::io::Error) -> Refusal {
-        let encoding = match self {
-            Self::Identity => "identity",
-            Self::Gzip => "gzip",
-            Self::Zstd => "zstd",
-            Self::Snappy => "snappy",
-            Self::Lz4 => "lz4",
-            Self::Deflate => "deflate",
-        };
+        let encoding = self.name();
         Refusal::Corrupt { encoding, error }
     }
 }

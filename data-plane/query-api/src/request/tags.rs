@@ -8,17 +8,9 @@ use super::{expression, time};
 use crate::params::Params;
 
 fn scope(text: Option<&str>) -> Result<Scope, Invalid> {
-    Ok(match text {
-        None | Some("none") => Scope::None,
-        Some("intrinsic") => Scope::Intrinsic,
-        Some("trace") => Scope::Trace,
-        Some("span") => Scope::Span,
-        Some("resource") => Scope::Resource,
-        Some("event") => Scope::Event,
-        Some("link") => Scope::Link,
-        Some("instrumentation") => Scope::Instrumentation,
-        Some(other) => return Err(Invalid::rule(format!("invalid scope: {other}"))),
-    })
+    let text = text.unwrap_or("none");
+    let scope = Scope::ALL.into_iter().find(|scope| scope.name() == text);
+    scope.ok_or_else(|| Invalid::rule(format!("invalid scope: {text}")))
 }
 
 /// # Errors

@@ -5,7 +5,7 @@ use std::time::Duration;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use takt_model::{TimeRange, UnixNano};
 
-use crate::request::{Metrics, Scope, Search, TagNames, TagValues, What, Window, encode_tags};
+use crate::request::{Metrics, Search, TagNames, TagValues, What, Window, encode_tags};
 
 pub(crate) type Parameters = Vec<(&'static str, String)>;
 
@@ -48,18 +48,8 @@ impl Search {
 
 impl TagNames {
     pub(crate) fn parameters(&self) -> Parameters {
-        let scope = match self.scope {
-            Scope::None => "none",
-            Scope::Intrinsic => "intrinsic",
-            Scope::Trace => "trace",
-            Scope::Span => "span",
-            Scope::Resource => "resource",
-            Scope::Event => "event",
-            Scope::Link => "link",
-            Scope::Instrumentation => "instrumentation",
-        };
         let mut parameters = list(self.window, self.query.as_ref(), self.limit);
-        parameters.push(("scope", scope.to_owned()));
+        parameters.push(("scope", self.scope.name().to_owned()));
         parameters
     }
 }
