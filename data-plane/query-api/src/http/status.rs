@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use axum::extract::{Path, Query, State};
-use axum::response::{IntoResponse as _, Redirect, Response};
+use axum::response::{Html, IntoResponse as _, Redirect, Response};
 use axum::routing::any;
 use axum::{Json, Router};
 use chrono::DateTime;
@@ -135,8 +135,7 @@ pub(super) fn router() -> Router<ApiState> {
 
 /// Redirects browsers to the console, and shows the first steps to other clients.
 async fn home(State(state): State<ApiState>, headers: HeaderMap) -> Response {
-    let accepted = headers.get(ACCEPT).and_then(|value| value.to_str().ok());
-    if accepted.is_some_and(|accepted| accepted.contains("text/html")) {
+    if accepts(&headers, "text/html") {
         return Redirect::to("/console/").into_response();
     }
     let links = [
@@ -267,10 +266,9 @@ fn shown(limits: &Limits) -> Vec<(&'static str, String)> {
 async fn overrides(State(state): State<ApiState>, headers: HeaderMap) -> Response {
     let view = state.executor.view();
     let tenants: Vec<&str> = view.tenants.keys().map(TenantId::as_str).collect();
-    if wants_json(&headers) {
-        return json(
-            &serde_json::json!({ "now": rfc3339(state.executor.now()), "tenants": tenants }),
-        );
+    if accepts(&headers, "application/json") {
+        let now = rfc3339(state.executor.now());
+        return Json(serde_json::json!({ "now": now, "tenants": tenants })).into_response();
     }
     let rows = tenants.iter().fold(String::new(), |mut out, tenant| {
         let shown = html(tenant);
@@ -307,14 +305,15 @@ async fn overrides_of(
                 out
             });
     let using_default = !view.tenants.contains_key(&tenant);
-    if wants_json(&headers) {
-        return json(&serde_json::json!({
+    if accepts(&headers, "application/json") {
+        return Json(serde_json::json!({
             "now": rfc3339(state.executor.now()),
             "tenant": tenant.as_str(),
             "user_configurable_overrides": "",
             "runtime_overrides": limits,
             "using_default_or_wildcard_runtime_overrides": using_default,
-        }));
+        }))
+        .into_response();
     }
     html_page(
         &format!("Overrides of {}", html(tenant.as_str())),
@@ -322,11 +321,11 @@ async fn overrides_of(
     )
 }
 
-fn wants_json(headers: &HeaderMap) -> bool {
+fn accepts(headers: &HeaderMap, media_type: &str) -> bool {
     headers
         .get(ACCEPT)
         .and_then(|value| value.to_str().ok())
-        .is_some_and(|accept| accept.contains("application/json"))
+        .is_some_and(|accept| accept.contains(media_type))
 }
 
 fn rfc3339(moment: UnixNano) -> String {
@@ -337,23 +336,9 @@ fn page(text: String) -> Response {
     response::text(StatusCode::OK, text)
 }
 
-fn json(value: &serde_json::Value) -> Response {
-    let mut response = page(value.to_string());
-    response
-        .headers_mut()
-        .insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    response
-}
-
 fn html_page(title: &str, body: &str) -> Response {
-    let mut response = page(format!(
-        "<!doctype html>\n<title>{title}</title>\n<h1>{title}</h1>\n{body}"
-    ));
-    response.headers_mut().insert(
-        CONTENT_TYPE,
-        HeaderValue::from_static("text/html; charset=utf-8"),
-    );
-    response
+    let html = format!("<!doctype html>\n<title>{title}</title>\n<h1>{title}</h1>\n{body}");
+    Html(html).into_response()
 }
 
 fn html(text: &str) -> String {
