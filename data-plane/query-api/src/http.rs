@@ -56,9 +56,7 @@ pub fn router(state: ApiState, extra: Router) -> Router {
         .merge(status::router())
         .route_layer(middleware::from_fn_with_state(state.clone(), observe));
     answered
-        .fallback(any(|| async {
-            response::text(StatusCode::NOT_FOUND, "404 page not found\n")
-        }))
+        .fallback(any(|| async { response::not_found() }))
         .with_state(state)
 }
 

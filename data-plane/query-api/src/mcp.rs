@@ -38,7 +38,7 @@ use tools::{Step, Tool};
 pub(crate) async fn serve(State(state): State<ApiState>, request: Request) -> Response {
     let executor = &state.executor;
     if !executor.settings().mcp_server_enabled {
-        return response::text(StatusCode::NOT_FOUND, "404 page not found\n");
+        return response::not_found();
     }
     let headers = request.headers();
     if let Err(failure) = tenancy::tenants(headers, executor.settings(), &executor.view()) {
@@ -157,7 +157,7 @@ impl Server {
         match tool.step(arguments, self.state.executor.now(), longest) {
             Ok(Step::Read(document)) => told(tool, document),
             Ok(Step::Ask(request)) => self.ask(tool, *request).await,
-            Err(reason) => CallToolResult::error(vec![ContentBlock::text(reason)]),
+            Err(reason) => failed(reason),
         }
     }
 
@@ -172,10 +172,7 @@ impl Server {
         if let Some(tenant) = &self.tenant {
             headers.insert(tenancy::HEADER, tenant.clone());
         }
-        let response = match self.api.clone().oneshot(request).await {
-            Ok(response) => response,
-            Err(never) => match never {},
-        };
+        let Ok(response) = self.api.clone().oneshot(request).await;
         let status = response.status();
         let notes = [
             (PARTIAL_HEADER, "This result is incomplete"),

@@ -27,11 +27,8 @@ impl Params {
     /// The first value of `name`, if it is there and not empty.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&str> {
-        self.0
-            .iter()
-            .find(|(known, _)| known == name)
-            .map(|(_, value)| value.as_str())
-            .filter(|value| !value.is_empty())
+        let (_, value) = self.iter().find(|(known, _)| *known == name)?;
+        (!value.is_empty()).then_some(value)
     }
 
     /// All pairs, in order.

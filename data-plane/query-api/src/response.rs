@@ -220,6 +220,11 @@ pub(crate) fn text(status: StatusCode, body: impl Into<Body>) -> Response {
     response
 }
 
+/// Returns the response for an unknown path.
+pub(crate) fn not_found() -> Response {
+    text(StatusCode::NOT_FOUND, "404 page not found\n")
+}
+
 pub(crate) fn failure(failure: &Failure) -> Response {
     let mut response = text(failure.status(), failure.to_string());
     if let Some(seconds) = failure.retry_after_seconds() {

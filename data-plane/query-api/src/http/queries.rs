@@ -317,7 +317,7 @@ async fn tags_v2(query: Query) -> Response {
 
 async fn values_v1(OriginalUri(uri): OriginalUri, query: Query) -> Response {
     let Some(tag) = tag_of(&uri) else {
-        return not_found();
+        return response::not_found();
     };
     query
         .answer(Op::Metadata, async |asked: QueryRequest| {
@@ -331,7 +331,7 @@ async fn values_v1(OriginalUri(uri): OriginalUri, query: Query) -> Response {
 
 async fn values_v2(OriginalUri(uri): OriginalUri, query: Query) -> Response {
     let Some(tag) = tag_of(&uri) else {
-        return not_found();
+        return response::not_found();
     };
     query
         .answer(Op::Metadata, async |asked: QueryRequest| {
@@ -384,10 +384,6 @@ fn tag_of(uri: &Uri) -> Option<Result<String, Invalid>> {
     Some(unescape(tag).ok_or_else(|| {
         Invalid::rule("please provide a valid tagName: it is not properly URL-escaped")
     }))
-}
-
-fn not_found() -> Response {
-    response::text(StatusCode::NOT_FOUND, "404 page not found\n")
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ use takt_sampling_ops::{
 use super::ApiState;
 use super::queries::{Op, Query, QueryRequest};
 use crate::caller::request_context;
-use crate::{request, response};
+use crate::request;
 
 /// Maximum number of trace ids in one request.
 const MOST_IDS: usize = 1000;
@@ -190,7 +190,5 @@ fn trace(id: &str) -> Result<TraceId, Failure> {
 
 async fn document(asked: &QueryRequest, told: &impl Serialize) -> Result<Response, Failure> {
     let json = serde_json::to_vec(told).map_err(|error| Failure::Internal(error.to_string()))?;
-    asked
-        .write(json.len(), move |_| Ok(response::json(json)))
-        .await
+    asked.encoded_json(json, HeaderMap::new()).await
 }

@@ -33,10 +33,7 @@ pub fn range(
     let bounds = &settings.metrics;
     let exemplars = params.count("exemplars")?;
     let max_series = params.count("maxSeries")?.unwrap_or(0);
-    let step = match step(params)? {
-        Some(step) => step,
-        None => default_step(window),
-    };
+    let step = step(params)?.unwrap_or_else(|| default_step(window));
     few_enough_intervals(window, step, bounds.max_intervals)?;
     Ok(Metrics {
         query,

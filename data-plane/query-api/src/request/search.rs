@@ -60,10 +60,7 @@ pub fn parse(
         window,
         limit,
         spans_per_set,
-        page: params
-            .get("page")
-            .filter(|token| !token.is_empty())
-            .map(str::to_owned),
+        page: params.get("page").map(str::to_owned),
     })
 }
 
