@@ -64,7 +64,6 @@ pub(crate) struct Run {
     running: RunningQuery,
     /// What its pieces work with.
     handle: QueryHandle,
-    tenants: Vec<TenantId>,
     /// How much it may read; 0 is no bound.
     most_bytes: u64,
     input: Arc<Input>,
@@ -148,7 +147,7 @@ impl Run {
     pub(crate) fn count_cost(&self) {
         self.context
             .executor()
-            .inspected(&self.tenants, self.progress.cost.bytes);
+            .inspected(&self.input.tenants, self.progress.cost.bytes);
     }
 
     /// Plans the query; nothing is read yet but what the live store still has to.
@@ -206,7 +205,6 @@ impl Run {
         };
         Self {
             context: context.clone(),
-            tenants: tenants.to_vec(),
             // Whoever sees a part of what is read must not learn how much that is.
             most_bytes: match &*question {
                 Question::Metrics(metrics) if metrics.seen.is_some() => 0,

@@ -15,7 +15,6 @@ use takt_wire::tempopb;
 use crate::answer::Answer;
 use crate::cells::{Elsewhere, Read, escape, query_other_cells, route_to_cells};
 use crate::context::RequestContext;
-use crate::executor::Executor;
 use crate::failure::{Failure, Invalid};
 use crate::question::Question;
 use crate::request;
@@ -98,12 +97,7 @@ pub async fn tag_names(
     };
     let places = route_to_cells(context, tenants, Route::Tags)?;
     let window = request.window.range();
-    let bounds = list_bounds(
-        context.executor(),
-        tenants,
-        request.query.as_deref(),
-        request.limit,
-    )?;
+    let bounds = list_bounds(context, tenants, request.query.as_deref(), request.limit)?;
     let Some(scope) = wanted(request.scope) else {
         return Ok(found);
     };
@@ -205,12 +199,7 @@ async fn field_values(
     Failure,
 > {
     let places = route_to_cells(context, tenants, Route::Tags)?;
-    let bounds = list_bounds(
-        context.executor(),
-        tenants,
-        request.query.as_deref(),
-        request.limit,
-    )?;
+    let bounds = list_bounds(context, tenants, request.query.as_deref(), request.limit)?;
     let query = request.query.clone().unwrap_or_default();
     // As version 2 has it, which tells the types of values.
     let path = format!("/api/v2/search/tag/{}/values", escape(&field.to_string()));
@@ -264,18 +253,18 @@ async fn run_list<T: Read>(
 
 /// Returns the size limits of the result.
 fn list_bounds(
-    executor: &Executor,
+    context: &RequestContext,
     tenants: &[TenantId],
     query: Option<&str>,
     limit: u32,
 ) -> Result<Bounds, Failure> {
-    let most = executor.settings().max_condition_groups_per_tag_query;
+    let most = context.settings().max_condition_groups_per_tag_query;
     let groups = query.map_or(0, |query| takt_traceql::lenient(query).groups);
     if groups > most {
         let text = format!("the query has {groups} condition groups, the limit is {most}");
         return Err(Invalid::rule(text).into());
     }
-    let limits = executor.limits(tenants);
+    let limits = context.executor().limits(tenants);
     Ok(Bounds {
         entries: limit as usize,
         bytes: limits.max_bytes_per_tag_values_query.as_usize(),

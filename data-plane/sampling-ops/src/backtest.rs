@@ -206,11 +206,7 @@ impl<'a> Piece<'a> {
             Spans::Live(segment) => {
                 let add =
                     |columns: &SpanColumns, handle: &QueryHandle| Ok(run.with(columns, handle));
-                let run = self
-                    .place
-                    .workers()
-                    .run_on_segment(segment, handle, add)
-                    .await?;
+                let run = workers.run_on_segment(segment, handle, add).await?;
                 return held.hold(run.memory()).map(|()| run);
             }
         };
