@@ -71,24 +71,19 @@ impl StoreReader {
     }
 }
 
-/// Does something again that the client does not repeat when an answer breaks off.
+/// Retries a request whose response broke off. The client does not do that, because not every request is safe to repeat.
 pub async fn persist<T, F>(path: &Path, mut ask: impl FnMut() -> F) -> Result<T, Error>
 where
     F: Future<Output = Result<T, object_store::Error>>,
 {
     let mut attempts = 0;
     loop {
+        attempts += 1;
         match ask().await {
-            Err(source) if again(&source, &mut attempts) => {}
+            Err(object_store::Error::Generic { .. }) if attempts < ATTEMPTS => {}
             answer => return answer.map_err(|source| failed(path, source)),
         }
     }
-}
-
-/// Whether to try once more what the client does not repeat by itself, since for others a second time is not the same.
-fn again(error: &object_store::Error, attempts: &mut u32) -> bool {
-    *attempts += 1;
-    *attempts < ATTEMPTS && matches!(error, object_store::Error::Generic { .. })
 }
 
 pub(crate) fn modified(object: &ObjectMeta) -> UnixNano {
