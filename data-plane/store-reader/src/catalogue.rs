@@ -1,9 +1,9 @@
-//! Which blocks a tenant has: read when somebody asks for the tenant, and kept up to date from then on.
+//! Lists the blocks of each tenant. A list is loaded on first use, and then kept up to date.
 //!
-//! Beside its blocks a tenant has an *index*, an object with the metas of all blocks there were when it was written,
-//! and *changes*: each says which blocks replaced which, and is created once. So a reader needs one object, one listing of
-//! what is newer, and the metas of that. A block fresh from a journal counts as soon as its `meta.json` is there; one that
-//! replaces others counts when a change says so, and they are gone at the same moment.
+//! Besides its blocks, a tenant has an *index* and *changes*. The index is one object with the metadata of all blocks that existed
+//! when it was written. Each change is created once, and records which blocks replaced which. A reader therefore needs only the index,
+//! one listing of newer objects, and their metadata. A block from a journal is active as soon as its `meta.json` exists. A block that
+//! replaces others becomes active through a change, which removes the replaced blocks at the same moment.
 //!
 //! Start reading at [`CatalogueReader::blocks`].
 
@@ -30,12 +30,12 @@ pub use self::stored::{Change, Index};
 pub use self::tenant::{Blocks, Entry, MARGIN, Unreadable};
 use crate::{Error, Metrics, StoreReader};
 
-/// How the catalogue is kept.
+/// Settings of the catalogue.
 #[derive(Debug, Clone, Copy)]
 pub struct Settings {
-    /// Blocks of others are looked for when a tenant is asked for and this time has passed since the last look.
+    /// Maximum age of a tenant's list. After this time, the next request for it polls for the blocks of other processes.
     pub poll: Duration,
-    /// What the metas of tenants may hold in memory; those asked for least lately go first.
+    /// Memory limit for the block metadata of all tenants. The least recently used tenants are evicted first.
     pub cache_bytes: u64,
 }
 
@@ -48,12 +48,12 @@ impl Default for Settings {
     }
 }
 
-/// Tenants nobody has asked for so long are forgotten.
-const IDLE: Duration = Duration::from_secs(3600);
+/// A tenant's list is evicted if it has not been used for this long.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(3600);
 /// How long a poll is assumed to take at most. News of a block is repeated for this long after the next poll is due.
-const LONGEST_LOOK: Duration = Duration::from_secs(120);
+const MAX_POLL_DURATION: Duration = Duration::from_secs(120);
 
-/// What is known of a tenant's blocks, and why that may not be all.
+/// The known blocks of a tenant, and the reason why some may be missing.
 #[derive(Debug, Clone)]
 pub struct Listed {
     pub blocks: Arc<Blocks>,
@@ -74,17 +74,17 @@ pub struct CatalogueReader {
 
 #[derive(Debug, Default)]
 struct Lately {
-    /// What this process stored since others last had to look, the oldest first.
+    /// The blocks that this process has stored and that other processes may not have polled yet, the oldest first.
     stored: VecDeque<(Instant, TenantId, BlockId)>,
-    /// How often it was [outdated](CatalogueReader::outdate).
+    /// Number of calls of [`CatalogueReader::outdate`].
     outdated: u64,
 }
 
-/// What another process may not know yet of a tenant's blocks.
+/// Recent updates to a tenant's blocks, which another process may not know yet.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct News {
     pub blocks: Vec<BlockId>,
-    /// How many changes there are, at least.
+    /// A lower limit for the number of the tenant's changes.
     pub changes: u64,
 }
 
@@ -95,7 +95,7 @@ impl CatalogueReader {
         Self {
             tenants: Cache::builder()
                 .max_capacity(settings.cache_bytes)
-                .time_to_idle(IDLE)
+                .time_to_idle(IDLE_TIMEOUT)
                 .weigher(weigher)
                 .build(),
             lately: Arc::default(),
@@ -111,15 +111,15 @@ impl CatalogueReader {
         &self.store
     }
 
-    /// The blocks of a tenant. Looks for those of others if the last look is too long ago.
+    /// Returns the blocks of a tenant. Polls for the blocks of other processes if the last poll is too old.
     ///
     /// # Errors
-    /// When the store cannot be asked and no earlier look can answer.
+    /// When the store is unreachable and there is no previous list.
     pub async fn blocks(&self, tenant: &TenantId) -> Result<Listed, Error> {
         self.blocks_with(tenant, &News::default()).await
     }
 
-    /// The same, with everything that others have told of.
+    /// Like [`blocks`](Self::blocks), but also includes the `news` from other processes.
     ///
     /// # Errors
     /// As [`blocks`](Self::blocks).
@@ -131,10 +131,10 @@ impl CatalogueReader {
         Ok(listed)
     }
 
-    /// Looks for blocks of others now.
+    /// Polls for the blocks of other processes now, and returns the tenant's blocks.
     ///
     /// # Errors
-    /// When the store cannot be asked; what is known then stays as it was.
+    /// When the store is unreachable. The previous list then stays unchanged.
     pub async fn refresh(&self, tenant: &TenantId) -> Result<Arc<Blocks>, Error> {
         let entry = self.entry(tenant);
         let _listing = entry.listing.lock().await;
@@ -149,7 +149,7 @@ impl CatalogueReader {
         let looked = entry.look(&self.store, tenant).await;
         match &looked {
             Ok(()) => {
-                // Its weight has changed. If it was evicted in the meantime, it may lack blocks that were added since.
+                // Reinsert the entry to update its weight, unless it was evicted: it may then lack blocks that were added since.
                 let slot = self.tenants.entry_by_ref(tenant);
                 slot.and_compute_with(|cached| match cached {
                     Some(cached) if Arc::ptr_eq(cached.value(), entry) => {
@@ -165,7 +165,7 @@ impl CatalogueReader {
         looked
     }
 
-    /// What this process knows of a tenant's blocks that a look of up to [`Settings::poll`] ago may not have found.
+    /// Returns the updates to a tenant's blocks that a poll may have missed if it is up to [`Settings::poll`] old.
     #[must_use]
     pub fn news(&self, tenant: &TenantId) -> News {
         let changes = self.tenants.get(tenant).map_or(0, |it| it.next_change());
@@ -179,20 +179,20 @@ impl CatalogueReader {
     }
 
     fn news_for(&self) -> Duration {
-        self.settings.poll.saturating_add(LONGEST_LOOK)
+        self.settings.poll.saturating_add(MAX_POLL_DURATION)
     }
 
-    /// Blocks may have come that nobody will tell of: each tenant is looked at again when it is next asked for.
+    /// Makes the next request for each tenant poll the store. Call it if there may be new blocks that no process will announce.
     pub fn outdate(&self) {
         self.lately.lock().outdated += 1;
     }
 
-    /// Forgets what was read of a tenant: it is read again when somebody asks.
+    /// Evicts a tenant's list. The next request loads it again.
     pub fn forget(&self, tenant: &TenantId) {
         self.tenants.invalidate(tenant);
     }
 
-    /// Has a block among the [news](Self::news).
+    /// Adds a block to the [news](Self::news).
     pub fn tell(&self, tenant: TenantId, block: BlockId) {
         let stored = &mut self.lately.lock().stored;
         let is_old = |(at, ..): &mut (Instant, _, _)| at.elapsed() >= self.news_for();
@@ -200,10 +200,10 @@ impl CatalogueReader {
         stored.push_back((Instant::now(), tenant, block));
     }
 
-    /// Lists a block that was stored just now.
+    /// Adds a block that was just stored to its tenant's list.
     pub fn add(&self, meta: Meta) {
         self.tell(meta.tenant.clone(), meta.block);
-        // Whoever asks for another tenant's blocks later finds it in the store.
+        // If the tenant's list is not loaded, a later request finds the block in the store.
         if let Some(entry) = self.tenants.get(&meta.tenant) {
             entry.add(Arc::new(meta));
         }
@@ -224,7 +224,7 @@ impl CatalogueReader {
     }
 }
 
-/// When a block was cut: its id is made then, and tells. Any time, if the id was made otherwise.
+/// Returns when a block was created, according to the timestamp in its id. Returns the maximum time if the id has none.
 #[must_use]
 pub fn cut(block: BlockId) -> UnixNano {
     let made = block.0.get_timestamp();

@@ -5,11 +5,11 @@ use std::path::PathBuf;
 
 use crate::Error;
 
-/// A directory of this machine, and not whatever else may stand in its place one day.
+/// A local directory, with its identity, so that another directory at the same path can be detected.
 #[derive(Debug, Clone)]
 pub struct Files {
     pub path: PathBuf,
-    /// Device and number.
+    /// Device and inode number.
     id: (u64, u64),
 }
 
@@ -23,7 +23,7 @@ impl Files {
         Ok(Self { path, id })
     }
 
-    /// Without this, blocks would go below a disk that is not mounted any more, and those on it would be as good as gone.
+    /// Fails if the directory was replaced. After an unmount, new blocks would go below the mount point, and the old ones would seem lost.
     pub fn ensure_there(&self) -> Result<(), Error> {
         let source = match file_id(&self.path) {
             Ok(id) if id == self.id => return Ok(()),

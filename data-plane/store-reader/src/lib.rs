@@ -53,7 +53,7 @@ pub const DATA: &str = "data.parquet";
 pub const INDEX: &str = "index";
 pub const META: &str = "meta.json";
 
-/// Why the store could not do what was asked.
+/// The reason why an operation on the store failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("cannot open the object store: {0}")]
@@ -83,7 +83,7 @@ pub enum Error {
         partition: PartitionId,
         source: takt_block::Error,
     },
-    /// Shared by all who waited for the same read.
+    /// The error of a read that several callers waited for.
     #[error("{0}")]
     Shared(Arc<Error>),
     #[error("the object store did not respond in time")]
@@ -98,7 +98,7 @@ pub enum Error {
         "block `{0}` was written by Tempo, so Takt does not modify it; once Tempo no longer uses this bucket, set `storage.adopt_tempo_blocks`"
     )]
     Foreign(BlockId),
-    /// A mistake in the caller, never in the data.
+    /// Caused by a bug in the caller, never by the stored data.
     #[error("block `{0}` can only be opened stripe by stripe")]
     Striped(BlockId),
     #[error("this process may not change the store: {0}")]
@@ -108,7 +108,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// The block that is damaged, if that is what is wrong.
+    /// Returns the damaged block, if the error is about one.
     #[must_use]
     pub fn damaged(&self) -> Option<BlockId> {
         match self {
@@ -165,9 +165,9 @@ pub struct StoreReader {
 #[derive(Debug)]
 pub enum StoredMeta {
     Block(Arc<Meta>),
-    /// Of another format or version, or damaged; and why that is known.
+    /// The metadata is damaged, or has an unsupported format or version. Contains the reason.
     Unreadable(String),
-    /// Not there: the block is being written or deleted.
+    /// The metadata does not exist, because the block is being written or deleted.
     Absent,
     /// A marker that keeps an unfinished block from ever being finished.
     Void,
@@ -249,10 +249,10 @@ impl StoreReader {
         self.files.iter().try_for_each(Files::ensure_there)
     }
 
-    /// Whether a block exists.
+    /// Returns whether a block exists.
     ///
     /// # Errors
-    /// When the store does not say.
+    /// When the store is unreachable.
     pub async fn has_block(&self, tenant: &TenantId, block: BlockId) -> Result<bool, Error> {
         self.has(&self.path(tenant, block, META)).await
     }
@@ -271,23 +271,23 @@ impl StoreReader {
         }
     }
 
-    /// The tenants that have objects. Names that are no tenant's are left out.
+    /// Returns the tenants that have objects. Skips names that are not valid tenant ids.
     ///
     /// # Errors
     /// When the store cannot be listed.
     pub async fn list_tenants(&self) -> Result<Vec<TenantId>, Error> {
         let names = self.list_names(&self.prefix).await?;
-        // Of what a tenant id may hold, object paths escape the asterisk only.
+        // The asterisk is the only character of a tenant id that object paths escape.
         Ok(names
             .iter()
             .filter_map(|name| TenantId::new(&name.replace("%2A", "*")).ok())
             .collect())
     }
 
-    /// Reads a block's meta.
+    /// Reads a block's metadata.
     ///
     /// # Errors
-    /// When the object is there and cannot be read.
+    /// When the object exists but cannot be read.
     pub async fn meta(&self, tenant: &TenantId, block: BlockId) -> Result<StoredMeta, Error> {
         self.meta_in(tenant, block, META).await
     }
@@ -312,7 +312,7 @@ impl StoreReader {
         self.metrics.read(bytes.len());
         Ok(match Meta::from_json(&bytes) {
             Err(_) if bytes == void(tenant, block) => StoredMeta::Void,
-            // Its objects would be looked for there.
+            // Reads would look for the block's objects in the directory that the metadata names.
             Ok(meta) if meta.tenant != *tenant || meta.block != block => {
                 StoredMeta::Unreadable(format!(
                     "the block's metadata belongs to a different block, `{}/{}`",
@@ -327,7 +327,7 @@ impl StoreReader {
         })
     }
 
-    /// The names directly below a prefix, in order.
+    /// Returns the sorted names of the directories directly below a prefix.
     async fn list_names(&self, prefix: &Path) -> Result<Vec<String>, Error> {
         self.ensure_there()?;
         let list = || self.objects.list_with_delimiter(Some(prefix));
@@ -346,7 +346,7 @@ impl StoreReader {
     }
 }
 
-/// Reads as a meta of Tempo's without traces at time 0, so that a Tempo on the same bucket neither opens it nor stumbles.
+/// Returns the content of a void. To Tempo it is the metadata of a block without traces at time 0, so Tempo neither opens it nor fails.
 pub fn void(tenant: &TenantId, block: BlockId) -> Vec<u8> {
     let (format, time) = (takt_block::FORMAT, "1970-01-01T00:00:00Z");
     let tenant = serde_json::Value::from(tenant.as_str());

@@ -13,26 +13,26 @@ use takt_block::vparquet::tenant_index;
 use takt_model::{BlockId, TenantId, UnixNano};
 
 use crate::catalogue::Index;
-use crate::objects::{CHANGES, INDEX, OURS, PARTITIONS, modified, persist, version};
+use crate::objects::{CHANGES, INDEX, PARTITIONS, TAKT_DIR, modified, persist, version};
 use crate::tempo::COMPACTED;
 use crate::{DATA, Error, META, StoreReader};
 
-/// The names below a tenant, from some block on.
+/// A listing of a tenant's objects, which may start at some block.
 #[derive(Debug, Default)]
 pub struct Names {
-    /// Those with a `meta.json`.
+    /// Blocks that have a `meta.json`.
     pub blocks: BTreeSet<BlockId>,
-    /// When that was stored.
+    /// The time at which each `meta.json` was stored.
     pub metas: BTreeMap<BlockId, UnixNano>,
-    /// Those with anything, and when that was written last.
+    /// Blocks that have any object, with the time of their last write.
     pub objects: BTreeMap<BlockId, UnixNano>,
-    /// The objects of each that a native block does not have.
+    /// For each block, the names of the objects that a native block does not have.
     pub others: BTreeMap<BlockId, Vec<String>>,
-    /// Those that Tempo takes for merged or deleted.
+    /// Blocks that Tempo treats as merged or deleted.
     pub compacted: BTreeSet<BlockId>,
-    /// Whether there is a list of blocks for Tempo.
+    /// Whether Tempo's list of blocks exists.
     pub has_tenant_index: bool,
-    /// Which version of the index is there.
+    /// The version of the stored index.
     pub index: Option<String>,
     pub changes: Vec<ChangeName>,
     pub partitions: BTreeMap<PartitionId, ListedObject>,
@@ -148,7 +148,7 @@ impl Names {
         both.is_some_and(|(read, listed)| listed.as_secs() > read.as_secs())
     }
 
-    /// Whether a Tempo may be at work here, of whose merges no change tells.
+    /// Whether Tempo may be working on this tenant. Its merges are not recorded as changes.
     pub(crate) fn is_shared(&self) -> bool {
         self.has_tenant_index || self.objects.keys().any(|block| block.is_foreign())
     }
@@ -161,13 +161,13 @@ impl Names {
         let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
         let modified = modified(object);
         match parts[..] {
-            [OURS, INDEX] => self.index = Some(version(object)),
-            [OURS, CHANGES, number] => {
+            [TAKT_DIR, INDEX] => self.index = Some(version(object)),
+            [TAKT_DIR, CHANGES, number] => {
                 if let Ok(number) = number.parse() {
                     self.changes.push(ChangeName { number, modified });
                 }
             }
-            [OURS, PARTITIONS, id] => {
+            [TAKT_DIR, PARTITIONS, id] => {
                 if let Ok(id) = id.parse() {
                     let size = object.size;
                     self.partitions.insert(id, ListedObject { size, modified });

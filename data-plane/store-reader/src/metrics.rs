@@ -1,4 +1,4 @@
-//! What the store says of itself.
+//! The metrics of the store.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
@@ -60,13 +60,13 @@ impl Metrics {
         metrics
     }
 
-    /// How many blocks were opened so far.
+    /// Returns the number of blocks that were opened so far.
     #[must_use]
     pub fn opened(&self) -> u64 {
         self.opens.get()
     }
 
-    /// The blocks of a tenant were `before` and are `now`.
+    /// Updates the gauges after a tenant's blocks have changed from `before` to `now`.
     pub(crate) fn listed(&self, before: &Blocks, now: &Blocks) {
         let count = |blocks: &Blocks| {
             let count = |n: usize| i64::try_from(n).unwrap_or(i64::MAX);

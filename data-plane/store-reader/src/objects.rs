@@ -9,13 +9,13 @@ use takt_model::{TenantId, UnixNano};
 use crate::catalogue::{Change, Index, NoIndex};
 use crate::{Error, StoreReader, failed};
 
-/// Sorts behind the ids of blocks, so that one listing finds both what is new of them and this.
-pub(crate) const OURS: &str = "takt";
+/// The directory of Takt's own objects. It sorts after all block ids, so one listing finds both the new blocks and these objects.
+pub(crate) const TAKT_DIR: &str = "takt";
 pub(crate) const INDEX: &str = "index";
 pub(crate) const CHANGES: &str = "changes";
 pub const PARTITIONS: &str = "partitions";
 /// Maximum number of attempts in [`persist`].
-const ATTEMPTS: u32 = 3;
+const MAX_ATTEMPTS: u32 = 3;
 
 impl StoreReader {
     pub fn tenant(&self, tenant: &TenantId) -> Path {
@@ -23,15 +23,15 @@ impl StoreReader {
     }
 
     pub fn index_path(&self, tenant: &TenantId) -> Path {
-        self.tenant(tenant).join(OURS).join(INDEX)
+        self.tenant(tenant).join(TAKT_DIR).join(INDEX)
     }
 
     pub fn change_path(&self, tenant: &TenantId, number: u64) -> Path {
         let name = format!("{number:020}");
-        self.tenant(tenant).join(OURS).join(CHANGES).join(name)
+        self.tenant(tenant).join(TAKT_DIR).join(CHANGES).join(name)
     }
 
-    /// The index and its version, if there is one. A damaged one is as good as none: it is made anew from the blocks.
+    /// Reads a tenant's index and its version. Returns `None` if it is missing or damaged; it is then rebuilt from the blocks.
     pub(crate) async fn index(
         &self,
         tenant: &TenantId,
@@ -80,7 +80,7 @@ where
     loop {
         attempts += 1;
         match ask().await {
-            Err(object_store::Error::Generic { .. }) if attempts < ATTEMPTS => {}
+            Err(object_store::Error::Generic { .. }) if attempts < MAX_ATTEMPTS => {}
             answer => return answer.map_err(|source| failed(path, source)),
         }
     }

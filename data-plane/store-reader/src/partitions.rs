@@ -10,7 +10,7 @@ use takt_block::partition::{Buckets, Partition, PartitionId, Run, StripeId};
 use takt_model::TenantId;
 
 use crate::cache::{Part, PartKey};
-use crate::objects::{OURS, PARTITIONS};
+use crate::objects::{PARTITIONS, TAKT_DIR};
 use crate::{Error, StoreReader, failed};
 
 /// Reads one partition. Damage is reported as [`Error::Partition`], and makes [`CatalogueReader::suspects`](crate::CatalogueReader::suspects)
@@ -42,7 +42,7 @@ impl StoreReader {
     }
 
     pub fn partition_path(&self, tenant: &TenantId, id: PartitionId) -> Path {
-        let directory = self.tenant(tenant).join(OURS).join(PARTITIONS);
+        let directory = self.tenant(tenant).join(TAKT_DIR).join(PARTITIONS);
         directory.join(id.to_string())
     }
 }

@@ -1,4 +1,4 @@
-//! Spans out of blocks: the bytes that a question names, through the caches.
+//! Reads spans from blocks. Fetches only the bytes that a query needs, through the caches.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub type Decode = Box<dyn FnOnce() -> Decoded + Send>;
 pub type Decoded = Result<SpanColumns, takt_block::Error>;
 
 impl StoreReader {
-    /// Reads all of a block, past every cache and checksum.
+    /// Reads a whole block without the caches, and verifies every checksum.
     ///
     /// # Errors
     /// When it is damaged ([`Error::Block`]), or cannot be read.
@@ -40,7 +40,7 @@ impl StoreReader {
         let is_intact = meta.takt.crc.is_some() && store.data_crc(meta).await? == meta.takt.crc;
         for stripe in &stripes {
             let opened = Box::pin(store.verify_index(stripe)).await?;
-            // The pages have checksums of their own, which tell where the damage is.
+            // The checksums of the pages locate the damage.
             for group in (0..opened.groups()).filter(|_| !is_intact) {
                 store.group(&opened, group).await?;
             }
@@ -60,7 +60,7 @@ impl StoreReader {
         if let Some(stripe) = &meta.takt.stripe {
             self.extent(meta, stripe.filter).await?;
         }
-        // Opening leaves the heads of traces unread.
+        // Opening a block does not read its trace summaries.
         let reader = Arc::clone(&opened);
         let heads = move || {
             let index = reader.index().filter(|it| it.traces() > 0);
@@ -108,7 +108,7 @@ impl StoreReader {
         Ok(all)
     }
 
-    /// All spans of a group, past what is kept for questions.
+    /// Reads all spans of a row group, without the caches.
     ///
     /// # Errors
     /// When they cannot be read.
@@ -157,19 +157,19 @@ impl StoreReader {
     /// # Errors
     /// When they cannot be read or are damaged.
     pub async fn opened(&self, meta: &Meta) -> Result<Arc<Reader>, Error> {
-        // Mostly it is not needed, and then not allocated.
+        // The future is allocated only on a cache miss, which is rare.
         let read = || async { Box::pin(self.open_block(meta, &self.shared)).await };
         let opened = self.caches.opened(meta.stripe_key(), read()).await?;
         if opened.meta().takt.stored >= meta.takt.stored {
             return Ok(opened);
         }
-        // Tempo has rewritten it, which it does only after a crash.
+        // Tempo has rewritten the block, which it does only after a crash.
         self.caches.clear();
         self.caches.opened(meta.stripe_key(), read()).await
     }
 
-    /// The same for who is about to copy all spans, past what is kept for questions. The pages that Takt writes in Tempo's formats have no
-    /// checksums, so the whole is checked first.
+    /// Like [`opened`](Self::opened), but without the caches, for a caller that copies all spans. The pages that Takt writes in Tempo's
+    /// formats have no checksums, so this first verifies the checksum of the whole object.
     ///
     /// # Errors
     /// As [`opened`](Self::opened).
@@ -206,7 +206,7 @@ impl StoreReader {
         let parse = move || Opened::parse(parts.0, &parts.1, &parts.2);
         let opened = takt_kit::spawn_blocking(parse).await?;
         let opened = opened.map_err(|source| Error::Block { block, source })?;
-        // Only now: what is damaged may be mended.
+        // Cache the parts only after parsing them, because a damaged object may be repaired later.
         for (key, bytes) in [(of_index, index), (of_footer, footer)] {
             if let Some(key) = key {
                 shared.put(key, || bytes);
@@ -215,7 +215,7 @@ impl StoreReader {
         Ok(Arc::new(Reader::Native(Box::new(opened))))
     }
 
-    /// From a shared cache; or by `read`, with the key under which it was missed.
+    /// Returns a part from the shared cache. After a miss, returns the result of `read` and the key under which to cache it.
     pub(crate) async fn part(
         &self,
         shared: &SharedCaches,
@@ -275,7 +275,7 @@ impl StoreReader {
             Ok(all) => !ranges.iter().zip(all).all(is_whole),
             Err(error) => matches!(error, object_store::Error::Generic { .. }),
         };
-        // Each store has words of its own for a range that an object has not, and some just send less.
+        // Each store has its own error for a range beyond the end of an object, and some just return fewer bytes.
         let length = || timeout(LENGTH_WITHIN, self.verify_length(meta, DATA, size));
         if is_in_doubt && let Ok(Err(damaged @ Error::Block { .. })) = length().await {
             return Err(damaged);

@@ -11,16 +11,16 @@ use crate::shared::{Key, Role};
 use crate::stripes::damaged;
 use crate::{Error, StoreReader};
 
-/// The meta of a block that counts no more.
+/// The name of the metadata of a block that is no longer active.
 pub const COMPACTED: &str = "meta.compacted.json";
 /// Keeps Tempo from merging a block.
 pub const NO_COMPACT: &str = "nocompact.flg";
 
 impl StoreReader {
-    /// Whether a block may hold a trace; false is certain. Where its meta does not tell, its bloom filter does.
+    /// Returns false only if a block certainly lacks a trace. Reads the block's bloom filter if the metadata has no trace filter.
     ///
     /// # Errors
-    /// When that cannot be read.
+    /// When the bloom filter cannot be read.
     pub async fn may_hold(&self, meta: &Meta, trace: TraceId) -> Result<bool, Error> {
         if meta.takt.filter.is_some() || meta.block_format() == BlockFormat::Native {
             return Ok(meta.may_hold(trace));
@@ -34,7 +34,7 @@ impl StoreReader {
         let (object, missed) = self
             .part(&self.shared, key, self.bloom(meta, &name))
             .await?;
-        // Without a filter the block itself tells; `verify` names the damage.
+        // Without a usable bloom filter, the caller opens the block. `verify` reports the damage.
         let Ok(may) = bloom::may_hold(&object, trace) else {
             return Ok(true);
         };
@@ -44,7 +44,7 @@ impl StoreReader {
         Ok(may)
     }
 
-    /// Empty if it is missing.
+    /// Reads a bloom filter. Returns no bytes if it is missing.
     async fn bloom(&self, meta: &Meta, name: &str) -> Result<Bytes, Error> {
         match self.object(meta, name).await {
             Err(Error::Object {
@@ -55,10 +55,10 @@ impl StoreReader {
         }
     }
 
-    /// Whether Tempo's block builder may still write a block anew.
+    /// Returns whether Tempo's block builder may still rewrite a block.
     ///
     /// # Errors
-    /// When the store does not say.
+    /// When the store is unreachable.
     pub async fn is_provisional(&self, meta: &Meta) -> Result<bool, Error> {
         let flag = self.path(&meta.tenant, meta.block, NO_COMPACT);
         Ok(meta.is_foreign() && self.has(&flag).await?)
@@ -80,7 +80,7 @@ impl StoreReader {
         Ok(Arc::new(Reader::Vparquet(Box::new(opened))))
     }
 
-    /// A trace that its filter does not have is not found by its id.
+    /// Checks that the bloom filters contain every trace of a block. A lookup by id would not find a trace that they lack.
     pub(crate) async fn verify_blooms(&self, opened: &Reader) -> Result<(), Error> {
         let (meta, mut traces) = (opened.meta(), opened.trace_ids().to_vec());
         let shard = |trace: &TraceId| bloom::shard(*trace, bloom::shards(meta));

@@ -14,10 +14,10 @@ use takt_store_reader::{DATA, INDEX, META, StoredMeta, void};
 use crate::{Error, Store, Upload, open};
 
 impl Store {
-    /// Stores a block: data, index, and then the meta that makes it exist.
+    /// Stores a block: first its data and index, and last its metadata, which makes the block visible.
     ///
     /// # Errors
-    /// When an object cannot be stored; the block then does not exist, whatever was stored of it.
+    /// When an object cannot be stored. The block then does not exist, even if some of its objects do.
     pub async fn put_block(&self, block: &Encoded) -> Result<(), Error> {
         let meta = &block.meta;
         let class = match meta.compaction_level {
@@ -44,11 +44,11 @@ impl Store {
         Err(Error::Taken(meta.block))
     }
 
-    /// Sees to it that a block which does not exist now never will, whoever is still writing it: a *void* takes the place of its meta.
-    /// False when the block exists.
+    /// Prevents an unfinished block from ever being finished, by storing a marker (a *void*) in place of its metadata.
+    /// Returns false if the block already exists.
     ///
     /// # Errors
-    /// When the store does not say; asking again comes to the same.
+    /// When the store is unreachable. The call is safe to retry.
     pub async fn void_block(&self, tenant: &TenantId, block: BlockId) -> Result<bool, Error> {
         let path = self.path(tenant, block, META);
         let is_void = self.create(path, void(tenant, block)).await?;
@@ -63,19 +63,19 @@ impl Store {
         self.delete(&self.path(tenant, block, DATA)).await
     }
 
-    /// Deletes the meta of a block, from when on it does not exist, and its spans. Filters of Tempo's formats go with [`tidy`](crate::Catalogue::tidy).
+    /// Deletes a block's metadata, which hides the block, and then its spans. [`tidy`](crate::Catalogue::tidy) deletes Tempo's bloom filters.
     ///
     /// # Errors
-    /// When an object cannot be deleted; deleting again goes on.
+    /// When an object cannot be deleted. A retry continues the deletion.
     pub async fn delete_block(&self, tenant: &TenantId, block: BlockId) -> Result<(), Error> {
         self.delete(&self.path(tenant, block, META)).await?;
         self.delete_spans(tenant, block).await
     }
 
-    /// Deletes whatever there is of a tenant, but for what is Tempo's.
+    /// Deletes all objects of a tenant, except those that belong to Tempo.
     ///
     /// # Errors
-    /// When the store refuses; deleting again goes on.
+    /// When the store rejects a request. A retry continues the deletion.
     pub async fn delete_tenant(&self, tenant: &TenantId) -> Result<(), Error> {
         self.ensure_owner()?;
         let dir = self.tenant(tenant);
@@ -87,13 +87,13 @@ impl Store {
         for object in self.own(&dir, objects) {
             self.delete(&object).await?;
         }
-        // Nothing of it is being written any more.
+        // No write for this tenant is in progress any more.
         self.sweep_staged(tenant, Duration::ZERO).await?;
         Ok(())
     }
 
-    /// Deletes what local puts left unfinished so long ago: the client stages files under names that it does not list. Returns the
-    /// partitions that are still staged.
+    /// Deletes the temporary files of local writes that are unfinished and older than `age`. The client does not list these files.
+    /// Returns the partitions that still have a temporary file.
     pub(crate) async fn sweep_staged(
         &self,
         tenant: &TenantId,
@@ -113,7 +113,7 @@ impl Store {
         Ok(remaining.iter().filter_map(partition).collect())
     }
 
-    /// Begins the object of a partition. Queries use it once it is [committed](crate::Catalogue::commit_indexed).
+    /// Starts the upload of a partition. Queries use the partition once it is [committed](crate::Catalogue::commit_indexed).
     #[must_use]
     pub fn upload_partition(&self, tenant: &TenantId, id: PartitionId) -> Upload {
         Upload::new(self, self.partition_path(tenant, id), Attributes::default())

@@ -16,7 +16,7 @@ impl Store {
         self.put(path, bytes, Attributes::default()).await
     }
 
-    /// False when there is another change of this number.
+    /// Stores a change. Returns false if a different change already has this number.
     pub(crate) async fn put_change(
         &self,
         tenant: &TenantId,
@@ -45,8 +45,8 @@ impl Store {
         Ok(())
     }
 
-    /// Stores an object that must not be there yet. False when another one is: a request whose answer was lost
-    /// may have stored this one, so what is there is compared.
+    /// Creates an object, and returns false if a different object exists at `path`. The contents are compared, because an earlier
+    /// request may have stored this object although its response was lost.
     pub(crate) async fn create(&self, path: Path, bytes: Vec<u8>) -> Result<bool, Error> {
         self.ensure_writable()?;
         let options = PutOptions {
@@ -61,7 +61,7 @@ impl Store {
                 Ok(_) => Ok(true),
                 Err(conflict @ object_store::Error::AlreadyExists { .. }) => {
                     match self.objects.get(&path).await {
-                        // S3 says the same of a conflict in which nothing was stored.
+                        // S3 also reports a conflict if nothing was stored.
                         Err(object_store::Error::NotFound { .. }) => {
                             let reason = format!(
                                 "the store rejected the write although the object does not exist: {}",

@@ -16,7 +16,7 @@ use takt_store_reader::{META, failed};
 use crate::{Error, Store};
 
 impl Store {
-    /// The same store, in which blocks that Tempo wrote may be replaced and deleted, or not.
+    /// Sets whether the blocks that Tempo wrote may be replaced and deleted.
     #[must_use]
     pub fn adopting(self, adopts: bool) -> Self {
         Self { adopts, ..self }
@@ -28,7 +28,7 @@ impl Store {
         self.adopts || !meta.is_foreign()
     }
 
-    /// The same where there is no meta to tell.
+    /// Like [`owns`](Self::owns), for a block whose metadata is not available.
     pub(crate) fn owns_id(&self, block: BlockId) -> bool {
         self.adopts || !block.is_foreign()
     }
@@ -43,7 +43,7 @@ impl Store {
         foreign.map_or(Ok(()), |meta| Err(Error::Foreign(meta.block)))
     }
 
-    /// The filters of a block, and the flag of one that does not count yet.
+    /// Stores a block's bloom filters and, if the block still has to be committed, the flag that stops Tempo from merging it.
     pub(crate) async fn put_for_tempo(&self, block: &Encoded) -> Result<(), Error> {
         let meta = &block.meta;
         let flag = is_flagged(meta).then(|| (NO_COMPACT.to_owned(), Bytes::new()));
@@ -56,7 +56,7 @@ impl Store {
         Ok(())
     }
 
-    /// Shows a change that was made to a Tempo, which goes by the metas that are there.
+    /// Makes a committed change visible to Tempo, which finds blocks only by their metadata objects.
     pub(crate) async fn tell_tempo(
         &self,
         adds: &[Meta],
@@ -76,7 +76,7 @@ impl Store {
         Ok(())
     }
 
-    /// Takes its meta from a block that does not count. Its spans stay for whoever still reads them.
+    /// Removes the metadata of an inactive block. Its spans stay, because queries may still be reading them.
     pub(crate) async fn retire(&self, meta: &Meta) -> Result<(), Error> {
         if meta.block_format() != BlockFormat::Native {
             self.copy_meta(meta, META, COMPACTED).await?;
@@ -95,7 +95,7 @@ impl Store {
         }
     }
 
-    /// Whether the list of blocks for Tempo is Takt's to write: it is not while a block is Tempo's own, or one that Takt cannot list.
+    /// Whether Takt may write Tempo's list of blocks. It may not while a block belongs to Tempo, or while Takt cannot list a block.
     pub(crate) fn owns_tenant_index(&self, index: &Index, found: &Names) -> bool {
         let is_own = |block: &BlockId| self.owns_id(*block) || index.removed.contains_key(block);
         found.objects.keys().all(is_own)
@@ -103,7 +103,7 @@ impl Store {
             && !index.unreadable.keys().any(|block| block.is_foreign())
     }
 
-    /// Lists the blocks that Tempo can read.
+    /// Writes the list of the blocks that Tempo can read.
     pub(crate) async fn put_tenant_index(
         &self,
         tenant: &TenantId,
@@ -132,7 +132,7 @@ impl Store {
         Ok(())
     }
 
-    /// Those of a tenant's objects that may be deleted.
+    /// Returns those of a tenant's `objects` that Takt may delete.
     pub(crate) fn own(&self, dir: &Path, mut objects: Vec<Path>) -> Vec<Path> {
         let first = |object: &Path| Some(object.prefix_match(dir)?.next()?.as_ref().to_owned());
         let all = objects.len();

@@ -1,4 +1,4 @@
-//! The index and the changes of a tenant as objects: `<tenant>/takt/index` and `<tenant>/takt/changes/<number>`.
+//! The stored form of a tenant's index and changes: `<tenant>/takt/index` and `<tenant>/takt/changes/<number>`.
 //!
 //! `docs/block-format.md` describes both.
 
@@ -13,20 +13,20 @@ use uuid::{NoContext, Timestamp, Uuid};
 use super::partitions::PartitionState;
 use super::tenant::MARGIN;
 
-/// Blocks that came and went at one moment.
+/// Blocks that were added and removed in one atomic step.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Change {
     pub at: UnixNano,
     pub adds: Vec<Meta>,
     pub removes: Vec<BlockId>,
-    /// Blocks that were found to be damaged, and how.
+    /// Blocks that were found to be damaged, with the reason.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub damaged: BTreeMap<BlockId, String>,
-    /// Those of `removes` that can be restored until a later change removes them again.
+    /// The blocks of `removes` that can be restored until a later change removes them again.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub expires: Vec<BlockId>,
-    /// Those of `adds` that an earlier change had expired.
+    /// The blocks of `adds` that an earlier change had expired.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restores: Vec<BlockId>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -45,7 +45,7 @@ impl Change {
     }
 }
 
-/// Why there is no index, though there is an object.
+/// The reason why an index object cannot be used.
 #[derive(Debug)]
 pub(crate) enum NoIndex {
     Damaged(String),
@@ -53,23 +53,23 @@ pub(crate) enum NoIndex {
     Later(String),
 }
 
-/// Everything that was known at one moment.
+/// A snapshot of a tenant's list of blocks.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Index {
-    /// Changes before this one are in it.
+    /// The number of the first change that the index does not include.
     pub next_change: u64,
-    /// Blocks whose ids are before this one were looked for, if their ids tell when they were cut.
+    /// The listing for this index covered the blocks with lower ids, if their ids contain a timestamp.
     pub listed: BlockId,
     pub blocks: Vec<Meta>,
-    /// Blocks without a readable meta, and why.
+    /// Blocks that cannot be read, with the reason.
     pub unreadable: BTreeMap<BlockId, String>,
-    /// Those of them whose metas could be read.
+    /// The blocks of `unreadable` whose metadata is readable.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub damaged: BTreeSet<BlockId>,
-    /// Blocks that count no more and may still be stored, and since when.
+    /// Blocks that are no longer active but may still be stored, with the time of their removal.
     pub removed: BTreeMap<BlockId, UnixNano>,
-    /// Those of `removed` that can be restored.
+    /// The blocks of `removed` that can be restored.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub expired: BTreeSet<BlockId>,
     #[serde(default, skip_serializing_if = "PartitionState::is_empty")]
@@ -130,7 +130,7 @@ fn version(text: &[u8]) -> Result<u32, String> {
     Ok(head.version)
 }
 
-/// Reads what has a version, and says so if it is a later one.
+/// Parses versioned JSON. If the version is not supported, the error names it.
 fn read<'a, T: Deserialize<'a>>(text: &'a [u8]) -> Result<T, String> {
     match version(text)? {
         VERSION => serde_json::from_slice(text).map_err(|error| error.to_string()),

@@ -1,4 +1,4 @@
-//! What is known of one tenant, and how more is found out.
+//! The state of one tenant's blocks in memory, and its updates.
 
 mod look;
 
@@ -22,34 +22,34 @@ use super::{Listed, cut};
 use crate::listing::{ListedObject, Names};
 use crate::{Error, Metrics, StoreReader, StoredMeta};
 
-/// So many blocks that are not in the index are worth writing it anew.
-const UNTIDY: usize = 10;
-/// So many metas are read at once.
-const AT_ONCE: usize = 32;
+/// The index is rewritten once this many blocks are not in it.
+const REWRITE_THRESHOLD: usize = 10;
+/// Maximum number of concurrent reads.
+const MAX_READS: usize = 32;
 /// Once a tenant has partitions, its index holds at most this many bytes of trace filters. The index is written in every cycle and
 /// read by every process, so it must stay small when indexing falls behind.
 const BACKLOG_FILTER_BYTES: usize = 4 << 20;
-/// Clocks may differ by this, and a block may be stored so long after its id was made, and still be found by what
-/// is newer than the index. Later ones are found when the index is written anew.
+/// Maximum clock difference, and maximum delay between creating a block's id and storing the block, at which a listing of the
+/// objects newer than the index still finds the block. Later blocks are found when the index is rewritten.
 pub const MARGIN: Duration = Duration::from_secs(900);
 
 /// The blocks of a tenant at one moment.
 #[derive(Debug, Clone, Default)]
 pub struct Blocks {
-    /// The one with the newest end first.
+    /// Sorted by end time, the newest first.
     pub metas: Vec<Arc<Meta>>,
-    /// Every answer lacks these until they are mended or deleted.
+    /// Query results omit these blocks until they are repaired or deleted.
     pub unreadable: Vec<Unreadable>,
     /// Blocks that retention has removed and that can still be restored, with the time of their removal.
     pub expired: BTreeMap<BlockId, UnixNano>,
     pub partitions: Arc<Partitions>,
 }
 
-/// A block that is there and whose meta cannot be read: nobody knows what it holds.
+/// A block that exists, but whose contents are unknown because its metadata cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Unreadable {
     pub block: BlockId,
-    /// When the block was cut, as its id says: what it holds had arrived by then.
+    /// When the block was created, according to its id. All of its spans had arrived by then.
     pub cut: UnixNano,
     pub reason: String,
 }
@@ -73,26 +73,26 @@ pub struct Entry {
 struct State {
     /// Whether this process wrote an index that it has not read yet.
     wrote_index: bool,
-    /// The index as it was read, and which version of the object it was.
+    /// The version of the index object that was read last, and its content.
     index: Option<(String, Arc<Index>)>,
     metas: BTreeMap<BlockId, Arc<Meta>>,
     unreadable: BTreeMap<BlockId, String>,
-    /// Those of the unreadable that may be read another time: the store refused.
+    /// Unreadable blocks whose read failed in the store, so a retry may succeed.
     refused: BTreeSet<BlockId>,
-    /// Those of the unreadable whose metas can be read: something else of them is damaged.
+    /// Unreadable blocks whose metadata is readable, but of which another part is damaged.
     damaged: BTreeSet<BlockId>,
     removed: BTreeMap<BlockId, UnixNano>,
-    /// Those of the removed that can be restored.
+    /// Removed blocks that can be restored.
     expired: BTreeSet<BlockId>,
-    /// Since the index.
+    /// The changes that are newer than the index.
     changes: BTreeMap<u64, Arc<Change>>,
     next_change: u64,
-    /// Blocks that this process stored or heard of and no look has met yet, and since when.
+    /// Blocks that this process stored or was told about and that no poll has found yet, with the time at which they were added.
     own: BTreeMap<BlockId, (Arc<Meta>, Instant)>,
     voids: BTreeSet<BlockId>,
-    /// Others told of them, and they are not there any more.
+    /// Blocks that other processes announced, but that no longer exist.
     absent: BTreeSet<BlockId>,
-    /// If a Tempo may be at work on the tenant: the blocks that it had merged at the last look.
+    /// Set if Tempo may be working on the tenant: the blocks that it had merged at the last poll.
     compacted: Option<BTreeSet<BlockId>>,
     partitions: PartitionState,
     /// The objects of partitions that the last listing found.
@@ -132,7 +132,7 @@ impl Entry {
         }
     }
 
-    /// Bytes held, roughly, as the cache counts.
+    /// Returns the approximate memory in bytes, which is the entry's weight in the cache.
     pub(super) fn weight(&self) -> u32 {
         let blocks = self.blocks.load();
         let bytes: usize = blocks.metas.iter().map(|it| 1000 + it.memory()).sum();
@@ -157,7 +157,7 @@ impl Entry {
         state.unknown(blocks).is_empty().then(|| self.listed(None))
     }
 
-    /// Reads the metas of blocks that others told of.
+    /// Reads the metadata of blocks that other processes have announced.
     pub(super) async fn learn(
         &self,
         store: &StoreReader,
@@ -167,7 +167,7 @@ impl Entry {
         let _learning = self.learning.lock().await;
         let read = |block| async move { (block, store.meta(tenant, block).await) };
         let unknown = self.state.lock().unknown(blocks);
-        let mut metas = stream::iter(unknown).map(read).buffer_unordered(AT_ONCE);
+        let mut metas = stream::iter(unknown).map(read).buffer_unordered(MAX_READS);
         while let Some((block, meta)) = metas.next().await {
             match meta? {
                 StoredMeta::Block(meta) => self.add(meta),
@@ -182,7 +182,7 @@ impl Entry {
         Ok(())
     }
 
-    /// Blocks that were found to be damaged, and those whose metas cannot be read.
+    /// Returns the blocks that were found to be damaged, and the blocks whose metadata cannot be read.
     pub fn unreadable(&self) -> (Vec<BlockId>, Vec<BlockId>) {
         let state = self.state.lock();
         let all = state.unreadable.keys().copied();
@@ -203,7 +203,7 @@ impl Entry {
         self.state.lock().expired.contains(&block)
     }
 
-    /// Whether what a change does is so already.
+    /// Whether the state already has all effects of a change.
     pub fn has_made(&self, change: &Change) -> bool {
         let state = self.state.lock();
         let expires = BTreeSet::from_iter(&change.expires);
@@ -238,25 +238,25 @@ impl Entry {
         state.index.is_some() || state.wrote_index
     }
 
-    /// There is one from now on; the next look reads it.
+    /// Records that the tenant now has an index. The next poll reads it.
     pub fn wrote_index(&self) {
         self.state.lock().wrote_index = true;
     }
 
-    /// Whether the index says too little, or something can be deleted.
+    /// Whether the index is outdated, or objects can be deleted.
     pub(super) fn is_untidy(&self) -> bool {
         let state = self.state.lock();
         let indexed = state
             .index
             .as_ref()
             .map_or(0, |(_, index)| index.blocks.len());
-        // Stored so late that no other look would meet it.
+        // A block was stored so late that the polls of other processes would miss it.
         let is_hidden = |(_, index): &(String, Arc<Index>)| {
             let first = state.own.keys().next();
             first.is_some_and(|first| *first < index.listed)
         };
         state.removed.len() > state.expired.len()
-            || state.metas.len() >= indexed + UNTIDY
+            || state.metas.len() >= indexed + REWRITE_THRESHOLD
             || !state.partitions.retired.is_empty()
             || state
                 .changes
@@ -276,8 +276,8 @@ impl Entry {
         self.publish(&mut state);
     }
 
-    /// Blocks of which something is stored though they do not count, and whether they may go: replaced or deleted at a time that
-    /// `is_past_grace`, last written to before `begun` and never finished, or a void from before `voided`. Expired blocks stay.
+    /// Returns the inactive blocks that still have objects, except expired ones, and whether each may be deleted: it was removed at a time
+    /// that `is_past_grace`, it is unfinished and was last written before `begun`, or it is a void from before `voided`.
     pub fn leftovers(
         &self,
         all: &Names,
@@ -300,7 +300,7 @@ impl Entry {
         all.objects.iter().filter_map(left).collect()
     }
 
-    /// Blocks that have a meta and do not count.
+    /// Returns the blocks that have metadata but are not active.
     pub fn uncounted(&self, all: &Names) -> Vec<BlockId> {
         let voids = self.state.lock().voids.clone();
         let blocks = all.blocks.difference(&voids).copied();
@@ -311,10 +311,10 @@ impl Entry {
         self.state.lock().removed.contains_key(&block)
     }
 
-    /// The index as it should be written, of what was found by a look that began at `looked_at`.
+    /// Returns the index to write, after a poll that began at `looked_at`.
     pub fn index(&self, looked_at: UnixNano) -> Index {
         let (listed, state) = (listed_at(looked_at), self.state.lock());
-        // What the store refused is looked for again.
+        // Later polls must list the blocks whose read failed again.
         let refused = state.refused.first().copied();
         let unreadable = state.unreadable.iter();
         let unreadable = unreadable.filter(|(block, _)| !state.refused.contains(*block));
@@ -385,7 +385,7 @@ impl Drop for Entry {
 }
 
 impl State {
-    /// Those of some blocks of which nothing is known.
+    /// Returns those of `blocks` that the state has no record of.
     fn unknown(&self, blocks: &[BlockId]) -> Vec<BlockId> {
         let is_known = |block: &BlockId| {
             self.metas.contains_key(block)

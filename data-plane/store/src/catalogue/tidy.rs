@@ -14,39 +14,35 @@ use takt_store_reader::{META, StoredMeta};
 use super::Catalogue;
 use crate::Error;
 
-/// Changes that an index contains are kept for so long: a reader may have begun with the index before it. So are blocks
-/// that nobody finished: whoever writes one may be slow.
-const KEPT: Duration = Duration::from_secs(24 * 3600);
+/// How long a change is kept although the index includes it, because a reader may have started with the previous index.
+/// Unfinished blocks are kept equally long, because their writer may be slow.
+const CLEANUP_DELAY: Duration = Duration::from_secs(24 * 3600);
+/// How long a void is kept: as long as a journal's fences. A writer that pauses for longer could finish a block whose spans are in another.
+const VOID_RETENTION: Duration = Duration::from_hours(30 * 24);
+/// Maximum number of damaged blocks that one call verifies again.
+const MAX_VERIFIED: usize = 3;
+/// Maximum number of blocks with unreadable metadata that one call reads again.
+const MAX_REREAD: usize = 500;
+/// A block without a write for this long has no writer any more, because every request times out within minutes.
+const WRITER_TIMEOUT: Duration = Duration::from_secs(900);
 
-/// As long as the fences of a journal: whoever sleeps longer could finish a block whose spans are in another.
-const VOIDS_KEPT: Duration = Duration::from_hours(30 * 24);
-
-/// So many damaged blocks are read again at once.
-const MENDED_AT_ONCE: usize = 3;
-
-/// Of so many others the metas are.
-const READ_AT_ONCE: usize = 500;
-
-/// Nobody writes a block who has not written to it for so long: every request has a deadline of minutes.
-const SILENT: Duration = Duration::from_secs(900);
-
-/// What [`Catalogue::tidy`] came to.
+/// The result of [`Catalogue::tidy`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Tidied {
-    /// Blocks.
+    /// Number of deleted blocks.
     pub deleted: u64,
-    /// Blocks that somebody is writing or has left unfinished, and when they were cut.
+    /// Blocks that are being written or were left unfinished, with the time of their creation.
     pub unfinished: Vec<(BlockId, UnixNano)>,
-    /// Partitions that are stored but not committed, and when they were begun.
+    /// Partitions that are stored but not committed, with the time at which their upload started.
     pub unfinished_partitions: Vec<(PartitionId, UnixNano)>,
 }
 
 impl Catalogue {
-    /// Leaves a tenant so that who goes by metas alone, as Tempo does, sees each span once: blocks that were replaced, or can never
-    /// be committed, lose theirs. False if the tenant's list for Tempo was left for Tempo to make anew.
+    /// Prepares a tenant for Tempo, which finds blocks only by their metadata and must see each span once. Removes the metadata of
+    /// blocks that were replaced or can never be committed. Returns false if Tempo has to rebuild its list of blocks itself.
     ///
     /// # Errors
-    /// When the store cannot be asked.
+    /// When the store is unreachable.
     pub async fn hand_over(&self, tenant: &TenantId) -> Result<bool, Error> {
         let (entry, (index, found)) = (self.entry(tenant), self.write_index(tenant).await?);
         for block in entry.uncounted(&found) {
@@ -55,7 +51,7 @@ impl Catalogue {
             };
             let mut replaces = meta.takt.replaces.iter();
             if entry.has_removed(block) || replaces.any(|other| entry.has_removed(*other)) {
-                // Asked last: a change that came meanwhile may have removed them for this one.
+                // Checked last, because a concurrent change may have replaced the sources with this block.
                 if !entry.has(block) {
                     if entry.is_expired(block) {
                         self.store.copy_meta(&meta, META, COMPACTED).await?;
@@ -67,11 +63,11 @@ impl Catalogue {
         Ok(self.store.owns_tenant_index(&index, &found))
     }
 
-    /// Takes blocks into answers again that can be read now: somebody mended them, or this build knows later versions than the one
-    /// that listed them. Looks at some, others the next time.
+    /// Lists unreadable blocks again if they have become readable: they were repaired, or this build supports a newer format than
+    /// the build that listed them. Each call checks only some of the blocks.
     ///
     /// # Errors
-    /// When the store cannot be asked.
+    /// When the store is unreachable.
     pub async fn take_mended(&self, tenant: &TenantId) -> Result<(), Error> {
         let now = self.clock.now();
         let (damaged, unread) = self.entry(tenant).unreadable();
@@ -80,9 +76,9 @@ impl Catalogue {
             let count = most.min(blocks.len());
             blocks.into_iter().cycle().skip(first).take(count)
         };
-        let metas = turn(damaged, MENDED_AT_ONCE).chain(turn(unread.clone(), READ_AT_ONCE));
+        let metas = turn(damaged, MAX_VERIFIED).chain(turn(unread.clone(), MAX_REREAD));
         let metas = stream::iter(metas).map(|block| self.store.meta(tenant, block));
-        let mut metas = metas.buffered(MENDED_AT_ONCE);
+        let mut metas = metas.buffered(MAX_VERIFIED);
         let mut adds = Vec::new();
         while let Some(meta) = metas.try_next().await? {
             let StoredMeta::Block(meta) = meta else {
@@ -97,7 +93,7 @@ impl Catalogue {
                 self.abandon(tenant, meta.block).await?;
                 continue;
             }
-            // Of those whose metas could not be read nothing else was found to be wrong.
+            // A block whose metadata was unreadable has no other known damage, so it is not verified.
             if !unread.contains(&meta.block) {
                 match self.store.verify(&meta).await {
                     Err(error) if error.damaged().is_some() => continue,
@@ -113,12 +109,12 @@ impl Catalogue {
         self.announce(tenant, now, adds).await
     }
 
-    /// Writes the index of a tenant anew, from everything that is there, and deletes what nobody needs any more: blocks
-    /// that do not count, and changes that the index has made superfluous. Without `grace` what was replaced goes at once, and what was
-    /// never finished as soon as nobody can be writing it any more.
+    /// Rewrites a tenant's index from a full listing, and deletes inactive blocks and the changes that the index has made obsolete.
+    /// If `grace` is zero, replaced blocks are deleted immediately, and unfinished blocks as soon as no process can still be
+    /// writing them.
     ///
     /// # Errors
-    /// When the store cannot be asked.
+    /// When the store is unreachable.
     pub async fn tidy(&self, tenant: &TenantId, grace: Duration) -> Result<Tidied, Error> {
         let entry = self.entry(tenant);
         let now = self.clock.now();
@@ -126,7 +122,7 @@ impl Catalogue {
         // An object is old only if both this machine's clock and the store's say so.
         let written = self.store.stored_at(&self.store.index_path(tenant)).await?;
         let now = now.min(written.unwrap_or_default());
-        let is_old = |at: UnixNano| now.since(at) >= KEPT;
+        let is_old = |at: UnixNano| now.since(at) >= CLEANUP_DELAY;
         for change in &found.changes {
             if change.number >= index.next_change || !is_old(change.modified) {
                 continue;
@@ -137,13 +133,17 @@ impl Catalogue {
                 self.store.delete_change(tenant, change.number).await?;
             }
         }
-        let silent = if grace.is_zero() { SILENT } else { KEPT };
+        let silent = if grace.is_zero() {
+            WRITER_TIMEOUT
+        } else {
+            CLEANUP_DELAY
+        };
         // A removal time far in the future comes from a wrong clock, and must not keep a block until then.
-        let is_past_grace = |at: UnixNano| now.since(at) >= grace || at.since(now) >= KEPT;
-        let (begun, voided) = (now.minus(silent), now.minus(VOIDS_KEPT));
+        let is_past_grace = |at: UnixNano| now.since(at) >= grace || at.since(now) >= CLEANUP_DELAY;
+        let (begun, voided) = (now.minus(silent), now.minus(VOID_RETENTION));
         let (mut tidied, uncounted) = (Tidied::default(), entry.uncounted(&found));
         for (block, is_over) in entry.leftovers(&found, is_past_grace, begun, voided) {
-            // Who replaced one of Tempo's was allowed to.
+            // If one of Tempo's blocks was replaced, the process that replaced it had adopted it.
             if !self.store.owns_id(block) && !entry.has_removed(block) {
                 continue;
             }

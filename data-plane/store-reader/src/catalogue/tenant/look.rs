@@ -9,7 +9,7 @@ use takt_block::partition::PartitionId;
 use takt_model::{BlockId, TenantId, UnixNano};
 use tokio::time::Instant;
 
-use super::{AT_ONCE, Entry, MARGIN, State, limit_filter};
+use super::{Entry, MARGIN, MAX_READS, State, limit_filter};
 use crate::catalogue::{Change, Index, cut};
 use crate::listing::{ListedObject, Names};
 use crate::{Error, StoreReader, StoredMeta};
@@ -151,7 +151,7 @@ impl Entry {
             change.map(|change| (number, Arc::new(change)))
         };
         let reads = stream::iter(numbers.map(read).collect::<Vec<_>>());
-        let reads = reads.buffer_unordered(AT_ONCE).try_collect::<Vec<_>>();
+        let reads = reads.buffer_unordered(MAX_READS).try_collect::<Vec<_>>();
         changes.extend(reads.await?);
         let read = |block: BlockId| {
             let known = match (metas.get(&block), unreadable.get(&block)) {
@@ -183,7 +183,7 @@ impl Entry {
             });
         }
         let reads: Vec<_> = newer.into_iter().rev().map(read).collect();
-        let mut reads = stream::iter(reads).buffer_unordered(AT_ONCE);
+        let mut reads = stream::iter(reads).buffer_unordered(MAX_READS);
         let (mut newer, mut refused) = (BTreeMap::new(), BTreeSet::new());
         let is_indexed = (index.as_ref()).is_some_and(|(_, index)| !index.partitions.is_empty());
         let mut budget = self.filter_budget(is_indexed);
