@@ -82,13 +82,8 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
     };
     let (control, storage) = server.start(entered).await?;
     let gateway = server.gateway(&storage.view)?;
-    let (routing, receiving) = (settings.routing.clone(), &server.stages.receive);
-    let cells = Cells::start(
-        routing,
-        storage.view.clone(),
-        receiving,
-        &mut server.registry,
-    )?;
+    let routing = settings.routing.clone();
+    let cells = Cells::new(routing, storage.view.clone(), &mut server.registry)?;
     let distributor = server.distributor(&storage);
     let receiver = server.receiver(&distributor, gateway.clone(), cells.clone(), &storage.view)?;
     match control.replicas.clone() {

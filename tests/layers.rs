@@ -303,36 +303,56 @@ fn the_query_executor_depends_on_no_writer_and_no_api_framework() {
     }
 }
 
-/// Returns the source files of a data-plane crate that can write to an object store.
-fn object_store_writers(name: &str) -> Vec<PathBuf> {
-    // A write needs one of these types or methods of `object_store`.
-    const WRITES: [&str; 6] = [
-        "PutPayload",
-        "put_multipart",
-        "objects.put",
-        ".delete",
-        ".copy",
-        ".rename",
-    ];
+/// Returns the source files of a data-plane crate that contain one of `calls`.
+fn callers(name: &str, calls: &[&str]) -> Vec<PathBuf> {
     let directory = format!("data-plane/{}/src", name.trim_start_matches("takt-"));
     let mut files = sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join(directory));
     files.retain(|file| {
         let text = fs::read_to_string(file).expect("a source can be read");
         let code: String = text.split_whitespace().collect();
-        code.contains("object_store::") && WRITES.iter().any(|write| code.contains(write))
+        // The shared caches have a method `put` too.
+        let code = code.replace("shared.put(", "");
+        calls.iter().any(|call| code.contains(call))
     });
     files
 }
 
 #[test]
 fn no_crate_of_the_read_path_writes_to_an_object_store() {
+    const WRITES: &[&str] = &[
+        ".put(",
+        ".put_",
+        ".delete",
+        ".copy(",
+        ".copy_opts(",
+        ".rename",
+    ];
+    let metadata = workspace();
     for name in READ_PATH.iter().chain(&["takt-query"]) {
-        let writers = object_store_writers(name);
-        assert!(writers.is_empty(), "{writers:#?}");
+        let package = metadata
+            .packages
+            .iter()
+            .find(|it| it.name.as_str() == *name);
+        if imports(package.expect("it is in the workspace")).any(|it| it == "object_store") {
+            assert_eq!(callers(name, WRITES), [] as [PathBuf; 0]);
+        }
     }
     for name in ["takt-journal", "takt-placement", "takt-store"] {
-        assert!(!object_store_writers(name).is_empty(), "{name} writes");
+        assert!(!callers(name, WRITES).is_empty(), "{name} writes");
     }
+}
+
+/// The compiler allows these calls, because `store` needs the first three and `wire` has a client for every service.
+#[test]
+fn the_query_executor_changes_no_block_list_in_memory_and_sends_no_spans() {
+    let calls = [
+        "catalogue().add(",
+        "catalogue().entry(",
+        ".tell(",
+        "AppendRequest",
+    ];
+    assert_eq!(callers("takt-query", &calls), [] as [PathBuf; 0]);
+    assert!(!callers("takt-placement", &calls).is_empty());
 }
 
 #[test]

@@ -156,6 +156,11 @@ impl Server<'_> {
         let parts = takt_receive::Parts {
             gateway,
             distributor: Arc::clone(distributor),
+            cell_senders: takt_receive::CellSenders::start(
+                &cells,
+                &self.stages.receive,
+                &mut self.registry,
+            ),
             cells,
             forwarders: Forwarders::start(destinations, view.clone(), tasks, &mut self.registry)?,
             clock: Arc::clone(&self.clock),

@@ -3,26 +3,20 @@
 //! A cell is another Takt, or a Tempo. Which one serves a tenant is read off the view, without a call; `docs/adr/0047-cells.md`
 //! tells why it works as it does.
 //!
-//! - Whoever is asked by another cell answers by itself ([`FROM_CELL`]), so nothing goes round in circles.
-//! - What waits for a cell is bounded for each of them: one that is dead takes nobody else's room.
-//! - Copies for a second cell are made when the client has its answer. What finds no room is dropped and counted.
+//! A request from another cell ([`FROM_CELL`]) is never forwarded, so requests cannot loop. The `receive` crate sends spans to cells.
 
 mod cell;
-mod metrics;
-mod mirror;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use prometheus_client::registry::Registry;
 use takt_follower::ViewHandle;
-use takt_kit::{Code, Reject, Tasks};
+use takt_kit::{Code, Reject};
 use takt_model::{Route, TenantId};
 
-pub use cell::Cell;
-use metrics::Metrics;
+pub use cell::{Cell, CellCounter};
 pub use takt_policy::credentials::FROM_CELL;
 
 /// Beside a request that has [`FROM_CELL`].
@@ -87,22 +81,23 @@ pub struct Places {
 }
 
 impl Cells {
-    /// Starts what makes copies.
+    /// Creates a client for each other cell.
     ///
     /// # Errors
     /// When the machine's certificates cannot be read.
-    pub fn start(
+    pub fn new(
         settings: Settings,
         view: ViewHandle,
-        tasks: &Tasks,
         registry: &mut Registry,
     ) -> Result<Self, reqwest::Error> {
-        let metrics = Metrics::register(registry);
-        let start = |(name, address)| {
-            let cell = Cell::start(String::clone(&name), address, tasks, &metrics)?;
+        let failures = CellCounter::default();
+        let help = "Requests that failed because another cell was unavailable";
+        registry.register("takt_cells_unanswered", help, failures.clone());
+        let connect = |(name, address)| {
+            let cell = Cell::new(String::clone(&name), address, failures.clone())?;
             Ok((name, Arc::new(cell)))
         };
-        let others = settings.others.into_iter().map(start);
+        let others = settings.others.into_iter().map(connect);
         Ok(Self(Arc::new(Inner {
             name: settings.name,
             others: others.collect::<Result<_, reqwest::Error>>()?,
@@ -137,21 +132,24 @@ impl Cells {
         Ok(cell)
     }
 
-    /// Sends copies of spans that were taken in to the tenant's second cell, if it has one. Nobody waits for it.
-    pub fn mirror(&self, tenant: &TenantId, request: &Bytes) {
+    pub fn others(&self) -> impl Iterator<Item = &Arc<Cell>> {
+        self.0.others.values()
+    }
+
+    /// Returns the cell that gets copies of a tenant's spans, and the fraction of the traces to copy.
+    #[must_use]
+    pub fn mirror_of(&self, tenant: &TenantId) -> Option<(&Cell, f64)> {
         if self.0.others.is_empty() {
-            return;
+            return None;
         }
         let view = self.0.view.load();
         let limits = view.limits(tenant);
-        // A copy to where the spans are would be there twice.
+        // The tenant's own cell would store the spans twice.
         let is_home = self.is_same(&limits.mirror_cell, view.cell(tenant));
         if limits.mirror_cell.is_empty() || limits.mirror_share == 0.0 || is_home {
-            return;
+            return None;
         }
-        if let Some(cell) = self.0.others.get(&limits.mirror_cell) {
-            cell.mirror(tenant, limits.mirror_share, request);
-        }
+        Some((self.0.others.get(&limits.mirror_cell)?, limits.mirror_share))
     }
 
     /// Whether a tenant is served on a route.

@@ -10,7 +10,7 @@ fn tenant(name: &str) -> TenantId {
 }
 
 /// One tenant in a cell, with overrides.
-fn cells(home: &str, overrides: &[(&str, &str)]) -> (Cells, Tasks) {
+fn cells(home: &str, overrides: &[(&str, &str)]) -> Cells {
     let mut patch = OverridesPatch::default();
     for (name, value) in overrides {
         patch.set(name, value).unwrap();
@@ -36,14 +36,12 @@ fn cells(home: &str, overrides: &[(&str, &str)]) -> (Cells, Tasks) {
         name: Some("eu-2".to_owned()),
         others: others.into_iter().collect(),
     };
-    let tasks = Tasks::default();
-    let cells = Cells::start(settings, view, &tasks, &mut Registry::default());
-    (cells.unwrap(), tasks)
+    Cells::new(settings, view, &mut Registry::default()).unwrap()
 }
 
 /// Who is asked, this one as `here`.
 fn asked(home: &str, overrides: &[(&str, &str)]) -> Result<Vec<String>, &'static str> {
-    let (cells, _tasks) = cells(home, overrides);
+    let cells = cells(home, overrides);
     let places = cells
         .reads(&[tenant("shop")])
         .map_err(|reject| reject.reason)?;
@@ -76,7 +74,7 @@ async fn each_tenant_is_asked_where_it_is() {
 #[tokio::test]
 async fn what_another_cell_sends_stays_and_what_is_off_is_off_for_it_too() {
     let shop = tenant("shop");
-    let (there, _tasks) = cells("eu-1", &[]);
+    let there = cells("eu-1", &[]);
     let name = |cell: Option<Arc<Cell>>| cell.map(|cell| cell.name().to_owned());
     assert_eq!(
         name(there.writes(&shop, false).unwrap()).as_deref(),
@@ -84,7 +82,7 @@ async fn what_another_cell_sends_stays_and_what_is_off_is_off_for_it_too() {
     );
     assert_eq!(name(there.writes(&shop, true).unwrap()), None);
 
-    let (off, _tasks) = cells("eu-1", &[("routing.off", "writes")]);
+    let off = cells("eu-1", &[("routing.off", "writes")]);
     let said = off.writes(&shop, true).unwrap_err();
     assert_eq!((said.reason, said.retry_after), ("ROUTE_OFF", None));
     assert!(off.admit(&shop, Route::Search).is_ok());
@@ -93,9 +91,12 @@ async fn what_another_cell_sends_stays_and_what_is_off_is_off_for_it_too() {
 #[tokio::test]
 async fn a_cell_that_is_dead_is_named_and_may_be_tried_again() {
     let shop = tenant("shop");
-    let (cells, _tasks) = cells("eu-1", &[]);
+    let cells = cells("eu-1", &[]);
     let cell = cells.writes(&shop, false).unwrap().unwrap();
-    let refused = cell.push(&shop, Bytes::new()).await.unwrap_err();
+    let refused = cell
+        .get(&[shop], "/api/echo", &[], "*/*")
+        .await
+        .unwrap_err();
     assert_eq!(refused.reason, "CELL_UNAVAILABLE");
     assert!(refused.message.contains("`eu-1`"));
     assert!(refused.retry_after.is_some());

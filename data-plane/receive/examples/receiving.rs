@@ -74,6 +74,7 @@ async fn receive(requests: &str) {
             gateway,
             distributor,
             cells: Cells::alone(ViewHandle::default()),
+            cell_senders: takt_receive::CellSenders::default(),
             forwarders: Forwarders::default(),
             clock: Arc::new(SystemClock),
         },

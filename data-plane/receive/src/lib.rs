@@ -16,6 +16,7 @@ mod http;
 mod inlet;
 mod metrics;
 mod misdirected;
+mod other_cells;
 mod receiver;
 mod refusal;
 mod route;
@@ -27,6 +28,7 @@ mod transport;
 
 pub use forward::{Destination, Forwarders};
 pub use inlet::Inlet;
+pub use other_cells::CellSenders;
 pub use receiver::{Parts, Receiver};
 pub use serve::serve;
 pub use settings::Settings;

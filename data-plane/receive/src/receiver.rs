@@ -9,7 +9,7 @@ use futures::future::OptionFuture;
 use http::HeaderMap;
 use http_body::Body;
 use prometheus_client::registry::Registry;
-use takt_cells::{CELL_REFUSED, Cell, Cells, FROM_CELL};
+use takt_cells::{CELL_REFUSED, Cells, FROM_CELL};
 use takt_distributor::{Accepted, Distributor, Rejected};
 use takt_formats::{Format, Options};
 use takt_gateway::{Admitted, Gateway};
@@ -27,6 +27,7 @@ use crate::encoding::Encoding;
 use crate::forward::{FORWARDED, Forwarders};
 use crate::metrics::Metrics;
 use crate::misdirected::RecentMistakes;
+use crate::other_cells::CellSenders;
 use crate::refusal::Refusal;
 use crate::settings::Settings;
 use crate::stamps::SenderKeys;
@@ -72,6 +73,7 @@ pub struct Parts {
     pub gateway: Gateway,
     pub distributor: Arc<Distributor>,
     pub cells: Cells,
+    pub cell_senders: CellSenders,
     pub forwarders: Forwarders,
     pub clock: Arc<dyn Clock>,
 }
@@ -395,37 +397,22 @@ impl Receiver {
         is_cell: bool,
     ) -> Result<Accepted, Rejected> {
         let Parts {
-            cells, distributor, ..
+            cells,
+            cell_senders,
+            distributor,
+            ..
         } = &self.0.parts;
         let cell = cells.writes(tenant, is_cell);
         let cell = cell.map_err(|reject| Rejected { reject, spans: 0 })?;
         let accepted = match cell {
-            Some(cell) => push_to_cell(&cell, tenant, request.clone()).await?,
+            Some(cell) => cell_senders.push(&cell, tenant, request.clone()).await?,
             None => distributor.push(tenant, request.clone()).await?,
         };
-        if !is_cell {
-            cells.mirror(tenant, &request);
+        if !is_cell && let Some((cell, fraction)) = cells.mirror_of(tenant) {
+            cell_senders.mirror(cell, tenant, fraction, &request);
         }
         Ok(accepted)
     }
-}
-
-async fn push_to_cell(
-    cell: &Cell,
-    tenant: &TenantId,
-    request: Bytes,
-) -> Result<Accepted, Rejected> {
-    let pushed = cell.push(tenant, request.clone()).await;
-    // The scan only counts spans. The cell has validated the request.
-    let count = move || takt_trace::scan::scan(&request, |_| true).map_or(0, |found| found.spans);
-    let spans = takt_kit::blocking(count).await;
-    let partial = pushed.map_err(|reject| Rejected { reject, spans })?;
-    let rejected_spans = u64::try_from(partial.rejected_spans).unwrap_or(0);
-    Ok(Accepted {
-        accepted_spans: spans.saturating_sub(rejected_spans),
-        rejected_spans,
-        reason: Some(partial.error_message).filter(|reason| !reason.is_empty()),
-    })
 }
 
 /// The request as protobuf. Work that takes long leaves the thread that serves connections.

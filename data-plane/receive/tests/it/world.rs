@@ -124,6 +124,7 @@ impl World {
             gateway,
             distributor,
             cells: Cells::alone(view.clone()),
+            cell_senders: takt_receive::CellSenders::default(),
             forwarders: Forwarders::default(),
             clock: Arc::new(SystemClock),
         };

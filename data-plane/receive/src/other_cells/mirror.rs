@@ -1,109 +1,109 @@
-//! Copies of what was taken in, for a second cell.
+//! Copies accepted spans to a second cell. A copy is dropped and counted if the queue is full.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream;
+use takt_cells::Cell;
 use takt_kit::{Budget, Reservation, blocking};
 use takt_model::{TenantId, TraceId};
 use takt_trace::scan::{ScannedSpan, scan};
 use tokio::sync::mpsc;
 
-use crate::cell::Line;
+use super::Metrics;
 
-/// Requests that wait at most, and their bytes.
-const WAITING: usize = 4096;
-const WAITING_BYTES: usize = 32 << 20;
-/// Requests that are on their way at once.
-const UNDER_WAY: usize = 8;
+const MAX_QUEUED_REQUESTS: usize = 4096;
+const MAX_QUEUED_BYTES: usize = 32 << 20;
+const CONCURRENT_REQUESTS: usize = 8;
 
-/// A copy on its way.
 #[derive(Debug)]
-struct Copy {
+struct QueuedCopy {
     tenant: TenantId,
-    share: f64,
+    fraction: f64,
     request: Bytes,
-    _held: Reservation,
+    _memory: Reservation,
 }
 
-/// Takes copies. What it has no room for is dropped.
+/// The queue of copies for one cell.
 #[derive(Debug)]
-pub(crate) struct Mirror {
-    copies: mpsc::Sender<Copy>,
-    room: Budget,
-    line: Arc<Line>,
+pub(super) struct Mirror {
+    copies: mpsc::Sender<QueuedCopy>,
+    memory: Budget,
+    cell: Arc<Cell>,
+    metrics: Metrics,
 }
 
 impl Mirror {
-    /// The queue, and what sends what is in it, for as long as it is polled.
-    pub(crate) fn new(line: Arc<Line>) -> (Self, impl Future<Output = ()> + Send) {
-        let (copies, waiting) = mpsc::channel(WAITING);
+    /// Returns the queue, and a future that sends its copies.
+    pub(super) fn new(
+        cell: Arc<Cell>,
+        metrics: Metrics,
+    ) -> (Self, impl Future<Output = ()> + Send) {
+        let (copies, queued) = mpsc::channel(MAX_QUEUED_REQUESTS);
         let mirror = Self {
             copies,
-            room: Budget::new(WAITING_BYTES),
-            line: Arc::clone(&line),
+            memory: Budget::new(MAX_QUEUED_BYTES),
+            cell: Arc::clone(&cell),
+            metrics: metrics.clone(),
         };
-        let waiting = stream::unfold(waiting, |mut waiting| async move {
-            Some((waiting.recv().await?, waiting))
+        let queued = stream::unfold(queued, |mut queued| async move {
+            Some((queued.recv().await?, queued))
         });
-        let sending = waiting.for_each_concurrent(UNDER_WAY, move |copy| {
-            let line = Arc::clone(&line);
-            async move { copy.send(&line).await }
+        let sending = queued.for_each_concurrent(CONCURRENT_REQUESTS, move |copy| {
+            let (cell, metrics) = (Arc::clone(&cell), metrics.clone());
+            async move { copy.send(&cell, &metrics).await }
         });
         (mirror, sending)
     }
 
-    pub(crate) fn take(&self, tenant: &TenantId, share: f64, request: &Bytes) {
-        let copy = self.room.reserve(request.len()).map(|held| Copy {
+    pub(super) fn queue(&self, tenant: &TenantId, fraction: f64, request: &Bytes) {
+        let copy = self.memory.reserve(request.len()).map(|memory| QueuedCopy {
             tenant: tenant.clone(),
-            share,
+            fraction,
             request: request.clone(),
-            _held: held,
+            _memory: memory,
         });
-        let taken = copy.is_ok_and(|copy| self.copies.try_send(copy).is_ok());
-        if !taken {
-            self.line.dropped().inc();
+        if !copy.is_ok_and(|copy| self.copies.try_send(copy).is_ok()) {
+            self.cell.count(&self.metrics.dropped);
         }
     }
 }
 
-impl Copy {
-    async fn send(self, line: &Line) {
-        let (request, share) = (self.request.clone(), self.share);
-        let part = blocking(move || part(request, share)).await;
-        let Some(part) = part else {
+impl QueuedCopy {
+    async fn send(self, cell: &Cell, metrics: &Metrics) {
+        let (request, fraction) = (self.request.clone(), self.fraction);
+        let Some(part) = blocking(move || part(request, fraction)).await else {
             return;
         };
-        let counter = match line.push(&self.tenant, part).await {
-            Ok(_) => line.mirrored(),
+        match super::export(cell, &self.tenant, part).await {
+            Ok(_) => cell.count(&metrics.mirrored),
             Err(reject) => {
                 tracing::debug!(tenant = %self.tenant, %reject, "the mirror cell did not accept a request");
-                line.dropped()
+                cell.count(&metrics.dropped);
             }
-        };
-        counter.inc();
+        }
     }
 }
 
-/// The spans of a share of the traces; none if there are none.
-fn part(request: Bytes, share: f64) -> Option<Bytes> {
-    if share >= 1.0 {
+/// Returns a request with a fraction of the traces, or `None` if it would be empty.
+fn part(request: Bytes, fraction: f64) -> Option<Bytes> {
+    if fraction >= 1.0 {
         return Some(request);
     }
-    let keep = |span: &ScannedSpan| span.trace_id.is_some_and(|trace| is_in(trace, share));
+    let keep = |span: &ScannedSpan| span.trace_id.is_some_and(|trace| is_in(trace, fraction));
     let found = scan(&request, keep).ok()?;
     (found.refused < found.spans).then(|| found.reframe(&request).into())
 }
 
-/// The same traces in every process, and with a larger share the same ones and more.
-fn is_in(trace: TraceId, share: f64) -> bool {
+/// Selects the same traces in every process. A larger fraction includes those of a smaller one.
+fn is_in(trace: TraceId, fraction: f64) -> bool {
     #[expect(
         clippy::cast_precision_loss,
-        reason = "a share is not so exact that the last bits matter"
+        reason = "the last bits do not matter for a fraction"
     )]
-    let place = trace.spread() as f64 / u64::MAX as f64;
-    place < share
+    let position = trace.spread() as f64 / u64::MAX as f64;
+    position < fraction
 }
 
 #[cfg(test)]

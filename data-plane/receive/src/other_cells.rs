@@ -1,0 +1,142 @@
+//! Sends spans to other cells: to the cell that stores a tenant, and copies to its mirror (ADR 47).
+//!
+//! Each cell has its own memory limits, so an unavailable cell does not affect the others.
+
+mod mirror;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::header::CONTENT_TYPE;
+use http::{HeaderMap, StatusCode};
+use opentelemetry_proto::tonic::collector::trace::v1::{
+    ExportTracePartialSuccess, ExportTraceServiceResponse,
+};
+use prometheus_client::registry::Registry;
+use prost::Message as _;
+use takt_cells::{CELL_REFUSED, Cell, CellCounter, Cells};
+use takt_distributor::{Accepted, Rejected};
+use takt_kit::{Budget, Code, Reject, Tasks};
+use takt_model::TenantId;
+use tonic_types::pb::Status;
+
+use mirror::Mirror;
+
+/// Maximum size of the requests that wait for one cell. It is below the receivers' limit, to leave memory for other requests.
+const MAX_IN_FLIGHT_BYTES: usize = 64 << 20;
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
+
+takt_kit::metrics! {
+    #[derive(Debug, Clone, Default)]
+    struct Metrics {
+        #[metric("takt_cells_mirrored_requests", "Requests copied (mirrored) to a second cell, which is another Takt installation")]
+        mirrored: CellCounter,
+        #[metric(
+            "takt_cells_mirror_dropped_requests",
+            "Requests not mirrored because the second cell did not accept them or the mirror queue was full"
+        )]
+        dropped: CellCounter,
+    }
+}
+
+/// The senders of spans, by the name of their cell.
+#[derive(Debug, Default)]
+pub struct CellSenders(BTreeMap<String, CellSender>);
+
+#[derive(Debug)]
+struct CellSender {
+    in_flight: Budget,
+    mirror: Mirror,
+}
+
+impl CellSenders {
+    /// Starts a task for each other cell, which sends the copies.
+    pub fn start(cells: &Cells, tasks: &Tasks, registry: &mut Registry) -> Self {
+        let metrics = Metrics::default();
+        metrics.register_fields(registry);
+        let start = |cell: &Arc<Cell>| {
+            let (mirror, sending) = Mirror::new(Arc::clone(cell), metrics.clone());
+            tasks.spawn_until_stopped("mirror", sending);
+            let in_flight = Budget::new(MAX_IN_FLIGHT_BYTES);
+            (cell.name().to_owned(), CellSender { in_flight, mirror })
+        };
+        Self(cells.others().map(start).collect())
+    }
+
+    /// Forwards an encoded `ExportTraceServiceRequest`.
+    pub(crate) async fn push(
+        &self,
+        cell: &Cell,
+        tenant: &TenantId,
+        request: Bytes,
+    ) -> Result<Accepted, Rejected> {
+        let pushed = match self.0[cell.name()].in_flight.reserve(request.len()) {
+            Ok(_reserved) => export(cell, tenant, request.clone()).await,
+            Err(full) => Err(cell.unavailable(&format!(
+                "too much data is already being sent to the cell: {full}"
+            ))),
+        };
+        // The scan only counts spans. The cell has validated the request.
+        let count =
+            move || takt_trace::scan::scan(&request, |_| true).map_or(0, |found| found.spans);
+        let spans = takt_kit::blocking(count).await;
+        let partial = pushed.map_err(|reject| Rejected { reject, spans })?;
+        let rejected_spans = u64::try_from(partial.rejected_spans).unwrap_or(0);
+        Ok(Accepted {
+            accepted_spans: spans.saturating_sub(rejected_spans),
+            rejected_spans,
+            reason: Some(partial.error_message).filter(|reason| !reason.is_empty()),
+        })
+    }
+
+    /// Queues a copy of a fraction of the request's traces, and returns at once.
+    pub(crate) fn mirror(&self, cell: &Cell, tenant: &TenantId, fraction: f64, request: &Bytes) {
+        self.0[cell.name()].mirror.queue(tenant, fraction, request);
+    }
+}
+
+/// Sends spans over OTLP/HTTP, and returns the cell's report of rejected spans.
+async fn export(
+    cell: &Cell,
+    tenant: &TenantId,
+    request: Bytes,
+) -> Result<ExportTracePartialSuccess, Reject> {
+    let post = cell.client.post(format!("{}/v1/traces", cell.address.otlp));
+    let post = post.header(CONTENT_TYPE, "application/x-protobuf");
+    let response = cell.send(std::slice::from_ref(tenant), post.body(request));
+    let (head, body) = response.await?.into_parts();
+    let hold = |_| Ok::<_, std::convert::Infallible>(());
+    let body = takt_http::read_body(body, MAX_RESPONSE_BYTES, cell.timeout(), hold).await;
+    let body = body.map_err(|why| {
+        cell.unavailable(&format!("the cell's response was interrupted: {why:?}"))
+    })?;
+    if head.status != StatusCode::OK {
+        return Err(rejection(cell, head.status, &head.headers, &body));
+    }
+    let response = ExportTraceServiceResponse::decode(body)
+        .map_err(|_| cell.unavailable("the cell's response is not valid OTLP"))?;
+    Ok(response.partial_success.unwrap_or_default())
+}
+
+/// Converts a cell's error response for the client. The client can retry errors that it did not cause.
+fn rejection(cell: &Cell, status: StatusCode, headers: &HeaderMap, body: &[u8]) -> Reject {
+    let text = Status::decode(body).map(|status| status.message);
+    let text = text.ok().filter(|text| !text.is_empty());
+    let text = text.unwrap_or_else(|| format!("it responded with {status}"));
+    let code = match status {
+        StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE => Code::Invalid,
+        StatusCode::TOO_MANY_REQUESTS => Code::Exhausted,
+        // The client is authenticated, and must not lose its spans because the credentials between two cells are wrong.
+        StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
+            return cell.unavailable(&format!(
+                "the cell rejected this server's credentials ({text})"
+            ));
+        }
+        _ => return cell.unavailable(&text),
+    };
+    Reject {
+        retry_after: takt_kit::retry_after(headers),
+        ..Reject::new(code, CELL_REFUSED, text)
+    }
+}
