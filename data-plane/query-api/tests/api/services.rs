@@ -182,6 +182,20 @@ async fn the_service_in_which_errors_begin_ranks_above_its_callers() {
 }
 
 #[tokio::test]
+async fn the_report_says_which_services_have_no_request_spans() {
+    let fixture = Fixture::open(Settings::default());
+    let step = |id, service| span("1", id).of(service).at(660, 10);
+    let spans = vec![step(1, "web"), step(2, "worker").under(1).kind(CLIENT)];
+    fixture.fill(&[spans], Where::Live).await;
+    let report = report(&fixture, "").await;
+    let services = report["services"].as_array().unwrap();
+    let flagged = services.iter().filter(|it| it["countsAllSpans"] == true);
+    assert_eq!(Vec::from_iter(flagged.map(|it| &it["name"])), ["worker"]);
+    assert_eq!(services.len(), 2);
+    fixture.close().await;
+}
+
+#[tokio::test]
 async fn the_report_is_the_same_wherever_the_spans_are() {
     let spans = incident();
     let live = Fixture::open(Settings::default());

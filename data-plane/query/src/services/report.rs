@@ -90,6 +90,9 @@ struct Service {
     /// For a failing service, the callee whose failed calls may explain its errors.
     #[serde(skip_serializing_if = "Option::is_none")]
     failing_callee: Option<Node>,
+    /// Whether the service has no request spans, so that all of its spans count as requests.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    counts_all_spans: bool,
     #[serde(flatten)]
     measures: Measures,
 }
@@ -125,7 +128,7 @@ struct Node {
 }
 
 impl Service {
-    fn new(name: &str, measures: Measures, edges: &[Edge]) -> Self {
+    fn new(name: &str, measures: Measures, counts_all_spans: bool, edges: &[Edge]) -> Self {
         let problems = measures.problems();
         let is_failing = problems.contains(&Problem::Failing);
         let failing_callee = edges
@@ -138,6 +141,7 @@ impl Service {
             name: name.to_owned(),
             problems,
             failing_callee,
+            counts_all_spans,
             measures,
         }
     }
@@ -304,10 +308,8 @@ pub(super) fn build(
             continue;
         };
         match subject {
-            // Requests come first, so the other spans count only for a service that has no requests.
-            Subject::Requests(name) | Subject::OtherSpans(name) => {
-                services.entry(name).or_insert(cells);
-            }
+            Subject::Requests(name) => _ = services.insert(name, (cells, false)),
+            Subject::OtherSpans(name) => _ = services.entry(name).or_insert((cells, true)),
             Subject::Operation { name, kind } => operations.push(Operation {
                 name: name.to_owned(),
                 kind: kind.to_owned(),
@@ -327,8 +329,9 @@ pub(super) fn build(
             Subject::Uncountable => missing.push(UNCOUNTABLE.to_owned()),
         }
     }
-    let service =
-        |(name, cells): (_, &Vec<_>)| Service::new(name, Measures::of(cells, periods), &edges);
+    let service = |(name, (cells, counts_all_spans)): (_, (&Vec<_>, _))| {
+        Service::new(name, Measures::of(cells, periods), counts_all_spans, &edges)
+    };
     let mut services = Vec::from_iter(services.into_iter().map(service));
     services.sort_by(|a, b| {
         let by_severity = b.severity().total_cmp(&a.severity());
