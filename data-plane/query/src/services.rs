@@ -77,6 +77,12 @@ pub async fn service_report(
     let mut query = counting_query(request, periods)?;
     enable_extrapolation(executor, tenants, &mut query);
     let mut warnings = extrapolation_warnings(executor, tenants, &query, &places)?;
+    warnings.extend(
+        request
+            .filter
+            .iter()
+            .flat_map(|it| takt_traceql::warnings(it)),
+    );
     let question = compile(context, &query, periods)?;
 
     let timer = executor.metrics().slowest.time(tenants, &question);

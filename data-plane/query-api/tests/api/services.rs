@@ -339,6 +339,16 @@ async fn invalid_parameters_are_rejected() {
 }
 
 #[tokio::test]
+async fn a_filter_that_mixes_operators_gets_a_warning() {
+    let fixture = Fixture::open(Settings::default());
+    let filter = "%7Bstatus%3Derror%26%26kind%3Dserver%7C%7Ckind%3Dclient%7D";
+    let report = report(&fixture, &format!("&q={filter}")).await;
+    let message = report["message"].as_str().unwrap();
+    assert!(message.contains("have the same precedence"), "{message}");
+    fixture.close().await;
+}
+
+#[tokio::test]
 async fn a_client_cannot_set_the_internal_hints() {
     let fixture = Fixture::open(Settings::default());
     fixture.send(SINGLE, &order(0, 650, 100, false)).await;
