@@ -383,8 +383,9 @@ impl<'a> Given<'a> {
         let Some(text) = self.text(name)? else {
             return Ok(None);
         };
-        let moment = DateTime::parse_from_rfc3339(text)
-            .map_err(|error| format!("invalid {name}: {error}"))?;
+        let moment = DateTime::parse_from_rfc3339(text).map_err(|error| {
+            format!("invalid {name}: {error}; use an RFC 3339 time such as 2026-01-31T09:00:00Z")
+        })?;
         let nanos = moment
             .timestamp_nanos_opt()
             .and_then(|nanos| u64::try_from(nanos).ok());
