@@ -46,6 +46,8 @@ export type Comparison = Pair<{
 
 /** A change of the mix is mentioned from this fraction of the baseline's mean duration. */
 const NOTABLE_MIX = 0.1;
+/** Requests count as faster overall if their mean duration has dropped by this fraction. */
+const NOTABLE_DROP = 0.05;
 /** With fewer traces on either side, "Nothing has changed" comes with a warning. */
 const FEW_TRACES = 50;
 
@@ -65,9 +67,13 @@ export function conclusion(comparison: Comparison): { heading: string; detail: s
   if (first) {
     const also = others.length > 0 ? ` Also slower: ${others.map(({ service }) => service).join(", ")}.` : "";
     const affected = duration(first.addedNanos / first.affectedFraction);
+    const effect = `It adds ${affected} on average to the requests that use it.${also}${mix}`;
+    const saved = baseline.meanNanos - current.meanNanos;
+    if (saved < NOTABLE_DROP * baseline.meanNanos)
+      return { heading: `The likely cause is ${first.service}`, detail: effect };
     return {
-      heading: `The likely cause is ${first.service}`,
-      detail: `It adds ${affected} on average to the requests that use it.${also}${mix}`,
+      heading: `Requests are ${duration(saved)} faster overall, but ${first.service} is slower`,
+      detail: effect,
     };
   }
   switch (verdict) {

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { type Comparison, conclusion } from "./comparison";
+import { type Cause, type Comparison, conclusion } from "./comparison";
 import { periodsOf, readSlowerSearch } from "./search";
 import { timelineStart } from "./timelineQuery";
 
@@ -29,6 +29,33 @@ test("a changed mix is explained, and an empty side is named", () => {
   expect(conclusion({ ...same, baseline: { ...sample, comparedTraces: 12 } }).detail).toContain("only 12 traces");
   const empty = conclusion({ ...same, verdict: "insufficientData", baseline: { ...sample, sampledTraces: 0 } });
   expect(empty.detail).toContain("The baseline has no traces");
+});
+
+const cart: Cause = {
+  service: "cart",
+  addedNanos: 20e6,
+  affectedFraction: 0.2,
+  slowdownFactor: 5,
+  pValue: 0,
+  traces: { baseline: 20, current: 20 },
+  contributions: [],
+  examples: [],
+};
+
+test("a slower service is not called the cause if requests are faster overall", () => {
+  const sample = { sampledTraces: 100, comparedTraces: 100, estimatedTraces: 100, meanNanos: 855e6 };
+  const heading = (meanNanos: number) =>
+    conclusion({
+      verdict: "slower",
+      baseline: sample,
+      current: { ...sample, meanNanos },
+      addedNanos: meanNanos - sample.meanNanos,
+      mixNanos: 0,
+      causes: [cart],
+      requestTypes: [],
+    }).heading;
+  expect(heading(453e6)).toBe("Requests are 402 ms faster overall, but cart is slower");
+  expect([heading(850e6), heading(900e6)]).toEqual(["The likely cause is cart", "The likely cause is cart"]);
 });
 
 test("the chart leaves out the baseline if both periods are too long for one query", () => {
