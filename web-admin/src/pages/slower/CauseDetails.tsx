@@ -38,7 +38,7 @@ export function CauseDetails({ cause, rank, scale, search: { q, since, from, to,
         </>
       ),
     },
-    { name: "What changed", width: "340px", cell: evidence },
+    { name: "What changed", width: "340px", cell: (row) => evidence(row, cause) },
     {
       name: "Added per request",
       width: "240px",

@@ -100,9 +100,11 @@ function shortage(baseline: number, current: number): string {
   return "Each side needs at least 10 traces of request types that both have. Widen the time range or remove a filter.";
 }
 
-/** Describes what changed about an operation or a gap. */
-export function evidence({ change, baseline, current }: Contribution): string {
-  const calls = (number: number) => String(Number(number.toPrecision(2)));
+/** Describes what changed about an operation or a gap of `cause`. */
+export function evidence({ change, baseline, current }: Contribution, cause: Cause): string {
+  // The API averages the calls over all requests, including those that never use the service.
+  const calls = (number: number) => String(Number((number / cause.affectedFraction).toPrecision(2)));
+  const unit = `calls per request that uses ${cause.service}`;
   const each = duration(current.selfNanosPerCall);
   switch (change) {
     case "slowerCalls":
@@ -110,8 +112,8 @@ export function evidence({ change, baseline, current }: Contribution): string {
     case "lessConcurrency":
       return `Overlaps less with other work; ${each} per call`;
     case "moreCalls":
-      return `${calls(baseline.callsPerRequest)} → ${calls(current.callsPerRequest)} calls per request`;
+      return `${calls(baseline.callsPerRequest)} → ${calls(current.callsPerRequest)} ${unit}`;
     case "newCalls":
-      return `New; ${calls(current.callsPerRequest)} calls per request of ${each} each`;
+      return `New; ${calls(current.callsPerRequest)} ${unit}, ${each} each`;
   }
 }

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { type Cause, type Comparison, conclusion } from "./comparison";
+import { type Cause, type Comparison, conclusion, evidence } from "./comparison";
 import { periodsOf, readSlowerSearch } from "./search";
 import { timelineStart } from "./timelineQuery";
 
@@ -56,6 +56,15 @@ test("a slower service is not called the cause if requests are faster overall", 
     }).heading;
   expect(heading(453e6)).toBe("Requests are 402 ms faster overall, but cart is slower");
   expect([heading(850e6), heading(900e6)]).toEqual(["The likely cause is cart", "The likely cause is cart"]);
+});
+
+test("calls are averaged over the requests that use the service", () => {
+  const usage = (callsPerRequest: number) => ({ callsPerRequest, selfNanosPerCall: 5e6 });
+  const query = { service: "cart", name: "SELECT", addedNanos: 5e6, baseline: usage(0.2), current: usage(1.2) };
+  expect(evidence({ ...query, change: "moreCalls" }, cart)).toBe("1 → 6 calls per request that uses cart");
+  expect(evidence({ ...query, change: "newCalls" }, cart)).toBe(
+    "New; 6 calls per request that uses cart, 5.00 ms each",
+  );
 });
 
 test("the chart leaves out the baseline if both periods are too long for one query", () => {
