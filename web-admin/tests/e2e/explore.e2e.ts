@@ -211,9 +211,15 @@ test("a time range that is too long for the charts still has traces and filters"
   await button(page, "Custom range").click();
   await button(page, "3 days").click();
   await expect(button(page, "Last 3 days")).toBeFocused();
-  await expect(page.getByText(/^Cannot draw the charts: .* 24h/)).toBeVisible();
+  await expect(page.getByText("cover at most 24 hours")).toBeVisible();
   await facet(page, "Status").getByRole("checkbox", { name: "error", exact: true }).click();
   await expect(table(page).getByRole("row").nth(1)).toContainText("catalog");
+  expect(await faults(page)).toEqual([]);
+
+  await button(page, "Narrow to the last 24 hours").click();
+  await expect(facet(page, "Status").getByRole("checkbox", { name: "error 357" })).toBeChecked();
+  await expect(page.getByRole("img", { name: "Spans per second" }).locator("canvas")).toBeVisible();
+  expect(params(page).since).toBe("86400");
 });
 
 test.describe("in India", () => {

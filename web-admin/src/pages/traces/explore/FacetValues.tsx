@@ -1,6 +1,6 @@
 import { useQuery } from "@tanstack/react-query";
 import { type CSSProperties, useState } from "react";
-import { ask, Refused, type Totals } from "../../../api/tempo";
+import type { Totals } from "../../../api/tempo";
 import { Name } from "../../../trace/Name";
 import { chosenValues, exclude, withValues } from "../../../traceql/filter";
 import { measured, type Query, selected, withSelected } from "../../../traceql/query";
@@ -10,6 +10,7 @@ import { bounds } from "../range";
 import css from "./Facets.module.css";
 import { fetchValues } from "./fields";
 import { Notes } from "./Notes";
+import { askMetrics, exceededLimit } from "./rangeLimit";
 import type { Scope } from "./scope";
 import { formatNumber } from "./series";
 
@@ -22,11 +23,7 @@ type Listing = { values: FacetValue[]; remarks: (string | undefined)[] };
 /** Counts the spans for each of the most frequent values of a field. */
 async function countValues(field: string, query: Query, { range, tenant }: Scope, signal: AbortSignal) {
   const q = measured(query, `count_over_time() by (${field}) | topk(${MAX_VALUES})`);
-  const {
-    series = [],
-    status,
-    message,
-  } = await ask<Totals>("metrics/query", { q, ...bounds(range) }, tenant, { signal });
+  const { series = [], status, message } = await askMetrics<Totals>("query", { q, ...bounds(range) }, tenant, signal);
   const byLiteral = new Map<string, Required<FacetValue>>();
   for (const { labels, value: spans = 0 } of series) {
     const label = labels?.[0]?.value;
@@ -56,7 +53,7 @@ export function FacetValues({ scope, field }: { scope: Scope; field: string }) {
     queryFn: ({ signal }): Promise<Listing & { isTruncated?: boolean }> =>
       countValues(field, others, scope, signal).catch((error: unknown) => {
         // Metrics queries allow a shorter time range than searches do. The values are useful without their counts.
-        if (!(error instanceof Refused && /time range exceeds/.test(error.message))) throw error;
+        if (!exceededLimit(error)) throw error;
         return fetchValues(field, { q: others.stages[0], ...bounds(range) }, tenant);
       }),
     placeholderData: (previous) => previous,

@@ -7,6 +7,7 @@ import { QueryError } from "../../../ui/QueryError";
 import css from "../Search.module.css";
 import { Comparison } from "./Comparison";
 import { Lines, narrowTo } from "./Lines";
+import { NarrowRange } from "./NarrowRange";
 import { Notes } from "./Notes";
 import { SpanHeatMap } from "./SpanHeatMap";
 import type { Scope } from "./scope";
@@ -29,6 +30,7 @@ function OverTime({ scope, metric }: { scope: Scope; metric: string }) {
   return (
     <>
       <QueryError error={failureReason} />
+      <NarrowRange scope={scope} error={failureReason} />
       <Notes notes={[data?.message]} />
       {data &&
         (data.series.length === 0 ? (

@@ -4,7 +4,9 @@ import { measured } from "../../../traceql/query";
 import { Chart } from "../../../ui/Chart";
 import { hideIncompleteSteps } from "../../../ui/incompleteSteps";
 import css from "../Search.module.css";
+import { NarrowRange } from "./NarrowRange";
 import { Notes } from "./Notes";
+import { exceededLimit } from "./rangeLimit";
 import { SpanHeatMap } from "./SpanHeatMap";
 import type { Scope } from "./scope";
 import { formatNumber, seriesName, stepEnds, toGrid, valuesAt } from "./series";
@@ -57,9 +59,10 @@ export function Overview({ scope }: { scope: Scope }) {
           />
         )}
       </div>
+      <NarrowRange scope={scope} error={failure} />
       <Notes
         notes={[
-          failure ? `Cannot draw the charts: ${failure.message}` : undefined,
+          failure && !exceededLimit(failure) ? `Cannot draw the charts: ${failure.message}` : undefined,
           rate.data?.message,
           durations.data?.status === "PARTIAL" && durations.data.message,
         ]}

@@ -12,5 +12,6 @@ export type Scope = {
   search: TracesSearch;
   /** Goes to another query, and optionally to another time range. */
   onQuery: (query: Query, range?: Range) => void;
+  onRange: (range: Range) => void;
   onZoom: (from: number, to: number) => void;
 };

@@ -1,6 +1,7 @@
 import { useQuery } from "@tanstack/react-query";
-import { ask, type Series } from "../../../api/tempo";
+import type { Series } from "../../../api/tempo";
 import { bounds, step } from "../range";
+import { askMetrics } from "./rangeLimit";
 import type { Scope } from "./scope";
 
 /** Runs a metrics query over the page's time range. The previous result stays until the new one arrives. */
@@ -10,7 +11,7 @@ export function useSeries(q: string, { range, tenant }: Scope) {
     queryFn: async ({ signal }) => {
       const now = Date.now() / 1000;
       const steps = { ...bounds(range), step: step(range) };
-      const result = await ask<Series>("metrics/query_range", { q, ...steps }, tenant, { signal });
+      const result = await askMetrics<Series>("query_range", { q, ...steps }, tenant, signal);
       return { ...result, series: result.series ?? [], steps, now };
     },
     placeholderData: (previous) => previous,

@@ -1,0 +1,40 @@
+// Metrics queries allow a shorter time range than searches do. The server states the tenant's limit when it rejects a query.
+
+import { ask, Refused } from "../../../api/tempo";
+import type { Range } from "../range";
+
+/** After this time the server gets a long query again, because an operator may have raised the limit. */
+const REMEMBER_MS = 60_000;
+
+const rejections = new Map<string | undefined, { error: unknown; maxSeconds: number; until: number }>();
+
+/** Returns the limit in seconds, if `error` says that the time range of a metrics query is too long. */
+export function exceededLimit(error: unknown): number | undefined {
+  if (!(error instanceof Refused)) return undefined;
+  const match = /time range exceeds the maximum allowed duration of (?:(\d+)h)?(?:(\d+)m)?(\d+)s/.exec(error.message);
+  if (!match) return undefined;
+  const [, hours = 0, minutes = 0, seconds] = match;
+  return 3600 * Number(hours) + 60 * Number(minutes) + Number(seconds);
+}
+
+/** Returns the last `seconds` of a range. A range that ends now still does. */
+export const lastPart = (range: Range, seconds: number): Range =>
+  "since" in range ? { since: String(seconds) } : { from: range.to - seconds, to: range.to };
+
+/** Runs a metrics query. If it exceeds a limit that the server has just reported, it fails without a request. */
+export async function askMetrics<T>(
+  path: "query" | "query_range",
+  params: { q: string; start: number; end: number; step?: number },
+  tenant: string | undefined,
+  signal: AbortSignal,
+) {
+  const known = rejections.get(tenant);
+  if (known && Date.now() < known.until && params.end - params.start > known.maxSeconds) throw known.error;
+  try {
+    return await ask<T>(`metrics/${path}`, params, tenant, { signal });
+  } catch (error) {
+    const maxSeconds = exceededLimit(error);
+    if (maxSeconds) rejections.set(tenant, { error, maxSeconds, until: Date.now() + REMEMBER_MS });
+    throw error;
+  }
+}
