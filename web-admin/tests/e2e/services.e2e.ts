@@ -63,3 +63,22 @@ test("a map of 200 services fits one screen, and narrows to one service", async 
   await page.getByRole("link", { name: "Open service" }).click();
   await expect(page.getByRole("table", { name: "Callers" }).getByRole("link")).toHaveText(["payments-team/s-4"]);
 });
+
+test("a service's page says what its numbers measure", async ({ page, start }) => {
+  const takt = await start();
+  const internal = { kind: 1, parent: 0 };
+  await sendTrace(takt.otlp, 1, [
+    { name: "import", service: "batch", kind: 1 },
+    { name: "parse", service: "batch", ...internal },
+    { name: "render", service: "library", ...internal },
+    { name: "GET /", service: "web", parent: 0 },
+  ]);
+  for (const service of ["batch", "web", "library"]) {
+    await page.goto(`${takt.console}services/${service}`);
+    await expect(page.getByRole("table", { name: "Operations" })).toBeVisible();
+    await expect(page.getByText("count every span as a request")).toHaveCount(service === "library" ? 1 : 0);
+  }
+  expect(await faults(page)).toEqual([]);
+  await page.getByText("without network delay").getByRole("link", { name: "Why is it slower?" }).click();
+  await expect(page.getByRole("heading", { name: "Why is it slower?" })).toBeVisible();
+});

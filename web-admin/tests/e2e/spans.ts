@@ -23,6 +23,8 @@ export type Made = {
   name: string;
   parent?: number;
   service?: string;
+  /** The span kind as OTLP numbers it. The default is 2, server. */
+  kind?: number;
   start?: number;
   took?: number;
   failed?: boolean;
@@ -69,7 +71,7 @@ export async function sendTrace(
             spanId: hex(at + 1, 16),
             ...(parent !== undefined && { parentSpanId: hex(parent + 1, 16) }),
             name,
-            kind: 2,
+            kind: more.kind ?? 2,
             startTimeUnixNano: nanos(start),
             endTimeUnixNano: nanos(start + took),
             attributes: [

@@ -47,6 +47,13 @@ export function Calls({ of, edges, search }: { of: string; edges: readonly Edge[
     <div className={`${css.calls} ${css.measures}`}>
       {list("Callers", "callee", "caller", "No calls from other services.")}
       {list("Callees", "caller", "callee", "No calls to other services, databases or queues.")}
+      <p className={css.note}>
+        For calls between services, p95 is the time inside the callee, without network delay. To find time lost between
+        services, open{" "}
+        <Link to="/slower" search={shared(search)} className={css.link}>
+          Why is it slower?
+        </Link>
+      </p>
     </div>
   );
 }

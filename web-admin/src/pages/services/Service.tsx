@@ -14,6 +14,7 @@ import { Calls } from "./Calls";
 import { Errors, latency, measureColumns, Percentile, Problems, percent, perSecond, Rate } from "./measures";
 import { ReportPage, useSetRange } from "./ReportPage";
 import {
+  countsAllSpans,
   equals,
   narrowed,
   nodeId,
@@ -99,6 +100,12 @@ function Details({ service, report, search }: { service: Service; report: Report
           </Link>
         </nav>
       </div>
+      {countsAllSpans(service, report.operations) && (
+        <p className={css.note}>
+          {search.q ? "No matching span" : "No span"} of this service has the kind server or consumer. The rate, errors
+          and latency count every span as a request.
+        </p>
+      )}
       {service.series && <Charts series={service.series} report={report} />}
       <Calls of={id} edges={report.edges} search={search} />
       <Operations operations={report.operations} own={own} search={search} />

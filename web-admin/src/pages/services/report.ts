@@ -32,6 +32,17 @@ export const timesOf = ({ rate }: Series, { start, end, stepSeconds }: Report) =
 /** Identifies a node in the URL. A database and a service can have the same name. */
 export const nodeId = ({ kind, name }: Node) => `${kind}:${name}`;
 
+/**
+ * Whether a service lacks server and consumer spans, and all of its spans count as requests. The API has no field for this.
+ * The operations cover all spans, so their requests then add up to those of the service.
+ */
+export function countsAllSpans({ current }: Measures, operations: readonly Operation[]): boolean {
+  if (!current || operations.some(({ kind }) => kind === "server" || kind === "consumer")) return false;
+  const spans = operations.reduce((sum, operation) => sum + (operation.current?.requests ?? 0), 0);
+  // The weights of sampled spans are fractions, so the sums can differ by rounding.
+  return Math.abs(spans - current.requests) < 0.5;
+}
+
 export const errorRatio = (totals: Totals | undefined) => totals && totals.errors / totals.requests;
 
 /** Whether the error ratio deserves the colour of errors. The server applies the same rule to services. */
