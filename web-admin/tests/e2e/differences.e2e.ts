@@ -26,3 +26,21 @@ test("the slowest requests are selected if they all end at the same timeout", as
   await page.getByRole("button", { name: /Slowest requests/ }).click();
   await expect(page.getByText("10 selected spans compared with 20 others")).toBeVisible();
 });
+
+test("requests that are compared with their database calls can be compared with each other", async ({
+  page,
+  start,
+}) => {
+  const takt = await start();
+  const version = (version: string) => ({ attributes: { version } });
+  await sendMany(takt.otlp, 1, 30, { name: "GetRoute", took: 300, ...version("new") });
+  await sendMany(takt.otlp, 100, 30, { name: "GetRoute", ...version("old") });
+  await sendMany(takt.otlp, 200, 120, { name: "SELECT stops", ...version("new") });
+  await page.goto(`${takt.console}differences?selection=${encodeURIComponent("{ duration > 100ms }")}`);
+  const first = page.getByRole("table", { name: "Differences" }).getByRole("row").nth(1);
+  await expect(first).toContainText("name GetRoute");
+  expect(await faults(page)).toEqual([]);
+  await page.getByRole("button", { name: "Compare only spans with this name" }).click();
+  await expect(first).toContainText("span.version new");
+  await expect(page.getByRole("searchbox", { name: "Among" })).toHaveValue(/name = "GetRoute"/);
+});

@@ -45,7 +45,7 @@ export function Differences() {
       <div className={`${page.body} ${css.body}`}>
         <QueryError error={error} />
         {hasSelection ? (
-          <Ranking key={key} search={search} onTenant={(tenant) => change({ tenant })} />
+          <Ranking key={key} search={search} onTenant={(tenant) => change({ tenant })} onAmong={(q) => change({ q })} />
         ) : (
           <section className={css.choices} aria-labelledby="choices">
             <h2 id="choices">Choose the spans to explain</h2>

@@ -10,18 +10,23 @@ import type { Column } from "../../ui/Table";
 import { Whose } from "../traces/Whose";
 import css from "./Differences.module.css";
 import type { DifferencesSearch } from "./search";
-import { selectedTracesWith, tracesWith } from "./selections";
+import { commonOperation, selectedTracesWith, tracesWith } from "./selections";
 import { type Difference, type Fraction, type Property, type Ranked, useRefinement } from "./useRefinement";
 
-type Props = { search: DifferencesSearch; onTenant: (tenant: string) => void };
+type Props = {
+  search: DifferencesSearch;
+  onTenant: (tenant: string) => void;
+  onAmong: (q: string | undefined) => void;
+};
 
 /** Lists the differences, and refines them while the server reads more spans. */
-export function Ranking({ search, onTenant }: Props) {
+export function Ranking({ search, onTenant, onAmong }: Props) {
   const { ranked, error, isRefining, stop, readAll } = useRefinement(search);
   if (error instanceof Refused && error.wantsTenant) return <Whose onChoose={onTenant} />;
   const alert = error && <QueryError error={error} />;
   if (!ranked) return alert || <Empty>Comparing spans…</Empty>;
   const { differences, selectionSpans, baselineSpans, sample, remarks } = ranked;
+  const operation = commonOperation(differences);
   return (
     <>
       {alert}
@@ -49,6 +54,17 @@ export function Ranking({ search, onTenant }: Props) {
           {capital(remark)}
         </p>
       ))}
+      {operation && (
+        <p className={css.narrow}>
+          <span>
+            Most selected spans have the {operation.attribute} <b>{operation.value}</b>. Comparing them with other
+            operations can hide the cause.
+          </span>
+          <Button onClick={() => onAmong(tracesWith(search, operation.condition).q)}>
+            Compare only spans with this {operation.attribute}
+          </Button>
+        </p>
+      )}
       <Plain
         label="Differences"
         columns={columns(search)}

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { readDifferencesSearch } from "./search";
-import { errors, selectedTracesWith, tracesWith } from "./selections";
+import { commonOperation, errors, selectedTracesWith, tracesWith } from "./selections";
 
 test("a period of the selection needs both of its ends, in order", () => {
   const period = (selectionFrom?: string, selectionTo?: string) =>
@@ -29,4 +29,24 @@ test("links keep the query and the tenant, and examples add the selection and it
     from: 5,
     to: 9,
   });
+});
+
+test("a narrower comparison is offered if the top difference is the name or kind of nearly all selected spans", () => {
+  const property = (attribute: string) => ({ attribute, match: "value" as const, condition: attribute });
+  const fraction = (fraction: number) => ({ fraction, low: fraction, high: fraction });
+  const offered = ([first = "", ...others]: string[], selected = 1, baseline = 0.1) =>
+    commonOperation([
+      {
+        ...property(first),
+        equivalent: others.map(property),
+        selection: fraction(selected),
+        baseline: fraction(baseline),
+      },
+    ])?.attribute;
+  expect([offered(["kind"]), offered(["span.rpc.method", "kind", "name"])]).toEqual(["kind", "name"]);
+  expect([offered(["span.version"]), offered(["name"], 0.6), offered(["name"], 1, 0)]).toEqual([
+    undefined,
+    undefined,
+    undefined,
+  ]);
 });

@@ -6,12 +6,15 @@ import { matching, parse, print, withPrecise } from "../../traceql/query";
 import { durationLiteral } from "../traces/explore/series";
 import { bounds, rangeOf, readSearch, type TracesSearch } from "../traces/range";
 import type { DifferencesSearch } from "./search";
+import type { Difference, Property } from "./useRefinement";
 
 /** Matches a condition that only compares the status, such as `status != error` or `(status = ok || status = unset)`. */
 const TESTS_STATUS = /^\(?(?:\s*(?:span:)?status\s*!?=\s*\w+\s*(?:\|\|)?)+\)?$/;
 
 /** A percentile can be 2.5 % too high, and then selects nothing if the slow requests all end at one timeout. */
 const BELOW_ESTIMATE = 0.97;
+
+const NEARLY_ALL = 0.9;
 
 export type Selection = { q: string; selection: string };
 
@@ -40,6 +43,17 @@ export async function slowestRequests(search: DifferencesSearch): Promise<Select
     return { q: print(requests), selection: `{ duration > ${durationLiteral(seconds * BELOW_ESTIMATE)} }` };
   }
   throw new Error("No spans match. Widen the time range or remove a filter.");
+}
+
+/**
+ * Returns the span name or kind that nearly all selected spans have, if it is the top difference. Such a result often only shows
+ * that the spans are compared with other operations, such as their own database calls.
+ */
+export function commonOperation([top]: readonly Difference[]): Property | undefined {
+  // If no other span has the value, a narrower comparison would have no baseline.
+  if (!top || top.selection.fraction < NEARLY_ALL || top.baseline.fraction === 0) return undefined;
+  const values = [top, ...(top.equivalent ?? [])].filter(({ match }) => match === "value");
+  return values.find(({ attribute }) => attribute === "name") ?? values.find(({ attribute }) => attribute === "kind");
 }
 
 /** Returns the search for all compared spans that meet `condition`. */
