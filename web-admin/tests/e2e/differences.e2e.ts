@@ -25,6 +25,14 @@ test("the slowest requests are selected if they all end at the same timeout", as
   await page.goto(`${takt.console}differences`);
   await page.getByRole("button", { name: /Slowest requests/ }).click();
   await expect(page.getByText("10 selected spans compared with 20 others")).toBeVisible();
+  await expect(page.getByText("matches the root span of each trace")).toBeVisible();
+
+  await test.step("a service's page selects among that service's requests", async () => {
+    await sendMany(takt.otlp, 200, 5, { name: "GET /other", service: "other", took: 900 });
+    await page.goto(`${takt.console}services/shop`);
+    await page.getByRole("button", { name: "Explain slow requests" }).click();
+    await expect(page.getByText("10 selected spans compared with 20 others")).toBeVisible();
+  });
 });
 
 test("requests that are compared with their database calls can be compared with each other", async ({

@@ -14,7 +14,7 @@ import { OfTenant, Whose } from "../traces/Whose";
 import css from "./Differences.module.css";
 import { Ranking } from "./Ranking";
 import type { DifferencesSearch } from "./search";
-import { errors, type Selection, slowestRequests } from "./selections";
+import { errors, isAmongRoots, type Selection, slowestRequests } from "./selections";
 
 type Change = (change: DifferencesSearch) => void;
 
@@ -101,6 +101,11 @@ function Filters({ search, onChange }: { search: DifferencesSearch; onChange: Ch
       </Button>
       {(search.selection ?? selectionFrom) !== undefined && (
         <Button onClick={() => onChange({ selection: undefined, ...ANY_TIME })}>Clear selection</Button>
+      )}
+      {isAmongRoots(search) && (
+        <p className={css.hint}>
+          Only whole requests are compared: <code>nestedSetParent &lt; 0</code> matches the root span of each trace.
+        </p>
       )}
     </form>
   );

@@ -14,12 +14,15 @@ const TESTS_STATUS = /^\(?(?:\s*(?:span:)?status\s*!?=\s*\w+\s*(?:\|\|)?)+\)?$/;
 /** A percentile can be 2.5 % too high, and then selects nothing if the slow requests all end at one timeout. */
 const BELOW_ESTIMATE = 0.97;
 
+const IS_ROOT = "nestedSetParent < 0";
 const NEARLY_ALL = 0.9;
 
 export type Selection = { q: string; selection: string };
 
 /** Returns the part of the page's query that matches spans. */
 export const spansOf = ({ q = "{ }" }: DifferencesSearch) => matching(parse(q));
+
+export const isAmongRoots = (search: DifferencesSearch) => conditions(spansOf(search)).includes(IS_ROOT);
 
 /** Removes a condition on the status from the query, because the errors need other spans to be compared with. */
 export function errors(search: DifferencesSearch): Selection {
@@ -34,7 +37,7 @@ export function errors(search: DifferencesSearch): Selection {
  */
 export async function slowestRequests(search: DifferencesSearch): Promise<Selection> {
   const spans = spansOf(search);
-  for (const requests of [addConditions(spans, "nestedSetParent < 0"), addConditions(spans, "kind = server"), spans]) {
+  for (const requests of [addConditions(spans, IS_ROOT), addConditions(spans, "kind = server"), spans]) {
     const q = print(withPrecise({ ...requests, metric: "quantile_over_time(duration, 0.95)" }, true));
     const params = { q, ...bounds(rangeOf(search)) };
     const { series } = await ask<{ series?: { value?: number }[] }>("metrics/query", params, search.tenant);

@@ -11,6 +11,7 @@ import { Plain } from "../../ui/Plain";
 import { Facts, Section, Sections } from "../../ui/Section";
 import type { TracesSearch } from "../traces/range";
 import { Calls } from "./Calls";
+import { ExplainSlow } from "./ExplainSlow";
 import { Errors, latency, measureColumns, Percentile, Problems, percent, perSecond, Rate } from "./measures";
 import { ReportPage, useSetRange } from "./ReportPage";
 import {
@@ -92,6 +93,7 @@ function Details({ service, report, search }: { service: Service; report: Report
               </Link>
             </>
           )}
+          <ExplainSlow key={JSON.stringify(search)} search={narrowed(search, own)} />
           <Link to="/slower" search={narrowed(search, own)}>
             Why is it slower?
           </Link>

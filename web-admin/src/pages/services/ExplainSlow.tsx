@@ -1,0 +1,23 @@
+import { useMutation } from "@tanstack/react-query";
+import { useNavigate } from "@tanstack/react-router";
+import { Button } from "../../ui/controls";
+import { slowestRequests } from "../differences/selections";
+import type { TracesSearch } from "../traces/range";
+
+/** Opens the comparison of the slowest requests that match `search` with the other requests. */
+export function ExplainSlow({ search }: { search: TracesSearch }) {
+  const navigate = useNavigate();
+  const slowest = useMutation({ mutationFn: slowestRequests });
+  const explain = () =>
+    slowest.mutate(search, {
+      onSuccess: (selection) => navigate({ to: "/differences", search: { ...search, ...selection } }),
+    });
+  return (
+    <>
+      <Button aria-busy={slowest.isPending} onClick={explain}>
+        Explain slow requests
+      </Button>
+      {slowest.error && <span role="alert">{slowest.error.message}</span>}
+    </>
+  );
+}
