@@ -52,3 +52,12 @@ test("requests that are compared with their database calls can be compared with 
   await expect(first).toContainText("span.version new");
   await expect(page.getByRole("searchbox", { name: "Among" })).toHaveValue(/name = "GetRoute"/);
 });
+
+test("one span against three is too few to compare", async ({ page, start }) => {
+  const takt = await start();
+  await sendMany(takt.otlp, 1, 3, { name: "GET /" });
+  await sendMany(takt.otlp, 100, 1, { name: "POST /", failed: true });
+  await page.goto(`${takt.console}differences`);
+  await page.getByRole("button", { name: /^Errors/ }).click();
+  await expect(page.getByText("Too few spans to compare.")).toBeVisible();
+});

@@ -13,6 +13,9 @@ import type { DifferencesSearch } from "./search";
 import { commonOperation, selectedTracesWith, tracesWith } from "./selections";
 import { type Difference, type Fraction, type Property, type Ranked, useRefinement } from "./useRefinement";
 
+/** With fewer spans on one side, an empty ranking says little about the attributes. */
+const FEW_SPANS = 10;
+
 type Props = {
   search: DifferencesSearch;
   onTenant: (tenant: string) => void;
@@ -84,7 +87,9 @@ function Nothing({ ranked: { selectionSpans, baselineSpans, sample } }: { ranked
         ? ["All spans are selected.", "Narrow the selection, so that other spans remain to compare it with."]
         : sample
           ? ["Nothing stands out in this sample.", "A larger sample can show smaller differences."]
-          : ["Nothing stands out.", "No attribute value is clearly more frequent in the selection."];
+          : Math.min(selectionSpans, baselineSpans) < FEW_SPANS
+            ? ["Too few spans to compare.", "Widen the time range or change the selection."]
+            : ["Nothing stands out.", "No attribute value is clearly more frequent in the selection."];
   return (
     <>
       <b>{title}</b> {advice}
