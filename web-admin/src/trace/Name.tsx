@@ -7,7 +7,11 @@ export function Name({ children }: { children: string }) {
   return (
     <span className={css.name} title={children}>
       <span className={css.start}>{start}</span>
-      {end && <span className={css.end}>{end}</span>}
+      {end && (
+        <span className={css.end}>
+          <span dir="ltr">{end}</span>
+        </span>
+      )}
     </span>
   );
 }

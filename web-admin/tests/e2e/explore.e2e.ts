@@ -222,6 +222,21 @@ test("a time range that is too long for the charts still has traces and filters"
   expect(params(page).since).toBe("86400");
 });
 
+test("a long name keeps its end in the trace list and in the filters", async ({ page, start }) => {
+  const takt = await start();
+  await sendTrace(takt.otlp, 1, [{ name: `POST ${"/a-long-path".repeat(12)}/CurrencyService/Convert` }]);
+  await page.goto(`${takt.console}traces`);
+  const end = "/CurrencyService/Convert";
+  await expect(table(page).getByText(end, { exact: true })).toBeInViewport({ ratio: 0.99 });
+  await expect(table(page).getByRole("link", { name: `/a-long-path${end}` })).toBeVisible();
+  // The filter is too narrow even for the end. Only an ellipsis hides whole letters.
+  await expect(facet(page, "Span name").getByText(end, { exact: true }).locator("..")).toHaveCSS(
+    "text-overflow",
+    "ellipsis",
+  );
+  expect(await faults(page)).toEqual([]);
+});
+
 test.describe("in India", () => {
   test.use({ timezoneId: "Asia/Kolkata", permissions: ["clipboard-read", "clipboard-write"] });
 

@@ -123,10 +123,11 @@ const trace: Column<Row> = {
   name: "Trace",
   width: "minmax(112px, 3fr)",
   small: "minmax(0, 1fr)",
-  cell: ({ hit }) => (
-    <>
-      <b className={page.name}>{hit.rootServiceName}</b> <span className={css.soft}>{hit.rootTraceName}</span>
-    </>
+  // Without the label, the accessible name of the row's link would have a space where a long name is split.
+  cell: ({ hit: { rootServiceName = "", rootTraceName = "" } }) => (
+    <span role="group" aria-label={`${rootServiceName} ${rootTraceName}`}>
+      <OperationName service={rootServiceName} name={rootTraceName} />
+    </span>
   ),
 };
 
