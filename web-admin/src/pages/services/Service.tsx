@@ -9,6 +9,7 @@ import { Button } from "../../ui/controls";
 import { Empty } from "../../ui/Empty";
 import { Plain } from "../../ui/Plain";
 import { Facts, Section, Sections } from "../../ui/Section";
+import { PERCENTILE_COLOURS } from "../traces/explore/series";
 import type { TracesSearch } from "../traces/range";
 import { Calls } from "./Calls";
 import { ExplainSlow } from "./ExplainSlow";
@@ -127,7 +128,7 @@ function Charts({ series, report }: { series: Series; report: Report }) {
       times: timesOf(series, report),
       rate: [line("requests", "--service-1", series.rate)],
       errors: [line("failed requests", "--bad", series.errorRatio)],
-      percentiles: (["p50", "p95", "p99"] as const).map((name, at) => line(name, `--service-${at + 1}`, series[name])),
+      percentiles: (["p50", "p95", "p99"] as const).map((name) => line(name, PERCENTILE_COLOURS[name], series[name])),
     };
   }, [series, report]);
   return (

@@ -14,7 +14,16 @@ import { metricLabel } from "./Builder";
 import { fieldLabel } from "./fields";
 import { Notes } from "./Notes";
 import type { Scope } from "./scope";
-import { formatNumber, formatSeconds, groupLabels, isDuration, seriesName, stepEnds, valuesAt } from "./series";
+import {
+  formatNumber,
+  formatSeconds,
+  groupLabels,
+  isDuration,
+  lineColours,
+  seriesName,
+  stepEnds,
+  valuesAt,
+} from "./series";
 import type { SeriesResult } from "./useSeries";
 
 /** There are this many colours. */
@@ -66,14 +75,15 @@ function toRows({ steps, series, now }: SeriesResult, times: number[], isPerSpan
       max: Math.max(...known),
     };
   });
-  return rows
-    .sort((a, b) => b.average - a.average)
-    .map((row, rank) => {
-      const isError = groupLabels(row.series).some(
-        ({ key, value }) => key === "status" && value.stringValue === "error",
-      );
-      return { ...row, colour: rank >= MAX_LINES ? "--line" : isError ? "--bad" : `--service-${rank + 1}` };
-    });
+  rows.sort((a, b) => b.average - a.average);
+  const colours = lineColours(
+    rows.map(({ name }) => name),
+    MAX_LINES,
+  );
+  return rows.map((row, rank) => {
+    const isError = groupLabels(row.series).some(({ key, value }) => key === "status" && value.stringValue === "error");
+    return { ...row, colour: isError && rank < MAX_LINES ? "--bad" : colours[rank]! };
+  });
 }
 
 /** Draws time series with their exemplars, above a table that leads to the traces of each series. */

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { regionBetween } from "../../../ui/heat";
 import { compareFields } from "./compare";
 import { selectedValue, toRows } from "./rows";
-import { durationLiteral, seriesName, stepEnds, toGrid, valuesAt } from "./series";
+import { durationLiteral, lineColours, seriesName, stepEnds, toGrid, valuesAt } from "./series";
 
 const label = (key: string, stringValue: string) => ({ key, value: { stringValue } });
 const bucket = (doubleValue: number) => [{ key: "__bucket", value: { doubleValue } }];
@@ -77,4 +77,9 @@ test("a comparison does not take a value that the server left out for an absent 
     ["span.retry", 0.8, 0],
     ["name", 0.5, undefined],
   ]);
+});
+
+test("percentiles keep their colours whatever their rank, and other lines get the rest", () => {
+  expect(lineColours(["p99", "p90", "p50"], 12)).toEqual(["--service-3", "--service-2", "--service-1"]);
+  expect(lineColours(["a", "b", "c"], 2)).toEqual(["--service-1", "--service-2", "--line"]);
 });

@@ -45,6 +45,18 @@ export function seriesName(series: TimeSeries): string {
   return names.join(" · ") || "all spans";
 }
 
+/** The colour tokens of the usual percentiles, which are the same on all pages. */
+export const PERCENTILE_COLOURS = { p50: "--service-1", p95: "--service-2", p99: "--service-3" } as const;
+
+/** Returns the colour tokens of named lines. The usual percentiles keep their colours, and the other lines get the rest in order. */
+export function lineColours(names: readonly string[], colours: number): string[] {
+  const fixed = names.map((name) => Object.entries(PERCENTILE_COLOURS).find(([key]) => key === name)?.[1]);
+  const free = Array.from({ length: colours }, (_, at) => `--service-${at + 1}`).filter(
+    (colour) => !fixed.some((used) => used === colour),
+  );
+  return fixed.map((colour) => colour ?? free.shift() ?? "--line");
+}
+
 /** Returns the upper bound of a histogram's bucket. */
 export const bucketOf = ({ labels }: { labels?: Attribute[] }) =>
   labels?.find(({ key }) => key === "__bucket")?.value.doubleValue ?? 0;
