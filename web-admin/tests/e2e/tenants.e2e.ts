@@ -127,12 +127,14 @@ test("the preview of a shorter retention warns about the data that it deletes", 
   await expect(warnings).toBeHidden();
 });
 
-test("a change in one window is seen in another within a second", async ({ page, context }) => {
-  await page.goto("defaults");
+test("a change in one window is seen in another within a second", async ({ page, context, start }) => {
+  // The new default would affect other tests of the shared server.
+  const defaults = `${(await start()).console}defaults`;
+  await page.goto(defaults);
   const row = page.getByRole("row", { name: /read.max_search_duration/ });
   await expect(row).toBeVisible();
   const other = await context.newPage();
-  await other.goto("defaults");
+  await other.goto(defaults);
   await expect(other.getByText(/^Revision/)).toBeVisible();
   await row.getByRole("button", { name: "Change" }).click();
   const form = page.getByRole("dialog");
