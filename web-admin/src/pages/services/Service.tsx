@@ -16,7 +16,6 @@ import { ExplainSlow } from "./ExplainSlow";
 import { Errors, latency, measureColumns, Percentile, Problems, percent, perSecond, Rate } from "./measures";
 import { ReportPage, useSetRange } from "./ReportPage";
 import {
-  countsAllSpans,
   equals,
   narrowed,
   nodeId,
@@ -103,7 +102,7 @@ function Details({ service, report, search }: { service: Service; report: Report
           </Link>
         </nav>
       </div>
-      {countsAllSpans(service, report.operations) && (
+      {service.countsAllSpans && (
         <p className={css.note}>
           {search.q ? "No matching span" : "No span"} of this service has the kind server or consumer. The rate, errors
           and latency count every span as a request.

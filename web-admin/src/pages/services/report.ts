@@ -8,7 +8,7 @@ export type Series = Record<"rate" | "errorRatio" | "p50" | "p95" | "p99", (numb
 /** A period without requests has no totals. */
 export type Measures = { current?: Totals; previous?: Totals; series?: Series };
 export type Problem = "failing" | "slower" | "silent";
-export type Service = Measures & { name: string; problems: Problem[]; failingCallee?: Node };
+export type Service = Measures & { name: string; problems: Problem[]; failingCallee?: Node; countsAllSpans?: boolean };
 export type Operation = Measures & { name: string; kind: string };
 export type Node = { name: string; kind: "service" | "database" | "queue" };
 export type Edge = Measures & { caller: Node; callee: Node };
@@ -31,17 +31,6 @@ export const timesOf = ({ rate }: Series, { start, end, stepSeconds }: Report) =
 
 /** Identifies a node in the URL. A database and a service can have the same name. */
 export const nodeId = ({ kind, name }: Node) => `${kind}:${name}`;
-
-/**
- * Whether a service lacks server and consumer spans, and all of its spans count as requests. The API has no field for this.
- * The operations cover all spans, so their requests then add up to those of the service.
- */
-export function countsAllSpans({ current }: Measures, operations: readonly Operation[]): boolean {
-  if (!current || operations.some(({ kind }) => kind === "server" || kind === "consumer")) return false;
-  const spans = operations.reduce((sum, operation) => sum + (operation.current?.requests ?? 0), 0);
-  // The weights of sampled spans are fractions, so the sums can differ by rounding.
-  return Math.abs(spans - current.requests) < 0.5;
-}
 
 export const errorRatio = (totals: Totals | undefined) => totals && totals.errors / totals.requests;
 
