@@ -52,6 +52,16 @@ test("a trace ID opens its trace, unless an attribute has the same value", async
   await expect(page.getByRole("row", { name: "GET /old-second-try" })).toBeVisible();
 });
 
+test("a search for a part of a value can be narrowed to the tenant's limit", async ({ page, start }) => {
+  const takt = await start(`control: { auth: { anonymous: admin } }
+overrides: { defaults: { read: { max_search_duration: 96h } } }`);
+  await sendTrace(takt.otlp, 1, [{ name: "GET /second-try" }]);
+  await page.goto(`${takt.console}find?value=second-try`);
+  await page.getByRole("link", { name: "Search for names and attributes that contain it" }).click();
+  await page.getByRole("button", { name: "Narrow to the last 96 hours" }).click();
+  await expect(page.getByRole("row", { name: "GET /second-try" })).toBeVisible();
+});
+
 test("what an agent said and how many tokens it used is shown in three steps", async ({ page, start }) => {
   const takt = await start();
   await sendData(takt.otlp, "agent-helm.json.gz");

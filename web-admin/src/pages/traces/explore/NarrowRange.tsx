@@ -9,13 +9,17 @@ function inWords(seconds: number): string {
   return seconds % 60 === 0 ? several(seconds / 60, "minute") : several(seconds, "second");
 }
 
-/** Offers the longest allowed time range, if `error` says that the page's range is too long for metrics queries. */
-export function NarrowRange({ scope, error }: { scope: Scope; error: unknown }) {
+type Props = { scope: Scope; error: unknown; subject?: string };
+
+/** Offers the longest allowed time range, if `error` says that the page's range is too long. */
+export function NarrowRange({ scope, error, subject = "Charts, filter counts and explanations" }: Props) {
   const limit = exceededLimit(error);
   if (!limit) return null;
   return (
     <p className={css.narrow}>
-      <span role="status">Charts, filter counts and explanations cover at most {inWords(limit)}.</span>
+      <span role="status">
+        {subject} cover at most {inWords(limit)}.
+      </span>
       <Button onClick={() => scope.onRange(lastPart(scope.range, limit))}>Narrow to the last {inWords(limit)}</Button>
     </p>
   );

@@ -8,10 +8,12 @@ const REMEMBER_MS = 60_000;
 
 const rejections = new Map<string | undefined, { error: unknown; maxSeconds: number; until: number }>();
 
-/** Returns the limit in seconds, if `error` says that the time range of a metrics query is too long. */
+/** Returns the limit in seconds, if `error` says that the time range of a search or a metrics query is too long. */
 export function exceededLimit(error: unknown): number | undefined {
   if (!(error instanceof Refused)) return undefined;
-  const match = /time range exceeds the maximum allowed duration of (?:(\d+)h)?(?:(\d+)m)?(\d+)s/.exec(error.message);
+  const match = /(?:maximum allowed duration of|start and end exceeds) (?:(\d+)h)?(?:(\d+)m)?(\d+)s/.exec(
+    error.message,
+  );
   if (!match) return undefined;
   const [, hours = 0, minutes = 0, seconds] = match;
   return 3600 * Number(hours) + 60 * Number(minutes) + Number(seconds);
