@@ -9,6 +9,7 @@
 
 mod causes;
 mod measure;
+mod outliers;
 mod profile;
 mod request_types;
 mod statistics;
@@ -19,7 +20,7 @@ pub use causes::{Cause, Change, Contribution, Example, Usage};
 pub use profile::TraceProfile;
 use request_types::RequestType;
 
-/// With fewer comparable traces on either side, the result is [`Verdict::InsufficientData`].
+/// With fewer comparable traces on either side, the result is [`Verdict::InsufficientData`]. Outliers count as comparable.
 const MIN_TRACES: usize = 10;
 /// The target for the probability of reporting any change between two samples of the same traffic.
 const FALSE_ALARM_RATE: f64 = 0.01;
@@ -135,20 +136,28 @@ pub struct Traffic {
 pub fn compare<'a>(baseline: &'a [TraceProfile], current: &'a [TraceProfile]) -> Comparison<'a> {
     let traces = Pair { baseline, current };
     let (mut types, sampled) = (request_types::group(traces), traces.map(|it| it.len()));
-    let of_all = compare_types(&types, sampled);
+    let of_all = compare_types(&types, sampled, MIN_TRACES);
     if of_all.verdict != Verdict::Unchanged {
         return of_all;
     }
     // One timeout can raise the baseline's mean enough to hide that all other requests became slower.
-    types.iter_mut().for_each(RequestType::remove_outliers);
-    let of_typical = compare_types(&types, sampled);
-    match of_typical.verdict {
-        Verdict::Slower => of_typical,
-        _ => of_all,
+    for rule in outliers::Rule::IN_ORDER {
+        if rule.apply(&mut types) {
+            // The samples were large enough with their outliers, and the tests allow for the smaller size.
+            let of_typical = compare_types(&types, sampled, 1);
+            if of_typical.verdict == Verdict::Slower {
+                return of_typical;
+            }
+        }
     }
+    of_all
 }
 
-fn compare_types<'a>(all_types: &[RequestType<'a>], sampled: Pair<usize>) -> Comparison<'a> {
+fn compare_types<'a>(
+    all_types: &[RequestType<'a>],
+    sampled: Pair<usize>,
+    min_traces: usize,
+) -> Comparison<'a> {
     let types: Vec<&RequestType<'_>> = all_types.iter().filter(|it| it.is_in_both()).collect();
     let samples = Pair {
         baseline: summarize(all_types, Side::Baseline, sampled.baseline),
@@ -159,7 +168,12 @@ fn compare_types<'a>(all_types: &[RequestType<'a>], sampled: Pair<usize>) -> Com
         weight(&it.traces.current) * (mean.current - mean.baseline)
     });
     let added_nanos = ratio(added_by_type.sum(), samples.current.estimated_traces);
-    let (verdict, causes) = judge(&types, &samples, added_nanos);
+    let compared = samples.map(|it| it.compared_traces);
+    let (verdict, causes) = if compared.baseline.min(compared.current) < min_traces {
+        (Verdict::InsufficientData, Vec::new())
+    } else {
+        judge(&types, &samples.current, added_nanos)
+    };
     let change = samples.current.mean_nanos - samples.baseline.mean_nanos;
     let has_both = sampled.baseline > 0 && sampled.current > 0;
     Comparison {
@@ -174,13 +188,9 @@ fn compare_types<'a>(all_types: &[RequestType<'a>], sampled: Pair<usize>) -> Com
 
 fn judge<'a>(
     types: &[&RequestType<'a>],
-    samples: &Pair<SampleSummary>,
+    current: &SampleSummary,
     added_nanos: f64,
 ) -> (Verdict, Vec<Cause<'a>>) {
-    let Pair { baseline, current } = samples;
-    if baseline.compared_traces.min(current.compared_traces) < MIN_TRACES {
-        return (Verdict::InsufficientData, Vec::new());
-    }
     let parts = measure::parts(types, current.estimated_traces);
     // Bonferroni's correction, for two tests of each part and two of the whole duration.
     let max_p_value = FALSE_ALARM_RATE / (2 * parts.len() + 2) as f64;

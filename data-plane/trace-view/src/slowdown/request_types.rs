@@ -7,8 +7,6 @@ use super::profile::{Operation, TraceProfile};
 
 /// A name with fewer traces in both samples together defines no request type. Such names often contain IDs.
 const MIN_TRACES_PER_NAME: usize = 3;
-/// An outlier takes longer than this multiple of the 90th percentile of its request type.
-const OUTLIER_FACTOR: f64 = 5.0;
 
 /// The words of span names such as `GET` and `HTTP POST`.
 const HTTP_METHODS: [&str; 8] = [
@@ -32,19 +30,6 @@ pub(super) struct RequestType<'a> {
 impl RequestType<'_> {
     pub(super) fn is_in_both(&self) -> bool {
         !self.traces.baseline.is_empty() && !self.traces.current.is_empty()
-    }
-
-    /// Removes the traces that take far longer than the slow traces of either sample.
-    pub(super) fn remove_outliers(&mut self) {
-        let p90 = self.traces.map(|traces| {
-            let mut durations = Vec::from_iter(traces.iter().map(|trace| trace.duration));
-            durations.sort_by(f64::total_cmp);
-            let position = durations.len().saturating_sub(1) * 9 / 10;
-            durations.get(position).copied().unwrap_or(0.0)
-        });
-        let max = OUTLIER_FACTOR * p90.baseline.max(p90.current);
-        self.traces.baseline.retain(|trace| trace.duration <= max);
-        self.traces.current.retain(|trace| trace.duration <= max);
     }
 }
 

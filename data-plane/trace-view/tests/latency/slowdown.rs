@@ -420,3 +420,64 @@ fn a_cause_without_a_service_name_is_named_as_in_the_service_report() {
         ["unknown_service"]
     );
 }
+
+/// Returns one request for each of `millis`, which is its time in `db`.
+fn requests(name: &'static str, millis: impl IntoIterator<Item = u64>) -> Vec<TraceProfile> {
+    let profiles = (0_u64..).zip(millis).map(|(number, millis)| {
+        let end = millis * MS + number % 10 * MS / 10;
+        let root = TimedSpan {
+            service: "web",
+            name,
+            ..span(1, 0, 0, end + 4 * MS)
+        };
+        let query = TimedSpan {
+            service: "db",
+            ..span(2, 1, 0, end)
+        };
+        let id = TraceId(u128::from(number).to_be_bytes());
+        TraceProfile::new(id, 1.0, vec![root, query]).unwrap()
+    });
+    profiles.collect()
+}
+
+#[test]
+fn timeouts_of_a_rare_endpoint_do_not_hide_a_slowdown() {
+    let sample = |common: u64, rare: &[u64]| {
+        let mut traces = requests("GET /", [common; 200]);
+        traces.extend(requests("GET /rare", rare.iter().copied()));
+        traces
+    };
+    let a_quarter = [60_000, 10, 10, 10].repeat(3);
+    let cases: [(&[u64], &[u64]); 4] = [
+        (&[60_000], &[100]),
+        (&[60_000], &[20_000]),
+        (&[60_000, 60_000, 10], &[100; 3]),
+        (&a_quarter, &[10; 12]),
+    ];
+    for (before, after) in cases {
+        let (baseline, slower) = (sample(10, before), sample(105, after));
+        assert_eq!(services(&compare(&baseline, &slower)), ["db"], "{before:?}");
+        let same = sample(10, after);
+        assert_ne!(compare(&baseline, &same).verdict, Verdict::Slower);
+    }
+}
+
+#[test]
+fn a_timeout_of_a_rare_endpoint_does_not_hide_the_slowdown_of_a_slow_one() {
+    let sample = |report: u64, rare: u64| {
+        let mut traces = requests("GET /", [10; 200]);
+        traces.extend(requests("GET /report", [report; 15]));
+        traces.extend(requests("GET /rare", [rare]));
+        traces
+    };
+    let (baseline, current) = (sample(400, 60_000), sample(2000, 100));
+    assert_eq!(compare(&baseline, &current).verdict, Verdict::Slower);
+}
+
+#[test]
+fn a_timeout_does_not_hide_a_slowdown_in_the_smallest_sample() {
+    let baseline = requests("GET /", [10; 9].into_iter().chain([60_000]));
+    let [same, slower] = [10, 105].map(|millis| requests("GET /", [millis; 10]));
+    assert_eq!(services(&compare(&baseline, &slower)), ["db"]);
+    assert_eq!(compare(&baseline, &same).verdict, Verdict::Unchanged);
+}

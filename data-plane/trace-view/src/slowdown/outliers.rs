@@ -1,0 +1,56 @@
+//! Removes the few very slow traces that can hide a slowdown of all others.
+//!
+//! Both samples always get the same limit. A lower limit for the baseline would make the same traffic look slower.
+
+use super::request_types::RequestType;
+use super::{MIN_TRACES, Pair, Side};
+
+/// An outlier takes longer than this multiple of a 90th percentile.
+const OUTLIER_FACTOR: f64 = 5.0;
+
+/// A definition of outliers. Each rule uses the higher of the two samples' percentiles.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Rule {
+    /// Compares each trace with its own request type.
+    WithinType,
+    /// Compares the traces of rare types with all requests. The percentile of a rare type can itself be a timeout.
+    RareTypes,
+    /// Compares every trace with all requests. This finds the timeouts of a small type in which they are frequent.
+    AllTypes,
+}
+
+impl Rule {
+    /// The later rules can remove a request type that is always slow, and its slowdown with it.
+    pub(super) const IN_ORDER: [Self; 3] = [Self::WithinType, Self::RareTypes, Self::AllTypes];
+
+    /// Removes the outliers, and returns whether there were any.
+    pub(super) fn apply(self, types: &mut [RequestType<'_>]) -> bool {
+        let overall_max = max_duration(types);
+        let mut has_removed = false;
+        for request_type in types {
+            let Pair { baseline, current } = request_type.traces.map(Vec::len);
+            let max = match self {
+                Self::WithinType => max_duration(std::slice::from_ref(request_type)),
+                Self::RareTypes if baseline.min(current) >= MIN_TRACES => continue,
+                Self::RareTypes | Self::AllTypes => overall_max,
+            };
+            let traces = &mut request_type.traces;
+            traces.baseline.retain(|trace| trace.duration <= max);
+            traces.current.retain(|trace| trace.duration <= max);
+            has_removed |= traces.baseline.len() < baseline || traces.current.len() < current;
+        }
+        has_removed
+    }
+}
+
+/// Returns the longest duration that is not an outlier among the traces of `types`.
+fn max_duration(types: &[RequestType<'_>]) -> f64 {
+    let p90 = |side: Side| {
+        let traces = types.iter().flat_map(|it| it.traces.side(side));
+        let mut durations = Vec::from_iter(traces.map(|trace| trace.duration));
+        durations.sort_by(f64::total_cmp);
+        let position = durations.len().saturating_sub(1) * 9 / 10;
+        durations.get(position).copied().unwrap_or(0.0)
+    };
+    OUTLIER_FACTOR * p90(Side::Baseline).max(p90(Side::Current))
+}
