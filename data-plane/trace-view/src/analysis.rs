@@ -1,5 +1,6 @@
 //! The analysis of one trace: critical path, self times, statistics by operation, serial calls and LLM token totals.
 
+mod call_target;
 mod serial_calls;
 mod tokens;
 
@@ -102,7 +103,7 @@ impl<'a> TraceAnalysis<'a> {
             critical_path: critical_path.collect(),
             spans,
             operations,
-            serial_calls: serial_calls::find(&tree, &otlp),
+            serial_calls: serial_calls::find(&tree, &otlp, &critical_nanos),
             tokens: tokens::total(&tree, &otlp),
         }
     }

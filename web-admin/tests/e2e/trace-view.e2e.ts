@@ -69,14 +69,14 @@ test("what an agent said and how many tokens it used is shown in three steps", a
   await page.goto(takt.console);
   await find(page, "helm-agent");
   await matches(page).nth(1).click();
-  // Four more sequences of calls take less than 1 % of this trace.
-  await expect(page.getByText("Possible N+1")).toHaveCount(1);
   await page.getByRole("button", { name: "Conversation", exact: true }).click();
   const conversation = page.getByRole("region", { name: "Conversation" });
   await expect(conversation.getByText("There are two Helm releases currently deployed")).toBeVisible();
   await expect(conversation.getByText("3 messages from earlier calls")).toBeVisible();
   // Three layers of instrumentation report each of the two model calls.
   await expect(page.getByText("4,777 (4,648 input, 129 output)")).toBeVisible();
+  // The agent polls a queue in a loop, but that loop is not on the critical path.
+  await expect(page.getByText("Possible N+1")).toHaveCount(0);
   expect(await faults(page)).toEqual([]);
 
   await test.step("OpenInference, with JSON in a panel that can be resized", async () => {

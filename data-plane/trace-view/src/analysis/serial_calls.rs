@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use serde::Serialize;
 
+use super::call_target::CallTarget;
 use super::tokens;
 use crate::span_tree::{SpanTree, TimedSpan};
 
@@ -13,10 +14,10 @@ use crate::span_tree::{SpanTree, TimedSpan};
 const MIN_CALLS: usize = 5;
 /// A call still counts as serial if it overlaps a neighbor by its duration divided by this number. This allows for rounded timestamps.
 const OVERLAP_DIVISOR: u64 = 10;
-/// A group is not worth a hint if it takes less than the root span's duration divided by this number.
+/// A group is not worth a hint if its time on the critical path is less than the root span's duration divided by this number.
 const RELEVANCE_DIVISOR: u64 = 20;
 
-/// Children of one span that have the same service, name and callee, and that do not overlap.
+/// Children of one span that have the same service, name and [`CallTarget`], and that do not overlap.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct SerialCalls<'a> {
@@ -29,37 +30,45 @@ pub(super) struct SerialCalls<'a> {
     span_ids: Vec<String>,
 }
 
-/// Returns the groups of serial calls, the longest first. `spans` are in the order of the tree's spans.
-pub(super) fn find<'a>(tree: &SpanTree<'a>, spans: &[&Span]) -> Vec<SerialCalls<'a>> {
-    let min_nanos = tree.root().map_or(0, |root| tree.spans()[root].duration()) / RELEVANCE_DIVISOR;
+/// Returns the groups of serial calls, the longest first. `spans` and `critical_nanos` are in the order of the tree's spans.
+pub(super) fn find<'a>(
+    tree: &SpanTree<'a>,
+    spans: &[&'a Span],
+    critical_nanos: &[u64],
+) -> Vec<SerialCalls<'a>> {
+    let timed = tree.spans();
+    let min_nanos =
+        (tree.root().map_or(0, |root| timed[root].duration()) / RELEVANCE_DIVISOR).max(1);
+    let awaited_nanos = subtree_sums(tree, critical_nanos);
     let mut found = Vec::new();
     for &parent in tree.top_down() {
-        let mut groups = BTreeMap::<_, Vec<&TimedSpan<'a>>>::new();
+        let mut groups = BTreeMap::<_, Vec<usize>>::new();
         for &child in tree.children(parent) {
             // The turns of an LLM depend on each other, so they cannot be batched.
             if tokens::has_output(spans[child]) {
                 continue;
             }
-            // HTTP clients use one name, such as `POST`, for the calls to all services.
-            let callee = tree.remote_child(child).map(|it| it.service);
-            let call = &tree.spans()[child];
-            let group = groups.entry((call.service, call.name, callee)).or_default();
-            group.push(call);
+            let target = CallTarget::new(spans[child], tree.remote_child(child));
+            let key = (timed[child].service, timed[child].name, target);
+            groups.entry(key).or_default().push(child);
         }
         for ((service, name, _), calls) in groups {
-            let serial = without_overlap(&calls);
-            let durations = serial.iter().map(|call| call.duration());
-            let total_nanos = durations.fold(0, u64::saturating_add);
+            let serial = without_overlap(timed, &calls);
             // If most calls overlap, the code is concurrent, and the others ran alone by chance.
             let is_serial = serial.len() >= MIN_CALLS && serial.len() * 2 > calls.len();
-            if is_serial && total_nanos >= min_nanos {
+            let awaited: u64 = serial.iter().map(|&call| awaited_nanos[call]).sum();
+            if is_serial && awaited >= min_nanos {
+                let durations = serial.iter().map(|&call| timed[call].duration());
                 found.push(SerialCalls {
-                    parent_span_id: tree.spans()[parent].id.to_string(),
+                    parent_span_id: timed[parent].id.to_string(),
                     service,
                     name,
                     count: serial.len(),
-                    total_nanos,
-                    span_ids: serial.iter().map(|call| call.id.to_string()).collect(),
+                    total_nanos: durations.fold(0, u64::saturating_add),
+                    span_ids: serial
+                        .iter()
+                        .map(|&call| timed[call].id.to_string())
+                        .collect(),
                 });
             }
         }
@@ -68,16 +77,30 @@ pub(super) fn find<'a>(tree: &SpanTree<'a>, spans: &[&Span]) -> Vec<SerialCalls<
     found
 }
 
+/// Returns, for each span, the sum of its own value and those of its descendants.
+fn subtree_sums(tree: &SpanTree<'_>, values: &[u64]) -> Vec<u64> {
+    let mut sums = values.to_vec();
+    for &index in tree.top_down().iter().rev() {
+        if let Some(parent) = tree.parent(index) {
+            sums[parent] += sums[index];
+        }
+    }
+    sums
+}
+
 /// Returns the calls that overlap no other call. `calls` must be ordered by start.
-fn without_overlap<'s, 'a>(calls: &[&'s TimedSpan<'a>]) -> Vec<&'s TimedSpan<'a>> {
+fn without_overlap(spans: &[TimedSpan<'_>], calls: &[usize]) -> Vec<usize> {
     let (mut serial, mut latest_end) = (Vec::new(), 0_u64);
-    for (position, &call) in calls.iter().enumerate() {
-        let next_start = calls.get(position + 1).map_or(u64::MAX, |next| next.start);
+    for (position, &index) in calls.iter().enumerate() {
+        let call = &spans[index];
+        let next_start = calls
+            .get(position + 1)
+            .map_or(u64::MAX, |&next| spans[next].start);
         let overlap_before = latest_end.saturating_sub(call.start);
         let overlap_after = call.end.saturating_sub(next_start);
         let tolerance = call.duration() / OVERLAP_DIVISOR;
         if call.duration() > 0 && overlap_before.max(overlap_after) <= tolerance {
-            serial.push(call);
+            serial.push(index);
         }
         latest_end = latest_end.max(call.end);
     }

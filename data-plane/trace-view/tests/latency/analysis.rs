@@ -16,14 +16,17 @@ fn analyze_spans(spans: &[Value]) -> Value {
     analyze(&json!({"resourceSpans": [{"scopeSpans": [{"spans": spans}]}]}).to_string())
 }
 
+/// The start of each test trace. A start time of zero would count as missing.
+const START: u64 = 1_790_000_000_000_000_000;
+
 fn span(id: u64, parent: u64, start: u64, end: u64) -> Value {
     json!({
         "traceId": format!("{:032x}", 1),
         "spanId": format!("{id:016x}"),
         "parentSpanId": format!("{parent:016x}"),
         "name": "call",
-        "startTimeUnixNano": start.to_string(),
-        "endTimeUnixNano": end.to_string(),
+        "startTimeUnixNano": (START + start).to_string(),
+        "endTimeUnixNano": (START + end).to_string(),
     })
 }
 
@@ -113,4 +116,83 @@ fn tokens_that_a_parent_repeats_count_once() {
     let tokens = json!({"input": 1530, "output": 153});
     assert_eq!(analyze_spans(&spans)["tokens"], tokens);
     assert_eq!(analyze_spans(&spans[..1]).get("tokens"), None);
+}
+
+/// Returns the hints for six serial calls. `attributes` returns the attributes of the call with a number.
+fn hints_for(attributes: impl Fn(usize) -> Vec<(&'static str, String)>) -> Vec<String> {
+    let calls = (0..6).zip(0..).map(|(n, number)| {
+        let mut call = span(n + 2, 1, 100 * n, 100 * n + 100);
+        call["attributes"] = (attributes(number).into_iter())
+            .map(|(key, text)| json!({"key": key, "value": {"stringValue": text}}))
+            .collect();
+        call
+    });
+    let spans = Vec::from_iter(calls.chain([span(1, 0, 0, 600)]));
+    serial_calls(&analyze_spans(&spans))
+}
+
+const WORDS: [&str; 6] = ["users", "orders", "items", "carts", "prices", "stock"];
+
+#[test]
+fn calls_to_different_hosts_are_not_repeated_calls() {
+    for key in ["server.address", "net.peer.name", "peer.service"] {
+        assert!(hints_for(|n| vec![(key, WORDS[n].to_owned())]).is_empty());
+        assert_eq!(hints_for(|_| vec![(key, "a".to_owned())]), ["6 x call"]);
+    }
+    for key in ["url.full", "http.url"] {
+        assert!(hints_for(|n| vec![(key, format!("http://{}/a", WORDS[n]))]).is_empty());
+        let one_host = hints_for(|n| vec![(key, format!("http://a/{}", WORDS[n]))]);
+        assert_eq!(one_host, ["6 x call"]);
+    }
+}
+
+#[test]
+fn statements_are_repeated_calls_if_only_their_literals_differ() {
+    for key in ["db.statement", "db.query.text"] {
+        let hints = |template: &str| {
+            hints_for(|n| {
+                let text = template
+                    .replace("WORD", WORDS[n])
+                    .replace('#', &n.to_string());
+                vec![(key, text.replace("LIST", &"?, ".repeat(n)))]
+            })
+        };
+        for different in [
+            "SELECT * FROM WORD WHERE id = 1",
+            r#"SELECT * FROM "WORD" WHERE id = 1"#,
+            r"SELECT 'it''s', 'it\'s' FROM WORD",
+            r#"{"find": "WORD", "filter": {"id": 1}}"#,
+        ] {
+            assert!(hints(different).is_empty(), "{different}");
+        }
+        for same in [
+            "SELECT * FROM a WHERE id = # AND price > -#.5e3 AND hash = 0xf#",
+            "SELECT * FROM a WHERE name = 'é''s WORD' AND id IN (LIST $#)",
+            r#"SELECT * FROM a WHERE name = "WORD""#,
+            r#"{"find": "a", "filter": {"name": "WORD"}}"#,
+            "SELECT * FROM a WHERE truncated = 'WORD",
+        ] {
+            assert_eq!(hints(same), ["6 x call"], "{same}");
+        }
+        let redis = |text: String| vec![("db.system", "redis".to_owned()), (key, text)];
+        assert_eq!(
+            hints_for(|n| redis(format!("GET {}", WORDS[n]))),
+            ["6 x call"]
+        );
+    }
+}
+
+#[test]
+fn calls_that_the_request_does_not_wait_for_are_not_reported() {
+    let calls =
+        |start: u64| (0..10).map(move |n| span(n + 3, 1, start + 100 * n, start + 100 * n + 99));
+    for root_end in [0, 100] {
+        let background = Vec::from_iter(calls(200).chain([span(1, 0, 0, root_end)]));
+        assert!(serial_calls(&analyze_spans(&background)).is_empty());
+    }
+    // A polling loop that runs while the request waits for another span.
+    let mut work = span(2, 1, 0, 1050);
+    work["name"] = json!("work");
+    let polling = Vec::from_iter(calls(0).chain([span(1, 0, 0, 1050), work]));
+    assert!(serial_calls(&analyze_spans(&polling)).is_empty());
 }
