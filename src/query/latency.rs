@@ -118,7 +118,7 @@ fn contribution_row(contribution: &Value) -> Vec<String> {
     vec![place, change(contribution, "addedNanos"), evidence]
 }
 
-/// Draws the operations of one trace, followed by its serial calls and tokens.
+/// Draws the operations of one trace, followed by its serial calls, tokens and warnings.
 pub(super) fn analysis(body: &Value, screen: &Screen) -> String {
     let mut operations = Table::new([
         ("SERVICE", Left),
@@ -150,6 +150,8 @@ pub(super) fn analysis(body: &Value, screen: &Screen) -> String {
         let [input, output] = ["input", "output"].map(|key| number(tokens, key));
         format!("LLM tokens: {input} input, {output} output.")
     }));
+    let warnings = items(body, "warnings").iter().filter_map(Value::as_str);
+    lines.extend(warnings.map(|warning| format!("Warning: {warning}.")));
     lines.join("\n")
 }
 
@@ -213,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn an_analysis_lists_operations_serial_calls_and_tokens() {
+    fn an_analysis_lists_operations_serial_calls_tokens_and_warnings() {
         let body = json!({
             "operations": [{
                 "service": "cart", "name": "load", "count": 12, "errors": 1,
@@ -221,6 +223,7 @@ mod tests {
             }],
             "serialCalls": [{"service": "cart", "name": "load", "count": 12, "totalNanos": 40_000_000}],
             "tokens": {"input": 700, "output": 50},
+            "warnings": ["the path is incomplete"],
         });
         assert_eq!(
             lines(&analysis(&body, &Screen::plain())),
@@ -229,6 +232,7 @@ mod tests {
                 "cart load 12 1 20.0ms 30.0ms 40.0ms",
                 "Serial calls (N+1): 12 calls of `load` in cart take 40.0ms.",
                 "LLM tokens: 700 input, 50 output.",
+                "Warning: the path is incomplete.",
             ]
         );
     }

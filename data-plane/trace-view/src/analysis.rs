@@ -1,6 +1,7 @@
 //! The analysis of one trace: critical path, self times, statistics by operation, serial calls and LLM token totals.
 
 mod call_target;
+mod detached_work;
 mod serial_calls;
 mod tokens;
 
@@ -32,6 +33,9 @@ pub struct TraceAnalysis<'a> {
     serial_calls: Vec<SerialCalls<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     tokens: Option<Tokens>,
+    /// Reasons why the times or the critical path can be misleading.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -105,6 +109,7 @@ impl<'a> TraceAnalysis<'a> {
             operations,
             serial_calls: serial_calls::find(&tree, &otlp, &critical_nanos),
             tokens: tokens::total(&tree, &otlp),
+            warnings: Vec::from_iter(detached_work::warning(&tree)),
         }
     }
 }

@@ -196,3 +196,32 @@ fn calls_that_the_request_does_not_wait_for_are_not_reported() {
     let polling = Vec::from_iter(calls(0).chain([span(1, 0, 0, 1050), work]));
     assert!(serial_calls(&analyze_spans(&polling)).is_empty());
 }
+
+#[test]
+fn much_work_that_outlives_its_parent_gives_a_warning() {
+    // As in an ASGI server: a short span starts a task, while a sibling waits for the whole request.
+    let warnings = |task_end: u64, [setup_kind, task_kind]: [u8; 2]| {
+        let (mut setup, mut task) = (span(3, 1, 0, 10), span(4, 3, 20, task_end));
+        (setup["kind"], task["kind"]) = (json!(setup_kind), json!(task_kind));
+        task["name"] = json!("task");
+        let nested = span(5, 4, 20, task_end);
+        let spans = [
+            span(1, 0, 0, 1000),
+            span(2, 1, 10, 1000),
+            setup,
+            task,
+            nested,
+        ];
+        analyze_spans(&spans).get("warnings").cloned()
+    };
+    let expected = "for 97% of the trace's duration, spans run whose parent has ended or is missing, such as `task` (span 0000000000000004); the critical path leaves out that work, even if the request waited for it";
+    assert_eq!(warnings(990, [1, 1]), Some(json!([expected])));
+    assert_eq!(warnings(200, [1, 1]), None);
+    // A consumer is expected to outlive its producer.
+    assert_eq!(warnings(990, [4, 5]), None);
+    let orphan = analyze_spans(&[span(1, 0, 0, 1000), span(4, 3, 20, 990)]);
+    assert_eq!(orphan["warnings"][0], expected.replace("task", "call"));
+    for name in ["hotrod-serial.json", "hotrod-concurrent.json"] {
+        assert_eq!(analyze(&test_data(name)).get("warnings"), None);
+    }
+}
