@@ -72,7 +72,10 @@ impl<'a> TraceAnalysis<'a> {
     #[must_use]
     pub fn new(trace: &'a Trace) -> Self {
         let (otlp, timed): (Vec<&Span>, Vec<TimedSpan<'_>>) = spans_of(trace).unzip();
-        let tree = SpanTree::new(timed);
+        let mut warnings = Vec::from_iter(missing_start_warning(&timed));
+        let mut tree = SpanTree::new(timed);
+        tree.estimate_missing_starts();
+        warnings.extend(detached_work::warning(&tree));
         let (path, extent) = (critical_path(&tree), tree.extent());
         let mut critical_nanos = vec![0; otlp.len()];
         for segment in &path {
@@ -109,7 +112,7 @@ impl<'a> TraceAnalysis<'a> {
             operations,
             serial_calls: serial_calls::find(&tree, &otlp, &critical_nanos),
             tokens: tokens::total(&tree, &otlp),
-            warnings: Vec::from_iter(detached_work::warning(&tree)),
+            warnings,
         }
     }
 }
@@ -124,6 +127,18 @@ impl<'a> OperationStats<'a> {
         self.critical_nanos += times.critical_nanos;
         self.max_nanos = self.max_nanos.max(span.duration());
     }
+}
+
+fn missing_start_warning(spans: &[TimedSpan<'_>]) -> Option<String> {
+    let mut missing = spans.iter().filter(|span| span.start == 0);
+    let example = missing.next()?;
+    Some(format!(
+        "{} of {} spans had no start time, such as `{}` (span {}); the analysis counts such a span from the start of its first child, or with no duration",
+        1 + missing.count(),
+        spans.len(),
+        example.name,
+        example.id,
+    ))
 }
 
 fn spans_of(trace: &Trace) -> impl Iterator<Item = (&Span, TimedSpan<'_>)> {

@@ -173,6 +173,37 @@ impl<'a> SpanTree<'a> {
         }
     }
 
+    /// Gives each span whose start is zero the shortest period that covers its children and its own end, if it has one.
+    ///
+    /// A span without any such time becomes an instant at the start of its parent, or of the trace.
+    pub(crate) fn estimate_missing_starts(&mut self) {
+        let known = |time: &u64| *time > 0;
+        for &index in self.top_down.iter().rev() {
+            let TimedSpan { start, end, .. } = self.spans[index];
+            if start > 0 {
+                continue;
+            }
+            let children = self.children[index].iter().map(|&child| &self.spans[child]);
+            let starts = children.clone().map(|child| child.start);
+            let start = starts.chain([end]).filter(known).min().unwrap_or(0);
+            let end = Some(end)
+                .filter(known)
+                .or_else(|| children.map(|child| child.end).max());
+            (self.spans[index].start, self.spans[index].end) = (start, end.unwrap_or(0));
+        }
+        let starts = self.spans.iter().map(|span| span.start);
+        let earliest = starts.filter(known).min().unwrap_or(0);
+        for &index in &self.top_down {
+            if self.spans[index].start == 0 {
+                let time = self.parents[index].map_or(earliest, |parent| self.spans[parent].start);
+                (self.spans[index].start, self.spans[index].end) = (time, time);
+            }
+        }
+        for children in &mut self.children {
+            children.sort_by_key(|&child| self.spans[child].start);
+        }
+    }
+
     /// Returns the time from the earliest start to the latest end.
     pub(crate) fn extent(&self) -> Range<u64> {
         let start = self.spans.iter().map(|span| span.start).min();

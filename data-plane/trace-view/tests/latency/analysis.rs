@@ -225,3 +225,33 @@ fn much_work_that_outlives_its_parent_gives_a_warning() {
         assert_eq!(analyze(&test_data(name)).get("warnings"), None);
     }
 }
+
+#[test]
+fn a_span_without_a_start_time_gives_a_warning_and_no_huge_duration() {
+    let (start, end) = ("startTimeUnixNano", "endTimeUnixNano");
+    for (index, missing, duration, critical) in [
+        (2, &[start][..], 100, [20, 80, 0]),
+        (2, &[start, end], 100, [20, 80, 0]),
+        (1, &[start], 100, [30, 20, 50]),
+        (1, &[start, end], 100, [50, 0, 50]),
+        (0, &[start], 90, [10, 30, 50]),
+        (0, &[start, end], 80, [0, 30, 50]),
+    ] {
+        let mut spans = [span(1, 0, 0, 100), span(2, 1, 10, 90), span(3, 2, 20, 70)];
+        for key in missing {
+            spans[index][key] = json!("0");
+        }
+        let analysis = analyze_spans(&spans);
+        assert_eq!(analysis["durationNanos"], duration, "{index} {missing:?}");
+        assert_eq!(
+            [0, 1, 2].map(|it| &analysis["spans"][it]["criticalNanos"]),
+            critical.map(Value::from).each_ref()
+        );
+        assert!(analysis["operations"][0]["maxNanos"].as_u64().unwrap() <= 100);
+        let warning = analysis["warnings"][0].as_str().unwrap();
+        assert!(
+            warning.starts_with("1 of 3 spans had no start time"),
+            "{warning}"
+        );
+    }
+}
