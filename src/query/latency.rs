@@ -61,17 +61,14 @@ pub(super) fn comparison(body: &Value, screen: &Screen) -> String {
     let mut out = format!(
         "{verdict}\nMean duration: {} in the baseline ({} traces), {} now ({} traces).\nChange: {} for the same requests, {} from the mix of request types.\n",
         time(baseline, "meanNanos"),
-        number(baseline, "sampledTraces"),
+        traces_in_mean(baseline),
         time(current, "meanNanos"),
-        number(current, "sampledTraces"),
+        traces_in_mean(current),
         change(body, "addedNanos"),
         change(body, "mixNanos"),
     );
-    let compared = number(current, "comparedTraces");
-    if compared < number(current, "sampledTraces") {
-        out +=
-            &format!("Only {compared} of the current traces are comparable with the baseline.\n");
-    }
+    out += &exclusions(baseline, "baseline");
+    out += &exclusions(current, "current");
     let mut causes = Table::new([("CAUSE", Left), ("PER REQUEST", Right), ("EVIDENCE", Left)]);
     for cause in items(body, "causes") {
         let mut evidence = format!(
@@ -91,6 +88,27 @@ pub(super) fn comparison(body: &Value, screen: &Screen) -> String {
     }
     if !items(body, "causes").is_empty() {
         out = format!("{out}\n{}", causes.draw(screen));
+    }
+    out
+}
+
+fn traces_in_mean(sample: &Value) -> u64 {
+    number(sample, "sampledTraces").saturating_sub(number(sample, "outlierTraces"))
+}
+
+/// Returns one line for each reason why traces of a sample were not compared.
+fn exclusions(sample: &Value, side: &str) -> String {
+    let sampled = number(sample, "sampledTraces");
+    let outliers = number(sample, "outlierTraces");
+    let unmatched = traces_in_mean(sample).saturating_sub(number(sample, "comparedTraces"));
+    let mut out = String::new();
+    for (count, reason) in [
+        (outliers, "very slow outliers, also left out of the mean"),
+        (unmatched, "no request of the same type on the other side"),
+    ] {
+        if count > 0 {
+            out += &format!("Not compared: {count} of {sampled} {side} traces ({reason}).\n");
+        }
     }
     out
 }
@@ -190,7 +208,7 @@ mod tests {
         });
         let body = json!({
             "verdict": "slower",
-            "baseline": {"meanNanos": 20_000_000, "sampledTraces": 900},
+            "baseline": {"meanNanos": 20_000_000, "sampledTraces": 900, "outlierTraces": 8, "comparedTraces": 890},
             "current": {"meanNanos": 50_000_000, "sampledTraces": 800, "comparedTraces": 700},
             "addedNanos": 32_000_000,
             "mixNanos": -2_000_000,
@@ -203,9 +221,11 @@ mod tests {
             lines(&comparison(&body, &Screen::plain())),
             [
                 "Requests are slower.",
-                "Mean duration: 20.0ms in the baseline (900 traces), 50.0ms now (800 traces).",
+                "Mean duration: 20.0ms in the baseline (892 traces), 50.0ms now (800 traces).",
                 "Change: +32.0ms for the same requests, -2.00ms from the mix of request types.",
-                "Only 700 of the current traces are comparable with the baseline.",
+                "Not compared: 8 of 900 baseline traces (very slow outliers, also left out of the mean).",
+                "Not compared: 2 of 900 baseline traces (no request of the same type on the other side).",
+                "Not compared: 100 of 800 current traces (no request of the same type on the other side).",
                 "CAUSE PER REQUEST EVIDENCE",
                 "cart +32.0ms 6.0 times the time in 75% of requests, such as f00",
                 "load +25.0ms 5.00ms -> 30.0ms per call",

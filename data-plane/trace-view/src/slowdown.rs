@@ -102,6 +102,8 @@ pub struct Comparison<'a> {
 #[serde(rename_all = "camelCase")]
 pub struct SampleSummary {
     pub sampled_traces: usize,
+    /// The sampled traces that were left out as outliers. No figure other than `sampled_traces` includes them.
+    pub outlier_traces: usize,
     /// The sampled traces whose request type occurs in both samples, without any outliers that were left out.
     pub compared_traces: usize,
     /// The number of requests that the sample represents.
@@ -220,6 +222,7 @@ fn summarize(types: &[RequestType<'_>], side: Side, sampled_traces: usize) -> Sa
     let compared = types.iter().filter(|it| it.is_in_both());
     SampleSummary {
         sampled_traces,
+        outlier_traces: sampled_traces - traces.len(),
         compared_traces: compared.map(|it| it.traces.side(side).len()).sum(),
         estimated_traces: weight(&traces),
         mean_nanos: mean_duration(&traces),

@@ -481,3 +481,14 @@ fn a_timeout_does_not_hide_a_slowdown_in_the_smallest_sample() {
     assert_eq!(services(&compare(&baseline, &slower)), ["db"]);
     assert_eq!(compare(&baseline, &same).verdict, Verdict::Unchanged);
 }
+
+#[test]
+fn the_result_counts_the_outliers_that_it_leaves_out() {
+    let baseline = requests("GET /", [10; 192].into_iter().chain([60_000; 8]));
+    for (millis, outliers) in [(105, 8), (10, 0)] {
+        let current = requests("GET /", [millis; 200]);
+        let result = serde_json::to_value(compare(&baseline, &current)).unwrap();
+        assert_eq!(result["baseline"]["outlierTraces"], outliers);
+        assert_eq!(result["current"]["outlierTraces"], 0);
+    }
+}
