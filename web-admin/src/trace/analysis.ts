@@ -21,10 +21,12 @@ export type Analysis = {
   operations: Operation[];
   serialCalls: SerialCalls[];
   tokens?: { input: number; output: number };
+  /** Reasons why the times or the critical path can be misleading. */
+  warnings?: string[];
 };
 
 /** An analysis whose figures for spans are indexed by the rows of the trace. Times are nanoseconds. */
-export type RowAnalysis = Pick<Analysis, "operations" | "serialCalls" | "tokens"> & {
+export type RowAnalysis = Pick<Analysis, "operations" | "serialCalls" | "tokens" | "warnings"> & {
   self: Float64Array;
   critical: Float64Array;
   /** The parts of each span that are on the critical path, in time order. */

@@ -62,6 +62,13 @@ overrides: { defaults: { read: { max_search_duration: 96h } } }`);
   await expect(page.getByRole("row", { name: "GET /second-try" })).toBeVisible();
 });
 
+test("serial repeated calls are pointed out", async ({ page, takt }) => {
+  const calls = Array.from({ length: 6 }, (_, at) => ({ name: "SELECT item", parent: 0, start: 10 * at, took: 10 }));
+  const id = await sendTrace(takt.otlp, 0xf21, [{ name: "GET /items", took: 80 }, ...calls]);
+  await page.goto(`traces/${id}`);
+  await expect(page.getByRole("region", { name: "Serial calls" })).toContainText("6 times in sequence");
+});
+
 test("what an agent said and how many tokens it used is shown in three steps", async ({ page, start }) => {
   const takt = await start();
   await sendData(takt.otlp, "agent-helm.json.gz");
@@ -75,6 +82,7 @@ test("what an agent said and how many tokens it used is shown in three steps", a
   await expect(conversation.getByText("3 messages from earlier calls")).toBeVisible();
   // Three layers of instrumentation report each of the two model calls.
   await expect(page.getByText("4,777 (4,648 input, 129 output)")).toBeVisible();
+  await expect(page.getByText("the critical path leaves out that work")).toBeVisible();
   // The agent polls a queue in a loop, but that loop is not on the critical path.
   await expect(page.getByText("Possible N+1")).toHaveCount(0);
   expect(await faults(page)).toEqual([]);
