@@ -38,9 +38,9 @@ mod told;
 mod touched;
 pub(crate) mod weight;
 
-pub use accumulate::accumulate;
+pub use accumulate::{accumulate, accumulate_with_cutoffs};
 pub use aggregated::accumulate_aggregates;
-pub use compare::{AttributeCounts, Comparison, TRACE_BUCKETS, ValueCount, ValueKey};
+pub use compare::{AttributeCounts, Comparison, Cutoffs, TRACE_BUCKETS, ValueCount, ValueKey};
 pub use confidence::Bound;
 pub use evaluate::evaluate;
 pub use interval::Interval;

@@ -346,6 +346,11 @@ impl Run {
             }
             (Sum::All(sum), found) => {
                 sum.add(found);
+                if let Found::Metrics(partials) = sum
+                    && let [partial] = &partials[..]
+                {
+                    self.handle.set_cutoffs(partial.comparison.cutoffs());
+                }
                 let bytes = sum.memory();
                 self.found.hold(bytes)
             }

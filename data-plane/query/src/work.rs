@@ -16,6 +16,7 @@ use futures::future::{BoxFuture, FutureExt as _};
 use futures::stream::{self, Buffered, Iter, StreamExt as _};
 use parking_lot::Mutex;
 use takt_block::BlockKey;
+use takt_engine::metrics::Cutoffs;
 use takt_kit::Credential;
 use takt_kit::clock::thread_time;
 use takt_kit::shares::{Refused, Share, Shares};
@@ -150,6 +151,7 @@ struct Query {
     /// Who pays for that; nobody here if who asks does.
     bill: Option<Bill>,
     ahead: Semaphore,
+    cutoffs: Mutex<Arc<Cutoffs>>,
 }
 
 /// So many row groups a query reads beyond one for each of its jobs. Each may wait for a bucket, and takes memory.
@@ -230,6 +232,15 @@ impl QueryHandle {
         self.query.missing.lock().given(block, result)
     }
 
+    /// Returns the cutoffs of the `compare()` result so far. They only fall, and never become empty again.
+    pub(crate) fn cutoffs(&self) -> Arc<Cutoffs> {
+        Arc::clone(&self.query.cutoffs.lock())
+    }
+
+    pub(crate) fn set_cutoffs(&self, cutoffs: Cutoffs) {
+        *self.query.cutoffs.lock() = Arc::new(cutoffs);
+    }
+
     /// Notes that a block cannot be read, so the result is partial.
     pub(crate) fn skips(&self, block: BlockKey, error: takt_store_reader::Error) {
         let _nothing = self.given::<()>(block, Err(error.into()));
@@ -258,6 +269,7 @@ impl RunningQuery {
             waits: AtomicBool::new(true),
             missing: Mutex::default(),
             kept: Mutex::default(),
+            cutoffs: Mutex::default(),
             ahead: Semaphore::new(GROUPS_AHEAD),
         };
         Self(QueryHandle {

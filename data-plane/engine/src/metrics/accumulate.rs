@@ -8,7 +8,7 @@ use takt_traceql::Function;
 
 use super::MetricsPlan;
 use super::batch::Batch;
-use super::compare;
+use super::compare::{self, Cutoffs};
 use super::confidence;
 use super::exemplar::Examples;
 use super::first::First;
@@ -35,6 +35,19 @@ pub fn accumulate(
     plan: &MetricsPlan,
     scope: &Scope<'_>,
 ) -> Result<Partial, Stopped> {
+    accumulate_with_cutoffs(columns, plan, scope, &Cutoffs::default())
+}
+
+/// Like [`accumulate`], but `compare()` may skip values. The result is valid only as an addition to the partial that has `cutoffs`.
+///
+/// # Errors
+/// As [`accumulate`].
+pub fn accumulate_with_cutoffs(
+    columns: &SpanColumns,
+    plan: &MetricsPlan,
+    scope: &Scope<'_>,
+    cutoffs: &Cutoffs,
+) -> Result<Partial, Stopped> {
     let mut partial = plan.empty();
     if columns.is_empty() {
         return Ok(partial);
@@ -53,6 +66,7 @@ pub fn accumulate(
     let mut run = Run {
         search: &search,
         plan,
+        cutoffs,
         first: First::new(&plan.query.pipeline),
         rows,
         weights: plan.weighs().then(|| Weights::new(columns)),
@@ -80,6 +94,7 @@ pub fn accumulate(
 pub(super) struct Run<'a> {
     pub(super) search: &'a Search<'a>,
     pub(super) plan: &'a MetricsPlan,
+    pub(super) cutoffs: &'a Cutoffs,
     pub(super) first: First,
     /// The spans that match.
     pub(super) rows: Bitmap,

@@ -99,6 +99,7 @@ pub(super) fn fill_groups(
     let (search, mut weights) = (matching::search(columns, scope), Weights::new(columns));
     weights.counts = counts;
     let run = Run {
+        cutoffs: &super::Cutoffs::default(),
         search: &search,
         plan,
         first: First::new(&plan.query.pipeline),

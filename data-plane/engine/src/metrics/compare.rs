@@ -21,7 +21,7 @@ use crate::guard::Guard;
 use crate::plan::plan;
 use spans::{Rows, Spans, Table};
 
-pub use counts::{AttributeCounts, Comparison, ValueCount};
+pub use counts::{AttributeCounts, Comparison, Cutoffs, ValueCount};
 pub use key::ValueKey;
 
 /// Number of buckets into which a plan [for ranking](MetricsPlan::for_ranking) hashes the traces.

@@ -118,6 +118,10 @@ impl Dispatch {
         }
         let done = self.tried(context, &job, handle).await?;
         self.metrics.job_cache_misses.inc();
+        // The job may have skipped values that another query needs.
+        if !handle.cutoffs().is_empty() {
+            return Ok(done);
+        }
         let encoded = || {
             wire::response(done.clone(), &job.question, 0)
                 .encode_to_vec()

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use futures::{FutureExt as _, TryStreamExt as _};
 use takt_block::{Meta, Reader, Rows, TraceFilter};
-use takt_engine::metrics::{accumulate_aggregates, accumulate_rollup};
+use takt_engine::metrics::{accumulate_aggregates, accumulate_rollup, accumulate_with_cutoffs};
 use takt_engine::{
     self as engine, Bitmap, MetricsPlan, NEWEST_FIRST, Partial, Scope, SearchOptions, TraceHit,
 };
@@ -180,7 +180,7 @@ pub(crate) fn ask(
                 metrics
                     .plans
                     .iter()
-                    .map(|plan| engine::accumulate(columns, plan, scope))
+                    .map(|plan| accumulate_with_cutoffs(columns, plan, scope, &handle.cutoffs()))
                     .collect::<Result<_, _>>()?,
             ),
             Question::List(list) => Found::List(list.ask(columns, scope.keep_going)?),

@@ -3,6 +3,8 @@
 //! An attribute can have a new value on every span, so nothing here allocates or sorts per value. Once an attribute has reached its
 //! limit of values, merging rejects most new ones with a single comparison.
 
+use std::collections::BTreeMap;
+
 use takt_trace::{Dict, NO_ROW, Value};
 
 use super::SIDES;
@@ -35,6 +37,23 @@ pub struct AttributeCounts {
     cutoff: Option<Vec<u8>>,
 }
 
+/// For each attribute that has reached its limit of values, the largest value that a merged result can still keep.
+///
+/// Counting can skip all larger values, which are nearly all values of an ID.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Cutoffs(BTreeMap<String, Vec<u8>>);
+
+impl Cutoffs {
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn of(&self, attribute: &str) -> Option<&[u8]> {
+        self.0.get(attribute).map(Vec::as_slice)
+    }
+}
+
 /// The weight of the spans that have one value and belong to one side of one step.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct ValueCount {
@@ -61,7 +80,7 @@ impl ValueCount {
 impl Comparison {
     /// Takes the counts of one set of spans. Call [`settle`](Self::settle) afterwards.
     pub(super) fn new(mut attributes: Vec<AttributeCounts>, bounds: Bounds) -> Self {
-        attributes.retain(|attribute| !attribute.counts.is_empty());
+        attributes.retain(|attribute| !attribute.totals.is_empty());
         attributes.sort_unstable_by(|a, b| a.name.cmp(&b.name));
         if bounds.drops_rare_values {
             for attribute in &mut attributes {
@@ -81,6 +100,12 @@ impl Comparison {
     pub fn attribute(&self, name: &str) -> Option<&AttributeCounts> {
         let at = self.attributes.binary_search_by_key(&name, |it| it.name());
         at.ok().map(|at| &self.attributes[at])
+    }
+
+    #[must_use]
+    pub fn cutoffs(&self) -> Cutoffs {
+        let cutoff = |it: &AttributeCounts| it.cutoff.clone().map(|key| (it.name.clone(), key));
+        Cutoffs(self.attributes.iter().filter_map(cutoff).collect())
     }
 
     /// Adds the counts of other spans. The result must be [settled](Self::settle) before it is read.
@@ -225,6 +250,12 @@ impl AttributeCounts {
         } else {
             self.counts.append(&mut counts);
         }
+    }
+
+    /// Adds counts to the totals only.
+    pub(super) fn add_skipped(&mut self, counts: impl Iterator<Item = ValueCount>) {
+        self.totals
+            .extend(counts.map(|count| ValueCount { code: 0, ..count }));
     }
 
     /// Computes the totals of the added values, whose places are below `places`.

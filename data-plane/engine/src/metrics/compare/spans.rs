@@ -11,7 +11,7 @@ use takt_trace::aggregates::rank;
 use takt_trace::{Dict, KeyColumn, Sparse};
 use takt_traceql::Field;
 
-use super::counts::{AttributeCounts, ValueCount, starts, sum_duplicates};
+use super::counts::{AttributeCounts, Cutoffs, ValueCount, starts, sum_duplicates};
 use super::key::{Tag, float_bits, int_bits};
 use super::{SIDES, TRACE_BUCKETS};
 use crate::guard::Guard;
@@ -22,6 +22,7 @@ use crate::{Bitmap, Stopped};
 /// The matching spans within the interval.
 pub(super) struct Spans<'a> {
     guard: &'a Guard<'a>,
+    cutoffs: &'a Cutoffs,
     /// For each row, its place minus `first_place`. The rows that do not count have `width`, which spares the loops a branch.
     places: Vec<u32>,
     /// For each row, its weight. `None` if all weigh 1.
@@ -86,6 +87,7 @@ impl<'a> Spans<'a> {
         }
         Ok(Some(Self {
             guard,
+            cutoffs: run.cutoffs,
             places,
             weights,
             first_place: first,
@@ -165,14 +167,47 @@ impl<'a> Spans<'a> {
             (Tag::Other, &column.other, &column.others),
         ] {
             if !codes.is_empty() {
-                let counts = self.count(rows, codes.iter(), values.len())?;
-                attribute.add_values(tag, counts, |code| values.get(code));
+                self.coded(&mut attribute, tag, rows, codes, values)?;
             }
         }
         self.numbers(&mut attribute, Tag::Int, rows, &column.int, int_bits)?;
         self.numbers(&mut attribute, Tag::Float, rows, &column.float, float_bits)?;
         self.numbers(&mut attribute, Tag::Bool, rows, &column.bool, u64::from)?;
         self.finish(attribute)
+    }
+
+    /// Adds the values of a column with a dictionary. The values above the attribute's cutoff count only in its totals.
+    fn coded(
+        &self,
+        attribute: &mut AttributeCounts,
+        tag: Tag,
+        rows: Rows<'_>,
+        codes: &Sparse<u32>,
+        values: &Dict,
+    ) -> Result<(), Stopped> {
+        let cutoff = self.cutoffs.of(attribute.name());
+        let Some((&max_tag, max_value)) = cutoff.and_then(<[u8]>::split_first) else {
+            let counts = self.count(rows, codes.iter(), values.len())?;
+            attribute.add_values(tag, counts, |code| values.get(code));
+            return Ok(());
+        };
+        // The skipped values share the new code 0.
+        self.guard.hold_many::<[u32; 2]>(values.len())?;
+        let (mut new_codes, mut old_codes) = (vec![0; values.len()], vec![0]);
+        let kept = (0..).zip(values.iter());
+        let kept = kept.filter(|(_, value)| (tag as u8, *value) <= (max_tag, max_value));
+        for (new, (old, _)) in (1..).zip(kept) {
+            new_codes[old as usize] = new;
+            old_codes.push(old);
+        }
+        let recoded = codes
+            .iter()
+            .map(|(row, code)| (row, new_codes[code as usize]));
+        let mut counts = self.count(rows, recoded, old_codes.len())?;
+        let skipped = counts.partition_point(|count| count.code == 0);
+        attribute.add_skipped(counts.drain(..skipped));
+        attribute.add_values(tag, counts, |code| values.get(old_codes[code as usize]));
+        Ok(())
     }
 
     /// Adds the values of a column without a dictionary. If the numbers are close together, their offsets serve as codes.
