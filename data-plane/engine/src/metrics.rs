@@ -216,10 +216,16 @@ impl MetricsPlan {
     /// What [`accumulate`](accumulate()) reads.
     #[must_use]
     pub fn columns(&self) -> Projection {
+        self.columns_of_source(false)
+    }
+
+    /// Like [`columns`](Self::columns). A source that always fills [`Column::Parent`] may not need to read span IDs.
+    #[must_use]
+    pub fn columns_of_source(&self, has_parent_rows: bool) -> Projection {
         let mut columns =
             matching::columns(&self.query.pipeline).union(Projection::only([Column::Start]));
         if let Function::Compare(compare) = &self.query.function {
-            columns = columns.union(compare::columns(compare));
+            columns = columns.union(compare::columns(compare, has_parent_rows));
         }
         let mut fields = self.fields();
         if self.exemplars() > 0 {

@@ -326,6 +326,11 @@ impl Question {
 
     /// Returns all columns that the query reads.
     pub(crate) fn columns(&self) -> Projection {
+        self.columns_of_source(false)
+    }
+
+    /// See [`MetricsPlan::columns_of_source`].
+    pub(crate) fn columns_of_source(&self, has_parent_rows: bool) -> Projection {
         match self {
             Self::Search(search) => search.plan.result_columns(),
             Self::Tags(tags) => takt_engine::tag_search_columns(&tags.search),
@@ -333,7 +338,7 @@ impl Question {
             Self::Metrics(metrics) => metrics
                 .plans
                 .iter()
-                .map(MetricsPlan::columns)
+                .map(|plan| plan.columns_of_source(has_parent_rows))
                 .chain(
                     metrics
                         .services

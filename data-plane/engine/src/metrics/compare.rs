@@ -41,8 +41,11 @@ const INTRINSICS: [Intrinsic; 9] = [
 ];
 
 /// What it reads beside the columns of the pipeline.
-pub(super) fn columns(compare: &Compare) -> Projection {
-    let of = |intrinsic| crate::tag_columns(&Field::intrinsic(intrinsic), None);
+pub(super) fn columns(compare: &Compare, has_parent_rows: bool) -> Projection {
+    let of = |intrinsic| match intrinsic {
+        Intrinsic::ChildCount if has_parent_rows => Projection::only([Column::Parent]),
+        _ => crate::tag_columns(&Field::intrinsic(intrinsic), None),
+    };
     let attributes = Projection::only([Column::Attrs, Column::Resource, Column::Scope]);
     let shown = INTRINSICS
         .map(of)

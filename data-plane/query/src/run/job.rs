@@ -414,7 +414,8 @@ impl Job {
             ..Cost::default()
         };
         cost.count(opened, group);
-        let (shows, mut held) = (self.question.columns(), handle.lease());
+        let is_native = opened.index().is_some();
+        let (shows, mut held) = (self.question.columns_of_source(is_native), handle.lease());
         let (mut rows, mut parts) = (Rows::All, Vec::new());
         // Asking twice pays only where it may spare reading.
         if let Question::Search(search) = &*self.question
