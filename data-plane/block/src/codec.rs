@@ -90,8 +90,25 @@ impl<'a> In<'a> {
                 self.rest = rest;
                 Ok(u64::from(*byte))
             }
-            _ => self.long_number(),
+            _ => self.number_in_word().map_or_else(|| self.long_number(), Ok),
         }
+    }
+
+    /// Reads a number of up to eight bytes without a branch for each byte. Returns `None` if it is longer, or near the end.
+    #[inline]
+    fn number_in_word(&mut self) -> Option<u64> {
+        let word = u64::from_le_bytes(*self.rest.first_chunk()?);
+        let last_bytes = !word & 0x8080_8080_8080_8080;
+        if last_bytes == 0 {
+            return None;
+        }
+        let bits = last_bytes.trailing_zeros() + 1;
+        self.rest = &self.rest[bits as usize / 8..];
+        // Closes the gaps between the groups of 7 bits, and then between those of 14 and 28 bits.
+        let word = word & u64::MAX >> (64 - bits);
+        let word = word & 0x007f_007f_007f_007f | (word & 0x7f00_7f00_7f00_7f00) >> 1;
+        let word = word & 0x0000_3fff_0000_3fff | (word & 0x3fff_0000_3fff_0000) >> 2;
+        Some(word & 0x0fff_ffff | (word & 0x0fff_ffff_0000_0000) >> 4)
     }
 
     fn long_number(&mut self) -> Result<u64, Error> {
@@ -116,6 +133,7 @@ impl<'a> In<'a> {
             .map_err(|_| self.damaged("a stored number is too large for its field"))
     }
 
+    #[inline]
     pub(crate) fn signed(&mut self) -> Result<i64, Error> {
         let number = self.number()?;
         Ok((number >> 1).cast_signed() ^ -(number & 1).cast_signed())
@@ -174,6 +192,19 @@ impl<'a> In<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn numbers_of_every_length_come_back_before_other_data() {
+        for bits in 0..64 {
+            for number in [u64::MAX >> bits, 1 << bits, 0x9e37_79b9_7f4a_7c15 >> bits] {
+                let mut out = Out::default();
+                out.number(number);
+                out.raw(&[0xff; 9]);
+                let mut input = In::new("test", &out.0);
+                assert_eq!((input.number().unwrap(), input.left()), (number, 9));
+            }
+        }
+    }
 
     #[test]
     fn numbers_come_back_and_nothing_is_left() {

@@ -67,14 +67,53 @@ impl Dict {
         }
     }
 
+    /// Returns the codes and the dictionary that [interning](Self::intern) each of `values` would give. It is faster if most values
+    /// are distinct, because only those whose hashes collide in a bit set are looked up.
+    ///
+    /// # Panics
+    /// As [`intern`](Self::intern).
+    #[must_use]
+    pub fn of_mostly_distinct(values: &[&[u8]]) -> (Vec<u32>, Self) {
+        /// With this many bits for each value, at most 6 % of distinct values collide.
+        const BITS_PER_VALUE: usize = 16;
+        let words = (values.len() * BITS_PER_VALUE / 64).next_power_of_two();
+        let bit = |hash: u64| ((hash >> 6) as usize & (words - 1), 1_u64 << (hash & 63));
+        let hashes = Vec::from_iter(values.iter().map(|value| hash(value)));
+        let (mut seen, mut collided) = (vec![0; words], vec![0; words]);
+        for (word, mask) in hashes.iter().copied().map(bit) {
+            collided[word] |= seen[word] & mask;
+            seen[word] |= mask;
+        }
+        let mut dict = Self {
+            bytes: Vec::with_capacity(values.iter().map(|value| value.len()).sum()),
+            ends: Vec::with_capacity(values.len()),
+            ..Self::default()
+        };
+        let mut candidates = HashTable::<(u64, u32)>::new();
+        let code = |(value, hash): (&&[u8], u64)| {
+            let (word, mask) = bit(hash);
+            if collided[word] & mask == 0 {
+                return dict.push(value);
+            }
+            // The bit set has used the low bits.
+            let hash = hash.rotate_left(32);
+            let entry = candidates.entry(hash, |it| dict.get(it.1) == *value, |it| it.0);
+            entry.or_insert_with(|| (hash, dict.push(value))).get().1
+        };
+        let codes = values.iter().zip(hashes).map(code).collect();
+        (codes, dict)
+    }
+
     /// The next free code, for a value that has none: that is not looked for.
     ///
     /// # Panics
     /// As [`intern`](Self::intern).
+    #[inline]
     pub fn push(&mut self, value: &[u8]) -> u32 {
         self.add(value, hash)
     }
 
+    #[inline]
     fn add(&mut self, value: &[u8], hash_of: impl Fn(&[u8]) -> u64) -> u32 {
         let code = u32::try_from(self.ends.len()).expect("fewer than 2^32 entries in 4 GiB");
         self.bytes.extend_from_slice(value);
@@ -201,6 +240,20 @@ fn slice<'a>(bytes: &'a [u8], ends: &[u32], code: u32) -> &'a [u8] {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn mostly_distinct_values_get_the_codes_that_interning_gives() {
+        for (count, distinct) in [(0, 1), (1, 1), (5000, 5000), (5000, 4000), (5000, 3)] {
+            let texts = Vec::from_iter((0..count).map(|n: u32| (n * 7 % distinct).to_string()));
+            let values = Vec::from_iter(texts.iter().map(String::as_bytes));
+            let mut interned = Dict::default();
+            let expected = Vec::from_iter(values.iter().map(|value| interned.intern(value)));
+            let (codes, dict) = Dict::of_mostly_distinct(&values);
+            assert_eq!(codes, expected);
+            assert!(dict.iter().eq(interned.iter()));
+            assert_eq!(dict.find(b"0"), interned.find(b"0"));
+        }
+    }
 
     #[test]
     fn equal_strings_share_a_code_and_come_back() {

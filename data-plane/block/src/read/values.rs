@@ -3,7 +3,6 @@
 use arrow_array::cast::AsArray as _;
 use arrow_array::types::{ArrowPrimitiveType, Int32Type};
 use arrow_array::{Array, ArrayRef, FixedSizeBinaryArray};
-use arrow_schema::DataType;
 use takt_trace::{Dict, NO_ROW};
 
 use super::coded::Coded;
@@ -75,24 +74,21 @@ impl<'a> Values<'a> {
             Self::Coded(coded) => return coded.texts(),
             Self::Array(array) => array,
         };
-        let mut dict = Dict::default();
-        let codes = if let DataType::Dictionary(..) = array.data_type() {
-            let array = array.as_dictionary_opt::<Int32Type>()?;
-            let (keys, texts) = (array.keys().values(), array.values().as_string::<i32>());
-            let mut codes = vec![NO_ROW; texts.len()];
-            each(array, |row| {
-                let at = usize::try_from(keys[row]).unwrap_or(usize::MAX);
-                if codes[at] == NO_ROW {
-                    codes[at] = dict.push(texts.value(at).as_bytes());
-                }
-                codes[at]
-            })
-        } else {
-            let texts = array.as_string_view_opt()?;
+        if let Some(texts) = array.as_string_view_opt() {
             // The writer uses no dictionary only if most values are distinct.
-            dict = Dict::with_capacity(texts.len() - texts.null_count());
-            each(texts, |row| dict.intern(texts.value(row).as_bytes()))
-        };
+            let values = each(texts, |row| texts.value(row).as_bytes());
+            return Some(Dict::of_mostly_distinct(&values));
+        }
+        let array = array.as_dictionary_opt::<Int32Type>()?;
+        let (keys, texts) = (array.keys().values(), array.values().as_string::<i32>());
+        let (mut dict, mut renamed) = (Dict::default(), vec![NO_ROW; texts.len()]);
+        let codes = each(array, |row| {
+            let at = usize::try_from(keys[row]).unwrap_or(usize::MAX);
+            if renamed[at] == NO_ROW {
+                renamed[at] = dict.push(texts.value(at).as_bytes());
+            }
+            renamed[at]
+        });
         Some((codes, dict))
     }
 
