@@ -75,6 +75,18 @@ test("partitions are made where none are, and move with their node", async ({ pa
   expect(await faults(page)).toEqual([]);
 });
 
+test("an open form closes if another window has made its change", async ({ page, context, start }) => {
+  const takt = await start(NODE);
+  const other = await context.newPage();
+  for (const window of [page, other]) {
+    await window.goto(`${takt.console}nodes/takt-1`);
+    await window.getByRole("button", { name: "Drain" }).click();
+  }
+  await other.getByRole("button", { name: "Drain node" }).click();
+  await expect(page.getByRole("dialog")).toBeHidden();
+  await expect(page.getByRole("button", { name: "Drain" })).toBeHidden();
+});
+
 test("the lane of a process that dies is taken over, and that is seen as it happens", async ({ page, start }, info) => {
   const blocks = info.outputPath("blocks");
   const member = async (node: string) =>

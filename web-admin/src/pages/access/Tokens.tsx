@@ -39,9 +39,13 @@ const columns: readonly Column<Token>[] = [
     cell: (token) => (
       <span className={page.offer}>
         {token.revokedAt ? (
-          <Act form={(close) => <Delete token={token} onClose={close} />}>Delete</Act>
+          <Act key="delete" form={(close) => <Delete token={token} onClose={close} />}>
+            Delete
+          </Act>
         ) : (
-          <Act form={(close) => <Revoke token={token} onClose={close} />}>Revoke</Act>
+          <Act key="revoke" form={(close) => <Revoke token={token} onClose={close} />}>
+            Revoke
+          </Act>
         )}
       </span>
     ),

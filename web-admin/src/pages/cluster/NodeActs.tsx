@@ -5,13 +5,14 @@ import { Change } from "../../ui/Change";
 
 const { drainNode, resumeNode, forgetNode } = NodeService.method;
 
-/** What can be done with a node, by how it stands. */
+/** The action for a node's state. The keys close an open form when the state changes, instead of turning it into another form. */
 export function NodeActs({ node, state, version }: { node: string; state: NodeState; version: bigint }) {
   const navigate = useNavigate();
   const common = { request: { node }, ifMatch: version };
   if (state === NodeState.JOINED)
     return (
       <Act
+        key="drain"
         form={(close) => (
           <Change
             title={`Drain ${node}`}
@@ -29,6 +30,7 @@ export function NodeActs({ node, state, version }: { node: string; state: NodeSt
   if (state === NodeState.DRAINING)
     return (
       <Act
+        key="resume"
         form={(close) => (
           <Change title={`Resume ${node}`} method={resumeNode} action="Resume node" onClose={close} {...common} />
         )}
@@ -38,6 +40,7 @@ export function NodeActs({ node, state, version }: { node: string; state: NodeSt
     );
   return (
     <Act
+      key="forget"
       form={(close) => (
         <Change
           title={`Forget ${node}`}

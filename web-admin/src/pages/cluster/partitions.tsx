@@ -54,9 +54,13 @@ export function columns(
       cell: (it) => (
         <span className={`${page.offer} ${page.acts}`}>
           {it.seats.some(({ heir }) => heir) ? (
-            <Act form={(close) => <Keep partition={it} onClose={close} />}>Keep owner</Act>
+            <Act key="keep" form={(close) => <Keep partition={it} onClose={close} />}>
+              Keep owner
+            </Act>
           ) : (
-            <Act form={(close) => <Move partition={it} able={able} nodes={nodes} onClose={close} />}>Move</Act>
+            <Act key="move" form={(close) => <Move partition={it} able={able} nodes={nodes} onClose={close} />}>
+              Move
+            </Act>
           )}
           {it.state === PartitionState.ACTIVE ? (
             <Act form={(close) => <Deactivate partition={it} onClose={close} />}>Deactivate</Act>
