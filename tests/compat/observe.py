@@ -17,7 +17,7 @@ import pyarrow.parquet
 import harness
 import interface
 from harness import HOST, Api, Json, Sandbox, request, sandbox, status_of, wait_for
-from scenarios import QUEUED_LABEL
+from scenarios import EXPIRED_TENANT, QUEUED_LABEL
 from traffic import Queries, export, identifier, span
 
 RELEASES = Path(__file__).parent / "releases"
@@ -37,6 +37,7 @@ class Fixture:
         self.written_at: int = described["written_at"]
         self.packed_at: int = described["packed_at"]
         self.has_generator = "metrics_generator" in self.config
+        self.is_indexed = scenario == "indexed"
         self.has_queued_samples = False
 
     def admin(self, method: str, **fields: object) -> Json:
@@ -65,7 +66,23 @@ class Fixture:
         results = {"control plane": self.control_plane(), "tenants": found}
         if self.has_generator:
             results |= {"generator": self.generator(), "decisions": self.decisions(), "usage": self.usage()}
+        if self.is_indexed:
+            results |= {"decisions": self.decisions(), "index": self.index(), "store": self.store_status()}
         return results
+
+    def index(self) -> Json:
+        """Queries read the blocks of a partition that they cannot parse, so only a metric shows that failure."""
+        metrics = request("GET", "/metrics")[1].decode()
+        traces = ",".join(identifier(f"stored/{number}", 16) for number in range(3))
+        return {
+            "damaged partitions": re.findall(r"^takt_store_partitions_damaged_total (\S+)", metrics, re.MULTILINE),
+            "decision segments": self.admin("DecisionService/ListSegments", tenant="sampled")["segments"],
+            "decisions": Queries("sampled", self.written_at).get("/api/sampling/decisions", ids=traces)["traces"],
+        }
+
+    def store_status(self) -> Json:
+        status = self.box.run("store", "status", "--config", "takt.json")
+        return dict(re.findall(r"^(Owner|This installation) +(\S+)", status, re.MULTILINE))
 
     def generator(self) -> Json:
         text = request("GET", "/metrics/tenants/books", {"X-Scope-OrgID": "books"})[1].decode()
@@ -129,6 +146,19 @@ def restore_backup(binary: str, release: str) -> Json:
         box.run("ctl", "log", "restore", "--from", "control.backup", "--config", "takt.json")
         box.start(fixture.config)
         return fixture.control_plane()
+
+
+def restore_expired_blocks(binary: str, release: str) -> Json:
+    """Returns what `binary` finds before and after it restores the blocks that a release has expired."""
+    with sandbox(binary) as box:
+        fixture = Fixture(box, release, "indexed")
+        queries = Queries(EXPIRED_TENANT, fixture.written_at)
+        box.start(fixture.config)
+        before = queries.count()
+        box.run("block", "restore", "--config", "takt.json", "--tenant", EXPIRED_TENANT)
+        box.stop()
+        box.start(fixture.config)
+        return {"spans before": before, "after": queries.results()}
 
 
 def serve_saved_view(binary: str, release: str) -> Json:

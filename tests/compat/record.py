@@ -9,15 +9,15 @@ from pathlib import Path
 
 import interface
 from harness import Json, sandbox
-from observe import RELEASES, open_fixture, restore_backup, serve_saved_view
+from observe import RELEASES, open_fixture, restore_backup, restore_expired_blocks, serve_saved_view
 from scenarios import SCENARIOS
 
 # Results count as final when they have not changed for this long.
 STABLE_SECONDS = 15
 
 
-def write_fixture(binary: str, scenario: str, archive: Path) -> dict[str, int]:
-    """Returns the number of spans that each tenant must have."""
+def write_fixture(binary: str, scenario: str, archive: Path) -> Json:
+    """Returns the scenario's description of the fixture."""
 
     def anonymous(entry: tarfile.TarInfo) -> tarfile.TarInfo:
         return entry.replace(uid=0, gid=0, uname="", gname="", deep=False)
@@ -28,11 +28,13 @@ def write_fixture(binary: str, scenario: str, archive: Path) -> dict[str, int]:
         (box.directory / "fixture.json").write_text(json.dumps(fixture | {"packed_at": int(time.time()) + 1}))
         for path in (*paths, "fixture.json"):
             packed.add(box.directory / path, path, filter=anonymous)
-    return dict(fixture["spans"])
+    return fixture
 
 
 def record_scenario(binary: str, release: str, scenario: str) -> Json:
-    spans = write_fixture(binary, scenario, RELEASES / release / f"{scenario}.tar.xz")
+    fixture = write_fixture(binary, scenario, RELEASES / release / f"{scenario}.tar.xz")
+    spans = fixture["spans"]
+    stored = {tenant: count + fixture["copies"].get(tenant, 0) for tenant, count in spans.items()}
     first_seen: dict[str, float] = {}
 
     def is_complete(observed: Json) -> bool:
@@ -43,7 +45,7 @@ def record_scenario(binary: str, release: str, scenario: str) -> Json:
         return is_complete(observed) and time.monotonic() - since > STABLE_SECONDS
 
     observed = open_fixture(binary, release, scenario, is_settled)
-    if not is_complete(observed) or observed["after a clean stop"] != {"stored spans": spans, "bad files": []}:
+    if not is_complete(observed) or observed["after a clean stop"] != {"stored spans": stored, "bad files": []}:
         raise RuntimeError(f"{release} does not read its own `{scenario}` as {spans}: {observed['after a clean stop']}")
     return observed
 
@@ -58,6 +60,8 @@ def record(release: str, binary: str, checkout: Path, scenarios: list[str]) -> N
     save("metrics", sorted(interface.registered_metrics(checkout)))
     for scenario in scenarios:
         save(scenario, record_scenario(binary, release, scenario))
+    if "indexed" in scenarios:
+        save("expired", restore_expired_blocks(binary, release))
     save("backup", restore_backup(binary, release))
     save("view", serve_saved_view(binary, release))
 

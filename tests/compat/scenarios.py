@@ -8,7 +8,7 @@ from pathlib import Path
 
 import harness
 from harness import HOST, Json, Sandbox, merge, wait_for
-from traffic import ERROR_EVERY, Queries, send, send_batch, span
+from traffic import ERROR_EVERY, SPANS_PER_TRACE, Queries, batch_of, send, span
 
 BASE: Json = {
     "data_dir": "data",
@@ -52,6 +52,15 @@ CLUSTER: Json = {
 }
 OVER_KAFKA: Json = {"ingest": {"kafka": {"address": f"{HOST}:{harness.KAFKA}"}}}
 QUICK_BLOCKS: Json = {"ingest": {"max_block_age": "2s", "trace_idle": "1s"}}
+# Blocks are full at 1,000 spans, and then have stripes of about 30 traces.
+# Expired blocks and dropped traces stay in the store for a century.
+SMALL_STRIPES: Json = {
+    "ingest": {"decision_wait": "500ms"},
+    "compaction": {"enabled": False, "block_spans": 1000, "retention_grace": "36500d"},
+    "overrides": {"defaults": {"sampling": {"dropped_retention": "36500d"}}},
+}
+# All blocks of this tenant have expired.
+EXPIRED_TENANT = "archive"
 # This label is configured only while a fixture is written, so only its queued samples have it.
 QUEUED_LABEL = "queued_by_release"
 
@@ -62,13 +71,15 @@ class Writer:
     def __init__(self, box: Sandbox, *layers: Json) -> None:
         self.box, self.config = box, merge(*layers)
         self.spans: Counter[str] = Counter()
+        # Spans that are stored a second time, because they were sent twice.
+        self.copies: Counter[str] = Counter()
         self.written_at = int(time.time())
 
     def start(self, *layers: Json) -> None:
         self.box.start(self.config, *layers)
 
     def send(self, tenant: str, batch: str, traces: range = range(10)) -> None:
-        sent = send_batch(tenant, batch, traces)
+        sent = send(tenant, batch_of(batch, traces))
         # The policies of `sampled` keep the traces that have an error.
         self.spans[tenant] += sent // ERROR_EVERY if tenant == "sampled" else sent
 
@@ -108,6 +119,24 @@ class Writer:
     def blocks(self, tenant: str) -> list[Path]:
         return list(self.box.directory.glob(f"**/{tenant}/*/meta.json"))
 
+    def store(self, tenant: str, spans: list[Json]) -> None:
+        """Sends spans and waits until the block builder has stored them."""
+
+        def unmerged() -> set[Path]:
+            return {file for file in self.blocks(tenant) if not json.loads(file.read_text())["takt"].get("replaces")}
+
+        before = unmerged()
+        self.spans[tenant] += send(tenant, spans)
+        wait_for(f"a block of {tenant}", lambda: unmerged() - before)
+
+    def catalogue(self, tenant: str) -> list[Json]:
+        """Returns the change records of a tenant's catalogue."""
+        files = self.box.directory.glob(f"data/blocks/{tenant}/takt/changes/*")
+        return [json.loads(file.read_text()) for file in files if file.name.isdigit()]
+
+    def partitions(self, tenant: str) -> list[Json]:
+        return [partition for change in self.catalogue(tenant) for partition in change.get("addsPartitions", [])]
+
     def store_all_but_one_trace(self) -> None:
         """Extends one trace until a block is stored without it. A replay must skip the block's spans but not these."""
         before, index = len(self.blocks("shop")), 0
@@ -120,7 +149,8 @@ class Writer:
     def fixture(self, *paths: str) -> Json:
         """Describes the fixture. `paths` are the files and directories that belong to it."""
         paths += ("valid.token", "revoked.token")
-        return {"config": self.config, "written_at": self.written_at, "spans": dict(self.spans), "paths": paths}
+        counts = {"spans": dict(self.spans), "copies": dict(self.copies)}
+        return {"config": self.config, "written_at": self.written_at, "paths": paths} | counts
 
 
 def single(box: Sandbox) -> Json:
@@ -173,6 +203,68 @@ def features(box: Sandbox) -> Json:
     return writer.fixture("data")
 
 
+def write_striped_blocks(writer: Writer) -> None:
+    """Fills two striped blocks of `shop`, and adds a late span and a retried span to a trace of the first."""
+    batches = [batch_of(f"striped-{number}", range(90)) for number in range(7)]
+    for spans in batches:
+        writer.store("shop", spans)
+
+    def indexed_blocks() -> list[Json]:
+        return [block for partition in writer.partitions("shop") for block in partition["blocks"]]
+
+    wait_for("striped blocks", lambda: len({it["block"] for it in indexed_blocks() if it["stripes"] > 1}) >= 2)
+    writer.store("shop", [span("striped-0/0", SPANS_PER_TRACE, failed=True), batches[0][1]])
+    writer.spans["shop"] -= 1
+    writer.copies["shop"] += 1
+
+    def split_lists() -> list[Json]:
+        return [lists for partition in writer.partitions("shop") for lists in partition.get("splits", [])]
+
+    wait_for("a copy list", lambda: any("copied" in lists for lists in split_lists()))
+    if not any("rollup" in block and "rollupDetail" in block for block in indexed_blocks()):
+        raise RuntimeError("no partition has a rollup")
+
+
+def write_expired_block(writer: Writer) -> None:
+    ctl = writer.box.ctl
+    ctl("tenant", "create", EXPIRED_TENANT)
+    writer.store(EXPIRED_TENANT, batch_of("expired", range(10)))
+    ctl("overrides", "change", "--tenant", EXPIRED_TENANT, "--set", "compaction.block_retention=1s")
+    wait_for("an expired block", lambda: any("expires" in change for change in writer.catalogue(EXPIRED_TENANT)))
+    ctl("overrides", "change", "--tenant", EXPIRED_TENANT, "--set", "compaction.block_retention=0s")
+    del writer.spans[EXPIRED_TENANT]
+
+
+def write_decision_segments(writer: Writer) -> None:
+    """Sends enough traces that both the kept and the dropped ones are indexed."""
+    traces = 130 * ERROR_EVERY
+    writer.send("sampled", "stored", range(traces))
+
+    def indexed_traces() -> int:
+        segments = json.loads(writer.box.ctl("decision", "list-segments", "--tenant", "sampled")).get("segments", [])
+        live = [it["spec"] for it in segments if it["state"] == "SEGMENT_STATE_LIVE"]
+        return sum(int(spec.get(outcome, 0)) for spec in live for outcome in ("kept", "dropped"))
+
+    wait_for("the decision segments", lambda: indexed_traces() == traces)
+
+
+def indexed(box: Sandbox) -> Json:
+    """One process: striped blocks, index partitions, decision segments, an expired block and store ownership."""
+    writer = Writer(box, BASE, SMALL_STRIPES)
+    compacting = {
+        "ingest": {"max_block_age": "300ms", "trace_idle": "100ms"},
+        "compaction": {"enabled": True, "cycle": "1s"},
+    }
+    writer.start(compacting)
+    writer.administer()
+    writer.add_sampling_and_metrics()
+    write_striped_blocks(writer)
+    write_expired_block(writer)
+    write_decision_segments(writer)
+    box.crash()
+    return writer.fixture("data")
+
+
 def fill_cluster(writer: Writer) -> None:
     writer.start(QUICK_BLOCKS)
     writer.administer()
@@ -205,4 +297,6 @@ def kafka(box: Sandbox) -> Json:
     return writer.fixture("data", "bucket", "bucket-cluster", "kafka")
 
 
-SCENARIOS: dict[str, Callable[[Sandbox], Json]] = {it.__name__: it for it in (single, features, cluster, kafka)}
+SCENARIOS: dict[str, Callable[[Sandbox], Json]] = {
+    it.__name__: it for it in (single, features, indexed, cluster, kafka)
+}

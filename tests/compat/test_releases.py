@@ -8,7 +8,7 @@ from typing import Any
 
 import interface
 from harness import ROOT, Json, sandbox
-from observe import RELEASES, Fixture, open_fixture, restore_backup, serve_saved_view
+from observe import RELEASES, Fixture, open_fixture, restore_backup, restore_expired_blocks, serve_saved_view
 from scenarios import CLUSTER
 
 TAKT = os.environ["TAKT"]
@@ -37,7 +37,7 @@ def is_from_an_earlier_month(results: Json) -> bool:
     return time.gmtime(written_at)[:2] != time.gmtime()[:2]
 
 
-class Releases(unittest.TestCase):
+class FixtureCase(unittest.TestCase):
     def assert_none(self, problems: list[str]) -> None:
         if problems:
             self.fail("\n" + "\n".join(problems))
@@ -64,6 +64,8 @@ class Releases(unittest.TestCase):
             with self.subTest(release):
                 self.check_fixture(release, scenario, expected)
 
+
+class Releases(FixtureCase):
     def test_a_crashed_process(self) -> None:
         self.check_scenario("single")
 
@@ -73,8 +75,13 @@ class Releases(unittest.TestCase):
     def test_the_bucket_of_a_cluster_that_lost_its_disks(self) -> None:
         self.check_scenario("cluster")
 
-    def test_records_in_kafka(self) -> None:
-        self.check_scenario("kafka")
+    def test_striped_blocks_index_partitions_decision_segments_and_store_ownership(self) -> None:
+        self.check_scenario("indexed")
+
+    def test_expired_blocks_are_restored(self) -> None:
+        for release, expected in recorded("expired").items():
+            with self.subTest(release):
+                self.assert_none(differences(expected, restore_expired_blocks(TAKT, release)))
 
     def test_a_process_with_unstored_spans_does_not_join_a_cluster(self) -> None:
         for release in recorded("single"):

@@ -65,14 +65,13 @@ def send(tenant: str, spans: list[Json]) -> int:
     return len(spans)
 
 
-def send_batch(tenant: str, batch: str, traces: range) -> int:
-    """Sends a trace named `BATCH/N` for each number."""
-    spans = [
+def batch_of(batch: str, traces: range) -> list[Json]:
+    """Returns the spans of a trace named `BATCH/N` for each number."""
+    return [
         span(f"{batch}/{trace}", index, failed=index == 1 and trace % ERROR_EVERY == 0)
         for trace in traces
         for index in range(SPANS_PER_TRACE)
     ]
-    return send(tenant, spans)
 
 
 class Queries:
@@ -123,6 +122,8 @@ class Queries:
 
     def results(self) -> Json:
         searches = ["{ status = error }", '{ name = "checkout" && event.attempt = 1 } > { status = error }']
+        # In the scenario `indexed`, the first needs the index of values and the second a list of split traces.
+        searches += ['{ span.batch = "striped-4" && span.index = 0 }', "{ span.index = 0 } > { span.index = 4 }"]
         metrics = ["{ } | count_over_time() by (span.batch)", "{ } | count_over_time() by (name, status)"]
         tags = self.get("/api/v2/search/tags", scope="span")["scopes"]
         batches = self.get("/api/v2/search/tag/span.batch/values")["tagValues"]
