@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use serde_json::json;
 use takt_kit::{Clock as _, SystemClock};
-use takt_testkit::{Control, Replay, Server, eventually, prerequisite};
+use takt_testkit::{Control, Replay, Server, eventually, free_ports, tool};
 use takt_wire::methods::DataMethod;
 use takt_wire::tempopb::SearchRequest;
 use takt_wire::tempopb::streaming_querier_client::StreamingQuerierClient;
@@ -67,12 +67,23 @@ async fn signed(issuer: &str) -> String {
 
 #[tokio::test]
 async fn tokens_of_a_real_issuer_are_taken_also_after_its_keys_changed() {
-    let Some(issuer) = prerequisite("TAKT_TEST_ISSUER") else {
-        return;
-    };
-    let Some(process) = prerequisite("TAKT_TEST_ISSUER_PID") else {
-        return;
-    };
+    let [port] = free_ports().expect("a port is free");
+    let issuer = format!("http://127.0.0.1:{port}");
+    let provider = tokio::process::Command::new("node")
+        .arg(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/tests/services/issuer.mjs"
+        ))
+        .arg(port.to_string())
+        .arg(tool("node_modules"))
+        .kill_on_drop(true)
+        .spawn()
+        .expect("Node starts");
+    let process = provider.id().expect("the issuer runs").to_string();
+    let listening = eventually(3 * SOON, || async {
+        Ok(TcpStream::connect(("127.0.0.1", port)).await?)
+    });
+    listening.await.expect("the issuer listens");
     let dir = directory();
     let server = start(&dir, &format!("{LIVE}{CLOSED}")).await;
     token(&server, "readers", &["traces:read"], "shop");

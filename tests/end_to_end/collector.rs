@@ -3,14 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::ensure;
 use expect_test::expect;
 use serde_json::{Map, Value, json};
 use takt_testkit::{
-    Broker, Client, Replay, Sender, Server, eventually, free_ports, prerequisite, spans_by_trace,
+    Broker, Client, Replay, Sender, Server, eventually, free_ports, spans_by_trace, tool,
 };
 use tokio::process::{Child, Command};
 
@@ -40,10 +40,9 @@ const OVER_PORTS: [&str; 5] = [
 pub(super) type Facts = BTreeMap<String, BTreeMap<String, Value>>;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka and the Collector; run by `make test-all`"]
 async fn each_exporter_of_the_collector_brings_the_same_traces() {
-    let Some(program) = prerequisite("TAKT_TEST_COLLECTOR").map(PathBuf::from) else {
-        return;
-    };
+    let program = tool("collector/collector");
     let (dir, [own, zipkin]) = (directory(), free_ports().expect("ports are free"));
     let binary = Path::new(env!("CARGO_BIN_EXE_takt"));
     let mut server = Server::prepare(binary, dir.path(), "").expect("ports are free");
@@ -53,7 +52,6 @@ async fn each_exporter_of_the_collector_brings_the_same_traces() {
         .expect("it is written");
     let broker = Broker::for_test(dir.path(), "auto.create.topics.enable=true\n");
     let (broker, ()) = tokio::try_join!(broker, server.run()).expect("they start");
-    let broker = broker.expect("`make test` installs Kafka, too");
     let _collector = collector(&program, dir.path(), &config(&server, &broker, own, zipkin));
 
     let (mut traces, url) = (BTreeMap::new(), format!("http://127.0.0.1:{own}"));

@@ -213,11 +213,10 @@ async fn one_canary_of_a_cluster_runs_and_all_its_checks_pass() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka; run by `make test-all`"]
 async fn over_kafka_one_ruler_is_elected_and_replaced_without_the_control_plane() {
     let (dir, receivers) = (directory(), Receivers::start().await);
-    let Some(broker) = broker(&dir, "").await else {
-        return;
-    };
+    let broker = broker(&dir, "").await;
     let mut deployment = deployment(&dir, &broker, &receivers.config);
     let roles = [
         ("control", "control-plane"),
@@ -247,11 +246,10 @@ async fn over_kafka_one_ruler_is_elected_and_replaced_without_the_control_plane(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka; run by `make test-all`"]
 async fn over_kafka_one_canary_is_elected_and_all_its_checks_pass() {
     let dir = directory();
-    let Some(broker) = broker(&dir, "").await else {
-        return;
-    };
+    let broker = broker(&dir, "").await;
     let mut deployment = deployment(&dir, &broker, "multitenancy: { enabled: true }\n");
     deployment.ingest = ", decision_wait: 1s".to_owned();
     let roles = [

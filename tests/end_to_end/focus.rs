@@ -24,7 +24,7 @@ const PRICES: [&str; 4] = [
 /// credit, tax, and commitments: one that usage draws from, and one of which something is left.
 #[tokio::test]
 async fn charges_keep_the_published_rules() {
-    let Some(python) = python() else { return };
+    let python = python();
     let dir = directory();
     let server = start(&dir, "metering: { report_every: 300ms }\n").await;
     let takt = |command: &str, more: &[&str]| {

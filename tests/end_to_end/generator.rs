@@ -66,7 +66,7 @@ impl Traffic {
     }
 }
 
-fn prometheus(dir: &TempDir) -> Option<Prometheus> {
+fn prometheus(dir: &TempDir) -> Prometheus {
     Prometheus::prepare(dir.path()).expect("a port is free")
 }
 
@@ -169,11 +169,10 @@ fn graph(traffic: &Traffic, requests: usize) -> BTreeMap<[String; 3], f64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Prometheus; run by `make test-all`"]
 async fn prometheus_counts_what_traceql_counts_however_often_the_process_dies() {
     let (dir, traffic) = (directory(), Traffic::new());
-    let Some(mut prometheus) = prometheus(&dir) else {
-        return;
-    };
+    let mut prometheus = prometheus(&dir);
     // Blocks come at once, so the journal would forget what no checkpoint has.
     let config =
         |wait| config(&prometheus, wait, ", generate_native_histograms: both") + super::AT_ONCE;
@@ -288,11 +287,10 @@ async fn leads_to_traces_and_is_well_formed(prometheus: &Prometheus, server: &Se
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Prometheus; run by `make test-all`"]
 async fn a_tenant_is_scraped_by_who_may_see_all_of_it_and_counts_what_is_sampled_out() {
     let (dir, traffic) = (directory(), Traffic::new());
-    let Some(mut prometheus) = prometheus(&dir) else {
-        return;
-    };
+    let mut prometheus = prometheus(&dir);
     let server = start(&dir, &format!("{CLOSED}ingest: {{ decision_wait: 1s }}")).await;
     ctl(&server, &["tenant", "create", "shop"]);
     let own = token(&server, "own", &["traces:write", "traces:read"], "shop");
@@ -408,11 +406,10 @@ async fn a_crash_does_not_count_earlier_spans_by_later_overrides() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Prometheus; run by `make test-all`"]
 async fn who_takes_a_journal_over_finishes_its_counts() {
     let (dir, traffic) = (directory(), Traffic::new());
-    let Some(mut prometheus) = prometheus(&dir) else {
-        return;
-    };
+    let mut prometheus = prometheus(&dir);
     prometheus.run("").await.expect("it starts");
     let cluster = Cluster {
         binary: Path::new(env!("CARGO_BIN_EXE_takt")),
@@ -435,14 +432,13 @@ async fn who_takes_a_journal_over_finishes_its_counts() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka and Prometheus; run by `make test-all`"]
 async fn over_kafka_counters_move_with_their_partition() {
     let (dir, traffic) = (directory(), Traffic::new());
     let broker = Broker::for_test(dir.path(), "")
         .await
         .expect("Kafka starts");
-    let Some((broker, mut prometheus)) = broker.zip(prometheus(&dir)) else {
-        return;
-    };
+    let mut prometheus = prometheus(&dir);
     prometheus.run("").await.expect("it starts");
     let binary = Path::new(env!("CARGO_BIN_EXE_takt"));
     let deployment = Deployment::new(

@@ -51,16 +51,20 @@ async fn answers_agree_with_tempo_from_the_live_store_and_from_blocks() {
     restart(&mut server, AT_ONCE).await;
     agree(&server, &golden, "blocks");
     agree_on_drilldown(&server, "blocks");
-    agree_through_caches(&mut server, &dir, &golden).await;
 }
 
-/// Each start is as another process: it has nothing but what the caches have.
-async fn agree_through_caches(server: &mut Server, dir: &TempDir, golden: &Path) {
+/// After each restart the server has only what the shared caches contain.
+#[tokio::test]
+#[ignore = "needs Redis and memcached; run by `make test-all`"]
+async fn answers_agree_with_tempo_through_shared_caches() {
+    let (dir, corpus) = (directory(), shop());
+    let (server, golden) = (&mut start(&dir, LIVE).await, &recorded(&dir));
+    send(server, &corpus, 0..corpus.len()).await;
+    restart(server, AT_ONCE).await;
+    let stored = server.stored(corpus.spans(), Duration::from_secs(60)).await;
+    stored.expect("every span is stored");
     let (redis, memcached) = (CacheServer::redis(dir.path(), ""), CacheServer::memcached());
-    let servers = tokio::try_join!(redis, memcached).expect("they start");
-    let (Some(redis), Some(memcached)) = servers else {
-        return;
-    };
+    let (redis, memcached) = tokio::try_join!(redis, memcached).expect("they start");
     let caches = format!(
         "cache: {{ caches: {{
            blocks: {{ roles: [trace-id-index, parquet-footer], timeout: 1s, memcached: {{ addresses: [\"{}\"] }} }},

@@ -50,7 +50,7 @@ pub(super) fn deployment(dir: &TempDir, broker: &Broker, more: &str) -> Deployme
     .expect("a port is free")
 }
 
-pub(super) async fn broker(dir: &TempDir, more: &str) -> Option<Broker> {
+pub(super) async fn broker(dir: &TempDir, more: &str) -> Broker {
     Broker::for_test(dir.path(), more)
         .await
         .expect("Kafka starts")
@@ -77,14 +77,12 @@ async fn call(server: &Server, method: Method, path: &str) -> (u16, String) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka, Redis and memcached; run by `make test-all`"]
 async fn all_roles_apart_in_two_zones_agree_with_tempo_live_and_stored() {
     let (dir, corpus) = (directory(), shop());
     let caches = tokio::try_join!(CacheServer::redis(dir.path(), ""), CacheServer::memcached());
-    let (Some(broker), (Some(redis), Some(memcached))) =
-        (broker(&dir, "").await, caches.expect("they start"))
-    else {
-        return;
-    };
+    let (redis, memcached) = caches.expect("they start");
+    let broker = broker(&dir, "").await;
     let more = format!(
         "metering: {{ report_every: 300ms }}\ncache: {{ caches: {{
            blocks: {{ roles: [trace-id-index, parquet-footer], timeout: 1s, memcached: {{ addresses: [\"{}\"] }} }},
@@ -163,11 +161,10 @@ async fn all_roles_apart_in_two_zones_agree_with_tempo_live_and_stored() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka; run by `make test-all`"]
 async fn a_live_store_that_is_behind_says_so_and_one_that_goes_is_prepared_as_in_tempo() {
     let (dir, corpus) = (directory(), shop());
-    let Some(broker) = broker(&dir, "").await else {
-        return;
-    };
+    let broker = broker(&dir, "").await;
     let mut deployment = deployment(&dir, &broker, "");
     deployment.ingest = format!("{AT_ONCE}, max_live_bytes: 1MiB");
     let nodes = [
@@ -244,11 +241,10 @@ async fn a_live_store_that_is_behind_says_so_and_one_that_goes_is_prepared_as_in
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka; run by `make test-all`"]
 async fn no_request_fails_while_the_ring_and_its_topic_grow() {
     let (dir, corpus) = (directory(), shop());
-    let Some(broker) = broker(&dir, "").await else {
-        return;
-    };
+    let broker = broker(&dir, "").await;
     let deployment = deployment(&dir, &broker, "");
     let nodes = [("door", "control-plane, gateway, live-store")];
     let [door] = deployment.start(Some(1), nodes).await.expect("it starts");
@@ -266,11 +262,10 @@ async fn no_request_fails_while_the_ring_and_its_topic_grow() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka; run by `make test-all`"]
 async fn samplers_apart_keep_the_same_traces_over_a_kill_and_redaction_reaches_all() {
     let (dir, corpus) = (directory(), shop());
-    let Some(broker) = broker(&dir, "").await else {
-        return;
-    };
+    let broker = broker(&dir, "").await;
     let mut deployment = deployment(&dir, &broker, "compaction: { cycle: 1s }");
     deployment.ingest = ", decision_wait: 3s".to_owned();
     let nodes = [
@@ -344,11 +339,10 @@ async fn samplers_apart_keep_the_same_traces_over_a_kill_and_redaction_reaches_a
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka; run by `make test-all`"]
 async fn a_redaction_reaches_a_live_store_whose_trace_goes_on_growing_or_says_that_it_has_not() {
     let dir = directory();
-    let Some(broker) = broker(&dir, "").await else {
-        return;
-    };
+    let broker = broker(&dir, "").await;
     let nodes = [
         ("door", "control-plane, gateway, compactor, block-builder"),
         ("live", "live-store"),
@@ -412,6 +406,7 @@ async fn waits_without_a_policy(door: &Server, sampler: &mut Server) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka; run by `make test-all`"]
 async fn brokers_are_reached_by_tls_and_sasl_and_a_process_says_why_not() {
     let (dir, corpus) = (directory(), shop());
     let certified = |file: &str| {
@@ -422,7 +417,11 @@ async fn brokers_are_reached_by_tls_and_sasl_and_a_process_says_why_not() {
             dir.path().join(format!("{file}.both")),
         );
         std::fs::write(&certificate, made.cert.pem()).expect("a file");
-        std::fs::write(&both, made.signing_key.serialize_pem() + &made.cert.pem()).expect("a file");
+        std::fs::write(
+            &both,
+            made.signing_key.serialize_pem() + made.cert.pem().as_str(),
+        )
+        .expect("a file");
         (certificate, both)
     };
     let ((authority, keys), (stranger, _)) = (certified("broker"), certified("stranger"));
@@ -432,9 +431,7 @@ async fn brokers_are_reached_by_tls_and_sasl_and_a_process_says_why_not() {
          listener.name.clients.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_takt=\"sesame\";\n",
         keys.display()
     );
-    let Some(broker) = broker(&dir, &secured).await else {
-        return;
-    };
+    let broker = broker(&dir, &secured).await;
     let mut deployment = deployment(&dir, &broker, "");
     let shown = |authority: &Path, password: &str| {
         format!(

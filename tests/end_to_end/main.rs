@@ -2,16 +2,19 @@
 
 mod access;
 mod accidents;
+mod admin_tls;
 mod ask;
 mod billing;
 mod block_writes;
 mod client_commands;
 mod cluster;
 mod collector;
+mod control;
 mod duties;
 mod focus;
 mod generator;
 mod golden;
+mod grafana;
 mod joining;
 mod kafka;
 mod maintenance;

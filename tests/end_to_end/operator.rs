@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 
-use takt_testkit::{free_ports, prerequisite};
+use takt_testkit::{emulator, free_ports};
 
 use super::{directory, send, shop, start};
 
@@ -97,10 +97,9 @@ async fn the_doctor_warns_about_a_sign_in_client_without_an_issuer() {
 }
 
 #[test]
+#[ignore = "needs an S3 emulator; run by `make test-all`"]
 fn the_doctor_tries_the_rights_to_a_bucket() {
-    let Some(store) = prerequisite("TAKT_TEST_VERSITYGW_ENDPOINT") else {
-        return;
-    };
+    let store = emulator("TAKT_TEST_VERSITYGW_ENDPOINT");
     let store = store.trim_start_matches("http://");
     let dir = directory();
     let with = |secret| {

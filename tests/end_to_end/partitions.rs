@@ -487,11 +487,10 @@ async fn a_cluster_merges_and_indexes_in_its_bucket() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka; run by `make test-all`"]
 async fn roles_over_kafka_merge_and_index_and_their_queries_use_partitions_and_rollups() {
     let dir = directory();
-    let Some(broker) = broker(&dir, "").await else {
-        return;
-    };
+    let broker = broker(&dir, "").await;
     let mut deployment = deployment(&dir, &broker, COMPACTING);
     deployment.ingest = ", max_block_age: 100ms, trace_idle: 0s".to_owned();
     deployment.storage = ", blocklist_poll: 1s".to_owned();

@@ -14,7 +14,7 @@ use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::producer::{FutureProducer, FutureRecord};
 use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 use reqwest::header::CONTENT_TYPE;
-use takt_testkit::{Broker, Client, Replay, Server, eventually, free_ports, prerequisite};
+use takt_testkit::{Broker, Client, Replay, Server, eventually, free_ports, tool};
 use tempfile::TempDir;
 use tokio::net::UdpSocket;
 
@@ -71,9 +71,7 @@ async fn with_all_ports(dir: &TempDir) -> (Server, String, [u16; 5]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_clients_of_jaeger_and_zipkin_are_understood() {
-    let Some(modules) = prerequisite("TAKT_TEST_NODE_MODULES") else {
-        return;
-    };
+    let modules = tool("node_modules");
     let dir = directory();
     let (server, secret, [_, http, _, binary, zipkin]) = with_all_ports(&dir).await;
     let ports = [binary, http, zipkin].map(|port| port.to_string());
@@ -246,14 +244,12 @@ async fn takes_jaeger_by_grpc_and_udp(client: &Client, secret: &str, grpc: u16, 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka; run by `make test-all`"]
 async fn a_topic_is_read_whole_past_bad_messages_refusals_and_a_restart() {
     let (dir, corpus) = (directory(), shop());
-    let Some(broker) = Broker::for_test(dir.path(), "")
+    let broker = Broker::for_test(dir.path(), "")
         .await
-        .expect("Kafka starts")
-    else {
-        return;
-    };
+        .expect("Kafka starts");
     let mut config = ClientConfig::new();
     config.set("bootstrap.servers", broker.address());
     let admin: AdminClient<_> = config.create().expect("a client");
@@ -337,7 +333,7 @@ async fn forwarders_send_what_they_are_to_also_to_who_comes_late_and_never_in_ci
     let config = UNBOUNDED.replace(
         "defaults: {",
         "defaults: { forwarders: [errors, rest, circle],",
-    ) + &forwarders;
+    ) + forwarders.as_str();
     first.configure(&config).expect("it is written");
     tokio::try_join!(first.run(), errors.run()).expect("they start");
     send(&first, &corpus, 0..4).await;

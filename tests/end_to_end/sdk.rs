@@ -1,13 +1,14 @@
 //! The OpenTelemetry SDK of Python as a real client.
 
 use std::io::{BufRead as _, BufReader};
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
-use takt_testkit::{Client, eventually, prerequisite};
+use takt_testkit::{Client, eventually, tool};
 
 use super::access::{CLOSED, token};
 use super::{AT_ONCE, directory, start};
@@ -16,7 +17,7 @@ const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/end_to_end/sdk.
 
 #[tokio::test]
 async fn spans_of_the_python_sdk_are_found_within_a_second_of_their_acknowledgement() {
-    let Some(python) = python() else { return };
+    let python = python();
     let dir = directory();
     let server = start(&dir, AT_ONCE).await;
     for (protocol, endpoint) in [("grpc", server.otlp_grpc()), ("http", server.otlp_http())] {
@@ -39,7 +40,7 @@ async fn spans_of_the_python_sdk_are_found_within_a_second_of_their_acknowledgem
 
 #[tokio::test]
 async fn the_python_sdk_shows_its_token_as_it_likes() {
-    let Some(python) = python() else { return };
+    let python = python();
     let dir = directory();
     let server = start(&dir, &format!("{AT_ONCE}{CLOSED}")).await;
     let write = token(&server, "writes", &["traces:write"], "shop");
@@ -74,7 +75,7 @@ async fn found(client: &Client, trace: &str, order: &str) -> anyhow::Result<()> 
 }
 
 /// Sends one trace, with some headers, and says when it was acknowledged.
-fn export(python: &str, protocol: &str, endpoint: &str, headers: &str) -> Value {
+fn export(python: &Path, protocol: &str, endpoint: &str, headers: &str) -> Value {
     let mut script = Command::new(python)
         .env("OTEL_EXPORTER_OTLP_HEADERS", headers)
         .args([SCRIPT, protocol, endpoint])
@@ -93,8 +94,8 @@ fn export(python: &str, protocol: &str, endpoint: &str, headers: &str) -> Value 
 }
 
 /// A Python with the SDK and the rules of FOCUS in it, which `make test` provides.
-pub(super) fn python() -> Option<String> {
-    prerequisite("TAKT_TEST_PYTHON")
+pub(super) fn python() -> PathBuf {
+    tool("python/bin/python")
 }
 
 #[expect(

@@ -96,7 +96,7 @@ impl Drop for Tempo {
 #[ignore = "make tempo-test"]
 async fn each_reads_the_records_of_the_others_distributor() -> anyhow::Result<()> {
     let (dir, corpus) = (directory(), shop());
-    let broker = broker(&dir, "").await.context("no Kafka is given")?;
+    let broker = broker(&dir, "").await;
     let mut deployment = deployment(&dir, &broker, "");
     deployment.kafka = ", topic: tempo, tempo_records: true".to_owned();
     let [takt] = deployment.start(Some(1), [("takt", "all")]).await?;

@@ -9,6 +9,7 @@ import json
 import sys
 from pathlib import Path
 
+import duckdb
 import pyarrow as pa
 import pyarrow.parquet as pq
 
@@ -58,6 +59,13 @@ def chunks(file):
     columns = map(group.column, range(group.num_columns))
     # PLAIN is also that of a dictionary's page, and RLE that of levels.
     return [(it.path_in_schema, it.compression, set(it.encodings) - {"PLAIN", "RLE"}, it.has_offset_index) for it in columns]
+
+
+def traces(file):
+    """DuckDB turns pyarrow's nested columns into Python objects much faster than pyarrow does."""
+    table = file.read()
+    rows = duckdb.connect().from_arrow(table)
+    return (dict(zip(table.column_names, row)) for row in iter(rows.fetchone, None))
 
 
 def meta_keys(meta):
@@ -111,6 +119,6 @@ files = [pq.ParquetFile(block / "data.parquet") for block in blocks]
 same("the schema", *(str(file.schema).splitlines()[1:] for file in files))
 for pair in zip(*map(chunks, files), strict=True):
     same("an encoding", *pair)
-for pair in zip(*(file.read().to_pylist() for file in files), strict=True):
+for pair in zip(*(traces(file) for file in files), strict=True):
     same("a trace", *map(settle, pair))
 print(f"{files[0].metadata.num_rows} traces agree in {files[0].metadata.num_columns} columns")

@@ -1,13 +1,13 @@
 //! The differential test at any length: `differential CASES [FIRST_SEED]`, on all cores.
 #![expect(clippy::print_stdout, reason = "it reports to whoever runs it")]
 
-#[path = "../tests/differential/check.rs"]
+#[path = "../tests/it/differential/check.rs"]
 mod check;
-#[path = "../tests/differential/metrics.rs"]
+#[path = "../tests/it/differential/metrics.rs"]
 mod metrics;
-#[path = "../tests/differential/random.rs"]
+#[path = "../tests/it/differential/random.rs"]
 mod random;
-#[path = "../tests/differential/search.rs"]
+#[path = "../tests/it/differential/search.rs"]
 mod search;
 
 use std::process::ExitCode;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{bail, ensure};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use prost::Message as _;
@@ -77,7 +77,7 @@ fn bytes_added_by_tempo(traffic: &Traffic) -> anyhow::Result<BTreeMap<String, f6
 #[ignore = "make tempo-test"]
 async fn both_make_the_same_series() -> anyhow::Result<()> {
     let ([there, here], traffic) = ([directory(), directory()], Traffic::new());
-    let mut prometheus = prometheus(&here).context("no Prometheus is given")?;
+    let mut prometheus = prometheus(&here);
     prometheus.run("").await?;
     let blocks = there.path().join("blocks");
     let tempo = Tempo::start(there.path(), &blocks, &config_of_tempo(&prometheus)).await?;

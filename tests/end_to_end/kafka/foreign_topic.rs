@@ -136,12 +136,11 @@ impl Others {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka; run by `make test-all`"]
 async fn a_topic_of_tempo_is_taken_over_where_its_builders_stopped_written_as_it_reads_and_may_be_made_anew()
  {
     let (dir, corpus) = (directory(), shop());
-    let Some(broker) = broker(&dir, "").await else {
-        return;
-    };
+    let broker = broker(&dir, "").await;
     let request = |index| corpus.request(index, Replay::default());
     let spans = |requests: &[usize]| requests.iter().map(|it| corpus.spans_of(*it) as u64).sum();
     let others = Others::of(&broker).await;
@@ -209,11 +208,10 @@ async fn a_topic_of_tempo_is_taken_over_where_its_builders_stopped_written_as_it
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka; run by `make test-all`"]
 async fn an_hour_of_lag_is_told_from_the_first_answer_on_and_nothing_is_too_old() {
     let (dir, corpus) = (directory(), shop());
-    let Some(broker) = broker(&dir, "").await else {
-        return;
-    };
+    let broker = broker(&dir, "").await;
     let mut others = Others::of(&broker).await;
     others.age = Duration::from_hours(1);
     for index in 0..corpus.len() {

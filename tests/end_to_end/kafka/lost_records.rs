@@ -86,11 +86,10 @@ async fn finds_after_loss(door: &Server, spans: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka; run by `make test-all`"]
 async fn spans_in_memory_reach_blocks_when_their_topic_is_recreated() {
     let (dir, corpus) = (directory(), shop());
-    let Some(broker) = broker(&dir, "").await else {
-        return;
-    };
+    let broker = broker(&dir, "").await;
     let deployment = deployment(&dir, &broker, "");
     let [door, mut builder, live] = deployment.start(Some(1), NODES).await.expect("they start");
     send(&door, &corpus, 0..1).await;
@@ -149,11 +148,10 @@ async fn dismisses_losses(door: &Server, spans: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka; run by `make test-all`"]
 async fn records_that_survive_a_truncation_are_not_stored_or_billed_again() {
     let (dir, corpus) = (directory(), shop());
-    let Some(mut broker) = broker(&dir, "").await else {
-        return;
-    };
+    let mut broker = broker(&dir, "").await;
     let deployment = deployment(&dir, &broker, "metering: { report_every: 300ms }");
     let [door, mut builder, _live] = deployment.start(Some(1), NODES).await.expect("they start");
     ctl(&door, &["tenant", "create", "single-tenant"]);
@@ -181,11 +179,10 @@ async fn records_that_survive_a_truncation_are_not_stored_or_billed_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka; run by `make test-all`"]
 async fn a_live_store_stores_spans_that_expired_while_no_builder_was_running() {
     let (dir, corpus) = (directory(), shop());
-    let Some(broker) = broker(&dir, "").await else {
-        return;
-    };
+    let broker = broker(&dir, "").await;
     let deployment = deployment(&dir, &broker, "");
     let [door, mut builder, _live] = deployment.start(Some(1), NODES).await.expect("they start");
     send(&door, &corpus, 0..1).await;
@@ -208,11 +205,10 @@ async fn a_live_store_stores_spans_that_expired_while_no_builder_was_running() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka; run by `make test-all`"]
 async fn samplers_and_generators_read_a_recreated_topic_from_its_first_record() {
     let (dir, corpus) = (directory(), shop());
-    let Some(broker) = broker(&dir, "").await else {
-        return;
-    };
+    let broker = broker(&dir, "").await;
     let mut deployment = deployment(&dir, &broker, "metering: { report_every: 300ms }");
     deployment.ingest = ", decision_wait: 1s".to_owned();
     let nodes = [

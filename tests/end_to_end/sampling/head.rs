@@ -109,9 +109,7 @@ async fn all_protocols_tell_the_same_policies() {
         assert_eq!(json!(told.await.expect("an answer").into_inner()), expected);
     }
 
-    let Some(python) = crate::sdk::python() else {
-        return;
-    };
+    let python = crate::sdk::python();
     let told = Command::new(python)
         .arg(concat!(
             env!("CARGO_MANIFEST_DIR"),

@@ -1,4 +1,4 @@
-//! A real Redis or memcached on loopback. `make test` says in the environment where the programs are.
+//! A real Redis or memcached on loopback.
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use tokio::net::TcpStream;
 
-use crate::server::free_ports;
-use crate::{Signal, eventually, prerequisite};
+use crate::{Signal, eventually, free_ports, tool};
 
 /// Killed when dropped.
 #[derive(Debug)]
@@ -19,15 +18,11 @@ pub struct CacheServer {
 
 impl CacheServer {
     /// With its files in `dir`; `more` are lines of its configuration, in which `{port}` is its port and `{spare}` another one.
-    /// Nothing without the program.
     ///
     /// # Errors
     /// When it does not start.
-    pub async fn redis(dir: &Path, more: &str) -> anyhow::Result<Option<Self>> {
-        let (Some(program), [port, spare]) = (prerequisite("TAKT_TEST_REDIS"), free_ports()?)
-        else {
-            return Ok(None);
-        };
+    pub async fn redis(dir: &Path, more: &str) -> anyhow::Result<Self> {
+        let (program, [port, spare]) = (tool("python/bin/redis-server"), free_ports()?);
         let dir = dir.join(port.to_string());
         std::fs::create_dir_all(&dir)?;
         let config = format!("bind 127.0.0.1\nport {port}\nsave \"\"\n{more}\n");
@@ -41,21 +36,19 @@ impl CacheServer {
         if more.contains("sentinel monitor") {
             command.arg("--sentinel");
         }
-        Self::start(command, port).await.map(Some)
+        Self::start(command, port).await
     }
 
-    /// Nothing without the program.
+    /// Starts memcached.
     ///
     /// # Errors
     /// When it does not start.
-    pub async fn memcached() -> anyhow::Result<Option<Self>> {
-        let (Some(program), [port]) = (prerequisite("TAKT_TEST_MEMCACHED"), free_ports()?) else {
-            return Ok(None);
-        };
+    pub async fn memcached() -> anyhow::Result<Self> {
+        let (program, [port]) = (tool("/usr/bin/memcached"), free_ports()?);
         let mut command = Command::new(program);
         command.args(["--user=nobody", "--listen=127.0.0.1", "--threads=1"]);
         command.arg(format!("--port={port}"));
-        Self::start(command, port).await.map(Some)
+        Self::start(command, port).await
     }
 
     async fn start(mut command: Command, port: u16) -> anyhow::Result<Self> {

@@ -159,14 +159,18 @@ pub async fn eventually<T, F>(budget: Duration, mut check: impl FnMut() -> F) ->
 where
     F: Future<Output = anyhow::Result<T>>,
 {
-    let deadline = Instant::now() + budget;
+    let start = Instant::now();
+    let deadline = start + budget;
+    // A check can start a process or run a query, so a long wait checks less often.
+    let pause =
+        || (start.elapsed() / 8).clamp(Duration::from_millis(20), Duration::from_millis(250));
     loop {
         match check().await {
             Ok(value) => return Ok(value),
             Err(error) if Instant::now() >= deadline => {
                 return Err(error.context(format!("still not so after {budget:?}")));
             }
-            Err(_) => sleep(Duration::from_millis(20)).await,
+            Err(_) => sleep(pause()).await,
         }
     }
 }

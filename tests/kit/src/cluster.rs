@@ -3,8 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::server::free_ports;
-use crate::{Bucket, Server};
+use crate::{Bucket, Server, free_ports};
 
 /// What the processes of a cluster have in common.
 #[derive(Debug, Clone, Copy)]

@@ -8,8 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 
-use crate::server::free_ports;
-use crate::{Server, Signal, eventually};
+use crate::{Server, Signal, eventually, free_ports, tool};
 
 /// What a broker logs when it is ready.
 const STARTED: &str = "Kafka Server started";
@@ -81,15 +80,12 @@ impl Broker {
         Ok(brokers)
     }
 
-    /// One of the jars that `make test` names in the environment; nothing without them.
+    /// Starts one broker from the jars that `make tools` installs.
     ///
     /// # Errors
     /// When it does not start.
-    pub async fn for_test(dir: &Path, more: &str) -> anyhow::Result<Option<Self>> {
-        match crate::prerequisite("TAKT_TEST_KAFKA") {
-            Some(jars) => Ok(Self::start(Path::new(&jars), dir, 1, more).await?.pop()),
-            None => Ok(None),
-        }
+    pub async fn for_test(dir: &Path, more: &str) -> anyhow::Result<Self> {
+        Ok(Self::start(&tool("kafka"), dir, 1, more).await?.remove(0))
     }
 
     fn spawn(&mut self) -> anyhow::Result<()> {

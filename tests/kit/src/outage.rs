@@ -15,8 +15,7 @@ use tonic::metadata::MetadataValue;
 use tonic::service::Interceptor;
 use tonic::transport::Channel;
 
-use crate::server::free_ports;
-use crate::{Corpus, Replay, Sender, Server, eventually, spans_by_trace};
+use crate::{Corpus, Replay, Sender, Server, eventually, free_ports, spans_by_trace};
 
 /// Whoever names no tenant.
 const TENANT: &str = "single-tenant";

@@ -9,8 +9,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
 
-use crate::server::free_ports;
-use crate::{Client, eventually, prerequisite};
+use crate::{Client, eventually, free_ports, tool};
 
 /// Killed when it is dropped.
 #[derive(Debug)]
@@ -22,19 +21,18 @@ pub struct Prometheus {
 }
 
 impl Prometheus {
-    /// One that does not run yet, with its files below `dir`. Nothing without the program.
+    /// One that does not run yet, with its files below `dir`.
     ///
     /// # Errors
     /// When there is no port.
-    pub fn prepare(dir: &Path) -> anyhow::Result<Option<Self>> {
+    pub fn prepare(dir: &Path) -> anyhow::Result<Self> {
         let ([port], dir) = (free_ports()?, dir.join("prometheus"));
-        let program = prerequisite("TAKT_TEST_PROMETHEUS").map(PathBuf::from);
-        Ok(program.map(|program| Self {
-            program,
+        Ok(Self {
+            program: tool("/usr/bin/prometheus"),
             dir,
             port,
             process: None,
-        }))
+        })
     }
 
     /// Starts it with a configuration.

@@ -1,16 +1,14 @@
 //! One `takt serve` over one directory.
 
 use std::fs::{self, OpenOptions};
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use tokio::time::{Instant, sleep};
 
-use crate::{Client, Sender, Stored, Usage, eventually};
+use crate::{Client, Sender, Stored, Usage, eventually, free_ports};
 
 const START_BUDGET: Duration = Duration::from_secs(60);
 const STOP_BUDGET: Duration = Duration::from_secs(60);
@@ -375,26 +373,4 @@ impl Drop for Server {
             let _reaped = child.wait();
         }
     }
-}
-
-/// Below those that the system gives to connections, so that none of them takes the port of a server that is restarted.
-const PORTS: std::ops::Range<u16> = 10_000..32_000;
-
-/// Ports nobody listens on now, and that are given to nobody else of this process until all others were.
-pub fn free_ports<const N: usize>() -> anyhow::Result<[u16; N]> {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    let all = u32::from(PORTS.end - PORTS.start);
-    // Processes that run at the same time begin at different places.
-    let first = std::process::id().wrapping_mul(64);
-    let mut ports = [0; N];
-    for port in &mut ports {
-        let mut tried = 0..all;
-        let free = tried.find_map(|_| {
-            let place = first.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % all;
-            let port = PORTS.start + u16::try_from(place).ok()?;
-            TcpListener::bind(("127.0.0.1", port)).ok().map(|_| port)
-        });
-        *port = free.context("no port is free")?;
-    }
-    Ok(ports)
 }

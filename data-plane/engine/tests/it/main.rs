@@ -3,6 +3,7 @@
 mod answers;
 mod common;
 mod corpus;
+mod differential;
 mod golden;
 mod metrics;
 mod metrics_aggregates;
@@ -10,3 +11,7 @@ mod metrics_bounds;
 mod metrics_golden;
 mod metrics_options;
 mod spansets;
+
+/// The server's allocator, which also makes these tests faster.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

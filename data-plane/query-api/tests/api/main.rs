@@ -35,6 +35,10 @@ use takt_model::{TenantId, TimeRange, UnixNano};
 use takt_query::{RequestContext, SearchSettings, Settings, query_instant, request};
 use takt_wire::tempopb::PartialStatus;
 
+/// The server's allocator, which also makes these tests faster.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Two services and three traces, one of which arrives in two requests.
 pub(crate) fn shop() -> Vec<Vec<fixture::Span>> {
     vec![

@@ -18,6 +18,7 @@ mod sampled;
 mod tenants;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -38,6 +39,8 @@ use crate::{QUESTIONS, essence, sort};
 /// How many worlds are made, in each of so many threads, and how many random questions are asked in each, beside [`QUESTIONS`]:
 /// 100,000, each asked of two frontends. `TAKT_SIGHT_WORLDS` makes more.
 const WORLDS: u64 = 250;
+/// The part of [`WORLDS`] that `make test` checks.
+const QUICK_WORLDS: u64 = 5;
 const THREADS: u8 = 2;
 const RANDOM: usize = 180;
 /// One question in so many is asked where nothing is hidden, too.
@@ -193,14 +196,26 @@ pub(crate) fn escaped(query: &str) -> String {
     query.bytes().map(|byte| format!("%{byte:02x}")).collect()
 }
 
+#[test]
+fn hidden_spans_might_as_well_not_be_there() {
+    check_worlds(0..QUICK_WORLDS);
+}
+
 #[expect(
     clippy::disallowed_methods,
     reason = "more worlds than a build has time for are made by hand"
 )]
 #[test]
-fn hidden_spans_might_as_well_not_be_there() {
+#[ignore = "takes long; run by `make test-all`"]
+fn hidden_spans_might_as_well_not_be_there_in_many_more_worlds() {
     let worlds =
         std::env::var("TAKT_SIGHT_WORLDS").map_or(WORLDS, |worlds| worlds.parse().unwrap());
+    check_worlds(QUICK_WORLDS..worlds);
+}
+
+/// Checks the worlds with these numbers in each thread.
+fn check_worlds(worlds: Range<u64>) {
+    let [start, end] = [worlds.start, worlds.end].map(|it| it * u64::from(THREADS));
     let run = |first: u8| {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
@@ -208,7 +223,7 @@ fn hidden_spans_might_as_well_not_be_there() {
             .build();
         runtime.unwrap().block_on(async {
             let (mut asked, mut answered, mut wrong) = (0, 0, BTreeSet::new());
-            for world in (u64::from(first)..worlds * u64::from(THREADS)).step_by(THREADS.into()) {
+            for world in (start + u64::from(first)..end).step_by(THREADS.into()) {
                 let found = Box::pin(differences(world, Layout::Plain)).await;
                 asked += found.asked;
                 answered += found.answered;

@@ -21,7 +21,7 @@ const STALL_MAX_MILLIS: u64 = 400;
 
 /// How a disk misbehaves. The default is a disk that is only as bad as every disk.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Temper {
+pub(crate) struct Temper {
     /// A sync takes up to this long.
     pub sync_max: Duration,
     /// One sync in so many stalls; never if 0.

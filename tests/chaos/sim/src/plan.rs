@@ -10,7 +10,7 @@ use crate::workload;
 
 /// One simulation.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Plan {
+pub(crate) struct Plan {
     pub seed: u64,
     /// How many nodes the cluster has.
     pub nodes: u64,
@@ -55,7 +55,7 @@ pub struct Plan {
 impl Plan {
     /// The same seed gives the same plan, for ever as far as this version goes.
     #[must_use]
-    pub fn of(seed: u64) -> Self {
+    pub(crate) fn of(seed: u64) -> Self {
         let mut rng = SmallRng::seed_from_u64(seed);
         let millis = Duration::from_millis;
         let plan = Self {

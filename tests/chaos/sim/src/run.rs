@@ -23,7 +23,7 @@ const AT_MOST: Duration = Duration::from_secs(24 * 3600);
 
 /// What a simulation that held looked like.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Report {
+pub(crate) struct Report {
     /// Simulated.
     pub lasted: Duration,
     pub revision: u64,
@@ -39,7 +39,7 @@ pub struct Report {
 /// What a simulation that did not hold broke, and when.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("after {at:?}: {violation}")]
-pub struct Failure {
+pub(crate) struct Failure {
     pub at: Duration,
     #[source]
     pub violation: Violation,
@@ -49,7 +49,7 @@ pub struct Failure {
 ///
 /// # Errors
 /// The first thing that did not hold.
-pub fn run(plan: &Plan) -> Result<Report, Failure> {
+pub(crate) fn run(plan: &Plan) -> Result<Report, Failure> {
     // The jitter of the nodes' retry delays must follow from the seed.
     #[cfg(debug_assertions)]
     takt_kit::simulation::begin(plan.seed);

@@ -16,7 +16,7 @@ use tracing_subscriber::fmt::time::FormatTime;
 ///
 /// # Errors
 /// When `filter` is none.
-pub fn subscriber(
+pub(crate) fn subscriber(
     filter: &str,
     sink: impl Write + Send + 'static,
 ) -> Result<Dispatch, tracing_subscriber::filter::ParseError> {

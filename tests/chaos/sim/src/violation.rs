@@ -3,7 +3,7 @@
 
 /// Names an invariant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Id {
+pub(crate) enum Id {
     /// A term has at most one leader.
     ElectionSafety,
     /// Two logs that have an entry of the same index and term have the same entries before it.
@@ -36,7 +36,7 @@ pub enum Id {
 
 impl Id {
     /// Every one.
-    pub const ALL: [Self; 14] = [
+    pub(crate) const ALL: [Self; 14] = [
         Self::ElectionSafety,
         Self::LogMatching,
         Self::FactsImmutable,
@@ -61,7 +61,7 @@ impl Id {
 /// What went wrong.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{id:?}: {what}")]
-pub struct Violation {
+pub(crate) struct Violation {
     pub id: Id,
     pub what: String,
 }

@@ -1,0 +1,97 @@
+//! A clock that is wrong for a moment bills nobody and ends nothing.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use takt_domain::ledger::card::{List, Terms};
+use takt_domain::ledger::{self, CardName};
+use takt_domain::policies::{self, PolicyId, Spec};
+use takt_domain::{Batch, Command, CommandId, Event, State, cluster, tenants};
+use takt_model::{Revision, TenantId, UnixNano};
+use takt_reconcile::{Observed, Waits, plan};
+use uuid::Uuid;
+
+/// The middle of November 2023.
+const BEGUN: UnixNano = UnixNano::from_secs(1_700_000_000);
+const DAY: Duration = Duration::from_hours(24);
+
+#[test]
+fn months_and_ends_that_a_wrong_clock_makes_up_are_not_acted_on() {
+    let mut state = agreed();
+    let planned = |state: &State, now| plan(state, &Observed::default(), &Waits::default(), now);
+    assert_eq!(planned(&state, BEGUN), []);
+    let wrong = BEGUN.plus(DAY * 100);
+    let noted: Command = cluster::Command::NoteTime.into();
+    assert_eq!(planned(&state, wrong), std::slice::from_ref(&noted));
+    // If time passes so far, there is a month to close, and a policy is over.
+    state.at = wrong;
+    let due = planned(&state, wrong);
+    let closes = |command: &Command| {
+        let Command::Ledger(command) = command else {
+            return false;
+        };
+        matches!(command, ledger::Command::ClosePeriod { .. })
+    };
+    assert!(due.iter().any(closes), "{due:?}");
+    let tenant = id();
+    assert!(due.contains(&policies::Command::Expire { tenant }.into()));
+}
+
+fn id() -> TenantId {
+    TenantId::new("shop").unwrap()
+}
+
+/// A tenant that owes a minimum from this month on, with a policy that ends in fifty days.
+fn agreed() -> State {
+    let card = CardName::new("basic").unwrap();
+    let list = List {
+        prices: BTreeMap::new(),
+        minimum: 5_000_000,
+    };
+    let terms = Terms {
+        card: card.clone(),
+        overrides: BTreeMap::new(),
+        minimum: None,
+        tax_ppm: 0,
+        since: None,
+        until: None,
+    };
+    let spec = Spec {
+        name: "mortal".into(),
+        expires_at: Some(BEGUN.plus(DAY * 50).0),
+        ..Spec::default()
+    };
+    let events = vec![
+        Event::Tenant(tenants::Event::Created {
+            tenant: id(),
+            display_name: String::new(),
+        }),
+        Event::Ledger(ledger::Event::PricesPut {
+            card,
+            currency: "EUR".parse().unwrap(),
+            from: "2023-11".parse().unwrap(),
+            list,
+        }),
+        Event::Ledger(ledger::Event::TermsSet {
+            tenant: id(),
+            from: "2023-11".parse().unwrap(),
+            terms,
+        }),
+        Event::Policy(policies::Event::Created {
+            tenant: id(),
+            policy: PolicyId(1),
+            spec: Box::new(spec),
+        }),
+    ];
+    let mut state = State::default();
+    state.apply(&Batch {
+        command: CommandId(Uuid::from_u128(1)),
+        actor: "test".into(),
+        at: BEGUN,
+        decided_at: Revision(0),
+        after: None,
+        fingerprint: None,
+        events,
+    });
+    state
+}

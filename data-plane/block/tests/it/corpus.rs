@@ -1,0 +1,116 @@
+//! A block of every released version, read for ever. `tests/corpus/<version>` never changes.
+
+use std::fs;
+use std::path::Path;
+
+use bytes::Bytes;
+use parquet::file::metadata::ParquetMetaDataReader;
+use takt_block::{Encoded, Meta, Spec, write};
+use takt_trace::Projection;
+
+use crate::spans::{flat, opened, read, read_stripes, shop, shop_stripes, spec, write_striped};
+
+/// What stands in the corpus of each version.
+const TRACES: u8 = 30;
+
+macro_rules! stored {
+    ($version:literal) => {
+        Encoded {
+            meta: Meta::from_json(include_bytes!(concat!(
+                "../corpus/",
+                $version,
+                "/meta.json"
+            )))
+            .unwrap(),
+            data: Bytes::from_static(include_bytes!(concat!(
+                "../corpus/",
+                $version,
+                "/data.parquet"
+            ))),
+            index: Bytes::from_static(include_bytes!(concat!("../corpus/", $version, "/index"))),
+            blooms: Vec::new(),
+        }
+    };
+}
+
+#[test]
+fn every_version_is_read() {
+    for block in [stored!("1"), stored!("2")] {
+        let opened = opened(&block);
+        let spans = read(&opened, &block, &Projection::All);
+        assert_eq!(flat(&spans), flat(&shop(TRACES)));
+        assert_eq!(opened.traces(), usize::from(TRACES));
+        assert_eq!(opened.summary(0).unwrap().root_service, "web");
+    }
+}
+
+/// Fresh blocks are of version 1, merged ones of version 2: the stored block and one written now hold the same.
+#[test]
+fn the_writer_still_makes_what_the_corpus_holds() {
+    for (compaction_level, stored) in [(0, stored!("1")), (1, stored!("2"))] {
+        let spec = Spec {
+            compaction_level,
+            ..spec()
+        };
+        let block = write(&shop(TRACES), &spec).unwrap();
+        assert_eq!(columns(&block), columns(&stored));
+        assert_eq!(
+            flat(&read(&opened(&block), &block, &Projection::All)),
+            flat(&read(&opened(&stored), &stored, &Projection::All))
+        );
+    }
+}
+
+/// Returns the striped block of the corpus. If `TAKT_RECORD_CORPUS` is set and the block is missing, `written` is stored first.
+fn stored_striped(written: &Encoded) -> Encoded {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/corpus/3");
+    if std::env::var_os("TAKT_RECORD_CORPUS").is_some() && !directory.exists() {
+        fs::create_dir(&directory).unwrap();
+        fs::write(directory.join("data.parquet"), &written.data).unwrap();
+        fs::write(directory.join("index"), &written.index).unwrap();
+        fs::write(directory.join("meta.json"), written.meta.to_json()).unwrap();
+    }
+    let file = |name: &str| fs::read(directory.join(name)).expect("the corpus has version 3");
+    Encoded {
+        meta: Meta::from_json(&file("meta.json")).unwrap(),
+        data: file("data.parquet").into(),
+        index: file("index").into(),
+        blooms: Vec::new(),
+    }
+}
+
+#[test]
+fn version_3_is_read_and_the_writer_still_makes_it() {
+    let (stripes, keys) = shop_stripes(TRACES);
+    let written = write_striped(&stripes, &keys);
+    let stored = stored_striped(&written);
+    assert_eq!(stored.meta.takt.version, 3);
+    assert_eq!(columns(&written), columns(&stored));
+    let (then, now) = (
+        read_stripes(&stored).unwrap(),
+        read_stripes(&written).unwrap(),
+    );
+    assert_eq!(then.len(), stripes.len());
+    for ((then, now), spans) in then.iter().zip(&now).zip(&stripes) {
+        assert_eq!(flat(&then.spans), flat(spans));
+        assert_eq!(then.opened.summary(0).unwrap().root_service, "web");
+        assert_eq!(then.meta.takt.filter, now.meta.takt.filter);
+        assert_eq!(
+            then.rollup.as_ref().unwrap().cells,
+            now.rollup.as_ref().unwrap().cells
+        );
+    }
+}
+
+/// How each column is stored.
+fn columns(block: &Encoded) -> Vec<String> {
+    let footer = ParquetMetaDataReader::new().parse_and_finish(&block.data);
+    let footer = footer.unwrap();
+    let columns = footer.row_groups().iter().flat_map(|group| group.columns());
+    let columns = columns.map(|column| {
+        let encodings: Vec<_> = column.encodings().collect();
+        let packed = column.compression();
+        format!("{:?} {packed} {encodings:?}", column.column_descr())
+    });
+    columns.collect()
+}

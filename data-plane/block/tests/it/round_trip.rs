@@ -1,0 +1,373 @@
+//! What goes into a block comes back: requests -> columns -> block -> columns, compared span for span.
+
+mod reuse;
+mod striped;
+
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
+use proptest::prelude::*;
+use prost::Message as _;
+use takt_block::{Error, Fetched, Intrinsic, Opened, Scope, Spec, write, write_groups};
+use takt_trace::{Column, NO_ROW, Projection, SpanColumns, Value};
+
+use crate::spans::{decoded, flat, opened, read, request, said, shop, spec};
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
+    #[test]
+    fn every_field_of_every_span_comes_back(requests in prop::collection::vec(request(), 1..4)) {
+        let columns = decoded(&requests);
+        prop_assume!(!columns.is_empty());
+        let block = write(&columns, &spec()).unwrap();
+        let opened = opened(&block);
+        prop_assert_eq!(flat(&read(&opened, &block, &Projection::All)), flat(&columns));
+    }
+
+    #[test]
+    fn a_stored_request_reads_as_the_request_that_was_sent(request in request()) {
+        let columns = decoded(std::slice::from_ref(&request));
+        prop_assume!(!columns.is_empty());
+        let block = write(&columns, &spec()).unwrap();
+        let back = read(&opened(&block), &block, &Projection::All);
+        let rows: Vec<u32> = (0_u32..).zip(&back.trace).map(|(row, _)| row).collect();
+        let proto = takt_trace::encode::trace_proto(&back, &rows);
+        let answered = ExportTraceServiceRequest::decode(proto.as_slice()).unwrap();
+        prop_assert_eq!(said(answered), said(request));
+    }
+
+    #[test]
+    fn a_trace_read_by_its_rows_alone_is_the_same_trace(requests in prop::collection::vec(request(), 1..4)) {
+        let columns = decoded(&requests);
+        prop_assume!(!columns.is_empty());
+        let block = write(&columns, &spec()).unwrap();
+        let opened = opened(&block);
+        for (at, id) in (0_u32..).zip(&columns.traces.id) {
+            let found = opened.find(*id).unwrap();
+            let rows = Some(found.rows.clone());
+            let ranges = opened.ranges(found.group, &Projection::All, rows.clone()).unwrap();
+            let slices = ranges.iter().map(|range| {
+                block.data.slice(usize::try_from(range.start).unwrap()..usize::try_from(range.end).unwrap())
+            });
+            let fetched = Fetched::new(&ranges, slices);
+            let alone = opened.decode(found.group, &Projection::All, rows, &fetched).unwrap();
+            let expected: Vec<_> = flat(&columns).into_iter().filter(|span| span.trace == id.0).collect();
+            prop_assert_eq!(flat(&alone), expected);
+            prop_assert_eq!(alone.traces.id.as_slice(), &[*id]);
+            prop_assert_eq!(opened.summary(found.trace).unwrap(), columns.summary(at));
+            prop_assert_eq!(alone.summary(0), columns.summary(at));
+        }
+    }
+
+    #[test]
+    fn some_traces_read_at_once_are_those_picked_from_all(requests in prop::collection::vec(request(), 1..4), picked: u64) {
+        let columns = decoded(&requests);
+        prop_assume!(!columns.is_empty());
+        some_are_as_in_all(&columns, |trace| picked >> (trace % 64) & 1 == 1);
+    }
+
+    #[test]
+    fn parents_point_to_the_row_that_bears_their_id(requests in prop::collection::vec(request(), 1..4)) {
+        let columns = decoded(&requests);
+        prop_assume!(!columns.is_empty());
+        let block = write(&columns, &spec()).unwrap();
+        let back = read(&opened(&block), &block, &Projection::All);
+        prop_assert!(back.clustered);
+        for (row, parent) in back.parent.iter().enumerate() {
+            if *parent != NO_ROW {
+                let parent = *parent as usize;
+                // The server half of a shared span has the ID of its parent.
+                prop_assert!([back.parent_id[row], back.span_id[row]].contains(&back.span_id[parent]));
+                prop_assert_eq!(back.trace[parent], back.trace[row]);
+            }
+        }
+    }
+}
+
+fn some_are_as_in_all(columns: &SpanColumns, is_picked: impl Fn(u32) -> bool) {
+    let block = write(columns, &spec()).unwrap();
+    let (opened, bytes) = (opened(&block), Fetched::whole(block.data.clone()));
+    let traces: Vec<u32> = opened.group_traces(0).filter(|it| is_picked(*it)).collect();
+    let each: Vec<_> = traces.iter().map(|it| opened.locate(*it).rows).collect();
+    let some = opened
+        .decode_each(0, &Projection::All, &each, &bytes)
+        .unwrap();
+    let all = opened.decode(0, &Projection::All, None, &bytes).unwrap();
+    assert_eq!(
+        flat(&some),
+        flat(&takt_trace::reorder::select(&all, &traces))
+    );
+    for (row, parent) in some
+        .parent
+        .iter()
+        .enumerate()
+        .filter(|(_, it)| **it != NO_ROW)
+    {
+        let ids = [some.parent_id[row], some.span_id[row]];
+        assert!(ids.contains(&some.span_id[*parent as usize]));
+    }
+    if let [first, .., last] = &each[..] {
+        let backwards = [last.clone(), first.clone()];
+        assert!(
+            opened
+                .decode_each(0, &Projection::All, &backwards, &bytes)
+                .is_err()
+        );
+    }
+}
+
+#[test]
+fn pages_between_the_traces_that_are_read_are_passed_over() {
+    let (mut columns, few) = (SpanColumns::default(), shop(250));
+    for round in 0..40 {
+        let mut more = few.clone();
+        more.traces.id.iter_mut().for_each(|id| id.0[0] = round);
+        takt_trace::reorder::append(&mut columns, &more);
+    }
+    assert!(columns.len() > 4 * 4096 && columns.traces.len() == 10_000);
+    some_are_as_in_all(&columns, |trace| {
+        trace % 2 == 0 && !(200..9800).contains(&trace)
+    });
+}
+
+#[test]
+fn row_groups_end_with_a_trace_and_are_read_one_by_one() {
+    let columns = shop(25);
+    let block = write_groups(&columns, &spec(), 7).unwrap();
+    let opened = opened(&block);
+    assert_eq!(opened.groups(), 7);
+    let whole = Fetched::whole(block.data.clone());
+    let mut all = Vec::new();
+    for group in 0..opened.groups() {
+        let spans = opened
+            .decode(group, &Projection::All, None, &whole)
+            .unwrap();
+        assert_eq!(spans.len(), opened.group_rows(group) as usize);
+        let times = opened.group_times(group);
+        assert_eq!(times.start.0, *spans.start.iter().min().unwrap());
+        let traces = opened.group_traces(group);
+        assert_eq!(spans.traces.len(), traces.len());
+        for trace in traces {
+            let found = opened.find(opened.summary(trace).unwrap().id).unwrap();
+            assert_eq!((found.trace, found.group), (trace, group));
+        }
+        all.extend(flat(&spans));
+    }
+    all.sort_by(|a, b| a.partial_cmp(b).unwrap());
+    assert_eq!(all, flat(&columns));
+}
+
+#[test]
+fn a_span_that_ends_before_it_starts_lasts_no_time_and_keeps_its_end() {
+    let mut now = shop(25);
+    let mut early = now.clone();
+    for row in [3, 40] {
+        now.duration[row as usize] = 0;
+        now.ends_before.push(row, 5);
+        // As blocks had it that know nothing of `ends_before`.
+        early.duration[row as usize] = 5_u64.wrapping_neg();
+    }
+    for columns in [&now, &early] {
+        let block = write_groups(columns, &spec(), 7).unwrap();
+        let (opened, whole) = (opened(&block), Fetched::whole(block.data.clone()));
+        let mut reversed = 0;
+        for group in 0..opened.groups() {
+            let back = opened.decode(group, &Projection::All, None, &whole);
+            let back = back.unwrap();
+            assert!(back.duration.iter().all(|nanos| *nanos < 1 << 62));
+            for (row, before) in back.ends_before.iter() {
+                assert_eq!((back.duration[row as usize], before), (0, 5));
+                assert_eq!(back.end(row), back.start[row as usize] - 5);
+                reversed += 1;
+            }
+        }
+        assert_eq!(reversed, 2);
+    }
+}
+
+#[test]
+fn a_row_group_without_the_value_is_known_to_be_without() {
+    let block = write_groups(&shop(25), &spec(), 7).unwrap();
+    let opened = opened(&block);
+    let counted = opened.values(Scope::Span, "items").unwrap().unwrap();
+    let five = counted
+        .iter()
+        .find(|counted| counted.value == Value::Int(5));
+    let has = |group: &usize| five.unwrap().is_in(*group);
+    let groups: Vec<usize> = (0..opened.groups()).filter(has).collect();
+    let trace = opened.find(takt_model::TraceId([5; 16])).unwrap();
+    assert_eq!(groups, [trace.group]);
+}
+
+#[test]
+fn only_what_was_named_is_filled() {
+    let columns = shop(40);
+    let block = write(&columns, &spec()).unwrap();
+    let opened = opened(&block);
+    let projection = Projection::only([Column::Name, Column::Attr("http.method".to_owned())]);
+    let some = read(&opened, &block, &projection);
+    assert_eq!(some.name.len(), columns.len());
+    assert_eq!(some.attrs.keys.len(), 1);
+    assert!(some.attrs.column("http.method").is_some());
+    assert!(some.span_id.is_empty() && some.start.is_empty() && some.events.span.is_empty());
+    assert_eq!(some.traces.len(), columns.traces.len());
+    assert_eq!(
+        some.resources.service.len(),
+        columns.resources.service.len()
+    );
+    let bytes = |projection: &Projection| -> u64 {
+        let ranges = opened.ranges(0, projection, None).unwrap();
+        ranges.iter().map(|range| range.end - range.start).sum()
+    };
+    assert!(bytes(&projection) * 5 < bytes(&Projection::All));
+    assert_eq!(bytes(&Projection::only([])), 0);
+}
+
+#[test]
+fn an_attribute_that_no_span_has_needs_no_bytes() {
+    let block = write(&shop(3), &spec()).unwrap();
+    let projection = Projection::only([Column::Attr("absent".to_owned())]);
+    let opened = opened(&block);
+    assert!(opened.ranges(0, &projection, None).unwrap().is_empty());
+    assert!(read(&opened, &block, &projection).attrs.columns.is_empty());
+}
+
+#[test]
+fn the_index_answers_for_keys_values_and_pruning() {
+    let block = write(&shop(40), &spec()).unwrap();
+    let opened = opened(&block);
+    let keys: Vec<&str> = opened
+        .keys(Scope::Span)
+        .iter()
+        .map(|key| key.name.as_str())
+        .collect();
+    assert!(keys.contains(&"http.method"), "{keys:?}");
+    let values = opened.values(Scope::Span, "http.method").unwrap().unwrap();
+    assert_eq!(values.iter().map(|value| value.total()).sum::<u64>(), 40);
+    assert_eq!(opened.values(Scope::Span, "absent").unwrap(), Some(vec![]));
+    let services = opened.values(Scope::Resource, "service.name").unwrap();
+    let services: u64 = services.unwrap().iter().map(|value| value.total()).sum();
+    assert_eq!(services, opened.meta().takt.spans);
+    let names = opened.intrinsic(Intrinsic::Name).unwrap().unwrap();
+    assert_eq!(
+        names.iter().map(takt_block::Counted::total).sum::<u64>(),
+        opened.meta().takt.spans
+    );
+    let methods = opened.values(Scope::Span, "http.method").unwrap().unwrap();
+    let may = |value: &str| {
+        let here = methods.iter().filter(|method| method.is_in(0));
+        here.into_iter()
+            .any(|method| method.value == Value::String(value.to_owned()))
+    };
+    assert!(may("GET"));
+    assert!(!may("PATCH"));
+}
+
+#[test]
+fn rows_that_cut_a_trace_are_refused() {
+    let block = write(&shop(3), &spec()).unwrap();
+    let opened = opened(&block);
+    let error = opened.ranges(0, &Projection::All, Some(0..1)).unwrap_err();
+    assert!(matches!(error, Error::Rows { .. }), "{error}");
+    let error = opened.ranges(7, &Projection::All, None).unwrap_err();
+    assert!(matches!(error, Error::NoGroup(7)), "{error}");
+}
+
+#[test]
+fn a_block_without_spans_is_not_written() {
+    let error = write(&SpanColumns::default(), &spec()).unwrap_err();
+    assert!(matches!(error, Error::Empty), "{error}");
+}
+
+#[test]
+fn the_meta_reads_as_tempos_and_comes_back() {
+    let block = write(&shop(3), &spec()).unwrap();
+    let json = block.meta.to_json();
+    let value: serde_json::Value = serde_json::from_slice(&json).unwrap();
+    assert_eq!(value["format"], "takt1");
+    assert_eq!(value["replicationFactor"], 1);
+    assert_eq!(value["totalObjects"], 3);
+    assert_eq!(value["startTime"], "2026-09-21T14:13:20Z");
+    let back = takt_block::Meta::from_json(&json).unwrap();
+    assert_eq!(back, block.meta);
+    assert_eq!(Opened::footer_range(&back).end, block.data.len() as u64);
+    let mut flipped = json.clone();
+    let filter = json.windows(10).position(|text| text == b"\"filter\":\"");
+    flipped[filter.unwrap() + 10] ^= 1;
+    let damaged = takt_block::Meta::from_json(&flipped).unwrap_err();
+    assert!(matches!(damaged, Error::Checksum(_)), "{damaged}");
+    let other = takt_block::Meta::from_json(br#"{"format":"vParquet3"}"#).unwrap_err();
+    assert!(matches!(other, Error::Format(_)), "{other}");
+}
+
+#[test]
+fn a_merged_block_keeps_the_parent_ids_of_shared_spans() {
+    let (server, client) = (2, 3);
+    let halves = [
+        (1_u8, 0_u8, client),
+        (1, 0, server),
+        (2, 1, client),
+        (2, 1, server),
+    ];
+    let spans = halves.map(|(id, parent, kind)| Span {
+        trace_id: vec![1; 16],
+        span_id: vec![id; 8],
+        parent_span_id: vec![parent; 8],
+        kind,
+        ..Span::default()
+    });
+    let columns = decoded(&[ExportTraceServiceRequest {
+        resource_spans: vec![ResourceSpans {
+            scope_spans: vec![ScopeSpans {
+                spans: spans.to_vec(),
+                ..ScopeSpans::default()
+            }],
+            ..ResourceSpans::default()
+        }],
+    }]);
+    let spec = Spec {
+        compaction_level: 1,
+        ..spec()
+    };
+    let block = write(&columns, &spec).unwrap();
+    let back = read(&opened(&block), &block, &Projection::All);
+    assert_eq!(back.parent, [NO_ROW, 0, 1, 2]);
+    assert_eq!(back.parent_id, columns.parent_id);
+    let roots = read(&opened(&block), &block, &Projection::only([Column::IsRoot]));
+    let is_root = Vec::from_iter(roots.parent_id.iter().map(|id| id.is_zero()));
+    assert_eq!(is_root, [true, true, false, false]);
+}
+
+/// Merged blocks leave out what they can tell otherwise, and give it back.
+#[test]
+fn a_merged_block_is_smaller_and_says_the_same() {
+    let fresh = write(&shop(200), &spec()).unwrap();
+    let spec = Spec {
+        compaction_level: 1,
+        ..spec()
+    };
+    let merged = write(&shop(200), &spec).unwrap();
+    assert!(merged.data.len() < fresh.data.len());
+    let (before, after) = (opened(&fresh), opened(&merged));
+    for projection in [
+        Projection::All,
+        Projection::only([Column::ParentId]),
+        Projection::only([Column::ParentId, Column::Name]),
+    ] {
+        let (before, after) = (
+            read(&before, &fresh, &projection),
+            read(&after, &merged, &projection),
+        );
+        assert_eq!(before.parent_id, after.parent_id);
+        if projection == Projection::All {
+            assert_eq!(flat(&before), flat(&after));
+        }
+    }
+    let roots =
+        |columns: &SpanColumns| Vec::from_iter(columns.parent_id.iter().map(|id| id.is_zero()));
+    let expected = roots(&read(&before, &fresh, &Projection::All));
+    for (opened, block) in [(&before, &fresh), (&after, &merged)] {
+        let alone = read(opened, block, &Projection::only([Column::IsRoot]));
+        assert!(roots(&alone) == expected && alone.span_id.is_empty());
+    }
+}

@@ -1,0 +1,383 @@
+//! Tempo's formats: what goes in comes back, but for what they have no place for. `tests/end_to_end/tempo_blocks.rs` holds them against Tempo's own.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use opentelemetry_proto::tonic::common::v1::ArrayValue;
+use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
+use opentelemetry_proto::tonic::trace::v1::Span;
+use parquet::column::reader::get_typed_column_reader;
+use parquet::data_type::Int32Type;
+use parquet::file::reader::{FileReader as _, SerializedFileReader};
+use proptest::prelude::*;
+use takt_block::vparquet::Footer;
+use takt_block::{Encoded, Error, Fetched, Meta, Reader, Spec, write_groups};
+use takt_model::{BlockFormat, UnixNano};
+use takt_trace::{Column, Projection, SpanColumns};
+
+use crate::spans::{Flat, decoded, flat, of_service, pair, request, shop, spec, wrap};
+
+const FORMATS: [BlockFormat; 2] = [BlockFormat::Vparquet4, BlockFormat::Vparquet5];
+
+fn written(columns: &SpanColumns, format: BlockFormat, group_spans: u32) -> Encoded {
+    write_groups(columns, &Spec { format, ..spec() }, group_spans).unwrap()
+}
+
+/// No byte but those that were asked for.
+fn fetched(data: &Bytes, ranges: &[Range<u64>]) -> Fetched {
+    let place = |at: u64| usize::try_from(at).unwrap().min(data.len());
+    Fetched::new(
+        ranges,
+        ranges
+            .iter()
+            .map(|it| data.slice(place(it.start)..place(it.end))),
+    )
+}
+
+fn open(block: &Encoded) -> Result<Reader, Error> {
+    let start = usize::try_from(Footer::range(&block.meta).start).unwrap();
+    let footer = Footer::parse(block.meta.clone(), &block.data.slice(start..))?;
+    let bytes = fetched(&block.data, &footer.ranges()?);
+    Ok(Reader::Vparquet(Box::new(footer.open(&bytes)?)))
+}
+
+fn read(
+    block: &Encoded,
+    (reader, group): (&Reader, usize),
+    projection: &Projection,
+    rows: Option<Range<u32>>,
+) -> Result<SpanColumns, Error> {
+    let rows = some(rows);
+    let bytes = fetched(&block.data, &reader.ranges(group, projection, &rows)?);
+    reader.decode(group, projection, &rows, &bytes)
+}
+
+fn some(rows: Option<Range<u32>>) -> takt_block::Rows {
+    rows.map_or(takt_block::Rows::All, |rows| {
+        takt_block::Rows::Of(vec![rows])
+    })
+}
+
+fn all(block: &Encoded) -> Result<Vec<Flat>, Error> {
+    let (reader, mut all) = (open(block)?, SpanColumns::default());
+    for group in 0..reader.groups() {
+        takt_trace::reorder::append(
+            &mut all,
+            &read(block, (&reader, group), &Projection::All, None)?,
+        );
+    }
+    Ok(flat(&all))
+}
+
+/// Without flags and schema URLs.
+fn storable(mut spans: Vec<Flat>) -> Vec<Flat> {
+    for span in &mut spans {
+        (span.flags, span.resource.2, span.scope.4) = (None, None, None);
+        span.links.iter_mut().for_each(|link| link.3 = None);
+    }
+    spans.sort_by(|a, b| a.partial_cmp(b).unwrap());
+    spans
+}
+
+fn of_spans(spans: impl IntoIterator<Item = Span>) -> SpanColumns {
+    let resource_spans = spans
+        .into_iter()
+        .map(|span| of_service("web", span))
+        .collect();
+    decoded(&[ExportTraceServiceRequest { resource_spans }])
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(48))]
+
+    #[test]
+    fn spans_come_back_all_at_once_and_trace_by_trace(requests in prop::collection::vec(request(), 1..4), group_spans in 1..40_u32) {
+        let columns = decoded(&requests);
+        prop_assume!(!columns.is_empty());
+        let expected = storable(flat(&columns));
+        for format in FORMATS {
+            let block = written(&columns, format, group_spans);
+            prop_assert_eq!(&all(&block).unwrap(), &expected);
+            let reader = open(&block).unwrap();
+            prop_assert_eq!(reader.spans(), columns.len() as u64);
+            for id in &columns.traces.id {
+                let place = reader.find(*id).unwrap();
+                let alone = read(&block, (&reader, place.group), &Projection::All, Some(place.rows)).unwrap();
+                let own: Vec<_> = expected.iter().filter(|span| span.trace == id.0).cloned().collect();
+                prop_assert_eq!(flat(&alone), own);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_large_block_is_read_in_groups_that_are_not_its_row_groups() {
+    let span = |n: u32| Span {
+        trace_id: u128::from(n / 3 + 1).to_be_bytes().to_vec(),
+        span_id: u64::from(n + 1).to_be_bytes().to_vec(),
+        trace_state: format!("{n:0300}"),
+        attributes: vec![pair("n", Any::IntValue(n.into()))],
+        ..Span::default()
+    };
+    let columns = of_spans((0..9000).map(span));
+    let expected = flat(&columns);
+    for format in FORMATS {
+        let mut block = written(&columns, format, 5000);
+        assert_eq!(block.meta.groups, 2);
+        // As if there were many more.
+        block.meta.takt.spans = 800_000;
+        let reader = open(&block).unwrap();
+        assert_eq!(reader.groups(), 7);
+        assert!(all(&block).unwrap() == expected);
+        let place = reader.find(columns.traces.id[2500]).unwrap();
+        let bytes = |rows| {
+            let ranges = reader
+                .ranges(place.group, &Projection::only([Column::Rest]), &some(rows))
+                .unwrap();
+            ranges
+                .iter()
+                .map(|range| range.end - range.start)
+                .sum::<u64>()
+        };
+        assert!(
+            bytes(Some(place.rows.clone())) < bytes(None),
+            "only its pages"
+        );
+        let alone = read(
+            &block,
+            (&reader, place.group),
+            &Projection::All,
+            Some(place.rows),
+        );
+        assert_eq!(flat(&alone.unwrap()), expected[7500..7503]);
+    }
+}
+
+#[test]
+fn a_projection_reads_what_it_names_and_the_times_and_roots_of_traces() {
+    let columns = shop(25);
+    for format in FORMATS {
+        let block = written(&columns, format, 1000);
+        let reader = open(&block).unwrap();
+        let only = |named: &[Column]| {
+            read(
+                &block,
+                (&reader, 0),
+                &Projection::only(named.to_vec()),
+                None,
+            )
+            .unwrap()
+        };
+        let bare = only(&[]);
+        assert_eq!(
+            (&bare.traces.start, &bare.traces.end),
+            (&columns.traces.start, &columns.traces.end)
+        );
+        assert!(
+            bare.attrs.columns.is_empty()
+                && bare.resources.attrs.columns.is_empty()
+                && bare.events.span.is_empty()
+        );
+        let shown = only(&[Column::Name, Column::Resource, Column::Status]);
+        assert_eq!(shown.summary(4), columns.summary(4));
+        let some = only(&["items", "http.method"].map(|key| Column::Attr(key.to_owned())));
+        let keys: Vec<_> = some
+            .attrs
+            .iter()
+            .map(|(key, column)| (key, column.len()))
+            .collect();
+        assert_eq!(keys, [("http.method", 25), ("items", 25)]);
+    }
+}
+
+#[test]
+fn a_key_with_a_column_of_its_own_may_have_any_value() {
+    let text = |text: &str| Any::StringValue(text.to_owned());
+    let array = |values: Vec<Any>| {
+        Any::ArrayValue(ArrayValue {
+            values: values.into_iter().map(wrap).collect(),
+        })
+    };
+    let with = |value: &Any| {
+        let keys = [
+            "http.method",
+            "http.route",
+            "http.status_code",
+            "server.port",
+        ];
+        of_spans([Span {
+            trace_id: vec![1; 16],
+            attributes: keys.map(|key| pair(key, value.clone())).to_vec(),
+            ..Span::default()
+        }])
+    };
+    let (one, two) = (Any::IntValue(-1), Any::IntValue(2));
+    for value in [
+        text(""),
+        text("x"),
+        one.clone(),
+        Any::DoubleValue(0.5),
+        array(Vec::new()),
+        array(vec![text("a"), text("b")]),
+        array(vec![one.clone(), two]),
+        array(vec![one, text("b")]),
+    ] {
+        for format in FORMATS {
+            assert_eq!(
+                all(&written(&with(&value), format, 9)).unwrap(),
+                flat(&with(&value)),
+                "{format:?}"
+            );
+        }
+    }
+    // Such a column of vParquet5 cannot tell an array of one from its item.
+    let back = all(&written(
+        &with(&array(vec![text("a")])),
+        BlockFormat::Vparquet5,
+        9,
+    ))
+    .unwrap();
+    assert_eq!(back[0].attrs[..2], flat(&with(&text("a")))[0].attrs[..2]);
+}
+
+/// `ParentID`, `NestedSetLeft`, `NestedSetRight` and `ChildCount` of spans that are given as id, parent and kind.
+fn nested_sets(spans: &[(u8, u8, i32)]) -> Vec<[i32; 4]> {
+    let span = |(id, parent, kind): &(u8, u8, i32)| Span {
+        trace_id: vec![1; 16],
+        span_id: vec![*id; 8],
+        parent_span_id: vec![*parent; 8],
+        kind: *kind,
+        ..Span::default()
+    };
+    let block = written(
+        &of_spans(spans.iter().map(span)),
+        BlockFormat::Vparquet5,
+        99,
+    );
+    let file = SerializedFileReader::new(block.data).unwrap();
+    let group = file.get_row_group(0).unwrap();
+    let columns = ["ParentID", "NestedSetLeft", "NestedSetRight", "ChildCount"].map(|name| {
+        let at = group
+            .metadata()
+            .columns()
+            .iter()
+            .position(|it| it.column_descr().name() == name);
+        let mut column =
+            get_typed_column_reader::<Int32Type>(group.get_column_reader(at.unwrap()).unwrap());
+        let mut values = Vec::new();
+        column
+            .read_records(1, Some(&mut Vec::new()), Some(&mut Vec::new()), &mut values)
+            .unwrap();
+        values
+    });
+    (0..spans.len())
+        .map(|at| columns.each_ref().map(|column| column[at]))
+        .collect()
+}
+
+#[test]
+fn nested_sets_are_tempos_where_traces_are_no_trees() {
+    let (server, client) = (2, 3);
+    let two_roots_and_an_orphan = [(2, 1, 0), (1, 0, 0), (3, 9, 0), (4, 3, 0), (5, 0, 0)];
+    assert_eq!(
+        nested_sets(&two_roots_and_an_orphan),
+        [
+            [1, 2, 3, 0],
+            [-1, 1, 4, 1],
+            [0, 0, 0, 1],
+            [0, 0, 0, 0],
+            [-1, 5, 6, 0]
+        ]
+    );
+    let of_zipkin = [(1, 0, 0), (2, 2, server), (2, 1, client), (3, 2, client)];
+    assert_eq!(
+        nested_sets(&of_zipkin),
+        [[-1, 1, 8, 1], [2, 3, 6, 1], [1, 2, 7, 1], [3, 4, 5, 0]]
+    );
+    let (no_root, thrice) = (
+        [(1, 2, 0), (2, 1, 0)],
+        [(1, 0, 0), (2, 1, 0), (2, 1, 1), (2, 1, 2)],
+    );
+    assert_eq!(nested_sets(&no_root), [[0; 4]; 2]);
+    assert_eq!(nested_sets(&thrice), [[0; 4]; 4]);
+}
+
+#[test]
+fn a_meta_of_tempos_ends_with_its_second_and_survives_being_written_again() {
+    let text = br#"{"format":"vParquet4","blockID":"65dfb51d-35cc-4c22-bc7b-78c8a9c2ac89","minID":"AA==","tenantID":"a",
+        "startTime":"2026-09-21T16:13:20+02:00","endTime":"2026-09-21T14:23:20Z","totalObjects":3000,"size":100000000,
+        "compactionLevel":2,"encoding":"none","indexPageSize":0,"totalRecords":1,"bloomShards":1,"footerSize":21694,
+        "dedicatedColumns":[{"scope":"resource","name":"a","type":"string"},{"n":"b","t":"int","o":["array"]}]}"#;
+    let meta = Meta::from_json(text).unwrap();
+    assert_eq!(
+        (meta.start, meta.end),
+        (
+            UnixNano::from_secs(1_790_000_000),
+            UnixNano(1_790_000_600_999_999_999)
+        )
+    );
+    let dedicated = meta
+        .dedicated_columns
+        .iter()
+        .map(|it| (it.scope(), &*it.name, it.kind()));
+    assert_eq!(
+        dedicated.collect::<Vec<_>>(),
+        [("resource", "a", "string"), ("span", "b", "int")]
+    );
+    assert!(meta.block.is_foreign() && meta.read_groups() == 6);
+    assert_eq!(Meta::from_json(&meta.to_json()).unwrap(), meta);
+}
+
+#[test]
+fn a_file_of_the_other_version_is_named_by_a_column() {
+    let mut block = written(&shop(2), BlockFormat::Vparquet4, 9);
+    block.meta.format = "vParquet5".to_owned();
+    let error = open(&block).unwrap_err().to_string();
+    assert_eq!(
+        error,
+        "column `ServiceStats.ServiceName` is missing or does not match the `vParquet5` schema"
+    );
+}
+
+#[test]
+fn values_whose_key_the_meta_has_lost_are_not_passed_over() {
+    let mut block = written(&shop(2), BlockFormat::Vparquet5, 9);
+    block.meta.dedicated_columns.clear();
+    assert!(matches!(open(&block), Err(Error::Dedicated(_))));
+}
+
+#[test]
+fn the_times_of_a_meta_cover_traces_that_came_late() {
+    let span = |n: u8, days: u64| Span {
+        trace_id: vec![n; 16],
+        start_time_unix_nano: UnixNano::from_secs(days * 86_400).0,
+        ..Span::default()
+    };
+    let (start, end) = (UnixNano::from_secs(9 * 86_400), UnixNano::MAX);
+    let spec = Spec {
+        format: BlockFormat::Vparquet4,
+        arrived: Some(takt_model::TimeRange { start, end }),
+        ..spec()
+    };
+    let block = write_groups(&of_spans([span(1, 1), span(2, 9)]), &spec, 9).unwrap();
+    assert_eq!(block.meta.start, UnixNano::from_secs(86_400));
+}
+
+#[test]
+fn damage_anywhere_ends_in_an_answer_or_an_error() {
+    let whole = written(&shop(5), BlockFormat::Vparquet5, 99);
+    let mut refused = 0;
+    for at in (0..whole.data.len()).step_by(37) {
+        let mut data = whole.data.to_vec();
+        data[at] ^= 1 << (at % 8);
+        refused += usize::from(
+            all(&Encoded {
+                data: data.into(),
+                ..whole.clone()
+            })
+            .is_err(),
+        );
+    }
+    assert!(refused > 100, "{refused}");
+}

@@ -1,0 +1,726 @@
+//! Every backend behaves alike: the same suite over memory, a directory, and the real servers whose
+//! endpoints are in the environment (`make test-all` starts them).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use object_store::ObjectStoreExt as _;
+use object_store::memory::InMemory;
+use object_store::path::Path;
+use takt_block::partition::{Compared, Partition, Run, RunWriter};
+use takt_block::{Encoded, Extent, KeyCounts, Rows, Spec, StripedWriter};
+use takt_journal::{AppendError, Logs as _, Offset, Topic, bucket};
+use takt_kit::{Clock as _, ManualClock, SystemClock, Tasks};
+use takt_model::{BlockId, TenantId, TraceId, UnixNano};
+use takt_store::catalogue::{self, CommitError};
+use takt_store::{
+    Azure, Backend, Blocks, Catalogue, Disposal, Error, Gcs, Indexing, Metrics, S3, Settings, Store,
+};
+use takt_testkit::{Bucket, Shim, emulator, eventually};
+use takt_trace::{Column, Projection};
+
+use crate::fixture::{block, block_of, spans};
+
+/// What every store must do. Ids and tenants are fixed, so a store is given once.
+async fn suite(store: Store) {
+    let (first, second) = (block(1, "a", 3), block(2, "b*", 9));
+    let id = first.meta.block;
+    let tenant = first.meta.tenant.clone();
+    assert!(!store.has_block(&tenant, id).await.unwrap());
+    store.put_block(&first).await.unwrap();
+    store.put_block(&second).await.unwrap();
+    assert!(store.has_block(&tenant, id).await.unwrap());
+    assert_eq!(
+        store
+            .list_tenants()
+            .await
+            .unwrap()
+            .iter()
+            .map(TenantId::as_str)
+            .collect::<Vec<_>>(),
+        ["a", "b*"]
+    );
+    store.put_block(&first).await.unwrap();
+    let other = block(1, "a", 4);
+    let taken = store.put_block(&other).await.unwrap_err().to_string();
+    assert!(taken.contains("a different block with id"), "{taken}");
+    store.put_block(&first).await.unwrap();
+
+    let catalogue = catalogue(&store);
+    let listed = catalogue.blocks(&tenant).await.unwrap().blocks;
+    assert_eq!(*listed.metas[0], first.meta);
+    let opened = store.opened(&listed.metas[0]).await.unwrap();
+    let found = opened.find(TraceId([2; 16])).unwrap();
+    let columns = store
+        .columns(
+            &opened,
+            found.group,
+            &Projection::All,
+            Rows::Of(vec![found.rows.clone()]),
+            takt_kit::spawn_blocking,
+        )
+        .await
+        .unwrap();
+    assert_eq!(
+        (columns.len(), columns.names.text(columns.name[0])),
+        (1, "span 2")
+    );
+    let names = Projection::only([Column::Name]);
+    for (rows, spans) in [(Rows::All, 3), (Rows::Of(vec![found.rows]), 1)] {
+        let read = || store.columns(&opened, 0, &names, rows.clone(), takt_kit::spawn_blocking);
+        let (columns, again) = (read().await.unwrap(), read().await.unwrap());
+        assert_eq!(columns.len(), spans);
+        assert!(Arc::ptr_eq(&columns, &again), "kept in memory");
+    }
+
+    store.delete_block(&tenant, id).await.unwrap();
+    store.delete_block(&tenant, id).await.unwrap();
+    assert!(!store.has_block(&tenant, id).await.unwrap());
+    assert_eq!(catalogue.refresh(&tenant).await.unwrap().metas.len(), 0);
+    replaced(&store, &second).await;
+    Box::pin(striped(&store)).await;
+    Box::pin(indexed(&store)).await;
+}
+
+/// A tenant with a partition is listed in another way. Readers still find what is newer than its index.
+async fn indexed(store: &Store) {
+    let (tenant, writer) = (TenantId::new("c").unwrap(), catalogue(store));
+    let old = block(40, "c", 3);
+    store.put_block(&old).await.unwrap();
+    let mut upload = store.upload_partition(&tenant, uuid::Uuid::from_u128(41));
+    upload.write(b"postings").await.unwrap();
+    let indexing = Indexing {
+        adds: Some(partition(41, upload.finish().await.unwrap())),
+        ..Indexing::default()
+    };
+    let commit = writer.commit_indexed(&tenant, Vec::new(), Vec::new(), Disposal::Delete, indexing);
+    assert!(Box::pin(commit).await.unwrap());
+    writer.tidy(&tenant, Duration::ZERO).await.unwrap();
+
+    let fresh = Spec::new(takt_kit::ids::block(&SystemClock), tenant.clone());
+    store.put_block(&block_of(&fresh, 3)).await.unwrap();
+    let unfinished = Spec::new(takt_kit::ids::block(&SystemClock), tenant.clone());
+    drop(Box::pin(writer.stage_striped(&unfinished)).await.unwrap());
+    let removal = writer.replace(&tenant, None, vec![old.meta.block]);
+    Box::pin(removal).await.unwrap();
+
+    let reader = catalogue(store);
+    let found = reader.refresh(&tenant).await.unwrap();
+    assert_eq!(ids(&found), [fresh.block]);
+    assert_eq!(
+        (found.partitions.all().len(), found.unreadable.len()),
+        (1, 0)
+    );
+    assert_eq!(reader.suspects(&tenant), []);
+}
+
+/// Returns the entry of a partition without postings.
+fn partition(id: u128, object: Extent) -> Partition {
+    let (_, run) = RunWriter::new(0, Run::TRACE_BITS, 0).finish();
+    Partition {
+        id: uuid::Uuid::from_u128(id),
+        size: object.length,
+        crc: object.crc,
+        blocks: Vec::new(),
+        traces: run,
+        values: run,
+        compared: Compared::All,
+        splits: Vec::new(),
+    }
+}
+
+/// Writes a block stripe by stripe, and reads each stripe by range.
+async fn striped(store: &Store) {
+    let tenant = TenantId::new("a").unwrap();
+    let spec = Spec {
+        compaction_level: 1,
+        ..Spec::new(BlockId(uuid::Uuid::from_u128(30)), tenant.clone())
+    };
+    let writing = catalogue(store);
+    let mut upload = Box::pin(writing.stage_striped(&spec)).await.unwrap();
+    let mut writer = StripedWriter::new(spec, &KeyCounts::default());
+    for traces in [1..=3, 4..=9] {
+        let appended = writer.add(&spans(traces), None, None).unwrap();
+        upload.write(&appended).await.unwrap();
+    }
+    let (appended, meta) = writer.finish().unwrap();
+    upload.write(&appended).await.unwrap();
+    upload.finish(&meta).await.unwrap();
+    let commit = writing.commit(&tenant, vec![meta.clone()], Vec::new(), Disposal::Delete);
+    Box::pin(commit).await.unwrap();
+
+    let listed = catalogue(store).refresh(&tenant).await.unwrap();
+    assert_eq!(*listed.metas[0], meta);
+    let stripes = store.stripes(&listed.metas[0]).await.unwrap();
+    assert_eq!(stripes.len(), 2);
+    let (trace, last) = (TraceId([7; 16]), &stripes[1]);
+    assert!(store.filter(last).await.unwrap().may_hold(trace));
+    let opened = store.opened(last).await.unwrap();
+    let rows = Rows::Of(vec![opened.find(trace).unwrap().rows]);
+    let read = store.read(&opened, 0, &Projection::All, rows);
+    let read = read.await.unwrap();
+    assert_eq!((read.len(), read.names.text(read.name[0])), (1, "span 7"));
+    assert_eq!(Box::pin(store.spans(&meta)).await.unwrap().len(), 9);
+    Box::pin(store.verify(&meta)).await.unwrap();
+}
+
+/// Uploads two objects that need several parts. The first is finished and the second is dropped.
+async fn multipart_uploads(store: &Store) {
+    let tenant = TenantId::new("a").unwrap();
+    // Chunk 7 crosses the end of the first part.
+    let chunks = Vec::from_iter((0..9).map(|n| format!("chunk {n} ").repeat(140_000)));
+    let [finished, dropped] = [1, 2].map(uuid::Uuid::from_u128);
+    let mut uploads = [finished, dropped].map(|id| store.upload_partition(&tenant, id));
+    let mut extents = Vec::new();
+    for upload in &mut uploads {
+        for chunk in &chunks {
+            extents.push(upload.write(chunk.as_bytes()).await.unwrap());
+        }
+    }
+    let [first, second] = uploads;
+    let object = first.finish().await.unwrap();
+    drop(second);
+    assert!(object.length > 8 << 20);
+
+    let mut partition = partition(finished.as_u128(), object);
+    let reader = store.partition(&tenant, &partition);
+    reader.verify().await.unwrap();
+    let wanted = [8, 0, 7];
+    let read = reader.extents(&wanted.map(|n| extents[n])).await.unwrap();
+    assert!(read.iter().eq(wanted.map(|n| &chunks[n])));
+
+    partition.id = dropped;
+    let error = store
+        .partition(&tenant, &partition)
+        .verify()
+        .await
+        .unwrap_err();
+    assert!(matches!(error, Error::Partition { .. }), "{error}");
+    assert!(error.to_string().contains("is missing"), "{error}");
+}
+
+fn catalogue(store: &Store) -> Catalogue {
+    let (clock, metrics) = (Arc::new(SystemClock), Metrics::default());
+    Catalogue::new(
+        store.clone(),
+        catalogue::Settings::default(),
+        clock,
+        metrics,
+    )
+}
+
+fn ids(blocks: &Blocks) -> Vec<BlockId> {
+    blocks.metas.iter().map(|meta| meta.block).collect()
+}
+
+/// Two put another block in the place of one: the first counts, for every reader.
+async fn replaced(store: &Store, old: &Encoded) {
+    let tenant = &old.meta.tenant;
+    let (mine, theirs, reader) = (catalogue(store), catalogue(store), catalogue(store));
+    let new = |id| {
+        let spec = Spec {
+            compaction_level: 1,
+            replaces: vec![old.meta.block],
+            ..Spec::new(BlockId(uuid::Uuid::from_u128(id)), tenant.clone())
+        };
+        block_of(&spec, 9)
+    };
+    let (first, second) = (new(10), new(11));
+    let removes = || vec![old.meta.block];
+    assert_eq!(ids(&reader.blocks(tenant).await.unwrap().blocks), removes());
+    assert_eq!(ids(&theirs.refresh(tenant).await.unwrap()), removes());
+    mine.replace(tenant, Some(&first), removes()).await.unwrap();
+    // As if the answer had been lost.
+    mine.replace(tenant, Some(&first), removes()).await.unwrap();
+    let late = theirs.replace(tenant, Some(&second), removes()).await;
+    assert!(matches!(late.unwrap_err(), CommitError::Gone(gone) if gone == old.meta.block));
+    assert_eq!(
+        ids(&reader.refresh(tenant).await.unwrap()),
+        [first.meta.block]
+    );
+
+    // Who asks for the first time begins with the index, whether that has the change or not.
+    assert_eq!(
+        ids(&catalogue(store).refresh(tenant).await.unwrap()),
+        [first.meta.block]
+    );
+    assert_eq!(
+        mine.tidy(tenant, Duration::ZERO).await.unwrap().deleted,
+        1,
+        "the old one is deleted"
+    );
+    let again = mine.tidy(tenant, Duration::ZERO).await.unwrap();
+    assert_eq!(again, catalogue::Tidied::default());
+    assert!(!store.has_block(tenant, old.meta.block).await.unwrap());
+    assert_eq!(
+        ids(&catalogue(store).refresh(tenant).await.unwrap()),
+        [first.meta.block]
+    );
+}
+
+fn settings(backend: Backend) -> Settings {
+    Settings {
+        backend,
+        ..Settings::local("unused".into())
+    }
+}
+
+#[tokio::test]
+async fn memory() {
+    let (objects, prefix) = (Arc::new(InMemory::new()), Path::from("some/prefix"));
+    let store = Store::over(objects, prefix, 1 << 20, Metrics::default());
+    Box::pin(suite(store.clone())).await;
+    multipart_uploads(&store).await;
+}
+
+#[tokio::test]
+async fn a_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    let settings = Settings::local(dir.path().join("blocks"));
+    let store = Store::open(&settings, Metrics::default()).unwrap();
+    Box::pin(suite(store.clone())).await;
+    multipart_uploads(&store).await;
+}
+
+/// A redaction must wait for such a partition, but a listing does not show it.
+#[tokio::test]
+async fn a_partition_that_a_killed_process_left_in_a_directory_is_unfinished() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(&Settings::local(dir.path().into()), Metrics::default()).unwrap();
+    let stored = block(1, "a", 3);
+    store.put_block(&stored).await.unwrap();
+    let id = takt_kit::ids::block(&SystemClock);
+    let partitions = dir.path().join("a/takt/partitions");
+    std::fs::create_dir_all(&partitions).unwrap();
+    std::fs::write(partitions.join(format!("{id}#1")), "hashes").unwrap();
+
+    let catalogue = catalogue(&store);
+    let tidied = catalogue.tidy(&stored.meta.tenant, Duration::ZERO).await;
+    let unfinished = tidied.unwrap().unfinished_partitions;
+    assert_eq!(unfinished, [(id.0, catalogue::cut(id))]);
+}
+
+#[tokio::test]
+async fn a_reader_loses_no_block_when_the_index_that_it_has_read_is_damaged() {
+    let objects = Arc::new(InMemory::new());
+    let store = Store::over(
+        objects.clone(),
+        Path::default(),
+        1 << 20,
+        Metrics::default(),
+    );
+    let (stored, reader) = (block(1, "a", 3), catalogue(&store));
+    let tenant = &stored.meta.tenant;
+    store.put_block(&stored).await.unwrap();
+    catalogue(&store)
+        .tidy(tenant, Duration::ZERO)
+        .await
+        .unwrap();
+    reader.refresh(tenant).await.unwrap();
+
+    let index = Path::from("a/takt/index");
+    objects.put(&index, "damaged".into()).await.unwrap();
+    let found = reader.refresh(tenant).await.unwrap();
+    assert_eq!(ids(&found), [stored.meta.block]);
+}
+
+/// With a static key, as `make test-all` starts them.
+fn s3_at(endpoint: &str, bucket: &str) -> Backend {
+    let key = Some("takt-test".to_owned());
+    Backend::S3(S3 {
+        bucket: bucket.to_owned(),
+        prefix: Some("p".to_owned()),
+        endpoint: Some(endpoint.to_owned()),
+        access_key: key.clone(),
+        secret_key: key,
+        insecure: true,
+        forcepathstyle: true,
+        ..S3::default()
+    })
+}
+
+/// The server itself, and then with every seventh request refused, cut short, slow or never answered.
+async fn with_and_without_faults(endpoint: &str, backend: impl Fn(&str, &str) -> Backend) {
+    for (name, fails) in [("takt-conformance", 0), ("takt-faults", 7)] {
+        let proxy = Bucket::before(endpoint, fails).await.unwrap();
+        let settings = Settings {
+            try_timeout: Duration::from_secs(1),
+            ..settings(backend(proxy.address(), name))
+        };
+        suite(Store::open(&settings, Metrics::default()).unwrap()).await;
+        assert!(proxy.requests() > 50);
+    }
+    let direct = settings(backend(endpoint, "takt-conformance"));
+    multipart_uploads(&Store::open(&direct, Metrics::default()).unwrap()).await;
+}
+
+/// What a cluster asks of a store: one of many creates an object, so a journal has one writer.
+async fn journal(backend: Backend) {
+    let (store, _) = takt_store::client(&settings(backend)).unwrap();
+    let (settings, metrics) = (
+        bucket::Settings::default(),
+        takt_journal::Metrics::default(),
+    );
+    let bucket = bucket::Bucket::new(store, "journals".into(), settings, metrics);
+    bucket.check().await.unwrap();
+    let (tasks, tenant, now) = (Tasks::default(), TenantId::single(), UnixNano(1));
+    let held = bucket.begin("a", now, &tasks).await.unwrap();
+    let own = held.take(Topic::SPANS).await.unwrap();
+    own.intake
+        .append(&tenant, now, "kept".into())
+        .await
+        .unwrap();
+    let heir = bucket.take_over(held.name().clone(), "b", &tasks);
+    let inherited = heir.take(Topic::SPANS).await.unwrap();
+    let late = own.intake.append(&tenant, now, "late".into()).await;
+    assert_eq!(late, Err(AppendError::Fenced));
+    let read = inherited.log.read(Offset(0), usize::MAX).await.unwrap();
+    assert!(read.records.iter().map(|it| &it.body).eq(["kept"]));
+}
+
+#[tokio::test]
+#[ignore = "needs an S3 emulator; run by `make test-all`"]
+async fn s3() {
+    let endpoint = emulator("TAKT_TEST_S3_ENDPOINT");
+    with_and_without_faults(&endpoint, s3_at).await;
+}
+
+#[tokio::test]
+#[ignore = "needs an S3 emulator; run by `make test-all`"]
+async fn merged_blocks_have_a_storage_class_of_their_own() {
+    let endpoint = emulator("TAKT_TEST_S3_ENDPOINT");
+    let client = reqwest::Client::new();
+    let bucket = format!("{endpoint}/takt-tiers");
+    client.put(&bucket).send().await.unwrap();
+    let settings = Settings {
+        merged_class: Some("INTELLIGENT_TIERING".to_owned()),
+        ..settings(s3_at(&endpoint, "takt-tiers"))
+    };
+    let store = Store::open(&settings, Metrics::default()).unwrap();
+    for (level, class) in [(0, None), (1, Some("INTELLIGENT_TIERING"))] {
+        let id = BlockId(uuid::Uuid::from_u128(20 + u128::from(level)));
+        let spec = Spec {
+            compaction_level: level,
+            ..Spec::new(id, TenantId::new("a").unwrap())
+        };
+        store.put_block(&block_of(&spec, 1)).await.unwrap();
+        let head = client.head(format!("{bucket}/p/a/{id}/data.parquet"));
+        let signed = "AWS4-HMAC-SHA256 Credential=takt-test/20261222/us-east-1/s3/aws4_request, SignedHeaders=host, Signature=0";
+        let head = head.header("authorization", signed).send().await.unwrap();
+        assert!(head.status().is_success());
+        let found = head.headers().get("x-amz-storage-class");
+        assert_eq!(found.map(|class| class.to_str().unwrap()), class);
+    }
+}
+
+/// Another server, which is exact about conditions.
+#[tokio::test]
+#[ignore = "needs an S3 emulator; run by `make test-all`"]
+async fn s3_over_a_directory() {
+    let endpoint = emulator("TAKT_TEST_VERSITYGW_ENDPOINT");
+    with_and_without_faults(&endpoint, s3_at).await;
+    journal(s3_at(&endpoint, "takt-conformance")).await;
+}
+
+/// The XML API of two vendors, strictly: conditions are kept, and nothing is forgiven. Then with every seventh request refused, cut
+/// short or never answered.
+#[tokio::test]
+async fn a_strict_bucket_and_one_that_fails() {
+    for fails in [0, 7] {
+        let bucket = Bucket::start(fails).await.unwrap();
+        let s3 = s3_at(bucket.address(), "s3");
+        let dir = tempfile::tempdir().unwrap();
+        let account = dir.path().join("account.json");
+        let text = format!(
+            r#"{{"gcs_base_url":"{}","disable_oauth":true,"client_email":"","private_key":"","private_key_id":""}}"#,
+            bucket.address()
+        );
+        std::fs::write(&account, text).unwrap();
+        let gcs = Backend::Gcs(Gcs {
+            bucket_name: "gcs".to_owned(),
+            prefix: Some("q".to_owned()),
+            endpoint: Some(bucket.address().to_owned()),
+            service_account_file: Some(account),
+        });
+        for backend in [s3, gcs] {
+            let patient = settings(backend);
+            let settings = Settings {
+                try_timeout: Duration::from_secs(1),
+                ..patient.clone()
+            };
+            suite(Store::open(&settings, Metrics::default()).unwrap()).await;
+            if fails == 0 {
+                multipart_uploads(&Store::open(&patient, Metrics::default()).unwrap()).await;
+            }
+        }
+        assert!(bucket.requests() > 100);
+        let aborted = eventually(Duration::from_secs(30), || async {
+            anyhow::ensure!(bucket.open_uploads().await == 0, "an upload is open");
+            Ok(())
+        });
+        aborted.await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_poll_does_not_list_the_change_records_that_the_index_includes() {
+    let bucket = Bucket::start(0).await.unwrap();
+    let settings = settings(s3_at(bucket.address(), "s3"));
+    let store = Store::open(&settings, Metrics::default()).unwrap();
+    let (tenant, writer) = (TenantId::single(), catalogue(&store));
+    // More changes than two pages of this bucket's listing.
+    for id in 1..=210 {
+        let indexing = Indexing {
+            adds: Some(partition(id, Extent::of(0, b""))),
+            ..Indexing::default()
+        };
+        let commit =
+            writer.commit_indexed(&tenant, Vec::new(), Vec::new(), Disposal::Delete, indexing);
+        assert!(Box::pin(commit).await.unwrap());
+    }
+    writer.tidy(&tenant, Duration::ZERO).await.unwrap();
+
+    let before = bucket.requests();
+    let found = catalogue(&store).refresh(&tenant).await.unwrap();
+    assert_eq!(found.partitions.all().len(), 210);
+    assert_eq!(bucket.requests() - before, 3, "the index and two listings");
+}
+
+#[tokio::test]
+#[ignore = "needs an S3 emulator; run by `make test-all`"]
+async fn a_bucket_that_does_not_exist_is_an_error_and_not_an_empty_list() {
+    let endpoint = emulator("TAKT_TEST_S3_ENDPOINT");
+    let absent = settings(s3_at(&endpoint, "takt-absent"));
+    let store = Store::open(&absent, Metrics::default()).unwrap();
+    assert!(store.put_block(&block(3, "a", 1)).await.is_err());
+}
+
+#[tokio::test]
+#[ignore = "needs an Azure emulator; run by `make test-all`"]
+async fn azure() {
+    let endpoint = emulator("TAKT_TEST_AZURITE_ENDPOINT");
+    // The account every Azurite has, with its published key.
+    let account = "devstoreaccount1".to_owned();
+    let key =
+        "Eby8vdM02xNOcqFlqUwJPLlmEtlCDXJ1OUzFT50uSRZ6IFsuFq2UVErCz4I6tq/K1SZFPTOtr/KBHBeksoGMGw=="
+            .to_owned();
+    let azure = |endpoint: &str, container: &str| {
+        Backend::Azure(Azure {
+            container_name: container.to_owned(),
+            storage_account_name: account.clone(),
+            storage_account_key: Some(key.clone()),
+            endpoint: Some(format!("{endpoint}/{account}")),
+            ..Azure::default()
+        })
+    };
+    with_and_without_faults(&endpoint, azure).await;
+    journal(azure(&endpoint, "takt-conformance")).await;
+}
+
+/// A store in memory behind a shim that counts.
+fn counted(delay: Duration) -> (Shim, Store) {
+    let shim = Shim::new(Arc::new(InMemory::new()), delay);
+    let objects = Arc::new(shim.clone());
+    let store = Store::over(objects, Path::default(), 1 << 20, Metrics::default());
+    (shim, store)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_look_that_hangs_keeps_no_question_waiting() {
+    let (_, store) = counted(Duration::from_secs(60));
+    store.put_block(&block(1, "a", 3)).await.unwrap();
+    let (tenant, catalogue) = (TenantId::new("a").unwrap(), catalogue(&store));
+    catalogue.refresh(&tenant).await.unwrap();
+    catalogue.outdate();
+    let listed = tokio::select! {
+        biased;
+        _ = catalogue.refresh(&tenant) => panic!("the question has waited for the look"),
+        listed = catalogue.blocks(&tenant) => listed.unwrap(),
+    };
+    assert!(listed.lacks.is_some() && listed.blocks.metas.len() == 1);
+}
+
+#[tokio::test]
+async fn what_was_read_once_is_not_read_again() {
+    let (shim, store) = counted(Duration::ZERO);
+    for id in 1..=50 {
+        store.put_block(&block(id, "a", 3)).await.unwrap();
+    }
+    let tenant = TenantId::new("a").unwrap();
+    let requests = async |catalogue: &Catalogue| {
+        let before = shim.requests();
+        assert_eq!(catalogue.refresh(&tenant).await.unwrap().metas.len(), 50);
+        shim.requests() - before
+    };
+    let first = catalogue(&store);
+    assert!(requests(&first).await > 50, "each meta once");
+    assert_eq!(requests(&first).await, 2, "the index and a listing");
+    first.tidy(&tenant, Duration::ZERO).await.unwrap();
+    assert_eq!(requests(&first).await, 2, "the index is another one");
+    assert_eq!(requests(&first).await, 1, "a listing");
+    assert_eq!(
+        requests(&catalogue(&store)).await,
+        2,
+        "the index and a listing"
+    );
+    let before = shim.requests();
+    first.blocks(&tenant).await.unwrap();
+    assert_eq!(shim.requests(), before, "nothing is asked before its time");
+}
+
+#[tokio::test]
+async fn a_block_that_goes_while_others_look_stays_gone() {
+    let (_, store) = counted(Duration::from_millis(2));
+    let tenant = TenantId::new("a").unwrap();
+    for id in 1..=20 {
+        let (gone, stays) = (block(2 * id, "a", 1), block(2 * id + 1, "a", 1));
+        let catalogue = catalogue(&store);
+        for block in [&gone, &stays] {
+            store.put_block(block).await.unwrap();
+        }
+        let id = gone.meta.block;
+        let removed = catalogue.replace(&tenant, None, vec![id]);
+        let (removed, looked) = tokio::join!(removed, catalogue.refresh(&tenant));
+        removed.unwrap();
+        looked.unwrap();
+        for _ in 0..2 {
+            let listed = catalogue.blocks(&tenant).await.unwrap().blocks;
+            assert!(!ids(&listed).contains(&id));
+            assert!(ids(&listed).contains(&stays.meta.block));
+            catalogue.refresh(&tenant).await.unwrap();
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn who_writes_the_index_slowly_loses_no_block_that_was_merged_meanwhile() {
+    let tenant = TenantId::new("a").unwrap();
+    let old = block(1, "a", 3);
+    let spec = Spec {
+        compaction_level: 1,
+        replaces: vec![old.meta.block],
+        ..Spec::new(BlockId(uuid::Uuid::from_u128(2)), tenant.clone())
+    };
+    let merged = block_of(&spec, 3);
+    // Between any two of its requests.
+    for after in (5..60).step_by(10) {
+        let objects = Arc::new(InMemory::new());
+        let [fast, slow] = [0, 10].map(|delay| {
+            let shim = Shim::new(objects.clone(), Duration::from_secs(delay));
+            Store::over(Arc::new(shim), Path::default(), 1 << 20, Metrics::default())
+        });
+        fast.put_block(&old).await.unwrap();
+        let (first, second, grace) = (catalogue(&slow), catalogue(&fast), Duration::from_hours(1));
+        second.tidy(&tenant, grace).await.unwrap();
+        let merge = async {
+            tokio::time::sleep(Duration::from_secs(after)).await;
+            let replace = second.replace(&tenant, Some(&merged), vec![old.meta.block]);
+            replace.await.unwrap();
+            second.tidy(&tenant, grace).await
+        };
+        tokio::try_join!(first.tidy(&tenant, grace), merge).unwrap();
+        let listed = catalogue(&fast).refresh(&tenant).await.unwrap();
+        assert_eq!(ids(&listed), [merged.meta.block], "after {after} s");
+    }
+}
+
+#[tokio::test]
+async fn a_block_that_is_being_written_stays_until_both_clocks_say_that_it_is_old() {
+    let (days, tenant) = (Duration::from_hours(48), TenantId::new("a").unwrap());
+    let [clock, of_store] = [(); 2].map(|()| ManualClock::at(SystemClock.now()));
+    let shim = Shim::new(Arc::new(InMemory::new()), Duration::ZERO).by(Arc::new(of_store.clone()));
+    let id = takt_kit::ids::block(&clock);
+    let data = Path::from(format!("a/{id}/data"));
+    shim.put(&data, "spans".into()).await.unwrap();
+    let (settings, metrics) = (catalogue::Settings::default(), Metrics::default());
+    let store = Store::over(Arc::new(shim), Path::default(), 0, metrics.clone());
+    let catalogue = Catalogue::new(store, settings, Arc::new(clock.clone()), metrics);
+    for (advanced, deleted) in [(&clock, 0), (&of_store, 1)] {
+        advanced.advance(days);
+        let tidied = catalogue.tidy(&tenant, Duration::ZERO).await.unwrap();
+        assert_eq!(tidied.deleted, deleted);
+    }
+}
+
+#[tokio::test]
+async fn a_store_that_is_away_leaves_what_was_known() {
+    let (shim, store) = counted(Duration::ZERO);
+    let (old, own) = (block(1, "a", 3), block(2, "a", 9));
+    let tenant = &old.meta.tenant;
+    store.put_block(&old).await.unwrap();
+    let settings = catalogue::Settings {
+        poll: Duration::ZERO,
+        ..catalogue::Settings::default()
+    };
+    let clock = Arc::new(SystemClock);
+    let catalogue = Catalogue::new(store, settings, clock, Metrics::default());
+    shim.go_away(true);
+    assert!(catalogue.blocks(tenant).await.is_err());
+    shim.go_away(false);
+    assert!(catalogue.blocks(tenant).await.unwrap().lacks.is_none());
+    shim.go_away(true);
+    catalogue.add(own.meta.clone());
+    for _ in 0..2 {
+        let listed = catalogue.blocks(tenant).await.unwrap();
+        assert_eq!(
+            ids(&listed.blocks),
+            [own.meta.block, old.meta.block],
+            "newest end first"
+        );
+        assert!(listed.lacks.unwrap().contains("may be missing"));
+    }
+}
+
+#[tokio::test]
+async fn a_meta_that_cannot_be_read_keeps_no_other_block_from_being_listed() {
+    let objects = Arc::new(InMemory::new());
+    let store = Store::over(
+        objects.clone(),
+        Path::default(),
+        1 << 20,
+        Metrics::default(),
+    );
+    let (broken, other) = (block(1, "a", 3), block(2, "a", 9));
+    store.put_block(&broken).await.unwrap();
+    store.put_block(&other).await.unwrap();
+    let (tenant, id) = (&broken.meta.tenant, broken.meta.block);
+    let meta = Path::from(format!("{tenant}/{id}/meta.json"));
+    objects.put(&meta, "nonsense".into()).await.unwrap();
+
+    let first = catalogue(&store);
+    first.tidy(tenant, Duration::ZERO).await.unwrap();
+    for catalogue in [first, catalogue(&store)] {
+        let blocks = catalogue.refresh(tenant).await.unwrap();
+        assert_eq!(*blocks.metas[0], other.meta);
+        let unreadable = &blocks.unreadable;
+        assert_eq!((unreadable.len(), unreadable[0].block), (1, id));
+    }
+    // As if a build looked that knows more versions than the one that wrote the index.
+    let text = broken.meta.to_json().into();
+    objects.put(&meta, text).await.unwrap();
+    let later = catalogue(&store);
+    later.refresh(tenant).await.unwrap();
+    later.take_mended(tenant).await.unwrap();
+    assert_eq!(later.refresh(tenant).await.unwrap().metas.len(), 2);
+}
+
+#[tokio::test]
+async fn blocks_do_not_go_below_a_disk_that_is_not_mounted() {
+    let dir = tempfile::tempdir().unwrap();
+    let (path, mounted) = (dir.path().join("blocks"), dir.path().join("disk"));
+    let settings = Settings::local(path.clone());
+    let store = Store::open(&settings, Metrics::default()).unwrap();
+    let catalogue = catalogue(&store);
+    let (first, second) = (block(1, "a", 3), block(2, "a", 9));
+    store.put_block(&first).await.unwrap();
+    std::fs::rename(&path, &mounted).unwrap();
+    std::fs::create_dir(&path).unwrap();
+    let refused = store.put_block(&second).await.unwrap_err();
+    assert!(refused.to_string().contains("mounted"), "{refused}");
+    assert!(catalogue.refresh(&first.meta.tenant).await.is_err());
+    std::fs::remove_dir(&path).unwrap();
+    std::fs::rename(&mounted, &path).unwrap();
+    store.put_block(&second).await.unwrap();
+    let listed = catalogue.refresh(&first.meta.tenant).await.unwrap();
+    assert_eq!(listed.metas.len(), 2);
+}

@@ -1,0 +1,237 @@
+//! Blocks that retention has removed, and what a process may do to a store that it does not own.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::TryStreamExt as _;
+use object_store::memory::InMemory;
+use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt as _};
+use takt_block::{Encoded, Meta, Spec};
+use takt_kit::{AccessLevel, Clock as _, ManualClock, StoreAccess, SystemClock};
+use takt_model::{BlockFormat, BlockId, TenantId};
+use takt_store::catalogue::{self, CommitError};
+use takt_store::{Catalogue, Disposal, Error, Metrics, Store};
+use takt_testkit::Shim;
+
+use crate::fixture;
+
+#[derive(Default)]
+struct Bucket(Arc<InMemory>);
+
+fn tenant() -> TenantId {
+    TenantId::single()
+}
+
+fn block(format: BlockFormat, replaces: &[BlockId], traces: u8) -> Encoded {
+    let spec = Spec {
+        format,
+        replaces: replaces.to_vec(),
+        ..Spec::new(takt_kit::ids::block(&SystemClock), tenant())
+    };
+    fixture::block_of(&spec, traces)
+}
+
+fn catalogue_over(objects: Arc<dyn ObjectStore>, level: AccessLevel) -> Catalogue {
+    let store = Store::over(objects, Path::default(), 0, Metrics::default());
+    let store = store.with_access(StoreAccess::new(level));
+    let settings = catalogue::Settings::default();
+    Catalogue::new(store, settings, Arc::new(SystemClock), Metrics::default())
+}
+
+impl Bucket {
+    /// The catalogue of a process that has just started.
+    fn catalogue(&self, level: AccessLevel) -> Catalogue {
+        catalogue_over(self.0.clone(), level)
+    }
+
+    fn owner(&self) -> Catalogue {
+        self.catalogue(AccessLevel::Owner)
+    }
+
+    async fn put(&self, format: BlockFormat) -> BlockId {
+        let block = block(format, &[], 3);
+        self.owner().store().put_block(&block).await.unwrap();
+        block.meta.block
+    }
+
+    /// Replaces `old` by a block of so many traces, or by none.
+    async fn commit(&self, old: BlockId, traces: u8, disposal: Disposal) -> Option<BlockId> {
+        let (catalogue, mut staged) = (self.owner(), Vec::new());
+        catalogue.refresh(&tenant()).await.unwrap();
+        if traces > 0 {
+            let block = block(BlockFormat::Native, &[old], traces);
+            catalogue.stage(&block).await.unwrap();
+            staged.push(block.meta);
+        }
+        let (new, tenant) = (staged.first().map(|meta| meta.block), tenant());
+        let committed = catalogue.commit(&tenant, staged, vec![old], disposal);
+        committed.await.unwrap();
+        catalogue.tidy(&tenant, Duration::ZERO).await.unwrap();
+        new
+    }
+
+    async fn visible(&self) -> Vec<BlockId> {
+        let (catalogue, mut blocks) = (self.owner(), Vec::new());
+        for meta in &catalogue.refresh(&tenant()).await.unwrap().metas {
+            catalogue.store().verify(meta).await.unwrap();
+            blocks.push(meta.block);
+        }
+        blocks
+    }
+
+    async fn expired(&self) -> Vec<Arc<Meta>> {
+        let catalogue = self.owner();
+        let listed = catalogue.refresh(&tenant()).await.unwrap();
+        let expired = catalogue.read_expired(&tenant(), &listed).await;
+        expired.unwrap().metas
+    }
+
+    async fn names(&self) -> Vec<String> {
+        let names = self.0.list(None).map_ok(|it| it.location.to_string());
+        names.try_collect().await.unwrap()
+    }
+
+    async fn has_objects_of(&self, block: BlockId) -> bool {
+        let names = self.names().await;
+        names.iter().any(|name| name.contains(&block.to_string()))
+    }
+}
+
+#[tokio::test]
+async fn an_expired_block_of_any_format_can_be_restored_until_it_is_purged() {
+    for format in BlockFormat::ALL {
+        let bucket = Bucket::default();
+        let block = bucket.put(format).await;
+        bucket.commit(block, 0, Disposal::Expire).await;
+        assert_eq!(bucket.visible().await, []);
+        let expired = bucket.expired().await;
+        bucket.owner().restore(&tenant(), &expired).await.unwrap();
+        bucket
+            .owner()
+            .tidy(&tenant(), Duration::ZERO)
+            .await
+            .unwrap();
+        assert_eq!(bucket.visible().await, [block], "{format:?}");
+        let names = bucket.names().await;
+        assert!(
+            !names.iter().any(|it| it.contains("compacted")),
+            "{names:?}"
+        );
+        let late = bucket.owner().purge(&tenant(), vec![block]).await;
+        assert!(matches!(late, Err(CommitError::Gone(_))), "{late:?}");
+
+        bucket.commit(block, 0, Disposal::Expire).await;
+        bucket.owner().purge(&tenant(), vec![block]).await.unwrap();
+        let late = bucket.owner().restore(&tenant(), &expired).await;
+        assert!(matches!(late, Err(CommitError::Gone(_))), "{late:?}");
+        bucket
+            .owner()
+            .tidy(&tenant(), Duration::ZERO)
+            .await
+            .unwrap();
+        assert!(!bucket.has_objects_of(block).await);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_block_that_expires_again_during_its_restore_can_be_restored_again() {
+    let lags = (0..5).map(Duration::from_secs);
+    for (format, lag) in lags.flat_map(|lag| BlockFormat::ALL.map(|format| (format, lag))) {
+        let (bucket, tenant) = (Bucket::default(), tenant());
+        let block = bucket.put(format).await;
+        bucket.commit(block, 0, Disposal::Expire).await;
+        let expired = bucket.expired().await;
+        let slow = Shim::new(bucket.0.clone(), Duration::from_secs(1));
+        let slow = catalogue_over(Arc::new(slow), AccessLevel::Owner);
+        let retention = async {
+            while bucket
+                .owner()
+                .refresh(&tenant)
+                .await
+                .unwrap()
+                .metas
+                .is_empty()
+            {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+            tokio::time::sleep(lag).await;
+            bucket.commit(block, 0, Disposal::Expire).await;
+        };
+        let (restored, ()) = tokio::join!(slow.restore(&tenant, &expired), retention);
+        restored.unwrap();
+
+        let expired = bucket.expired().await;
+        bucket.owner().restore(&tenant, &expired).await.unwrap();
+        assert_eq!(bucket.visible().await, [block], "{format:?}, {lag:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_restore_replaces_the_blocks_that_hold_only_the_traces_kept_longer() {
+    let bucket = Bucket::default();
+    let whole = bucket.put(BlockFormat::Native).await;
+    let most = bucket.commit(whole, 2, Disposal::Expire).await.unwrap();
+    let one = bucket.commit(most, 1, Disposal::Expire).await.unwrap();
+    assert_eq!(bucket.visible().await, [one]);
+    let expired = bucket.expired().await;
+    bucket.owner().restore(&tenant(), &expired).await.unwrap();
+    assert_eq!(bucket.visible().await, [whole]);
+    assert_eq!(bucket.expired().await, []);
+}
+
+#[tokio::test]
+async fn a_rewritten_expired_block_stays_expired_and_the_original_is_deleted() {
+    let bucket = Bucket::default();
+    let original = bucket.put(BlockFormat::Native).await;
+    bucket.commit(original, 0, Disposal::Expire).await;
+    let redacted = bucket.commit(original, 2, Disposal::ReplaceExpired).await;
+    assert_eq!(bucket.visible().await, []);
+    assert!(!bucket.has_objects_of(original).await);
+    let expired = bucket.expired().await;
+    bucket.owner().restore(&tenant(), &expired).await.unwrap();
+    assert_eq!(bucket.visible().await, [redacted.unwrap()]);
+}
+
+#[tokio::test]
+async fn only_the_owner_deletes_or_rewrites() {
+    let bucket = Bucket::default();
+    let (old, tenant) = (bucket.put(BlockFormat::Native).await, tenant());
+    let (before, why) = (bucket.names().await, || "why".to_owned());
+    for level in [
+        AccessLevel::ReadOnly(why()),
+        AccessLevel::WrongStore(why()),
+        AccessLevel::AppendOnly(why()),
+    ] {
+        let catalogue = bucket.catalogue(level.clone());
+        assert!(catalogue.replace(&tenant, None, vec![old]).await.is_err());
+        assert!(catalogue.quarantine(&tenant, old, why()).await.is_err());
+        assert!(catalogue.tidy(&tenant, Duration::ZERO).await.is_err());
+        assert!(catalogue.store().delete_tenant(&tenant).await.is_err());
+        assert_eq!(bucket.names().await, before);
+        let listed = catalogue.blocks(&tenant).await.unwrap();
+        assert_eq!(
+            listed.lacks.is_some(),
+            level == AccessLevel::WrongStore(why())
+        );
+        let new = block(BlockFormat::Native, &[], 1);
+        let added = catalogue.store().put_block(&new).await;
+        let is_denied = matches!(added, Err(Error::Denied(_)));
+        assert_eq!(is_denied, level != AccessLevel::AppendOnly(why()));
+    }
+}
+
+#[tokio::test]
+async fn a_clock_that_is_ahead_deletes_no_unfinished_block() {
+    let (bucket, block) = (Bucket::default(), takt_kit::ids::block(&SystemClock));
+    let data = Path::from(format!("{}/{block}/data.parquet", tenant()));
+    bucket.0.put(&data, "spans".into()).await.unwrap();
+    let ahead = ManualClock::at(SystemClock.now().plus(Duration::from_hours(365 * 24)));
+    let (store, settings) = (
+        bucket.owner().store().clone(),
+        catalogue::Settings::default(),
+    );
+    let catalogue = Catalogue::new(store, settings, Arc::new(ahead), Metrics::default());
+    catalogue.tidy(&tenant(), Duration::ZERO).await.unwrap();
+    assert!(bucket.has_objects_of(block).await);
+}

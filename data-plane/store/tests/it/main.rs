@@ -1,0 +1,11 @@
+//! Tests of the block store, its catalogue and its caches.
+#![expect(clippy::unwrap_used, reason = "test helpers fail by panicking")]
+
+mod columns;
+mod conformance;
+mod damage;
+mod expired;
+mod fixture;
+mod poll;
+mod shared;
+mod tempo;
