@@ -355,6 +355,46 @@ fn the_query_executor_changes_no_block_list_in_memory_and_sends_no_spans() {
     assert!(!callers("takt-placement", &calls).is_empty());
 }
 
+/// Removes each item that has the attribute `#[cfg(test)]`. The source must be formatted by rustfmt.
+fn without_test_items(source: &str) -> String {
+    let indent = |line: &str| line.len() - line.trim_start().len();
+    let mut lines = source.lines();
+    let mut code = Vec::new();
+    while let Some(line) = lines.next() {
+        if line.trim() != "#[cfg(test)]" {
+            code.push(line);
+            continue;
+        }
+        let ends_item = |next: &&str| {
+            let is_comment = next.trim_start().starts_with("//");
+            indent(next) == indent(line) && !is_comment && next.ends_with([';', '}', ','])
+        };
+        lines.find(ends_item).expect("the item ends");
+    }
+    code.join("\n")
+}
+
+#[test]
+fn code_after_a_test_item_is_still_checked() {
+    let source = "\
+#[cfg(test)]
+mod tests;
+struct First {
+    #[cfg(test)]
+    only_in_tests: bool,
+    second: u8,
+}
+#[cfg(test)]
+mod inline {
+    fn test() {
+        std::env::var(\"A\");
+    }
+}
+fn third() {}";
+    let expected = "struct First {\n    second: u8,\n}\nfn third() {}";
+    assert_eq!(without_test_items(source), expected);
+}
+
 #[test]
 fn only_the_binary_reads_arguments_environment_and_signals() {
     let mut wrong = Vec::new();
@@ -373,8 +413,14 @@ fn only_the_binary_reads_arguments_environment_and_signals() {
         for file in sources(root.as_std_path()) {
             let text = fs::read_to_string(&file).expect("a source can be read");
             // The tests of a crate may look where they please.
-            let code = text.split("#[cfg(test)]").next().unwrap_or_default();
-            for word in ["env::args", "env::var", "tokio::signal", "signal_hook"] {
+            let code = without_test_items(&text);
+            for word in [
+                "env::args",
+                "env::var",
+                "env::{",
+                "tokio::signal",
+                "signal_hook",
+            ] {
                 if code.contains(word) && !file.ends_with("tests.rs") {
                     wrong.push(format!("{} uses {word}", file.display()));
                 }
@@ -388,8 +434,8 @@ fn only_the_binary_reads_arguments_environment_and_signals() {
 fn a_crate_with_debug_assertions_has_them_on_in_tests_and_off_in_make_run() {
     let workspace = workspace();
     let read = |file: &Path| fs::read_to_string(file).expect("it is a text");
-    let manifest = read(workspace.workspace_root.join("Cargo.toml").as_ref());
-    let (dev, quick) = manifest.split_once("[profile.quick]").expect("it is there");
+    let dev = &read(workspace.workspace_root.join("Cargo.toml").as_ref());
+    let quick = &read(workspace.workspace_root.join(".cargo/quick.toml").as_ref());
     for package in workspace.workspace_packages() {
         let asserts = |file: &PathBuf| {
             let (text, signs) = (
@@ -410,9 +456,37 @@ fn a_crate_with_debug_assertions_has_them_on_in_tests_and_off_in_make_run() {
         assert_eq!(
             has,
             (needs, needs),
-            "the profiles of {} in Cargo.toml",
+            "the settings of {} in Cargo.toml and .cargo/quick.toml",
             package.name
         );
+    }
+}
+
+/// `test = false` saves compile time, but cargo then skips the target's tests unless a command names it.
+#[test]
+fn every_target_with_tests_is_run_by_make_test_or_make_test_all() {
+    let workspace = workspace();
+    let read = |file: &Path| fs::read_to_string(file).expect("a source can be read");
+    let makefile = read(workspace.workspace_root.join("Makefile").as_ref());
+    let named = makefile
+        .lines()
+        .find_map(|it| it.strip_prefix("PROGRAM_TESTS :="));
+    let named = Vec::from_iter(named.expect("the Makefile has the list").split(' '));
+    for package in workspace.workspace_packages() {
+        let targets = package.targets.iter();
+        for target in targets.filter(|it| !it.test && !it.is_example() && !it.is_custom_build()) {
+            let directory = target.src_path.parent().expect("a file has a directory");
+            let has_tests = sources(directory.as_ref()).iter().any(|file| {
+                let text = read(file);
+                text.contains("#[test]") || text.contains("#[tokio::test")
+            });
+            let name = target.name.as_str();
+            assert_eq!(
+                named.contains(&name),
+                has_tests,
+                "is {name} in PROGRAM_TESTS?"
+            );
+        }
     }
 }
 
