@@ -1,10 +1,12 @@
 # `make run` and `make test` are the two commands; the rest is for those who change Takt.
 
 export CARGO_TARGET_DIR ?= $(HOME)/.cache/takt/target
-TOOLS ?= $(HOME)/.cache/takt/tools
+export TOOLS ?= $(HOME)/.cache/takt/tools
 # Tools outlast a checkout, so they are known by what their files say, not by when those were written.
 installed = .installed-$(firstword $(shell cd tests/services && cat $1 | cksum))
-PYTHON := $(TOOLS)/python/$(call installed,python.py requirements.txt)
+# One environment has Python and most programs. `make test` installs only the part that it needs.
+TEST_PYTHON := $(TOOLS)/python/$(call installed,python.py conda.txt requirements.txt)
+PYTHON := $(TOOLS)/python/$(call installed,conda-all.txt requirements-all.txt)
 NODE := $(TOOLS)/node_modules/$(call installed,package.json package-lock.json)
 COLLECTOR := $(TOOLS)/collector/$(call installed,collector/*)
 TAIL_SAMPLING := $(TOOLS)/bin/tail-sampling
@@ -28,59 +30,103 @@ AWAY_SECONDS ?= 300
 LAG_SECONDS ?= 600
 CASES ?= 1000000
 DAY ?= $(shell date +%Y%m%d)
-QUICK := cargo run --locked --profile quick --
+# Naming a test makes cargo select the same features of the dependencies as for all tests, so that every command shares their builds.
+BUILD := cargo build --locked --workspace --test re2
+# The quick build has its own directory only for its programs.
+BUILD_QUICK := CARGO_BUILD_BUILD_DIR=$(CARGO_TARGET_DIR) $(BUILD) --config .cargo/quick.toml --target-dir $(CARGO_TARGET_DIR)/run
+QUICK := $(CARGO_TARGET_DIR)/run/debug/takt
+NEXTEST := $(TOOLS)/python/bin/cargo-nextest nextest run --locked --workspace
+STAGES := python3 tests/runner/stages.py
 SEEDS ?= 50
 SDKS := go python rust typescript terraform
 BUILT := GRPC_VERBOSITY=ERROR TAKT=$(CARGO_TARGET_DIR)/debug/takt TOOLS=$(TOOLS)
-UNITTEST := $(BUILT) $(TOOLS)/python/bin/python -m unittest discover
+UNITTEST := $(BUILT) $(TOOLS)/python/bin/python -m unittest discover --durations 10
 # `verify`, `test` and `release` build in the same directory of an SDK, and may run side by side.
 in_sdks = for sdk in $1; do flock --close sdk-clients/$$sdk $(MAKE) --directory sdk-clients/$$sdk $(BUILT) $2 || exit; done
-INSTALL := apt-get update --quiet && DEBIAN_FRONTEND=noninteractive apt-get install --yes --quiet --no-install-recommends
+INSTALL := tests/services/install
 
-.PHONY: run console check lint test test-console test-adoption test-sdks test-deploy test-docs test-compat docs budgets verify verify-contract fix bench bench-blocks bench-control bench-growth bench-sampling compare-imports bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test sampling-test tempo-test upgrade-test kubernetes-test outage-test store-test week-test fuzz worst-request differential explore accident-test guard-test sim dist-binary image release release-key release-contract deploy-tools tools memcached prometheus native
+.PHONY: run quick console check lint test test-all build-tests build-programs test-rust test-servers test-random test-programs test-runner test-compat-files test-compat-kafka test-console-units test-console test-sdks test-deploy test-docs test-compat docs budgets verify verify-contract fix bench bench-blocks bench-control bench-growth bench-sampling compare-imports bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test sampling-test tempo-test upgrade-test kubernetes-test outage-test store-test week-test fuzz worst-request differential explore accident-test guard-test sim dist-binary image release release-key release-contract deploy-tools tools test-tools debian-packages native
 
-run: $(CONSOLE) ## runs the server on localhost with its data in ./takt-data; CONFIG=FILE selects another configuration
+run: quick ## runs the server on localhost with its data in ./takt-data; CONFIG=FILE selects another configuration
 	$(QUICK) serve --config $(or $(CONFIG),deploy/try.yaml)
+
+quick: native $(CONSOLE)
+	$(BUILD_QUICK) --bin takt
 
 console: web-admin/dist/console/index.html.gz ## builds only the console, for a binary that you build with cargo
 
-# Cargo cannot exclude a test target, so `check` names all the others. It leaves out those that need servers or are slow.
-TEST_DIRS := tests tests/reference/tests sdk-clients/rust/tests $(wildcard api/*/tests *-plane/*/tests)
-TEST_TARGETS := $(sort $(notdir $(basename $(wildcard $(TEST_DIRS:=/*.rs))) $(patsubst %/main.rs,%,$(wildcard $(TEST_DIRS:=/*/main.rs)))))
-NOT_IN_CHECK := api conformance differential end_to_end shared
-
-check: lint ## checks formatting and lints, and runs the quick tests that need no servers
-	cargo test --workspace --locked --no-fail-fast --lib --bin takt $(addprefix --test ,$(filter-out $(NOT_IN_CHECK),$(TEST_TARGETS)))
+check: lint build-tests ## checks formatting and lints, and runs the quickest tests
+	$(NEXTEST) --tests --filterset 'not (binary(end_to_end) | binary(api) | test(/^differential::/))'
 	cd web-admin && npx vitest run
 
 lint: $(PYTHON) $(CONSOLE) ## checks the formatting and lints of the Rust code and the console, and the spelling
 	cargo fmt --all --check
-	cargo clippy --workspace --all-targets --locked -- -D warnings
+	cargo clippy --workspace --all-targets --test simulation --locked -- -D warnings
 	cd web-admin && npx tsc --noEmit && npx biome check
 	$(TOOLS)/python/bin/typos
 
-test: tools $(CONSOLE) ## runs every test, with S3 and Azure emulators, Redis, memcached, Kafka, Prometheus, the OpenTelemetry SDK and Collector, and a browser
-	tests/services/run $(TOOLS) cargo test --workspace --locked --tests --no-fail-fast
-	$(MAKE) --jobs=2 --output-sync=recurse test-console test-adoption
+# Each argument of STAGES is a queue of targets, and the queues of a phase run at the same time.
+test: native ## runs every test that needs only Rust, Node and Python
+	@$(STAGES) build-tests test-tools --then test-rust 'test-compat-files test-console-units test-runner' \
+		--note '`make test-all` adds Kafka, object store emulators, Redis, memcached, Prometheus, the Collector, the browser, SDKs, packages, docs, simulations and chaos tests.'
 
-# Beside the browser, which leaves a processor idle for much of its time and must not be kept waiting.
-test-adoption:
-	nice $(MAKE) --jobs=1 --keep-going test-sdks test-deploy test-docs test-compat
+test-all: test ## also runs the tests that need servers, Go, Java or a browser, and installs those
+	@$(STAGES) build-programs tools --then \
+		'crash-test cluster-test scale-test sampling-test test-compat-kafka test-docs' \
+		'test-servers test-console test-sdks test-deploy' \
+		'idle: sim sim-journal accident-test fuzz' 'idle: test-random test-programs'
 
-test-compat: $(PYTHON) $(KAFKA) ## opens what each release stored and checks that its interface still exists, with the server that the tests have built
+build-tests: native $(CONSOLE)
+	cargo build --locked --workspace --tests
+
+# The chaos, simulation and benchmark programs, and their own tests. Cargo builds them only if a command names them.
+PROGRAM_TESTS := --bin sim --bin sim-journal --bin takt-bench --bin takt-chaos --bin takt-week --test simulation
+
+build-programs:
+	$(BUILD) --bin takt --bin takt-chaos --bin sim --bin sim-journal --bin takt-accidents --bin takt-fuzz
+	cargo test --locked --workspace --no-run --quiet $(PROGRAM_TESTS)
+
+test-rust: test-tools ## runs the Rust tests that need no other server; TESTS=NAME selects some
+	$(NEXTEST) --tests $(TESTS)
+
+# The tests that `make test` leaves out have the attribute #[ignore]. These need no server, or a binary of Tempo.
+LONG_RANDOM := test(/^(differential|sight)::/)
+NEED_TEMPO := test(/^(tempo|generator::beside_tempo)::/)
+
+test-servers: tools ## runs the Rust tests that need Kafka or another server; TESTS=NAME selects some
+	tests/services/run $(TOOLS) $(NEXTEST) --tests --run-ignored only --filterset 'not ($(LONG_RANDOM) | $(NEED_TEMPO))' $(TESTS)
+
+test-random: $(TEST_PYTHON) ## runs the cases of the long random tests that `make test` leaves out
+	$(NEXTEST) --tests --run-ignored only --filterset '$(LONG_RANDOM)'
+
+test-programs: $(TEST_PYTHON)
+	$(NEXTEST) $(PROGRAM_TESTS)
+
+test-runner: $(TEST_PYTHON)
+	$(UNITTEST) tests/runner
+
+test-compat: test-compat-files test-compat-kafka ## opens what each release stored and checks that its interface still exists, with the server that the tests have built
+
+test-compat-files: $(TEST_PYTHON)
 	$(UNITTEST) tests/compat
+
+test-compat-kafka: $(TEST_PYTHON) $(KAFKA)
+	$(UNITTEST) tests/compat kafka_records.py
 
 test-sdks: $(PYTHON) $(NODE) ## tests each SDK with the shared scenario, and the Terraform provider with OpenTofu, against the built server
 	$(call in_sdks,$(SDKS),test)
 
-test-deploy: $(PYTHON) $(VERSITYGW) prometheus deploy-tools ## tests the chart, compose files, alerts, image and packages against the built server
+test-deploy: $(PYTHON) $(VERSITYGW) debian-packages deploy-tools ## tests the chart, compose files, alerts, image and packages against the built server
 	$(UNITTEST) deploy/tests
 
-test-console: $(CHROMIUM) ## tests the console in a browser against the built server
-	cd web-admin && npx vitest run && TAKT=$(CARGO_TARGET_DIR)/debug/takt CHROMIUM=$(CHROMIUM) npx playwright test --project console --project budgets --grep-invert @quiet
+test-console-units: $(MODULES)
+	cd web-admin && npx vitest run
+
+test-console: $(CHROMIUM) $(NODE) ## tests the console in a browser against the built server
+	cd web-admin && TAKT=$(CARGO_TARGET_DIR)/debug/takt CHROMIUM=$(CHROMIUM) npx playwright test --project console --project budgets --grep-invert @quiet
 
 docs: $(PYTHON) $(CONSOLE) ## builds the documentation site, with the reference pages that the binary generates
-	cargo build --locked --workspace --bin takt
+	$(BUILD) --bin takt
 	$(TOOLS)/python/bin/python docs/site/build.py $(CARGO_TARGET_DIR)/debug/takt $(TOOLS) $(CARGO_TARGET_DIR)/site
 
 test-docs: $(PYTHON) $(COLLECTOR) $(if $(SLOW),$(VERSITYGW) $(HAPROXY) $(KAFKA) /usr/bin/faketime) ## tests the links and commands of the site against the built server; SLOW=1 includes clusters, a wrong clock and a full disk
@@ -94,11 +140,12 @@ budgets: $(CHROMIUM) $(CONSOLE) ## measures the size and speed of the console's 
 	cd web-admin && TAKT=$(CARGO_TARGET_DIR)/release/takt CHROMIUM=$(CHROMIUM) npx playwright test --project budgets
 
 verify: lint $(PYTHON) $(BENCH_PYTHON) $(NODE) $(SHELLCHECK) ## runs all checks that need no server; changes no file
-	RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" cargo doc --workspace --no-deps --document-private-items --locked
-	cargo build --quiet --locked --workspace --bin codegen $(ALSO)
+	RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" cargo doc --workspace --lib --bins --example tenants --no-deps --document-private-items --locked
+	$(BUILD) --quiet --bin codegen
 	$(CARGO_TARGET_DIR)/debug/codegen --check
 	cargo test --workspace --locked --test layers
 	cargo test --workspace --locked --bin takt config::tests::every_field_has_a_reason_and_the_reference_page_is_current
+	PATH="$$PATH:$(TOOLS)/python/bin" cargo-machete --with-metadata
 	cd api/proto && $(BUF) lint
 	$(MAKE) verify-contract
 	$(TOOLS)/python/bin/python sdk-clients/reasons.py
@@ -110,10 +157,12 @@ verify: lint $(PYTHON) $(BENCH_PYTHON) $(NODE) $(SHELLCHECK) ## runs all checks 
 	cd tests/bench-growth && $(TOOLS)/sdk-python/bin/python -m mypy --cache-dir $(TOOLS)/bench-python/mypy --python-executable $(TOOLS)/bench-python/bin/python .
 	cd deploy/demo && $(TOOLS)/python/bin/ruff format --check --quiet --no-cache && $(TOOLS)/python/bin/ruff check --quiet --no-cache
 	cd deploy/demo && $(TOOLS)/sdk-python/bin/python -m mypy --cache-dir $(TOOLS)/sdk-python/mypy-demo .
+	cd tests/runner && $(TOOLS)/python/bin/ruff format --check --quiet --no-cache && $(TOOLS)/python/bin/ruff check --quiet --no-cache
+	cd tests/runner && $(TOOLS)/sdk-python/bin/python -m mypy --cache-dir $(TOOLS)/sdk-python/mypy-compat stages.py
 	$(TOOLS)/python/bin/python tests/chaos/guards/run.py
-	$(SHELLCHECK) --shell=bash docs/tests/accidents.sh
+	$(SHELLCHECK) --shell=bash docs/tests/accidents.sh tests/services/install
 	cargo fetch --quiet --locked
-	$(TOOLS)/python/bin/cargo-deny --offline check bans licenses sources
+	$(TOOLS)/python/bin/cargo-deny --offline --workspace check bans licenses sources
 
 # RELEASE.conflicts lists the breaking changes that a later release has already shipped. Nothing may be added to it.
 verify-contract: $(NODE) ## checks api/proto for breaking changes against every release
@@ -125,7 +174,7 @@ verify-contract: $(NODE) ## checks api/proto for breaking changes against every 
 
 fix: $(PYTHON) $(NODE) $(MODULES) ## formats the code and regenerates the files that verify checks
 	$(TOOLS)/python/bin/python sdk-clients/reasons.py --write
-	cargo build --quiet --locked --workspace --bin codegen
+	$(BUILD) --quiet --bin codegen
 	$(CARGO_TARGET_DIR)/debug/codegen
 	$(call in_sdks,go python typescript,generate)
 	cd web-admin && npx biome check --write
@@ -172,10 +221,11 @@ bench-generator: ## measures the metrics generator per span and per series
 	cargo run --locked --release --package takt-generator --example generator
 
 bench-blocks: ## measures lookups among 100,000 blocks of 1,000 tenants, with a store latency of 20 ms
-	cargo run --locked --profile quick --package takt-bench-blocks -- $(BENCH_ARGS)
+	$(BUILD_QUICK) --bin takt-bench-blocks
+	$(QUICK)-bench-blocks $(BENCH_ARGS)
 
 demo: SHOWN = $(if $(TOKEN),--header 'authorization: Bearer $(TOKEN)') $(if $(TENANT),--tenant '$(TENANT)')
-demo: ## sends sample traces with an incident to the server of `make run`, and queries them; set OTLP= and API= for other addresses, TOKEN= and TENANT= for authentication
+demo: quick ## sends sample traces with an incident to the server of `make run`, and queries them; set OTLP= and API= for other addresses, TOKEN= and TENANT= for authentication
 	$(QUICK) send tests/golden/shop-3k/shop-3k.otlp.zst --now $(if $(OTLP),--endpoint $(OTLP)) $(SHOWN)
 	incident=$$(mktemp) && trap 'rm "$$incident"' EXIT && python3 deploy/demo/incident.py >"$$incident" && \
 		$(QUICK) send "$$incident" --now $(if $(OTLP),--endpoint $(OTLP)) $(SHOWN)
@@ -185,16 +235,14 @@ cluster: ## runs three control plane voters on localhost, with their data in ./t
 	cargo build --locked --release --workspace --bin takt
 	deploy/cluster/run $(CARGO_TARGET_DIR)/release/takt
 
-scale: $(CONSOLE) $(VERSITYGW) $(HAPROXY) ## runs three processes, an S3 server and a load balancer on localhost, with their data in ./takt-scale
-	cargo build --locked --profile quick
-	deploy/scale/run $(CARGO_TARGET_DIR)/quick/takt $(VERSITYGW)
+scale: quick $(VERSITYGW) $(HAPROXY) ## runs three processes, an S3 server and a load balancer on localhost, with their data in ./takt-scale
+	deploy/scale/run $(QUICK) $(VERSITYGW)
 
-roles: $(CONSOLE) $(KAFKA) ## runs each role as a separate process on localhost, with Kafka and two zones, and the data in ./takt-roles
-	cargo build --locked --profile quick
-	deploy/roles/run $(CARGO_TARGET_DIR)/quick/takt $(dir $(KAFKA))
+roles: quick $(KAFKA) ## runs each role as a separate process on localhost, with Kafka and two zones, and the data in ./takt-roles
+	deploy/roles/run $(QUICK) $(dir $(KAFKA))
 
 chaos:
-	cargo build --locked --workspace --bin takt --bin takt-chaos $(ALSO)
+	$(BUILD) --bin takt --bin takt-chaos
 
 scale-test: chaos ## scales from 3 to 6 to 2 processes under load, with KILLS kills, pauses, network partitions, and a bucket outage of AWAY_SECONDS
 	$(CARGO_TARGET_DIR)/debug/takt-chaos scale --takt $(CARGO_TARGET_DIR)/debug/takt --kills $(KILLS) --away-seconds $(AWAY_SECONDS) $(if $(SEED),--seed $(SEED))
@@ -211,7 +259,7 @@ sampling-test: chaos $(KAFKA) ## 2 to 5 to 2 samplers over Kafka, with KILLS kil
 
 tempo-test: tools $(CONSOLE) ## compares Kafka records, blocks and span metrics with the Tempo binary TEMPO=FILE
 	@test -x "$(TEMPO)" || { echo 'make tempo-test needs TEMPO=FILE, the binary of Tempo 3' >&2; exit 1; }
-	TAKT_TEST_TEMPO=$(abspath $(TEMPO)) tests/services/run $(TOOLS) cargo test --workspace --locked --test end_to_end -- --ignored --nocapture tempo::
+	TAKT_TEST_TEMPO=$(abspath $(TEMPO)) $(NEXTEST) --test end_to_end --run-ignored only --no-capture --filterset '$(NEED_TEMPO)'
 
 upgrade-test: chaos $(PYTHON) $(VERSITYGW) $(KAFKA) $(HAPROXY) ## upgrades and rolls back the Helm chart's deployments under load, and starts the compose files; BEFORE=BINARY is the previous release
 	$(UNITTEST) deploy/tests '*_in_full.py'
@@ -226,43 +274,43 @@ outage-test: chaos ## runs and restarts a data plane without its control plane f
 	$(CARGO_TARGET_DIR)/debug/takt-chaos outage --takt $(CARGO_TARGET_DIR)/debug/takt --seconds $(OUTAGE_SECONDS)
 
 store-test: ## sends 50,000 spans a second during an object store outage of OUTAGE_SECONDS
-	cargo build --locked --profile quick --workspace --bin takt --bin takt-chaos
-	$(CARGO_TARGET_DIR)/quick/takt-chaos store --takt $(CARGO_TARGET_DIR)/quick/takt --seconds $(OUTAGE_SECONDS)
+	$(BUILD_QUICK) --bin takt --bin takt-chaos
+	$(QUICK)-chaos store --takt $(QUICK) --seconds $(OUTAGE_SECONDS)
 
 week-test: ## simulates a week of compaction and retention with outages and killed workers; WEEK_ARGS="--seed 2"
 	cargo run --locked --release --package takt-week -- $(WEEK_ARGS)
 
 fuzz: ## fuzzes each parser of untrusted input for FUZZ_SECONDS
-	cargo build --locked --workspace --bin takt-fuzz $(ALSO)
+	$(BUILD) --bin takt-fuzz
 	$(CARGO_TARGET_DIR)/debug/takt-fuzz --seconds $(FUZZ_SECONDS) $(if $(SEED),--seed $(SEED))
 
 worst-request: $(KAFKA) ## measures the cost per byte of known expensive requests, then searches for worse ones for FUZZ_SECONDS
-	cargo build --locked --profile quick --workspace --bin takt --bin takt-fuzz
-	$(CARGO_TARGET_DIR)/quick/takt-fuzz --seconds $(FUZZ_SECONDS) --kafka $(dir $(KAFKA)) --worst-request $(CARGO_TARGET_DIR)/quick/takt
+	$(BUILD_QUICK) --bin takt --bin takt-fuzz
+	$(QUICK)-fuzz --seconds $(FUZZ_SECONDS) --kafka $(dir $(KAFKA)) --worst-request $(QUICK)
 
 differential: ## compares the engine with the reference evaluator on CASES random queries, starting at SEED
 	cargo build --locked --release --workspace --example differential
 	$(CARGO_TARGET_DIR)/release/examples/differential $(CASES) $(SEED)
 
 sim: ## simulates the control plane under faults for SEEDS seeds from FIRST; SEED=n repeats one, and TRACE=FILE logs its events
-	cargo build --locked --workspace --bin sim $(ALSO)
+	$(BUILD) --bin sim
 	$(CARGO_TARGET_DIR)/debug/sim $(if $(SEED),--seed $(SEED) $(if $(TRACE),--trace $(TRACE)) $(if $(FLAW),--flaw $(FLAW)),--seeds $(SEEDS) $(if $(FIRST),--first $(FIRST)) $(if $(SIM_SECONDS),--within $(SIM_SECONDS)))
 
 sim-journal: ## simulates clusters over a bucket and over Kafka under faults for SEEDS seeds from FIRST; FLAW=NAME disables one rule
-	cargo build --locked --workspace --bin sim-journal $(ALSO)
+	$(BUILD) --bin sim-journal
 	$(CARGO_TARGET_DIR)/debug/sim-journal --seeds $(SEEDS) $(if $(FIRST),--first $(FIRST)) $(if $(FLAW),--flaw $(FLAW))
 
 accident-test: ## runs SEEDS random sequences of operator accidents, starting at seed FIRST
-	cargo build --locked --workspace --bin takt-accidents $(ALSO)
+	$(BUILD) --bin takt-accidents
 	$(CARGO_TARGET_DIR)/debug/takt-accidents --seeds $(SEEDS) $(if $(FIRST),--first $(FIRST))
 
 guard-test: native tools ## disables each guard against accidents in a copy of the checkout, and checks that a test fails; GUARDS=REGEX selects some
-	command -v rsync >/dev/null || { $(INSTALL) rsync; }
+	$(INSTALL) rsync
 	tests/services/run $(TOOLS) $(TOOLS)/python/bin/python tests/chaos/guards/run.py --dir $(CARGO_TARGET_DIR)/guards --only '$(GUARDS)'
 
 explore: ## runs every random test with today's date as the seed, and the pages that start clusters; DAY=n repeats a day
 	@echo "seed $(DAY); again: make explore DAY=$(DAY)"
-	PROPTEST_RNG_SEED=$(DAY) $(MAKE) test
+	PROPTEST_RNG_SEED=$(DAY) $(MAKE) test test-servers test-random test-programs
 	$(MAKE) crash-test cluster-test scale-test sampling-test fuzz differential SEED=$(DAY)
 	$(MAKE) sim sim-journal accident-test FIRST=$(DAY)
 	$(MAKE) test-docs SLOW=1
@@ -304,40 +352,45 @@ web-admin/dist/console/index.html.gz: $(MODULES) web-admin/vite.config.ts web-ad
 $(CHROMIUM) $(HAPROXY) $(SHELLCHECK):
 	$(INSTALL) $(@F)
 
-# librdkafka is built with the rest, against the system's OpenSSL.
+# librdkafka is built with the rest, against the system's OpenSSL. The tests need `kill` and `venv`, and must not need root for them.
 native:
-	{ command -v cmake && pkg-config --exists openssl; } >/dev/null || { $(INSTALL) cmake g++ pkg-config libssl-dev; }
+	@{ command -v cmake && pkg-config --exists openssl; } >/dev/null || $(INSTALL) cmake g++ pkg-config libssl-dev
+	@{ env kill -l && python3 -c 'import ensurepip'; } >/dev/null 2>&1 || $(INSTALL) procps python3-venv
 
-run docs lint test scale roles: native
+docs lint: native
 
 $(KAFKA):
-	command -v mvn >/dev/null || { $(INSTALL) maven default-jre-headless; }
+	command -v mvn >/dev/null || $(INSTALL) maven default-jre-headless
 	rm -rf $(@D)
 	mvn --quiet --batch-mode --file tests/services/pom.xml dependency:copy-dependencies -DoutputDirectory=$(@D)
 	touch $@
 
-tools: $(PYTHON) $(NODE) $(VERSITYGW) $(KAFKA) $(COLLECTOR) memcached prometheus
+test-tools: $(TEST_PYTHON) $(NODE)
 
-deploy-tools: PACKAGES := binutils buildah ca-certificates curl dpkg-dev jq openssh-client podman runc systemd zip zstd
+tools: test-tools $(PYTHON) debian-packages $(CHROMIUM) $(KAFKA) $(VERSITYGW) $(COLLECTOR) ## installs everything that the tests need
+
+debian-packages: deploy-tools
+	$(INSTALL) memcached nftables prometheus
+
 deploy-tools:
-	test "$$(dpkg-query --show --showformat='$${db:Status-Status}\n' $(PACKAGES) 2>&1 | sort -u)" = installed || { $(INSTALL) $(PACKAGES); }
+	$(INSTALL) binutils buildah ca-certificates curl dpkg-dev jq openssh-client podman runc systemd zip zstd
 
-# Debian's, unpacked: installed, they would be started as services.
-memcached prometheus:
-	$(TOOLS)/$@/usr/bin/$@ --version 2>/dev/null || { \
-		rm -rf $(TOOLS)/$@ && mkdir -p $(TOOLS)/$@ && cd $(TOOLS)/$@ && \
-		apt-get update --quiet && apt-get download --quiet $@ && dpkg-deb --extract $@*.deb . && \
-		DEBIAN_FRONTEND=noninteractive apt-get satisfy --yes --quiet --no-install-recommends "$$(dpkg-deb --field $@*.deb Depends)"; }
+# Debian's Python may be too old for the packages. The date also fixes the versions of their dependencies.
+AS_OF := 2026-12-01
+CONDA_INSTALL := $(TOOLS)/installer/bin/python tests/services/python.py $(AS_OF) $(TOOLS)/python tests/services/conda.txt
+PIP_INSTALL := $(TOOLS)/installer/bin/uv pip install --quiet --python $(TOOLS)/python --exclude-newer $(AS_OF) --requirement
 
-# A Python of its own, since Debian's may be older than the packages want, and each thing as it was on one day.
-$(PYTHON): AS_OF := 2026-12-01
-$(PYTHON):
+$(TEST_PYTHON):
 	rm -rf $(TOOLS)/python
 	python3 -m venv --clear $(TOOLS)/installer
 	$(TOOLS)/installer/bin/pip install --quiet --disable-pip-version-check py-rattler==0.28.0 uv==0.13.15
-	$(TOOLS)/installer/bin/python tests/services/python.py $(AS_OF) $(TOOLS)/python
-	$(TOOLS)/installer/bin/uv pip install --quiet --python $(TOOLS)/python --exclude-newer $(AS_OF) --requirement tests/services/requirements.txt
-	rm -rf $(TOOLS)/installer
+	$(CONDA_INSTALL)
+	$(PIP_INSTALL) tests/services/requirements.txt
+	touch $@
+
+$(PYTHON): $(TEST_PYTHON)
+	$(CONDA_INSTALL) tests/services/conda-all.txt
+	$(PIP_INSTALL) tests/services/requirements-all.txt
 	touch $@
 
 # A separate environment, because the test tools need older versions of NumPy and DuckDB.
@@ -352,21 +405,21 @@ $(NODE):
 	npm ci --prefix $(TOOLS) --no-audit --no-fund --loglevel=error
 	touch $@
 
-GO := GOPATH=$(TOOLS)/build GOCACHE=$(TOOLS)/build/cache GOFLAGS=-modcacherw GOTOOLCHAIN=local $(TOOLS)/python/bin/go
+# The Go modules of the SDKs use the same caches (sdk-clients/go/go.mk).
+GO := GOPATH=$(TOOLS)/go GOCACHE=$(TOOLS)/go/cache GOFLAGS='-modcacherw -trimpath -buildvcs=false' GOTOOLCHAIN=local \
+	CGO_ENABLED=0 GOGC=400 $(TOOLS)/python/bin/go
+# These two servers handle little traffic, and compile much faster without optimization. No package registry has builds of them.
+UNOPTIMIZED := -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w'
 
 # A gateway that speaks S3 over a directory.
 $(VERSITYGW): | $(PYTHON)
-	GOBIN=$(@D) $(GO) install github.com/versity/versitygw/cmd/versitygw@v1.8.0
-	rm -rf $(TOOLS)/build
+	GOBIN=$(@D) $(GO) install $(UNOPTIMIZED) github.com/versity/versitygw/cmd/versitygw@v1.8.0
 	touch $@
 
-# It sends a few hundred spans, and so is not optimised. After the gateway: each removes what both are built in.
-$(COLLECTOR): | $(PYTHON) $(VERSITYGW)
+$(COLLECTOR): | $(PYTHON)
 	rm -rf $(@D)
-	CGO_ENABLED=0 $(GO) build -C tests/services/collector -buildvcs=false -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w' -o $(abspath $(@D))/collector
-	rm -rf $(TOOLS)/build
+	$(GO) build -C tests/services/collector $(UNOPTIMIZED) -o $(abspath $(@D))/collector
 	touch $@
 
 $(TAIL_SAMPLING): $(wildcard data-plane/sampling/examples/sampling/collector/*) | $(PYTHON)
-	CGO_ENABLED=0 $(GO) build -C $(<D) -buildvcs=false -o $(abspath $@)
-	rm -rf $(TOOLS)/build
+	$(GO) build -C $(<D) -o $(abspath $@)

@@ -9,9 +9,9 @@ import unittest
 from pathlib import Path
 
 import yaml
-from programs import ROOT, TAKT, TOOLS, curl, eventually, own_address, run, send_span, started
+from programs import ROOT, TAKT, curl, eventually, own_address, run, send_span, started
 
-PROMTOOL = TOOLS / "prometheus/usr/bin/promtool"
+PROMTOOL = "/usr/bin/promtool"
 PROMETHEUS = ROOT / "deploy/prometheus"
 ALERTS = [
     rule for group in yaml.safe_load((PROMETHEUS / "alerts.yaml").read_text())["groups"] for rule in group["rules"]

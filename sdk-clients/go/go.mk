@@ -3,7 +3,9 @@ TOOLS ?= $(HOME)/.cache/takt/tools
 export PATH := $(TOOLS)/python/bin:$(PATH)
 export GOPATH := $(TOOLS)/go
 export GOCACHE := $(TOOLS)/go/cache
-export GOFLAGS := -modcacherw -trimpath -buildvcs=false
+export GOFLAGS := -modcacherw -trimpath -buildvcs=false -gcflags=all=-dwarf=false
+# The compiler is faster with fewer garbage collections.
+export GOGC := 400
 export GOTOOLCHAIN := local
 export CGO_ENABLED := 0
 GO := $(TOOLS)/python/bin/go

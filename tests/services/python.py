@@ -1,28 +1,19 @@
-"""Installs Python and programs that take minutes to compile from conda-forge, as it was on a day: `python.py DAY DIRECTORY`."""
+"""Installs Python and programs that take minutes to compile from conda-forge, as it was on a day: `python.py DAY DIRECTORY LIST...`."""
 
 import asyncio
 import os
 import sys
 from datetime import datetime, timezone
+from pathlib import Path
 
 from rattler import VirtualPackage, install, solve
 
-PACKAGES = [
-    "python=3.12.9",
-    "cargo-deny=0.19.0",
-    "docker-compose=5.5.1",
-    "kubernetes-helm=4.2.0",
-    "mdbook=0.5.2",
-    "opentofu=1.11.5",
-    "redis-server=7.2.11",
-    "syft=1.44.0",
-]
 
-
-async def main(day: str, directory: str) -> None:
+async def main(day: str, directory: str, *lists: str) -> None:
+    lines = [line for file in lists for line in Path(file).read_text().splitlines()]
     packages = await solve(
         ["conda-forge"],
-        PACKAGES,
+        [line for line in lines if not line.startswith("#")],
         virtual_packages=VirtualPackage.detect(),
         exclude_newer=datetime.fromisoformat(day).replace(tzinfo=timezone.utc),
     )

@@ -1,0 +1,131 @@
+"""Runs make targets as timed stages, and ends with one summary.
+
+Each argument is a queue: targets that run one after the other. Queues run at the same time. `--then` starts a new
+phase, which runs only if all stages before it have passed. A queue that starts with `idle:` gets only the processor
+time that the others leave.
+"""
+
+import argparse
+import json
+import os
+import re
+import subprocess
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+
+# Names a file that collects the stages of several commands. The summary then covers all of them.
+HISTORY = "TAKT_STAGES"
+SLOWEST = 10
+# The closing lines of nextest, unittest, Vitest and Playwright.
+TEST_COUNT = re.compile(
+    r" *(?:Summary \[.*\] +(\d+)\S* tests? run|Ran (\d+) tests? |Tests .*\((\d+)\)|(\d+) passed \()"
+)
+# The lines in which nextest, unittest and Playwright report the duration of a test.
+TEST_DURATIONS = [
+    re.compile(r" *(?:PASS|SLOW) \[ *(?P<time>[\d.]+)(?P<unit>s)\] (?:\(.*\) )?(?P<name>.*)"),
+    re.compile(r"(?P<time>\d+\.\d{3})(?P<unit>s) +\w+ \((?P<name>.*)\)"),
+    re.compile(r" *✓ +\d+ (?P<name>.*) \((?P<time>[\d.]+)(?P<unit>s|m)\)"),
+]
+OUTPUT = threading.Lock()
+
+
+@dataclass
+class Stage:
+    target: str
+    passed: bool = False
+    seconds: float = 0
+    cpu_seconds: float = 0
+    tests: int = 0
+    durations: dict[str, float] = field(default_factory=dict)
+
+    def read(self, line: str) -> None:
+        """Takes test counts and durations from one line of the stage's output."""
+        if count := TEST_COUNT.match(line):
+            self.tests += int(next(filter(None, count.groups())))
+        for pattern in TEST_DURATIONS:
+            if test := pattern.fullmatch(line):
+                self.durations[test["name"]] = float(test["time"]) * (60 if test["unit"] == "m" else 1)
+
+
+def run_stage(target: str, is_idle: bool) -> Stage:
+    stage, start = Stage(target), time.monotonic()
+    command = [*(["nice", "-n", "19"] if is_idle else []), "make", "--no-print-directory", target]
+    with subprocess.Popen(
+        command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace"
+    ) as make:
+        for line in make.stdout or ():
+            stage.read(re.sub(r"\x1b\[[\d;]*m", "", line.rstrip()))
+            with OUTPUT:
+                print(f"[{target}] {line.rstrip()}", flush=True)
+        _, status, usage = os.wait4(make.pid, 0)
+        make.returncode = os.waitstatus_to_exitcode(status)
+    stage.passed = make.returncode == 0
+    stage.seconds, stage.cpu_seconds = time.monotonic() - start, usage.ru_utime + usage.ru_stime
+    return stage
+
+
+def run_queue(queue: str) -> list[Stage]:
+    return [run_stage(target, queue.startswith("idle:")) for target in queue.removeprefix("idle:").split()]
+
+
+def run_phases(phases: list[list[str]]) -> list[Stage]:
+    stages: list[Stage] = []
+    for queues in phases:
+        with ThreadPoolExecutor(len(queues)) as pool:
+            stages += [stage for queue in pool.map(run_queue, queues) for stage in queue]
+        if not all(stage.passed for stage in stages):
+            break
+    return stages
+
+
+def with_history(stages: list[Stage]) -> list[Stage]:
+    if HISTORY not in os.environ:
+        return stages
+    file = Path(os.environ[HISTORY])
+    with file.open("a") as history:
+        history.writelines(json.dumps(asdict(stage)) + "\n" for stage in stages)
+    return [Stage(**json.loads(line)) for line in file.read_text().splitlines()]
+
+
+def clock(seconds: float) -> str:
+    return "{}:{:02}".format(*divmod(round(seconds), 60))
+
+
+def summary(stages: list[Stage]) -> str:
+    durations = sorted(((seconds, name) for it in stages for name, seconds in it.durations.items()), reverse=True)
+    lines = ["", "Slowest tests"] if durations else []
+    lines += [f"{clock(seconds):>7}  {name}" for seconds, name in durations[:SLOWEST]]
+    lines += ["", f"{'Stage':<22}{'Result':<8}{'Tests':>6}{'Time':>8}{'CPU':>8}"]
+    for stage in stages:
+        times = f"{clock(stage.seconds):>8}{clock(stage.cpu_seconds):>8}"
+        lines.append(f"{stage.target:<22}{'passed' if stage.passed else 'FAILED':<8}{stage.tests or '':>6}{times}")
+    return "\n".join(lines)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("queues", nargs="+", metavar="QUEUE")
+    parser.add_argument("--then", nargs="+", action="append", default=[], metavar="QUEUE")
+    parser.add_argument("--note", help="the last line of the summary")
+    args = parser.parse_args()
+    start = time.monotonic()
+    stages = run_phases([args.queues, *args.then])
+    print(summary(with_history(stages)))
+    failed = [stage.target for stage in stages if not stage.passed]
+    print(f"\n{'Failed' if failed else 'Passed'} in {clock(time.monotonic() - start)}.")
+    if failed:
+        print(f"To repeat the failed stages, run: make --keep-going {' '.join(failed)}")
+    if args.note:
+        print(args.note)
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(main())
+    except KeyboardInterrupt:
+        sys.exit(130)

@@ -1,0 +1,56 @@
+"""Runs stages.py on a small Makefile."""
+
+import os
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+from stages import HISTORY, Stage
+
+MAKEFILE = """
+good later:
+\t@echo 'Ran 3 tests in 0.1s'
+bad:
+\t@exit 1
+"""
+
+
+class Stages(unittest.TestCase):
+    def setUp(self) -> None:
+        self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (self.directory / "Makefile").write_text(MAKEFILE)
+
+    def run_stages(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        env = {"PATH": os.environ["PATH"], HISTORY: str(self.directory / "history")}
+        command = [sys.executable, str(Path(__file__).with_name("stages.py")), *arguments]
+        return subprocess.run(command, cwd=self.directory, env=env, capture_output=True, text=True, check=False)
+
+    def test_a_failure_fails_the_run_and_stops_only_later_phases(self) -> None:
+        done = self.run_stages("idle: bad good", "--then", "later")
+        self.assertEqual(done.returncode, 1)
+        self.assertRegex(done.stdout, r"bad +FAILED .*\ngood +passed +3 ")
+        self.assertNotIn("later", done.stdout)
+
+    def test_the_summary_includes_the_stages_of_earlier_commands(self) -> None:
+        self.run_stages("good")
+        done = self.run_stages("later", "--note", "Goodbye.")
+        self.assertEqual(done.returncode, 0)
+        self.assertRegex(done.stdout, r"good +passed .*\nlater +passed .*\n\nPassed in .*\nGoodbye.\n$")
+
+    def test_counts_and_durations_are_read_from_each_test_runner(self) -> None:
+        stage = Stage("test")
+        for line in [
+            "        SLOW [  31.250s] (12/20) takt::end_to_end outage::restart",
+            "     Summary [  40.100s] 20 tests run: 20 passed (1 slow), 3 skipped",
+            "12.500s    test_view (test_releases.Releases.test_view)",
+            "Ran 1 test in 12.501s",
+            "      Tests  300 passed (300)",
+            "  ✓   7 [console] signs in (1.5m)",
+            "  4000 passed (2.0m)",
+        ]:
+            stage.read(line)
+        self.assertEqual(stage.tests, 4321)
+        expected = {"takt::end_to_end outage::restart": 31.25, "test_releases.Releases.test_view": 12.5}
+        self.assertEqual(stage.durations, expected | {"[console] signs in": 90})
