@@ -1,4 +1,4 @@
-# Services shared by the three Compose deployments. See docs/compose.md to start one.
+# Services shared by the three Compose deployments. See docs/install.md to start one.
 services:
   takt:
     image: ${TAKT_IMAGE:-takt:0.1.0}

@@ -1,4 +1,4 @@
-# The accidents of accidents.md and cluster-accidents.md. Each function causes one accident, or waits for the result of its runbook.
+# The accidents of backup.md and compatibility.md. Each function causes one accident, or waits for the result of its runbook.
 
 # configure STORE [STORAGE_FIELDS] [SECTIONS]: writes takt.yaml, with short intervals.
 configure() {

@@ -1,4 +1,4 @@
-# For steps 4 and 5 of migrate.md: a second Takt stands in for Tempo, and one trace goes through the page's Collector.
+# For steps 3 and 4 of migrate.md: a second Takt stands in for Tempo, and one trace goes through the page's Collector.
 
 hosts() { sed -E "s/\btakt:([0-9]{4})/$NET.1:\1/; s/\btempo:([0-9]{4})/$NET.2:\1/"; }
 

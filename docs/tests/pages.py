@@ -1,4 +1,4 @@
-"""What a page of the built site has: links, anchors, code, and the marks that docs/writing.md describes."""
+"""What a page of the built site has: links, anchors, code, and the marks that docs/developers/writing.md describes."""
 
 import re
 from dataclasses import dataclass, field

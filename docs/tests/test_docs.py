@@ -1,4 +1,4 @@
-"""The site is built, its links lead somewhere, and its commands work. docs/writing.md has the marks of the pages.
+"""The site is built, its links lead somewhere, and its commands work. docs/developers/writing.md has the marks of the pages.
 
 TAKT is the program and TOOLS the directory that `make tools` fills. SLOW=1 also runs the pages that start clusters;
 PAGES=REGEX runs the commands of those pages alone whose path matches.
@@ -119,7 +119,7 @@ class Commands(unittest.TestCase):
         )
 
     def test_the_pages_whose_commands_are_not_run_are_listed(self):
-        listed = re.findall(r"`([\w/-]+)\.md`", (ROOT / "docs/writing.md").read_text().partition("## What is not run")[2])
+        listed = re.findall(r"`([\w/-]+)\.md`", (ROOT / "docs/developers/writing.md").read_text().partition("## What is not run")[2])
         marked = {path.removesuffix(".html") for path, block in shell_blocks(guides()) if block.how == "not run"}
         self.assertEqual(set(listed), marked)
 

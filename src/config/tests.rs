@@ -66,7 +66,7 @@ fn a_cluster_needs_a_port_a_shared_store_and_a_place_where_names_are_no_tenants(
 #[test]
 fn the_caches_of_the_guide_are_read_as_meant() {
     use takt_store::shared::{Servers, Topology};
-    let guide = include_str!("../../docs/caches.md");
+    let guide = include_str!("../../docs/object-storage.md");
     let lines = guide.lines().skip_while(|it| *it != "    cache:");
     let lines: Vec<_> = lines.map_while(|it| it.strip_prefix("    ")).collect();
     let caches = read(&lines.join("\n")).unwrap().settings.caches;

@@ -69,7 +69,7 @@ fn storage_class(settings: &Settings) -> Option<Finding> {
     (is_tiered && !period.is_zero() && period <= MOVED_AFTER).then(|| {
         Finding::warning(
             "`INTELLIGENT_TIERING` saves nothing, because verification reads every block within 30 days",
-            "raise `compaction.verify_within`, or remove `storage.merged_class` (docs/maintenance.md)",
+            "raise `compaction.verify_within`, or remove `storage.merged_class` (docs/object-storage.md)",
         )
     })
 }

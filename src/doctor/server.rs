@@ -80,8 +80,7 @@ pub(super) async fn sign_in(
 
 /// Reads a line of `/ready` that names a problem of the process.
 fn problem(line: &str) -> Option<Finding> {
-    let advice =
-        "the server's log has the details; see also docs/accidents.md and docs/runbooks.md";
+    let advice = "the server's log has the details; see also docs/backup.md and docs/runbooks.md";
     match line.split_once(": ")? {
         ("problem", summary) => Some(Finding::problem(summary, advice)),
         ("warning", summary) => Some(Finding::warning(summary, advice)),
@@ -121,7 +120,7 @@ async fn control_plane(client: &Client) -> Result<Vec<Finding>, Status> {
 fn members(cluster: &Cluster) -> Finding {
     let silent = cluster.members.iter().filter(|member| !member.answers);
     let silent: Vec<_> = silent.map(|member| member.address.as_str()).collect();
-    let (all, advice) = (cluster.members.len(), "see docs/control-plane.md");
+    let (all, advice) = (cluster.members.len(), "see docs/scaling.md");
     match (cluster.leader, silent.join(", ").as_str()) {
         (None, "") => Finding::problem("the control plane has no leader", advice),
         (None, silent) => {
@@ -174,7 +173,7 @@ fn versions(nodes: &[Node]) -> Option<Finding> {
 
 fn need(need: Need) -> Finding {
     let seen = format!("{} ({})", need.what, need.why);
-    let advice = "see the console's first page for details; docs/accidents.md and docs/runbooks.md have the next steps";
+    let advice = "see the console's first page for details; docs/backup.md and docs/runbooks.md have the next steps";
     match need.grave {
         true => Finding::problem(seen, advice),
         false => Finding::warning(seen, advice),
@@ -192,10 +191,7 @@ fn unanswered(status: &Status) -> Finding {
             "the cluster was not checked: this process does not run the control plane",
             "set `--endpoint` to a process that runs the control plane",
         ),
-        _ => Finding::problem(
-            seen,
-            "check the server's log, and see docs/control-plane.md",
-        ),
+        _ => Finding::problem(seen, "check the server's log, and see docs/scaling.md"),
     }
 }
 

@@ -84,7 +84,7 @@ const REASONS: &[Reason] = &[
     // Questions.
     (ToDo, "query_frontend.url_deny_list", "Takt has no URL deny list and will serve these requests; block them in a proxy, or with the `routing.off` override"),
     (NotBuilt, "query_frontend.*_slo query_frontend.*_slo.*", "Takt has no settings for query SLOs"),
-    (NotBuilt, "query_frontend.trace_by_id.external_enabled querier.trace_by_id.external querier.search.external_*", "to query another Tempo or Takt, configure it as a cell; see docs/routing.md"),
+    (NotBuilt, "query_frontend.trace_by_id.external_enabled querier.trace_by_id.external querier.search.external_*", "to query another Tempo or Takt, configure it as a cell; see docs/tenants.md"),
     (NotNeeded, "query_frontend.query_end_cutoff query_frontend.*.query_backend_after query_frontend.*.query_ingesters_until", "queries see all acknowledged spans, whether recent or stored in blocks"),
     (Differs, "querier.*query_timeout", "`query.api_timeout` (30s) applies to the whole query"),
     (Differs, "querier.max_concurrent_queries", "`query.workers` limits concurrent query jobs, by default to one per processor"),

@@ -366,7 +366,7 @@ limits! {
     cost_cardinality = "cost_attribution.max_cardinality": COUNT as u64, default 0, zero Allowed;
     /// Alerting and recording rules, in the format of the `groups` list of a Prometheus rule file. Validate and set them with `takt ctl rules`. They are evaluated by processes with `ruler.enabled`.
     rules = "rules.groups": GROUPS as RuleGroups, default RuleGroups::default(), zero Allowed;
-    /// A second cell to query, because it stores older spans of the tenant. `here` means this cell. See docs/routing.md.
+    /// A second cell to query, because it stores older spans of the tenant. `here` means this cell. See docs/tenants.md.
     read_also = "routing.read_also": CELL as String, default String::new(), zero Allowed;
     /// A second cell that receives copies of the tenant's spans.
     mirror_cell = "routing.mirror_cell": CELL as String, default String::new(), zero Allowed;

@@ -104,6 +104,6 @@ impl V3 {
 }
 
 fn nothing_there() -> Status {
-    let text = "unknown API path; see docs/admin-api.md";
+    let text = "unknown API path; see docs/automation.md";
     Reject::new(Code::NotFound, "PATH_UNKNOWN", text).status()
 }

@@ -1,6 +1,6 @@
 //! The `index` object: a header, a table of sections, the sections; every byte under a CRC.
 //!
-//! The layout is described byte by byte in `docs/block-format.md`; this file and its children are that page in code.
+//! The layout is described byte by byte in `docs/developers/block-format.md`; this file and its children are that page in code.
 
 pub(crate) mod aggregates;
 pub(crate) mod catalogue;

@@ -2,7 +2,7 @@
 //!
 //! A native block is `data.parquet` (one plain Parquet file, one row per span, readable by anyone), `index`
 //! (what lets Takt's readers find a trace, prune and answer tag queries without reading columns) and
-//! `meta.json` (stored last; its presence makes the block). `docs/block-format.md` describes every byte.
+//! `meta.json` (stored last; its presence makes the block). `docs/developers/block-format.md` describes every byte.
 //!
 //! It promises:
 //! - What was written comes back, span for span and field for field.

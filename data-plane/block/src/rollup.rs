@@ -1,4 +1,4 @@
-//! Encodes and decodes [rollups](Rollup). `docs/rollup-format.md` specifies the bytes.
+//! Encodes and decodes [rollups](Rollup). `docs/developers/rollup-format.md` specifies the bytes.
 //!
 //! A rollup is stored in two parts. The *counts* have everything that TraceQL queries need. The *detail* has the fine histograms and
 //! the edges between services, and can be decoded only together with its counts.

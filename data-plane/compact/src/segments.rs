@@ -19,7 +19,7 @@ use takt_wire::takt::control::v1::{NodeRow, node_row};
 
 use crate::plan;
 
-/// Stands for the layout in `docs/index-format.md`.
+/// Stands for the layout in `docs/developers/index-format.md`.
 const FORMAT: u32 = 1;
 
 /// The traces that a partition indexes.

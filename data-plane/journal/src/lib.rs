@@ -5,7 +5,7 @@
 //! - What went into which block is written down in the log itself ([`Note`]), so that a restart finds
 //!   spans and [`Cuts`] in one place and in one order.
 //! - [`Logs`] is an engine. [`Local`] has files of this machine, [`bucket`] objects that outlive it. Both are described byte by byte
-//!   in `docs/journal-format.md`. `takt-kafka` has records in Kafka, and their notes in the bucket.
+//!   in `docs/developers/journal-format.md`. `takt-kafka` has records in Kafka, and their notes in the bucket.
 //!
 //! Start reading here, then at [`Cuts`], then `local`.
 

@@ -1,4 +1,4 @@
-//! Records as Tempo has them (`docs/journal-format.md`): the key is the tenant, the value a `PushBytesRequest`.
+//! Records as Tempo has them (`docs/developers/journal-format.md`): the key is the tenant, the value a `PushBytesRequest`.
 //!
 //! Its `traces`, one behind the other, are an `ExportTraceServiceRequest`, so nothing is decoded on either way. Takt adds headers,
 //! which Tempo does not read.

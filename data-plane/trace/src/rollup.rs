@@ -1,7 +1,7 @@
 //! Rollups: span counts by minute that are independent of any block and can be merged.
 //!
 //! A rollup has the cells of [`Aggregates`](crate::aggregates::Aggregates), and adds sample weights, fine duration histograms and the
-//! calls between services. `docs/rollup-format.md` defines every measure and the stored bytes.
+//! calls between services. `docs/developers/rollup-format.md` defines every measure and the stored bytes.
 
 mod build;
 mod histogram;

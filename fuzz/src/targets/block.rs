@@ -2,7 +2,7 @@
 //!
 //! `block` changes the objects as they are stored, where checksums catch nearly everything.
 //! `block-index` changes what lies behind them: footer and sections of the index are sealed anew around
-//! the changed bytes, as `docs/block-format.md` describes.
+//! the changed bytes, as `docs/developers/block-format.md` describes.
 
 use std::path::Path;
 

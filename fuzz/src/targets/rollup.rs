@@ -1,7 +1,7 @@
 //! Rollups: any payload is rejected, or can be merged, expanded into rows and encoded again.
 //!
 //! An input has the length of the counts' payload, that payload, and the detail's payload without its first field. The target adds
-//! the frames and checksums of `docs/rollup-format.md`, so that mutations reach the parser.
+//! the frames and checksums of `docs/developers/rollup-format.md`, so that mutations reach the parser.
 
 use std::path::Path;
 

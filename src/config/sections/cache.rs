@@ -12,7 +12,7 @@ use crate::config::Secret;
 use crate::config::fields::Fields;
 
 pub(super) fn read(fields: &mut Fields<'_>) -> Vec<Settings> {
-    let doc = "Shared Redis or memcached caches behind each process's in-memory caches. They reduce object store reads when a process's own caches are cold. See docs/caches.md.";
+    let doc = "Shared Redis or memcached caches behind each process's in-memory caches. They reduce object store reads when a process's own caches are cold. See docs/object-storage.md.";
     fields.section("cache", doc, |fields| {
         let caches = fields.named_sections("caches", "Settings of one cache. The key is a name of your choice.", cache);
         let caches: Vec<Settings> = caches.into_values().flatten().collect();

@@ -58,7 +58,7 @@ pub(super) struct Asked {
 impl Inlets {
     pub(super) fn read(fields: &mut Fields<'_>, asked: Asked) -> Self {
         let mut inlets = Self::default();
-        fields.section("jaeger", "Receivers for Jaeger clients and agents; see docs/receivers.md. The limits in `receivers.otlp` apply here too.", |fields| inlets.jaeger(fields, asked));
+        fields.section("jaeger", "Receivers for Jaeger clients and agents; see docs/sending.md. The limits in `receivers.otlp` apply here too.", |fields| inlets.jaeger(fields, asked));
         fields.section("zipkin", "Receiver for Zipkin clients, at `/api/v2/spans` and `/api/v1/spans`.", |fields| {
             let endpoint = endpoint(fields, "Listen address. The usual port is 9411.");
             inlets.ports.extend(endpoint.map(|at| (Transport::Zipkin, "receivers.zipkin.endpoint".to_owned(), at)));
@@ -191,7 +191,7 @@ fn check_sender(fields: &mut Fields<'_>, headers: &HeaderMap, asked: Asked) {
 pub(crate) type Forwarders = BTreeMap<String, (Destination, Option<PathBuf>)>;
 
 pub(super) fn forwarders(fields: &mut Fields<'_>) -> Forwarders {
-    let doc = "An external OTLP endpoint, under a name of your choice. It receives copies of the spans of tenants whose `forwarders` override lists that name. See docs/receivers.md.";
+    let doc = "An external OTLP endpoint, under a name of your choice. It receives copies of the spans of tenants whose `forwarders` override lists that name. See docs/sending.md.";
     let all = fields.named_sections("forwarders", doc, |_, fields| {
         let endpoint: Option<Url> = fields.optional("endpoint", "none; required", "URL of the endpoint, such as `http://collector:4317` or `https://…`.");
         let protocol: String = fields.value("protocol", "grpc", "OTLP transport: `grpc` or `http`.");

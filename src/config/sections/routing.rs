@@ -7,7 +7,7 @@ use crate::config::Secret;
 use crate::config::fields::Fields;
 
 pub(super) fn read(fields: &mut Fields<'_>) -> Settings {
-    let doc = "Routes tenants to several cells behind one gateway. A cell is another Takt or Tempo installation. Tenants are assigned to cells at runtime; see docs/routing.md.";
+    let doc = "Routes tenants to several cells behind one gateway. A cell is another Takt or Tempo installation. Tenants are assigned to cells at runtime; see docs/tenants.md.";
     fields.section("routing", doc, |fields| {
         let name = fields.optional("name", "none: tenants without a cell are stored here", "Name of this cell, when several cells share one control plane.");
         let others = fields.named_sections("cells", "Settings of one remote cell. The key is the cell's name.", address);

@@ -83,7 +83,7 @@ impl Storage {
             let merged_class = fields.optional(
                 "merged_class",
                 "the bucket's default",
-                "Storage class for compacted blocks, such as `INTELLIGENT_TIERING` on S3 or `Cool` on Azure. They save money only with a retention of months and a long `compaction.verify_within`; see docs/maintenance.md. Archive classes that need a restore before reading are not supported.",
+                "Storage class for compacted blocks, such as `INTELLIGENT_TIERING` on S3 or `Cool` on Azure. They save money only with a retention of months and a long `compaction.verify_within`; see docs/object-storage.md. Archive classes that need a restore before reading are not supported.",
             );
             if merged_class.is_some() && kind == Kind::Local {
                 fields.refuse("merged_class", "applies only to object stores; remove it when `storage.backend` is `local`");
@@ -160,7 +160,7 @@ fn disk_cache(fields: &mut Fields<'_>, server: &Server, data: &Path) -> Option<D
     let ByteSize(bytes) = fields.value(
         "disk_cache_bytes",
         "0B",
-        "Disk space for caching data that queries read from the bucket. 0 disables the disk cache. Ignored if `backend` is `local`. See docs/caches.md.",
+        "Disk space for caching data that queries read from the bucket. 0 disables the disk cache. Ignored if `backend` is `local`. See docs/object-storage.md.",
     );
     let dir = fields.value_or(
         "disk_cache_dir",

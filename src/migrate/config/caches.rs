@@ -19,7 +19,8 @@ pub(super) fn translate<'a>(tempo: &'a Node, draft: &mut Draft<'a>) {
         let is_known = |role: &&str| ROLES.contains(role);
         let (roles, others): (Vec<_>, Vec<_>) = named.texts().into_iter().partition(is_known);
         let others = others.join("`, `");
-        let text = format!("Takt does not use these cache roles: `{others}`; see docs/caches.md");
+        let text =
+            format!("Takt does not use these cache roles: `{others}`; see docs/object-storage.md");
         if roles.is_empty() {
             draft.remarks.on_all_of(item, Why::NotNeeded, text);
             continue;

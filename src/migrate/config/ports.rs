@@ -81,7 +81,7 @@ pub(super) fn translate<'a>(tempo: &'a Node, draft: &mut Draft<'a>) {
 
 fn receiver<'a>(section: &'a Node, (to, family, port): (&str, &str, u16), draft: &mut Draft<'a>) {
     if family == UDP && (!draft.is_open || draft.text("multitenancy.enabled") == "true") {
-        let text = "omitted because UDP carries no token or tenant; see docs/receivers.md for how to configure them";
+        let text = "omitted because UDP carries no token or tenant; see docs/sending.md for how to configure them";
         return draft.remarks.on_all_of(section, Why::ToDo, text);
     }
     let path = format!("receivers.{to}.endpoint");
@@ -237,13 +237,13 @@ pub(super) fn between_processes(tempo: &Node, draft: &mut Draft<'_>) {
     let was_encrypted =
         is_on(tempo, "memberlist.tls_enabled") || !draft.text("server.tls.cert_file").is_empty();
     if draft.is_open && !was_encrypted {
-        let text = "`control.listen_address` opens port 9096 on all interfaces without TLS, so anyone who can reach it can change tenants and tokens and read all spans; keep the port on a private network, or set `control.tls` (docs/control-plane.md)";
+        let text = "`control.listen_address` opens port 9096 on all interfaces without TLS, so anyone who can reach it can change tenants and tokens and read all spans; keep the port on a private network, or set `control.tls` (docs/scaling.md)";
         draft.remarks.on_file(Why::ToDo, text);
         return;
     }
     draft.add("control.tls.cert_file", "/etc/takt/node.pem");
     draft.add("control.tls.key_file", "/etc/takt/node.key");
     draft.add("control.tls.ca_file", "/etc/takt/ca.pem");
-    let text = "cluster processes authenticate each other with certificates; create the files listed in `control.tls` (docs/control-plane.md)";
+    let text = "cluster processes authenticate each other with certificates; create the files listed in `control.tls` (docs/scaling.md)";
     draft.remarks.on_file(Why::ToDo, text);
 }

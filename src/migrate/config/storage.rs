@@ -25,7 +25,7 @@ const STORES: [(&str, &str, &str); 3] = [
 
 pub(super) fn translate<'a>(tempo: &'a Node, draft: &mut Draft<'a>) {
     draft.add("data_dir", DATA_DIR);
-    let text = "Takt uses a separate storage location and does not see Tempo's blocks; point it at Tempo's location when you switch over (docs/tempo-blocks.md)";
+    let text = "Takt uses a separate storage location and does not see Tempo's blocks; point it at Tempo's location when you switch over (docs/migrate.md)";
     draft.remarks.on_file(Why::Differs, text);
     draft.carry(tempo, ("storage.trace.", "storage."), VERBATIM, "backend");
     if let Some(poll) = tempo.take("storage.trace.blocklist_poll") {

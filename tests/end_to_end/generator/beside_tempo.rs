@@ -14,7 +14,7 @@ use super::{SOON, Traffic, config, prometheus};
 use crate::directory;
 use crate::tempo::Tempo;
 
-/// A part of a series' text, and why its value may be more in Takt: rows of the table in `docs/generator.md`.
+/// A part of a series' text, and why its value may be more in Takt: rows of the table in `docs/developers/tempo-details.md`.
 const ARGUED: [(&str, &str); 1] = [(
     r#""connection_type": "messaging_system""#,
     "a message with several consumers is a call to each",

@@ -1,4 +1,4 @@
-//! Evaluates metrics queries on a rollup instead of on spans. `docs/rollup-format.md` states how exact the result is.
+//! Evaluates metrics queries on a rollup instead of on spans. `docs/developers/rollup-format.md` states how exact the result is.
 
 use takt_model::TimeRange;
 use takt_trace::SpanColumns;

@@ -33,7 +33,7 @@ const MAX_LOOKUP_BYTES: u64 = 2048;
 const LATENCY: Duration = Duration::from_millis(100);
 /// Every query reads the catalogue's index, lists what is newer, and then reads a partition or a block.
 const MIN_ROUND_TRIPS: u128 = 3;
-/// The targets of `docs/performance.md` for sequential round trips.
+/// The targets of `docs/developers/benchmarks.md` for sequential round trips.
 const MAX_TRACE_ROUND_TRIPS: u128 = 8;
 const MAX_SEARCH_ROUND_TRIPS: u128 = 10;
 const MAX_METRICS_ROUND_TRIPS: u128 = 8;

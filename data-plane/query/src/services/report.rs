@@ -1,4 +1,4 @@
-//! Turns the merged counts into the response. `docs/services.md` describes its fields.
+//! Turns the merged counts into the response. `docs/query-api.md` describes its fields.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
 //! The stored form of a tenant's index and changes: `<tenant>/takt/index` and `<tenant>/takt/changes/<number>`.
 //!
-//! `docs/block-format.md` describes both.
+//! `docs/developers/block-format.md` describes both.
 
 use std::collections::{BTreeMap, BTreeSet};
 
