@@ -45,7 +45,7 @@ UNITTEST := $(BUILT) $(TOOLS)/python/bin/python -m unittest discover --durations
 in_sdks = for sdk in $1; do flock --close sdk-clients/$$sdk $(MAKE) --directory sdk-clients/$$sdk $(BUILT) $2 || exit; done
 INSTALL := tests/services/install
 
-.PHONY: run quick console check lint test test-all build-tests build-programs test-rust test-servers test-random test-programs test-runner test-compat-files test-compat-kafka test-console-units test-console test-sdks test-deploy test-docs test-compat docs budgets verify verify-contract fix bench bench-blocks bench-control bench-growth bench-sampling compare-imports bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test sampling-test tempo-test upgrade-test kubernetes-test outage-test store-test week-test fuzz worst-request differential explore accident-test guard-test sim dist-binary image release release-key release-contract deploy-tools tools test-tools debian-packages native
+.PHONY: run quick console check lint clippy rustdoc test test-all build-tests build-programs test-rust test-servers test-random test-programs test-runner test-compat-files test-compat-kafka test-console-units test-console test-sdks test-deploy test-docs test-compat docs budgets verify verify-contract fix bench bench-blocks bench-control bench-growth bench-sampling compare-imports bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test sampling-test tempo-test upgrade-test kubernetes-test outage-test store-test week-test fuzz worst-request differential explore accident-test guard-test sim dist-binary image release release-key release-contract deploy-tools tools test-tools debian-packages native
 
 run: quick ## runs the server on localhost with its data in ./takt-data; CONFIG=FILE selects another configuration
 	$(QUICK) serve --config $(or $(CONFIG),deploy/try.yaml)
@@ -59,22 +59,32 @@ check: lint build-tests ## checks formatting and lints, and runs the quickest te
 	$(NEXTEST) --tests --filterset 'not (binary(end_to_end) | binary(api) | test(/^differential::/))'
 	cd web-admin && npx vitest run
 
-lint: $(PYTHON) $(CONSOLE) ## checks the formatting and lints of the Rust code and the console, and the spelling
-	cargo fmt --all --check
-	cargo clippy --workspace --all-targets --test simulation --locked -- -D warnings
+lint: clippy $(PYTHON) ## checks the formatting and lints of the Rust code and the console, and the spelling
 	cd web-admin && npx tsc --noEmit && npx biome check
 	$(TOOLS)/python/bin/typos
+
+clippy: native $(CONSOLE)
+	cargo fmt --all --check
+	cargo clippy --workspace --all-targets --locked -- -D warnings
+
+# The example selects the features of the tests, like the test in BUILD.
+rustdoc: native $(CONSOLE)
+	RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" cargo doc --workspace --lib --bins --example tenants --no-deps --document-private-items --locked
 
 # Each argument of STAGES is a queue of targets, and the queues of a phase run at the same time.
 test: native ## runs every test that needs only Rust, Node and Python
 	@$(STAGES) build-tests test-tools --then test-rust 'test-compat-files test-console-units test-runner' \
 		--note '`make test-all` adds Kafka, object store emulators, Redis, memcached, Prometheus, the Collector, the browser, SDKs, packages, docs, simulations and chaos tests.'
 
+# CI runs the fault tests in these sizes. Their own defaults take hours.
+FAULT_SIZES := CLUSTER_SECONDS=10 KILLS=4 AWAY_SECONDS=10 LAG_SECONDS=5 ACCIDENT_SEEDS=10
+
+# The simulations and the fuzzer have their own clocks, so they can use the processor time in which the other tests wait.
 test-all: test ## also runs the tests that need servers, Go, Java or a browser, and installs those
-	@$(STAGES) build-programs tools --then \
-		'crash-test cluster-test scale-test sampling-test test-compat-kafka test-docs' \
-		'test-servers test-console test-sdks test-deploy' \
-		'idle: sim sim-journal accident-test fuzz' 'idle: test-random test-programs'
+	@$(FAULT_SIZES) $(STAGES) 'build-programs test-programs' test-random tools --then \
+		'test-servers test-console cluster-test scale-test sampling-test' \
+		'test-compat-kafka crash-test test-sdks test-deploy test-docs' \
+		'idle: sim fuzz' 'idle: sim-journal accident-test' --note 'The fault tests ran with $(FAULT_SIZES).'
 
 build-tests: native $(CONSOLE)
 	cargo build --locked --workspace --tests
@@ -94,7 +104,7 @@ LONG_RANDOM := test(/^(differential|sight)::/)
 NEED_TEMPO := test(/^(tempo|generator::beside_tempo)::/)
 
 test-servers: tools ## runs the Rust tests that need Kafka or another server; TESTS=NAME selects some
-	tests/services/run $(TOOLS) $(NEXTEST) --tests --run-ignored only --filterset 'not ($(LONG_RANDOM) | $(NEED_TEMPO))' $(TESTS)
+	tests/services/run $(TOOLS) $(NEXTEST) --tests --test-threads 3 --run-ignored only --filterset 'not ($(LONG_RANDOM) | $(NEED_TEMPO))' $(TESTS)
 
 test-random: $(TEST_PYTHON) ## runs the cases of the long random tests that `make test` leaves out
 	$(NEXTEST) --tests --run-ignored only --filterset '$(LONG_RANDOM)'
@@ -125,7 +135,7 @@ test-console-units: $(MODULES)
 test-console: $(CHROMIUM) $(NODE) ## tests the console in a browser against the built server
 	cd web-admin && TAKT=$(CARGO_TARGET_DIR)/debug/takt CHROMIUM=$(CHROMIUM) npx playwright test --project console --project budgets --grep-invert @quiet
 
-docs: $(PYTHON) $(CONSOLE) ## builds the documentation site, with the reference pages that the binary generates
+docs: native $(PYTHON) $(CONSOLE) ## builds the documentation site, with the reference pages that the binary generates
 	$(BUILD) --bin takt
 	$(TOOLS)/python/bin/python docs/site/build.py $(CARGO_TARGET_DIR)/debug/takt $(TOOLS) $(CARGO_TARGET_DIR)/site
 
@@ -137,10 +147,9 @@ test-docs: $(PYTHON) $(COLLECTOR) $(if $(SLOW),$(VERSITYGW) $(HAPROXY) $(KAFKA) 
 
 budgets: $(CHROMIUM) $(CONSOLE) ## measures the size and speed of the console's pages; use an idle machine
 	cargo build --locked --release --workspace --bin takt
-	cd web-admin && TAKT=$(CARGO_TARGET_DIR)/release/takt CHROMIUM=$(CHROMIUM) npx playwright test --project budgets
+	cd web-admin && TAKT=$(CARGO_TARGET_DIR)/release/takt CHROMIUM=$(CHROMIUM) npx playwright test --project budgets --workers 1
 
-verify: lint $(PYTHON) $(BENCH_PYTHON) $(NODE) $(SHELLCHECK) ## runs all checks that need no server; changes no file
-	RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" cargo doc --workspace --lib --bins --example tenants --no-deps --document-private-items --locked
+verify: lint rustdoc $(PYTHON) $(BENCH_PYTHON) $(NODE) $(SHELLCHECK) ## runs all checks that need no server; changes no file
 	$(BUILD) --quiet --bin codegen
 	$(CARGO_TARGET_DIR)/debug/codegen --check
 	cargo test --workspace --locked --test layers
@@ -302,7 +311,7 @@ sim-journal: ## simulates clusters over a bucket and over Kafka under faults for
 
 accident-test: ## runs SEEDS random sequences of operator accidents, starting at seed FIRST
 	$(BUILD) --bin takt-accidents
-	$(CARGO_TARGET_DIR)/debug/takt-accidents --seeds $(SEEDS) $(if $(FIRST),--first $(FIRST))
+	$(CARGO_TARGET_DIR)/debug/takt-accidents --seeds $(or $(ACCIDENT_SEEDS),$(SEEDS)) $(if $(FIRST),--first $(FIRST))
 
 guard-test: native tools ## disables each guard against accidents in a copy of the checkout, and checks that a test fails; GUARDS=REGEX selects some
 	$(INSTALL) rsync
@@ -357,8 +366,6 @@ native:
 	@{ command -v cmake && pkg-config --exists openssl; } >/dev/null || $(INSTALL) cmake g++ pkg-config libssl-dev
 	@{ env kill -l && python3 -c 'import ensurepip'; } >/dev/null 2>&1 || $(INSTALL) procps python3-venv
 
-docs lint: native
-
 $(KAFKA):
 	command -v mvn >/dev/null || $(INSTALL) maven default-jre-headless
 	rm -rf $(@D)
@@ -380,7 +387,7 @@ AS_OF := 2026-12-01
 CONDA_INSTALL := $(TOOLS)/installer/bin/python tests/services/python.py $(AS_OF) $(TOOLS)/python tests/services/conda.txt
 PIP_INSTALL := $(TOOLS)/installer/bin/uv pip install --quiet --python $(TOOLS)/python --exclude-newer $(AS_OF) --requirement
 
-$(TEST_PYTHON):
+$(TEST_PYTHON): | native
 	rm -rf $(TOOLS)/python
 	python3 -m venv --clear $(TOOLS)/installer
 	$(TOOLS)/installer/bin/pip install --quiet --disable-pip-version-check py-rattler==0.28.0 uv==0.13.15

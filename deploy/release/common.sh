@@ -75,7 +75,7 @@ furnish() {
     for file in $(cd "$source/deploy" && find grafana/provisioning -type f); do
         put "$source/deploy/$file" "$1/share/takt/$file"
     done
-    for file in "$source"/docs/*.md; do
-        put "$file" "$1/share/doc/takt/docs/${file##*/}"
+    for file in "$source"/docs/{,developers/}*.md; do
+        put "$file" "$1/share/doc/takt/${file#"$source"/}"
     done
 }

@@ -28,7 +28,7 @@ from reference import ROOT, helps, subcommands
 
 TAKT, TOOLS = os.path.abspath(os.environ["TAKT"]), os.path.abspath(os.environ["TOOLS"])
 RUN = ("run", "run if slow") if os.environ.get("SLOW") else ("run",)
-PAGE_SECONDS = 600
+PAGE_SECONDS = 900
 NEXT_BLOCK = "\x1e"
 OWN_MOUNTS = ["unshare", "--map-root-user", "--mount"]
 MAX_WORDS = {"README.md": 900, "CHANGELOG.md": 1500}

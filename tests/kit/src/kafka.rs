@@ -99,6 +99,7 @@ impl Broker {
             .args([
                 "-XX:+UseSerialGC",
                 "-XX:TieredStopAtLevel=1",
+                "-XX:-BytecodeVerificationRemote",
                 "-Xmx384m",
                 "-cp",
             ])

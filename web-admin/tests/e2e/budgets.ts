@@ -82,7 +82,7 @@ const drawn = (page: Page, selector: string, text = "") =>
     { selector, text },
   );
 
-// Sizes are the same on any machine, so `make test` holds them, too.
+// Sizes are the same on any machine, so `make test-all` checks them too.
 const QUIET = { tag: "@quiet" };
 const ALL_TENANTS = '[role=table][aria-rowcount="10001"]';
 
