@@ -1,4 +1,4 @@
-//! Access policies, tokens and issuers over the wire.
+//! API handlers for access policies, tokens and OIDC issuers.
 
 mod issuers;
 mod policies;

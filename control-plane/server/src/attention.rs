@@ -1,4 +1,4 @@
-//! What needs a person: all that is broken, lost or waits for somebody, as sentences.
+//! Handler for `GetAttention`, which lists the problems and pending tasks that need an operator.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,11 +17,11 @@ use crate::call::{Call, Methods};
 use crate::policies::findings;
 use crate::rows::subject_to_wire;
 
-/// More than this many of a kind are one line: who has a hundred failed jobs has one problem.
+/// Maximum number of problems of one kind that are listed individually. More are summarised in one entry.
 const FEW: usize = 3;
-/// Within so long the control plane finds an owner for a new partition, if there is one to be found.
+/// Time that the control plane gets to assign a new partition before the partition is reported as unowned.
 const OWNED_WITHIN: Duration = Duration::from_secs(30);
-/// Who has not billed a month anew within so long has meant it to stay without an invoice.
+/// How long a voided invoice without a replacement is reported. After that, the gap is assumed to be intentional.
 const BILLED_ANEW_WITHIN: Duration = Duration::from_hours(31 * 24);
 
 pub(crate) fn methods(methods: &mut Methods, guard: Guard) {
@@ -31,16 +31,16 @@ pub(crate) fn methods(methods: &mut Methods, guard: Guard) {
             let cluster = call.shared.log.cluster().await;
             let state = match cluster.leader {
                 Some(_) => call.read().await?,
-                // Nobody can say what holds now; that nobody leads is the news.
+                // A linearizable read needs a leader. Use the local state, and report the missing leader.
                 None => call.shared.log.state(),
             };
-            // Everything there is gets looked at, and the policies of every tenant are checked.
+            // This scans the whole state and lints the sampling policies of every tenant.
             blocking(move || attention(&call, &guard, &cluster, &state)).await
         }
     });
 }
 
-/// Who may not see a part is not asked to look after it.
+/// Collects the problems, critical ones first. Omits those that the caller has no permission for.
 fn attention(
     call: &Call,
     guard: &Guard,
@@ -117,7 +117,7 @@ fn problem(problem: Problem) -> wire::Need {
     }
 }
 
-/// Many of a kind in one line, with whose they are.
+/// Replaces more than `FEW` problems with one summary that names the first few tenants or resources.
 fn together(needs: Vec<wire::Need>, resource: Resource, are: &str) -> Vec<wire::Need> {
     if needs.len() <= FEW {
         return needs;
@@ -169,7 +169,7 @@ fn lost_nodes(state: &State) -> Vec<wire::Need> {
     .collect()
 }
 
-/// For each ring, the partitions that no node answers for.
+/// Reports each ring that has partitions with no owner, or only with lost owners.
 fn unowned_partitions(state: &State, now: UnixNano) -> impl Iterator<Item = wire::Need> {
     let is_there = |owner: &ring::Holder| {
         let node = state.nodes.by_name.get(&owner.node);
@@ -229,7 +229,7 @@ fn stuck_deletions(state: &State) -> Vec<wire::Need> {
     stuck.collect()
 }
 
-/// What is odd about the policies of each tenant, if anything is.
+/// Returns the lint findings of each tenant's sampling policies, omitting tenants without findings.
 fn odd_sets(state: &State, now: UnixNano) -> Vec<wire::OddPolicySet> {
     let sets = state.policies.sets().map(|(tenant, _)| wire::OddPolicySet {
         tenant: tenant.to_string(),
@@ -274,7 +274,7 @@ fn passed_limits(state: &State, now: UnixNano) -> impl Iterator<Item = wire::Nee
     })
 }
 
-/// Nobody would notice until somebody adds up the year.
+/// Reports invoices that cannot be created, which could otherwise go unnoticed until the end of the year.
 fn missing_invoices(state: &State, now: UnixNano) -> Vec<wire::Need> {
     let missing = ledger::refused(state, now);
     missing
@@ -286,7 +286,7 @@ fn missing_invoices(state: &State, now: UnixNano) -> Vec<wire::Need> {
         .collect()
 }
 
-/// A month whose invoice was taken back gets no other until somebody asks for it.
+/// Reports months whose invoice was recently voided and not replaced. Takt drafts a replacement only on request.
 fn taken_back(state: &State, now: UnixNano) -> impl Iterator<Item = wire::Need> {
     state.ledger.books.iter().flat_map(move |(tenant, book)| {
         let all = book.invoices.iter();

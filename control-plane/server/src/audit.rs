@@ -1,4 +1,4 @@
-//! What was done and what was refused, over the wire.
+//! API handlers for the audit log and the list of rejected requests.
 
 use std::future::ready;
 use std::slice::from_ref;
@@ -29,7 +29,7 @@ pub(crate) fn methods(methods: &mut Methods, refusals: Refusals) {
             request.to.unwrap_or(u64::MAX),
         );
         let log = &call.shared.log;
-        // Linearizable: what was acknowledged before this call is in the answer.
+        // Linearizable read: the response includes every change that was acknowledged before this request.
         call.read().await?;
         let all_kept_after = log.kept_after().await.map_err(|error| reading(&error))?;
         let after = page.after.unwrap_or_default();
@@ -68,12 +68,13 @@ fn resource_by_name(numbers: &[i32]) -> Option<i32> {
     Some(rows::resource_to_wire(Resource::parse(&name)?).into())
 }
 
-/// The key of a list of decisions.
+/// Parses the page token of a list of log entries, which is a revision.
 pub(crate) fn revision(token: &str) -> Result<Revision, std::num::ParseIntError> {
     token.parse().map(Revision)
 }
 
-/// What a filter admits of a decision, which may be about several tenants at once; `None` if that is nothing.
+/// Converts a log record to an audit entry with only the events that match `filter`, because one record can concern
+/// several tenants. Returns `None` if no event matches.
 pub(crate) fn entry(recorded: Recorded, filter: &Filter) -> Option<wire::AuditEntry> {
     let mut batch = recorded.batch;
     batch.events.retain(|event| filter.admits(&event.subject()));

@@ -1,11 +1,11 @@
-//! Who calls, and may they: in front of every method of the control plane.
+//! Authentication and authorisation of the control plane's API.
 //!
-//! [`Guard`] is one layer around all services. It finds out who calls ([`Caller`]), what the method
-//! needs (`rules.rs`, which a new method must be entered in or the build fails), whose data the request
-//! is about, and asks the [`authoriser`] once for all of it. A handler cannot forget to ask, because it
-//! is not asked to; a method without a rule is not let through.
+//! [`Guard`] is one middleware around all services. It identifies the [`Caller`], looks up the permission that the
+//! method needs (in `rules.rs`; a method without a rule does not compile), finds the tenant that the request concerns,
+//! and consults the [`authoriser`]. Handlers do not repeat this check, so they cannot forget it. The guard rejects
+//! paths that have no rule.
 //!
-//! What is refused is counted, logged and kept for a while ([`refusals`]); what is done stands in the
+//! Rejected requests are counted, logged and kept in memory ([`refusals`]). Successful changes are recorded in the
 //! control log under the caller's name.
 
 mod authoriser;

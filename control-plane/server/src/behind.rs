@@ -1,4 +1,4 @@
-//! Answers of a replica to those who may know more than it does.
+//! Waits for this replica to catch up with a revision that a client may have seen on another replica.
 
 use std::time::Duration;
 
@@ -10,14 +10,14 @@ use tonic::Status;
 
 use crate::refusal::reading;
 
-/// How long a replica may take to apply what it has to.
+/// Maximum time to wait for the replica to apply a revision.
 const CATCH_UP_WITHIN: Duration = Duration::from_secs(5);
 
-/// Waits until the views have a revision that somebody claims to know, or until it is certain that there is
-/// no such revision: then it is of another history.
+/// Waits until the views reach the client's `revision`, or the log's newest revision if that is lower. In that case
+/// the client's revision comes from a different history.
 ///
 /// # Errors
-/// When neither can be found out in time.
+/// Fails if the newest revision cannot be confirmed, or the views do not catch up in time.
 pub(crate) async fn caught_up(
     log: &Handle,
     views: &Views,
@@ -30,10 +30,10 @@ pub(crate) async fn caught_up(
     reached(views, revision.min(newest)).await
 }
 
-/// Waits until the views have a revision.
+/// Waits until the views reach `revision`.
 ///
 /// # Errors
-/// When they do not have it in time.
+/// Fails if they do not reach it within `CATCH_UP_WITHIN`.
 pub(crate) async fn reached(views: &Views, revision: Revision) -> Result<(), Status> {
     match tokio::time::timeout(CATCH_UP_WITHIN, views.reached(revision)).await {
         Ok(Some(_)) => Ok(()),

@@ -1,4 +1,4 @@
-//! Prices, credits and invoices over the wire.
+//! API handlers for rate cards, terms, credits, commitments and invoices.
 
 mod to_wire;
 
@@ -98,7 +98,7 @@ fn cards(methods: &mut Methods) {
     });
 }
 
-/// What is made has the id of the command that makes it.
+/// Registers the handlers for credits and commitments. Each gets the ID of the command that creates it.
 fn credits(methods: &mut Methods) {
     methods.on(|call, request: wire::GrantCreditRequest| async move {
         let tenant = tenant(&request.tenant)?;
@@ -224,7 +224,7 @@ fn invoices(methods: &mut Methods) {
             period,
         };
         let drafted = |state: &State| {
-            // Nothing was drafted if the draft that is there says the same.
+            // If the existing draft is identical, the command creates no invoice, so return that draft.
             let drafted = invoice(state, &tenant, call.command.0);
             drafted
                 .or_else(|| invoice(state, &tenant, state.ledger.book(&tenant).draft_of(period)?))
@@ -234,7 +234,7 @@ fn invoices(methods: &mut Methods) {
     });
 }
 
-/// What becomes of an invoice.
+/// Registers the handlers that change an invoice's status.
 fn invoice_standing(methods: &mut Methods) {
     methods.on(|call, request: wire::FinaliseInvoiceRequest| async move {
         let (tenant, id) = (tenant(&request.tenant)?, uuid(&request.invoice, "invoice")?);
@@ -285,7 +285,7 @@ fn invoice_standing(methods: &mut Methods) {
     });
 }
 
-/// Where something stands in the books: lists over several tenants go by it.
+/// The sort key and page token of a credit, commitment or invoice, in a list that can span several tenants.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
 #[display("{tenant}/{id}")]
 struct Place {
@@ -304,10 +304,10 @@ impl FromStr for Place {
     }
 }
 
-/// No place in the books.
+/// A page token could not be parsed.
 struct Malformed;
 
-/// What stands in the book of a tenant, or, if none is named, in those of all, after the page before.
+/// Returns the keys that follow the previous page, for one tenant or, if `tenant` is empty, for all tenants.
 fn of_books<'a, T: Clone + 'a>(
     state: &'a State,
     tenant: &str,

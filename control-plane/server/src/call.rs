@@ -1,4 +1,4 @@
-//! How the methods of the services are served: a request, and what answers it.
+//! Registration of gRPC handlers, and the `Call` context through which they read and change the state.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -30,15 +30,15 @@ use crate::refusal::{gone_since, invalid, invalid_field, proposing, reading};
 use crate::request::{Actor, RULES_ONLY, Sees, fresh, split_actor};
 use crate::{Advisor, RetentionPreview};
 
-/// What all methods answer from. Cheap to clone.
+/// The state and settings that all handlers share. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(crate) struct Shared {
     pub(crate) log: Handle,
     pub(crate) views: Views,
     pub(crate) clock: Arc<dyn Clock>,
-    /// Where the defaults layer starts.
+    /// The configured limits, on top of which the default overrides apply.
     pub(crate) base: Arc<Limits>,
-    /// Whose licences to believe.
+    /// The keys that are trusted to sign licences.
     pub(crate) trust: Arc<Trust>,
     pub(crate) left_out: LeftOut,
     pub(crate) queries: CheckQuery,
@@ -50,23 +50,24 @@ pub(crate) struct Shared {
     pub(crate) is_read_only: bool,
     pub(crate) cells: Arc<Cells>,
     pub(crate) default_block_format: BlockFormat,
-    /// Whether spans are kept apart by tenant; if not, all are of [`takt_model::TenantId::SINGLE`].
+    /// Whether multi-tenancy is enabled. If not, all spans belong to [`takt_model::TenantId::SINGLE`].
     pub(crate) multitenancy: bool,
 }
 
-/// The cells that can serve tenants, by name; without others they are not told apart.
+/// Names of the local cell and the other cells. Cell names are validated only if there are other cells.
 #[derive(Debug, Default)]
 pub(crate) struct Cells {
     pub(crate) own: Option<String>,
     pub(crate) others: BTreeSet<String>,
 }
 
-/// Says what is wrong with a query that should select traces. The control plane knows no TraceQL.
+/// Validates a TraceQL query that selects traces. The binary supplies it, because the control plane has no TraceQL
+/// parser.
 pub type CheckQuery = fn(&str) -> Result<(), String>;
-/// The same for the queries and conditions in a sampling policy.
+/// Validates the queries and conditions in a sampling policy.
 pub type CheckPolicy = fn(&takt_domain::policies::Spec) -> Result<(), String>;
 
-/// The methods that are served, each at its path.
+/// Builds the router that maps the path of each gRPC method to its handler.
 #[derive(Debug)]
 pub(crate) struct Methods {
     shared: Shared,
@@ -81,7 +82,7 @@ impl Methods {
         }
     }
 
-    /// Serves a method that is answered with one message.
+    /// Registers the handler of a unary method. The request type determines the method.
     pub(crate) fn on<R: MethodRequest, A>(
         &mut self,
         answer: impl Fn(Call, R) -> A + Clone + Send + Sync + 'static,
@@ -99,7 +100,7 @@ impl Methods {
         });
     }
 
-    /// Serves a method that is answered with a stream.
+    /// Registers the handler of a server-streaming method. The request type determines the method.
     pub(crate) fn on_stream<R: MethodRequest, A, S>(
         &mut self,
         answer: impl Fn(Call, R) -> A + Clone + Send + Sync + 'static,
@@ -134,17 +135,17 @@ impl Methods {
     }
 }
 
-/// Somebody's call: who asks, how what they ask for is to be carried out, and what there is to answer from.
+/// The context of one request: its caller, its change options (such as a dry run) and the shared state.
 #[derive(Debug)]
 pub(crate) struct Call {
     pub(crate) shared: Shared,
-    /// Whose things a list shows.
+    /// The tenants that the caller may see in a list.
     pub(crate) sees: Sees,
     /// Whether the response must omit all overrides except the rules.
     pub(crate) rules_only: bool,
-    /// Who was let in by the guard of this node.
+    /// The caller, if this node's guard checked the request.
     pub(crate) caller: Option<Caller>,
-    /// Names the command, and what the command makes.
+    /// The ID of the command. Some resources, such as credits, take the ID of the command that creates them.
     pub(crate) command: CommandId,
     pub(crate) dry_run: bool,
     if_match: Option<Revision>,
@@ -152,23 +153,23 @@ pub(crate) struct Call {
     fingerprint: Option<Fingerprint>,
 }
 
-/// A change, carried out or tried.
+/// The result of a command or a dry run.
 #[derive(Debug)]
 pub(crate) struct Changed {
-    /// Of every change there is one; it is optional as in the responses.
+    /// Always `Some`. It is an `Option` to match the field of the responses.
     pub(crate) outcome: Option<wire::Outcome>,
-    /// It was carried out before, when the same command came for the first time.
+    /// Whether the request was a retry of a command that had already been applied.
     pub(crate) repeated: bool,
-    /// What it came to, as in the outcome.
+    /// The events that the command produced, which `outcome` has in API form.
     pub(crate) decided: Vec<Event>,
-    /// As it stands after the change; on a dry run, as it would stand.
+    /// The state after the change, or a newer one. For a dry run, the state that the change would produce.
     pub(crate) state: Arc<State>,
 }
 
 impl Call {
     fn of<R: MethodRequest>(shared: &Shared, request: Request<R>) -> Result<(Self, R), Status> {
         let (metadata, mut extensions, request) = request.into_parts();
-        // Calls within the process come past the guard; they are our own.
+        // A request without an actor comes from this process, and has bypassed the guard.
         let actor = extensions.remove::<Actor>();
         let actor = actor.map_or_else(|| "takt".to_owned(), |Actor(actor)| actor);
         let change = request.change();
@@ -190,19 +191,20 @@ impl Call {
         self.shared.clock.now()
     }
 
-    /// The state, with everything acknowledged before this call in it.
+    /// Returns the state, including every change that was acknowledged before this call (a linearizable read).
     ///
     /// # Errors
-    /// When nobody can make sure that it is current.
+    /// Fails if the log cannot confirm that the state is current.
     pub(crate) async fn read(&self) -> Result<Arc<State>, Status> {
         let state = self.shared.log.read().await;
         state.map_err(|error| reading(&error))
     }
 
-    /// Makes something, or adds to what is there, and shows how it stands then.
+    /// Runs a command that creates or adds to a resource, and returns the outcome and the resource that `find` selects.
     ///
     /// # Errors
-    /// As [`Call::change`], and when it was made long ago and is gone.
+    /// Fails as [`Call::change`] does, if the request sets `if_match`, or if it is a retry and the resource no longer
+    /// exists.
     pub(crate) async fn make<T>(
         &self,
         command: impl Into<Command>,
@@ -216,23 +218,23 @@ impl Call {
         Ok((changed.outcome, made))
     }
 
-    /// The version that what is changed must have.
+    /// Returns the version that the resource must have for the change to apply.
     pub(crate) fn if_match(&self) -> Option<Revision> {
         self.if_match
     }
 
-    /// Carries out what was asked for, or tries it.
+    /// Proposes a command to the control log, or only evaluates it if the request is a dry run.
     ///
     /// # Errors
-    /// A status with a stable reason: a rule said no, or the log cannot answer.
+    /// Fails with a stable reason code if the command is rejected or the log is unavailable.
     pub(crate) async fn change(&self, command: impl Into<Command>) -> Result<Changed, Status> {
         self.propose(self.command, command.into()).await
     }
 
-    /// The same, and how the thing stands then that it is about: `None` if it is gone.
+    /// Runs a command, and returns the outcome and the resource that `find` selects, or `None` if it no longer exists.
     ///
     /// # Errors
-    /// As [`Call::change`].
+    /// Fails in the same cases as [`Call::change`].
     pub(crate) async fn change_one<T>(
         &self,
         command: impl Into<Command>,
@@ -242,10 +244,11 @@ impl Call {
         Ok((changed.outcome, find(&changed.state)))
     }
 
-    /// Of a change of what has no version to be matched: something is made, or added to what is there.
+    /// Checks that the request has no `if_match`. Use it for commands that have no version to compare, such as
+    /// creations.
     ///
     /// # Errors
-    /// When a version is asked for nevertheless.
+    /// Fails if the request sets `if_match`.
     pub(crate) fn unversioned(&self) -> Result<&Self, Status> {
         if self.if_match.is_none() {
             return Ok(self);
@@ -254,10 +257,10 @@ impl Call {
         Err(invalid_field("change.if_match", "IF_MATCH_UNFIT", text))
     }
 
-    /// Carries out what follows from a command, under an id of its own.
+    /// Runs a further command for the same request, with a new command ID.
     ///
     /// # Errors
-    /// As [`Call::change`].
+    /// Fails in the same cases as [`Call::change`].
     pub(crate) async fn follow_up(&self, command: impl Into<Command>) -> Result<Changed, Status> {
         let id = CommandId(fresh(self.shared.clock.as_ref()));
         self.propose(id, command.into()).await
@@ -289,7 +292,7 @@ impl Call {
     }
 }
 
-/// By which a retry of a change is known: who asks, and what for.
+/// Hashes the principal, method and content of a change, so that the log can tell a retry from a reused command ID.
 fn fingerprint<R: MethodRequest>(actor: &str, request: &R) -> Option<Fingerprint> {
     if !R::METHOD.mutates() {
         return None;
@@ -305,8 +308,8 @@ fn fingerprint<R: MethodRequest>(actor: &str, request: &R) -> Option<Fingerprint
     digest.finalize().first_chunk().copied().map(Fingerprint)
 }
 
-/// What is asked for. The first field of every change names the command and says how it is to be carried out; that may differ
-/// when it is sent again.
+/// Returns an encoded request without its first field. That field has the command ID and the change options, which
+/// may differ in a retry.
 fn after_first_field(encoded: &[u8]) -> &[u8] {
     let mut rest = encoded;
     let is_first = matches!(decode_key(&mut rest), Ok((1, WireType::LengthDelimited)));

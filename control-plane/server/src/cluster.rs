@@ -1,4 +1,4 @@
-//! The nodes of the control plane.
+//! API handlers for the membership of the control plane's Raft cluster.
 
 use std::time::Duration;
 
@@ -43,7 +43,7 @@ pub(crate) fn methods(methods: &mut Methods) {
     });
 }
 
-/// The cluster as it is once something was done to it.
+/// Returns the current cluster description if the operation `done` succeeded, or else its error.
 async fn now<T>(
     log: &Handle,
     done: Result<T, MemberError>,

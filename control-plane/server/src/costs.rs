@@ -1,4 +1,4 @@
-//! What a month costs, tenant by tenant.
+//! Handler for `ListCosts`, which returns each tenant's costs for a month.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ pub(crate) fn methods(methods: &mut Methods) {
         let received = Dimension::new(RECEIVED_BYTES);
         let received = received.map_err(|error| named("dimension", &error))?;
         let state = call.read().await?;
-        // A thousand invoices are worked out for a page.
+        // One page can require computing a thousand invoices, so this runs on a blocking thread.
         let list = move || {
             let books = state.ledger.books.range(page.range());
             let seen = books.filter(|(tenant, _)| call.sees.tenant(tenant));
@@ -46,12 +46,12 @@ pub(crate) fn methods(methods: &mut Methods) {
     });
 }
 
-/// What a tenant's month comes to.
+/// One tenant's costs for one month.
 struct Costs<'a> {
     book: &'a Book,
     month: Period,
     received: &'a Dimension,
-    /// As it was made, or would be now; none without prices.
+    /// The bill of the month's invoice, or else a bill computed now. `None` if that fails, for example without prices.
     bill: Option<Bill>,
 }
 
@@ -78,7 +78,8 @@ impl<'a> Costs<'a> {
         }
     }
 
-    /// None if there is nothing to tell.
+    /// Converts the costs to an API message, with cost attribution if `apart` is set. Returns `None` if the month has
+    /// neither received bytes nor invoice lines.
     fn to_wire(&self, tenant: &TenantId, apart: bool) -> Option<wire::Cost> {
         let used = self.book.usage.get(&self.month);
         let received = used.and_then(|used| used.get(self.received).copied());
@@ -99,7 +100,7 @@ impl<'a> Costs<'a> {
         })
     }
 
-    /// Whose it was, over all lines.
+    /// Returns the received bytes and the cost for each set of attribution labels, summed over all invoice lines.
     fn parts(&self) -> Vec<wire::CostPart> {
         let mut all: BTreeMap<Labels, (u64, i64)> = BTreeMap::new();
         for (labels, bytes) in self.book.parts(self.month, self.received) {

@@ -1,4 +1,4 @@
-//! Segments of the decision index over the wire.
+//! API handlers for the segments of the sampling decision index.
 
 pub(crate) mod samplers;
 
@@ -58,7 +58,7 @@ pub(crate) fn methods(methods: &mut Methods) {
     });
 }
 
-/// What a list is asked for.
+/// The filter of a `ListSegments` request.
 struct SegmentFilter {
     retired: Option<bool>,
     time: TimeRange,
@@ -96,7 +96,7 @@ impl SegmentFilter {
     }
 }
 
-/// What is not said is not a bound.
+/// Builds a time range in which a missing start or end means no limit.
 fn time(from: Option<u64>, to: Option<u64>) -> TimeRange {
     TimeRange {
         start: from.map_or(UnixNano::MIN, UnixNano),
@@ -112,7 +112,7 @@ fn segment_id(text: &str) -> Result<SegmentId, Status> {
     })
 }
 
-/// A segment as it stands.
+/// Looks up a segment and converts it to its API message.
 pub(crate) fn find(state: &State, tenant: &TenantId, segment: SegmentId) -> Option<wire::Segment> {
     let row = state.decisions.of(tenant)?.get(segment)?;
     Some(to_wire(tenant, row))

@@ -1,8 +1,8 @@
-//! Changes go to the node that leads, whichever node is asked.
+//! Forwards changes to the Raft leader, whichever node receives them.
 //!
-//! A command has no form on the wire, so the call itself travels: the same request with its headers, over the
-//! connections between nodes. Who calls has been checked here and is told to the leader, which believes it because only voters
-//! can say it on the port it comes in by: [`Forward::receive`] stands there. Nodes report on that port in their own name.
+//! Commands have no wire format, so a node forwards the original request with its headers over the peer connection.
+//! The node has already authorised the caller, and names the caller in a header. The leader trusts that header because
+//! only voters may send it on the peer port, where [`Forward::receive`] runs. Nodes also send their own reports there.
 
 mod once;
 
@@ -28,27 +28,27 @@ use crate::request::{Actor, fresh};
 
 pub(crate) use once::is_dry_run;
 
-/// Which node passed the call on. A call is passed on once: two nodes that take each other for the leader are
-/// not to play ball with it.
+/// Header that names the forwarding node. A request is forwarded only once, so that it cannot loop between two nodes
+/// that each consider the other to be the leader.
 const BY: HeaderName = HeaderName::from_static("takt-forwarded-by");
-/// Who calls, as the guard of that node found out.
+/// Header that names the caller, as authenticated by the forwarding node.
 const FOR: HeaderName = HeaderName::from_static("takt-forwarded-for");
 const TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 
 const NO_LEADER: &str = "CONTROL_NO_LEADER";
 
-/// How many changes are under way at once.
+/// Maximum number of concurrent requests that need the leader.
 const CALLS_MAX: usize = 256;
-/// How long a call waits for somebody to lead: an election takes less.
+/// Maximum time that a request waits for a leader. An election takes less time.
 const LEADER_WITHIN: Duration = Duration::from_secs(2);
-/// Until the leader is tried again that could not be reached.
+/// Delay between attempts to reach the leader.
 const PAUSE: Duration = Duration::from_millis(50);
-/// The longest request that is passed on; none is that long.
+/// Maximum size of a forwarded request. No valid request is this large.
 const REQUEST_MAX_BYTES: usize = 16 << 20;
-/// How long a call may take whose caller named no deadline.
+/// Timeout for a request whose caller set no deadline.
 const CALL_WITHIN: Duration = Duration::from_secs(30);
 
-/// Passes calls on. Cheap to clone.
+/// Middleware that forwards requests to the leader. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(crate) struct Forward {
     log: Handle,
@@ -65,9 +65,9 @@ impl Forward {
         }
     }
 
-    /// The layer around the services of a public port.
+    /// Runs the middleware for a public port: sends requests that need the leader to it, and serves the rest locally.
     pub(crate) async fn pass(self, mut request: Request, next: Next) -> Response {
-        // Only nodes may say these, and not here.
+        // Only nodes may set these headers, and only on the peer port.
         request.headers_mut().remove(BY);
         request.headers_mut().remove(FOR);
         let method = AdminMethod::of_path(request.uri().path());
@@ -77,16 +77,16 @@ impl Forward {
         let deadline = Instant::now() + patience(request.headers());
         match self.leader(deadline).await {
             Leader::Unknown if self.log.belongs() => nobody_leads().into_http(),
-            // It belongs to no cluster: the service says what to do about it.
+            // This node belongs to no cluster. The handler's error explains what to do.
             Leader::Unknown => next.run(request).await,
             Leader::Here | Leader::At { .. } => self.on(method, request, next, deadline).await,
         }
     }
 
-    /// The layer around the services of the port between nodes: calls that were passed on, where this node leads, and
-    /// what nodes report themselves.
+    /// Runs the middleware for the peer port. Serves forwarded requests if this node is the leader, and routes the
+    /// nodes' own reports as `pass` does.
     pub(crate) async fn receive(self, mut request: Request, next: Next) -> Response {
-        // Only what a node reports in its own name has an actor already.
+        // Only a node's own report already has an actor.
         if request.extensions().get::<Actor>().is_some() {
             return self.pass(request, next).await;
         }
@@ -110,8 +110,8 @@ impl Forward {
         self.log.leader_within(within).await
     }
 
-    /// Tries again when the leader has just died or lost its office: a change, because it has an id, and any other call as
-    /// long as it cannot have reached anybody. Whoever leads then may be this node.
+    /// Sends the request to the leader, which may be this node, and retries if the leader has just failed or changed.
+    /// A change is safe to retry because it has a command ID. Other requests are retried only if they were never sent.
     async fn on(
         &self,
         method: AdminMethod,
@@ -191,14 +191,14 @@ impl Forward {
     }
 }
 
-/// A connection broke before the call left this node, or when it may have been carried out.
+/// When a connection failed: before the request left this node, or when the leader may already have applied it.
 enum Broken {
     Before,
     Meanwhile,
 }
 
-/// Whether the answer is a refusal for one of these reasons. Where the node that answered does not lead, or no longer,
-/// it is open what becomes of the call.
+/// Returns whether the response is an error with one of these reason codes. Used to detect that a node was not or
+/// is no longer the leader, which leaves the request's outcome unknown.
 fn is_for(response: &Response, reasons: &[&str]) -> bool {
     let status = Status::from_header_map(response.headers());
     let info = status.and_then(|status| status.get_details_error_info());
@@ -210,12 +210,12 @@ fn unsent(error: &(dyn std::error::Error + 'static)) -> bool {
     chain.into_iter().any(|error| error.is::<ConnectError>())
 }
 
-/// Whether a node says that it passes the call on for somebody.
+/// Returns whether the headers mark the request as forwarded by another node.
 pub(crate) fn is_passed_on(headers: &HeaderMap) -> bool {
     headers.contains_key(BY)
 }
 
-/// Calls that only the leader can answer.
+/// Returns whether only the leader can serve the method.
 fn leads(method: AdminMethod) -> bool {
     match method {
         AdminMethod::ClusterAddMember
@@ -230,7 +230,7 @@ fn carry(request: &mut Request, node: u64) {
     let actor = request.extensions().get::<Actor>();
     let actor = actor.and_then(|Actor(actor)| HeaderValue::from_bytes(actor.as_bytes()).ok());
     let headers = request.headers_mut();
-    // It has opened the door here; the leader needs no secrets.
+    // This node has authenticated the caller, so the leader does not need the credentials.
     headers.remove(AUTHORIZATION);
     headers.insert(BY, HeaderValue::from(node));
     if let Some(actor) = actor {
@@ -238,20 +238,20 @@ fn carry(request: &mut Request, node: u64) {
     }
 }
 
-/// The connection is that of a node, and not of who calls.
+/// Sets the request's actor from the forwarded header, because the connection identifies only the forwarding node.
 fn restore(request: &mut Request, actor: Option<&HeaderValue>) {
     let actor = actor.map(|actor| String::from_utf8_lossy(actor.as_bytes()).into_owned());
     let actor = actor.unwrap_or_else(|| "unknown".to_owned());
     request.extensions_mut().insert(Actor(actor));
 }
 
-/// What the caller will wait.
+/// Returns the caller's timeout, or the default timeout.
 fn patience(headers: &HeaderMap) -> Duration {
     let named = headers.get(TIMEOUT).and_then(|value| value.to_str().ok());
     named.and_then(timeout).unwrap_or(CALL_WITHIN)
 }
 
-/// gRPC's `grpc-timeout`: at most eight digits and a unit.
+/// Parses a `grpc-timeout` header, which has at most eight digits and a unit.
 fn timeout(text: &str) -> Option<Duration> {
     let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     let count: u64 = digits.parse().ok().filter(|_| digits.len() <= 8)?;

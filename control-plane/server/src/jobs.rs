@@ -1,4 +1,4 @@
-//! Jobs over the wire, for people and for workers.
+//! API handlers for background jobs, for operators and for workers.
 
 pub(crate) mod plan;
 pub(crate) mod worker;
@@ -85,7 +85,7 @@ pub(crate) fn methods(methods: &mut Methods) {
     });
 }
 
-/// What waits to be merged, of one tenant or of all, the largest first.
+/// Returns the compaction backlog of `tenant`, or of each tenant if it is empty, largest first.
 fn backlogs(state: &State, tenant: &str, now: UnixNano) -> Vec<wire::Backlog> {
     let mut backlogs = BTreeMap::<&str, wire::Backlog>::new();
     let jobs = state.jobs.iter_after(None);
@@ -105,7 +105,7 @@ fn backlogs(state: &State, tenant: &str, now: UnixNano) -> Vec<wire::Backlog> {
         backlog.jobs += 1;
         backlog.blocks += blocks.len() as u64;
         backlog.bytes = backlog.bytes.saturating_add(*bytes);
-        // One that does not say how old its blocks are is as old as itself.
+        // If the job does not record the age of its blocks, use the age of the job.
         let since = if oldest.0 == 0 {
             job.planned_at
         } else {
@@ -128,7 +128,7 @@ fn draft(draft: wire::JobDraft) -> Result<Draft, Status> {
         payload.map_err(|error| invalid("JOB_PAYLOAD_INVALID", error.to_string()))?;
     let kind = payload.kind();
     if let JobKind::Conversion | JobKind::DecisionRetention = kind {
-        // It would keep its blocks from every other job.
+        // A job that cannot run would block every other job on its blocks.
         let text = format!("this version cannot run `{kind}` jobs");
         return Err(invalid("JOB_KIND_UNKNOWN", text));
     }
@@ -136,7 +136,7 @@ fn draft(draft: wire::JobDraft) -> Result<Draft, Status> {
         tenant: tenant(&draft.tenant)?,
         payload,
         batch: draft.batch,
-        // More than fits is more than is allowed.
+        // Saturate, so that the domain rejects an oversized priority.
         priority: u8::try_from(draft.priority).unwrap_or(u8::MAX),
         not_before: UnixNano(draft.not_before),
         max_attempts: match draft.max_attempts {
@@ -161,7 +161,7 @@ fn kinds(texts: &[String]) -> Result<std::collections::BTreeSet<JobKind>, Status
     texts.iter().map(kind).collect()
 }
 
-/// As it stands.
+/// Looks up a job and converts it to its API message.
 pub(crate) fn find(state: &State, id: JobId) -> Option<wire::Job> {
     Some(to_wire(id, state.jobs.get(id)?))
 }

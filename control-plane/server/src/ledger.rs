@@ -1,4 +1,4 @@
-//! Usage and the books over the wire.
+//! API handlers for usage and the ledger.
 
 use std::str::FromStr as _;
 
@@ -19,7 +19,7 @@ use crate::page::Page;
 use crate::refusal::invalid_field;
 use crate::request::{optional, tenant};
 
-/// The books, for people.
+/// Registers the ledger handlers for users.
 pub(crate) fn methods(methods: &mut Methods) {
     methods.on(|call, request: wire::ListAccountsRequest| async move {
         let page = Page::asked(request.page_size, &request.page_token, str::parse)?;
@@ -90,7 +90,7 @@ pub(crate) fn methods(methods: &mut Methods) {
     changes(methods);
 }
 
-/// Whose the usage of a dimension is.
+/// Splits the usage of a dimension by cost attribution labels.
 fn parts(
     book: &Book,
     period: Period,
@@ -149,7 +149,7 @@ fn changes(methods: &mut Methods) {
     });
 }
 
-/// Reports of usage, from nodes.
+/// Registers the handler for usage reports from nodes.
 pub(crate) fn reports(methods: &mut Methods) {
     methods.on(|call, request: node::PostUsageRequest| async move {
         let (source, epoch) = (source(&request.source)?, request.epoch);
@@ -178,7 +178,7 @@ fn unposted_to(left_out: &LeftOut, unposted: Unposted) -> node::UnpostedUsage {
     let reason = unposted.why.map(|why| why.details().reason);
     node::UnpostedUsage {
         tenant: tenant.to_string(),
-        // A report has far fewer.
+        // A report has far fewer than `u32::MAX` ranges.
         ranges: u32::try_from(ranges).unwrap_or(u32::MAX),
         reason: left_out.record(AdminMethod::UsagePostUsage, tenant, ranges, reason),
     }
@@ -200,7 +200,7 @@ fn source(text: &str) -> Result<Source, Status> {
     Source::new(text).map_err(|error| named("source", &error))
 }
 
-/// Whose book it is must be known, though nothing may be in it yet.
+/// Returns a tenant's ledger book, which may be empty. Fails if the tenant is unknown.
 pub(crate) fn known<'a>(state: &'a State, tenant: &TenantId) -> Result<&'a Book, Status> {
     let is_known = state.tenants.contains_key(tenant) || tenant.as_str() == TenantId::SINGLE;
     if is_known || state.ledger.books.contains_key(tenant) {
@@ -210,7 +210,7 @@ pub(crate) fn known<'a>(state: &'a State, tenant: &TenantId) -> Result<&'a Book,
     Err(crate::refusal::rejected(&unknown))
 }
 
-/// How the account stands, though nothing may be in it yet.
+/// Returns a tenant's account as an API message. Always returns `Some`, even if the account is empty.
 pub(crate) fn find_account(state: &State, tenant: &TenantId) -> Option<wire::Account> {
     Some(account(tenant, state.ledger.book(tenant)))
 }
@@ -232,7 +232,7 @@ pub(crate) fn account(tenant: &TenantId, book: &Book) -> wire::Account {
     }
 }
 
-/// Reads a value of a request that has its stored form.
+/// Parses a request field that uses the control log's storage format.
 pub(crate) fn given<T: Stored<S>, S>(field: &'static str, stored: S) -> Result<T, Status> {
     stored_field(field, stored)
         .map_err(|error| invalid_field(error.field().unwrap_or(field), "VALUE_INVALID", error))

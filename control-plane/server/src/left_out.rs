@@ -1,4 +1,4 @@
-//! What was left out of reports that were taken in otherwise: counted, and told to whoever reads the log.
+//! Counts and logs the items that the control plane skips in otherwise accepted reports.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -13,7 +13,7 @@ struct Labels {
     reason: &'static str,
 }
 
-/// Cheap to clone.
+/// Counters of skipped items, by method and reason. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct LeftOut(Family<Labels, Counter>);
 
@@ -28,7 +28,8 @@ impl LeftOut {
         Self(counts)
     }
 
-    /// Counts items of a tenant, and gives the reason its form on the wire: empty if they would be taken by now.
+    /// Counts and logs a tenant's skipped items, and returns the reason for the response. The reason is empty if the
+    /// items would be accepted now.
     pub(crate) fn record(
         &self,
         method: AdminMethod,

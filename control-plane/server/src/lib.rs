@@ -1,12 +1,12 @@
-//! The admin API of the control plane, gRPC, and the subscription every node follows.
+//! The gRPC API of the control plane: the admin API, and the subscription through which nodes follow the settings.
 //!
-//! Wire in, [`takt_domain::Command`] out; answers come from the state after the command, or, for
-//! questions, from a state that is confirmed to be current. No rule lives here.
+//! Handlers translate a request into a [`takt_domain::Command`], and build the response from the resulting state. Reads
+//! use a state that is confirmed to be current. The business rules are in `takt_domain`, not here. [`auth::Guard`]
+//! authenticates and authorises requests before they reach a handler. [`Services::v3`] serves some of the methods as
+//! HTTP and JSON, in the format of Grafana's enterprise products.
 //!
-//! The same methods are served as HTTP and JSON in the shapes of Grafana's enterprise products
-//! ([`Services::v3`]).
-//!
-//! Before every method stands the [`auth::Guard`]: it knows who calls and whether they may.
+//! The binary builds [`Services`] at startup and mounts its routes. Start reading in `services.rs`, then `call.rs` and
+//! a typical set of handlers such as `tenants.rs`.
 
 mod access;
 mod aliases;

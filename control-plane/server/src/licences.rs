@@ -1,4 +1,4 @@
-//! Licences over the wire.
+//! API handlers for licences.
 
 pub(crate) mod warning;
 
@@ -104,7 +104,7 @@ fn status(state: &State, clock: UnixNano) -> wire::GetLicenceStatusResponse {
     }
 }
 
-/// A licence as it stands.
+/// Looks up a licence and converts it to its API message, with its current status.
 pub(crate) fn find(state: &State, id: &str, clock: UnixNano) -> Option<wire::Licence> {
     let now = licences::now(state, clock);
     let licence = state.licences.rows.get(id)?;

@@ -1,4 +1,4 @@
-//! The log itself over the wire: what was decided, what stood when, and all of it as one file.
+//! API handlers for the control log: its entries, the state at past revisions, diffs and backups.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -18,11 +18,11 @@ use crate::call::Methods;
 use crate::refusal::{invalid, past, reading};
 use crate::rows::{self, Parts, page, subject_to_wire};
 
-/// How many decisions are read at once.
+/// Maximum number of log records to read at once.
 const READ_MAX: usize = 256;
-/// How many things are looked for at once.
+/// Number of resources to list at once.
 const PAGE: usize = 1000;
-/// Two revisions between which more things than this changed are too far apart to compare.
+/// Maximum number of changed resources in a diff. A larger diff is rejected.
 const CHANGED_MAX: usize = 1_000_000;
 
 pub(crate) fn methods(methods: &mut Methods) {
@@ -107,7 +107,8 @@ async fn state_at(log: &Handle, revision: Revision) -> Result<Arc<State>, Status
     log.state_at(revision).await.map_err(|error| past(&error))
 }
 
-/// The end of the last decision at or before a revision; of 0, where what is kept begins.
+/// Returns the last revision of the newest record that ends at or before `asked`. For 0, returns the revision after
+/// which the retained log starts.
 async fn end_of(log: &Handle, asked: Revision) -> Result<Revision, Status> {
     let current = log.state().revision;
     if asked > current {
@@ -124,7 +125,7 @@ async fn end_of(log: &Handle, asked: Revision) -> Result<Revision, Status> {
     }
 }
 
-/// Everything that may stand differently at two revisions, by what was decided between them.
+/// Returns the resources that may differ between two revisions, according to the events between them.
 async fn changed(
     log: &Handle,
     from: Revision,
@@ -150,7 +151,7 @@ async fn changed(
     Ok(changed)
 }
 
-/// A log that is being shown.
+/// The state of a `ShowLog` stream.
 struct Showing {
     log: Handle,
     applied: watch::Receiver<Revision>,
@@ -182,7 +183,7 @@ impl Showing {
 async fn read(log: &Handle, asked: Revision) -> Result<Vec<Recorded>, Status> {
     match log.history(asked, READ_MAX).await {
         Ok(History::Batches(batches)) => Ok(batches),
-        // It was forgotten while it was being read.
+        // The log discarded these records while they were being read.
         Ok(History::TooOld(_)) => {
             let oldest = log.kept_after().await.map_err(|error| reading(&error))?;
             Err(past(&PastError::Forgotten { asked, oldest }))
@@ -191,7 +192,7 @@ async fn read(log: &Handle, asked: Revision) -> Result<Vec<Recorded>, Status> {
     }
 }
 
-/// All of a kind and tenant that stands in any of the states.
+/// Returns the resources of `all`'s kind and tenant that match the filter and exist in any of the states.
 fn all_of<const N: usize>(
     all: &Subject,
     filter: &Filter,

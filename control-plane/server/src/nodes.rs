@@ -1,4 +1,4 @@
-//! Nodes over the wire.
+//! API handlers for nodes and their leases.
 
 use takt_domain::State;
 use takt_domain::nodes::{Command, Lease, LeaseName, Node, NodeName, Rejection, Standing};
@@ -81,7 +81,7 @@ pub(crate) fn lease_name(text: &str) -> Result<LeaseName, Status> {
     LeaseName::new(text).map_err(|error| invalid("LEASE_NAME_INVALID", error.to_string()))
 }
 
-/// As it stands.
+/// Looks up a node and converts it to its API message.
 pub(crate) fn find(state: &State, name: &NodeName) -> Option<wire::Node> {
     let node = state.nodes.by_name.get(name)?;
     Some(to_wire(name, node))

@@ -1,4 +1,4 @@
-//! What takes longer than a call, read off the state: deletions, jobs, drains.
+//! API handlers for long-running operations, which are derived from the state: tenant deletions, jobs and node drains.
 
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ pub(crate) fn methods(methods: &mut Methods) {
         let nodes = nodes.filter_map(|(name, node)| of_node(name, node));
         let tenants = state.tenants.iter();
         let tenants = tenants.filter_map(|(id, tenant)| of_tenant(id, tenant));
-        // The kinds come in the order of their names, and so do the things of each.
+        // Pagination needs the rows sorted by name. The kinds are chained in that order, and each kind is sorted.
         let rows = jobs
             .chain(nodes)
             .chain(tenants)
@@ -124,7 +124,7 @@ fn of_job(id: JobId, job: &Job) -> wire::Operation {
     }
 }
 
-/// Nothing where a node does not drain and did not.
+/// Returns a node's drain operation, or `None` unless the node is draining or has left.
 fn of_node(name: &NodeName, node: &Node) -> Option<wire::Operation> {
     let (state, started_at, ended_at) = match node.standing {
         NodeStanding::Joined | NodeStanding::Lost => return None,
@@ -141,7 +141,7 @@ fn of_node(name: &NodeName, node: &Node) -> Option<wire::Operation> {
     })
 }
 
-/// Nothing for a tenant that is not deleted.
+/// Returns a tenant's deletion operation, or `None` if the tenant is active or suspended.
 fn of_tenant(id: &TenantId, tenant: &Tenant) -> Option<wire::Operation> {
     let begun = wire::Operation {
         operation: format!("tenant-deletion/{id}"),

@@ -1,4 +1,4 @@
-//! Overrides over the wire.
+//! API handlers for overrides.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -104,7 +104,8 @@ fn is_visible(call: &Call, field: &str) -> bool {
     !call.rules_only || field == RULES_FIELD
 }
 
-/// Queries and cells in overrides have to be some: a mistake would show when spans are written or blocks are due to go.
+/// Validates the cell names and queries in overrides. A mistake would otherwise appear only when spans are written or
+/// blocks expire.
 fn check(call: &Call, values: &BTreeMap<String, String>) -> Result<(), Status> {
     for field in ["routing.mirror_cell", "routing.read_also"] {
         let cell = values
@@ -116,7 +117,7 @@ fn check(call: &Call, values: &BTreeMap<String, String>) -> Result<(), Status> {
     let Some(rules) = values.get("compaction.keep") else {
         return Ok(());
     };
-    // What is no rule at all is refused with every other value that cannot be read.
+    // Rules that do not parse are rejected later, like any other invalid value.
     for rule in rules.parse::<KeepRules>().unwrap_or_default().iter() {
         (call.shared.queries)(&rule.query).map_err(|error| {
             let text = format!("compaction.keep: `{}`: {error}", rule.query);
@@ -187,7 +188,7 @@ fn source(layer: &Layer) -> wire::OverrideSource {
     }
 }
 
-/// Every field as it holds in the end, and what cannot be read on the way there.
+/// Returns the effective value and source of every field, and the errors for stored values that cannot be parsed.
 fn effective(
     state: &State,
     layer: &Layer,

@@ -1,4 +1,4 @@
-//! Lists come in pages.
+//! Pagination of lists.
 
 use std::fmt::Display;
 use std::ops::Bound;
@@ -7,10 +7,10 @@ use tonic::Status;
 
 use crate::refusal::invalid;
 
-/// At most so many rows in a page, and as many if nobody says.
+/// Maximum and default number of rows in a page.
 const PAGE_MAX: usize = 1000;
 
-/// The size of a page that was asked for.
+/// Returns the requested page size, limited to `PAGE_MAX`. Zero means `PAGE_MAX`.
 pub(crate) fn size(asked: u32) -> usize {
     match usize::try_from(asked) {
         Ok(0) | Err(_) => PAGE_MAX,
@@ -18,19 +18,19 @@ pub(crate) fn size(asked: u32) -> usize {
     }
 }
 
-/// A page that was asked for, of rows in the order of their keys.
+/// A request for one page of rows that are sorted by key.
 #[derive(Debug)]
 pub(crate) struct Page<K> {
-    /// The last key of the page before.
+    /// The last key of the previous page.
     pub(crate) after: Option<K>,
     size: usize,
 }
 
 impl<K: Display + Clone> Page<K> {
-    /// `key` reads a token, which is the last key of the page before.
+    /// Parses a page size and a page token. The token is the last key of the previous page, and `key` parses it.
     ///
     /// # Errors
-    /// When the token is none of this list's.
+    /// Fails if the token is not valid for this list.
     pub(crate) fn asked<E>(
         asked: u32,
         token: &str,
@@ -45,14 +45,14 @@ impl<K: Display + Clone> Page<K> {
         Ok(Self { after, size })
     }
 
-    /// Where in a map the page begins.
+    /// Returns the range of keys that follow the previous page.
     pub(crate) fn range(&self) -> (Bound<K>, Bound<K>) {
         let after = self.after.clone();
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         (start, Bound::Unbounded)
     }
 
-    /// The rows of the page, and the token of the next one: none if this is the last.
+    /// Takes one page from `rows`, and returns it with the next page's token, which is empty on the last page.
     pub(crate) fn cut<T>(&self, rows: impl Iterator<Item = (K, T)>) -> (Vec<T>, String) {
         let mut rows = rows;
         let mut last = None;

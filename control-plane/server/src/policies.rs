@@ -1,4 +1,4 @@
-//! Sampling policies over the wire.
+//! API handlers for sampling policies.
 
 pub(crate) mod recommendations;
 pub(crate) mod show;
@@ -60,7 +60,7 @@ pub(crate) fn methods(methods: &mut Methods) {
     });
 }
 
-/// What changes one policy.
+/// Registers the handlers that create, update or delete one policy.
 fn changes(methods: &mut Methods) {
     methods.on(|call, request: wire::CreatePolicyRequest| async move {
         let tenant = tenant(&request.tenant)?;
@@ -110,7 +110,7 @@ fn changes(methods: &mut Methods) {
     });
 }
 
-/// What is asked and changed of all policies of a tenant at once.
+/// Registers the handlers for a tenant's whole policy set.
 fn sets(methods: &mut Methods) {
     methods.on(|call, request: wire::GetPolicySetRequest| async move {
         let tenant = tenant(&request.tenant)?;
@@ -161,7 +161,7 @@ fn sets(methods: &mut Methods) {
     });
 }
 
-/// What is odd about a tenant's set.
+/// Returns the lint findings for a tenant's policy set.
 pub(crate) fn findings(
     state: &State,
     tenant: &TenantId,
@@ -180,7 +180,7 @@ fn spec(spec: Option<Spec>) -> Result<Spec, Status> {
     policies::read(spec).map_err(|error| invalid("POLICY_MALFORMED", error.to_string()))
 }
 
-/// Samplers must be able to read them. What the domain refuses anyway is left to it, and not compiled.
+/// Checks that samplers can compile the policies' expressions. Skips policies that the domain will reject anyway.
 async fn readable(call: &Call, specs: Vec<Spec>) -> Result<(), Status> {
     let check = call.shared.policies;
     takt_kit::blocking(move || {

@@ -1,5 +1,4 @@
-//! What nodes tell the leader: through another replica that they live, and that they want something for
-//! themselves.
+//! Handlers on the leader for the heartbeats that other replicas relay, and for the nodes' lease requests.
 
 use takt_domain::Fence;
 use takt_domain::nodes::Command;
@@ -14,7 +13,7 @@ use crate::call::Methods;
 use crate::nodes::{lease_name, node_name};
 use crate::refusal::{NOT_LEADER, invalid, reading};
 
-/// How many heartbeats are taken in one call.
+/// Maximum number of heartbeats in one request.
 const HEARTBEATS_MAX: usize = 10_000;
 
 #[derive(Debug)]
@@ -40,7 +39,7 @@ impl PresenceService for PresenceApi {
             let text = "this node is not the control plane leader";
             return Err(Reject::new(Code::Unavailable, NOT_LEADER, text).status());
         }
-        // Makes sure that it still leads: who does not must not tell nodes what they may do.
+        // The read confirms that this node is still the leader. A former leader must not confirm leases.
         let state = self.log.read().await.map_err(|error| reading(&error))?;
         let leases = self.presence.report(&state, heartbeats);
         let leases = leases.map_err(|error| invalid("HEARTBEAT_INVALID", error.to_string()))?;

@@ -1,4 +1,4 @@
-//! What workers say of tenants that are being deleted.
+//! Handler for workers' progress reports on tenant deletions.
 
 use takt_domain::tenants::{Command, PurgeStep};
 use takt_wire::takt::control::v1 as wire;

@@ -1,4 +1,4 @@
-//! From our ways of saying no to the one closed set of codes.
+//! Converts the control plane's errors to gRPC statuses with stable reason codes.
 
 use std::time::Duration;
 
@@ -7,18 +7,18 @@ use takt_kit::{Code, Reject};
 use takt_log::{PastError, ProposeError, ReadError};
 use tonic::Status;
 
-/// The node at work does not lead, or no longer.
+/// Reason code: the node that handled the request is not, or is no longer, the leader.
 pub(crate) const NOT_LEADER: &str = "CONTROL_NOT_LEADER";
-/// The node that was asked is stopping; another one will lead.
+/// Reason code: the node is stopping, and another node will become the leader.
 pub(crate) const STOPPED: &str = "CONTROL_STOPPED";
 
-/// Whoever sends a command again long after is not told that something is there that is not.
+/// Returns the error for a retry of a command whose created resource has since been deleted.
 pub(crate) fn gone_since() -> Status {
     let text = "this request is a retry, but the resource that the original request created no longer exists; use a new command id to create it again";
     Reject::new(Code::Conflict, "GONE_SINCE", text).status()
 }
 
-/// Usage must wait until the control plane believes its clock.
+/// Returns the error that defers a usage report until the control plane trusts its own clock.
 pub(crate) fn clock_unconfirmed() -> Status {
     let text = "the control plane's clock is more than a day ahead of its log, so the clock may be wrong and usage for a later month is rejected for now; correct the clock, or wait 24 hours if it is right";
     Reject::new(Code::Unavailable, "CONTROL_CLOCK_UNCONFIRMED", text)
@@ -33,7 +33,7 @@ pub(crate) fn proposing(error: &ProposeError) -> Status {
         ..
     })) = error
     {
-        // A meter continues after this epoch.
+        // Tell the meter the current epoch, so that it can continue with the next one.
         status
             .metadata_mut()
             .insert("takt-current-epoch", (*current).into());
@@ -55,10 +55,10 @@ pub(crate) fn rejected(rejection: &Rejection) -> Status {
     rejection_reject(rejection).status()
 }
 
-/// What was looked for, as responses hold it.
+/// Checks that a lookup found a resource. Keeps the `Option`, because the fields of responses are optional.
 ///
 /// # Errors
-/// When there is none.
+/// Fails with `unknown` if `thing` is `None`.
 pub(crate) fn found<T>(
     thing: Option<T>,
     unknown: impl Into<Rejection>,
@@ -83,7 +83,7 @@ pub(crate) fn invalid_field(
     reject.at_field(field).status()
 }
 
-/// A state of the past that cannot be brought back.
+/// Converts an error from reading the state at a past revision.
 pub(crate) fn past(error: &PastError) -> Status {
     let text = error.to_string();
     let reject = match error {

@@ -1,4 +1,4 @@
-//! What requests of many services have in common.
+//! Request extensions and field parsers that many handlers share.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -12,7 +12,8 @@ use uuid::{NoContext, Timestamp, Uuid};
 
 use crate::refusal::invalid;
 
-/// Who asks, as it will stand in the log. The guard puts it into requests, or the node that passed one on.
+/// The caller's name as recorded in the control log. The guard attaches it to a request, or the peer port does for
+/// forwarded requests and nodes' reports.
 #[derive(Debug, Clone)]
 pub(crate) struct Actor(pub(crate) String);
 
@@ -20,7 +21,7 @@ pub(crate) struct Actor(pub(crate) String);
 /// the leader with the request. A client that sets it only sees less.
 pub(crate) const RULES_ONLY: &str = "takt-rules-only";
 
-/// Who and from where, of what stands in the log.
+/// Splits an actor into its principal and its IP address, which is empty if there is none.
 pub(crate) fn split_actor(actor: &str) -> (&str, &str) {
     match actor.rsplit_once('@') {
         Some((principal, address)) if address.parse::<IpAddr>().is_ok() => (principal, address),
@@ -28,7 +29,7 @@ pub(crate) fn split_actor(actor: &str) -> (&str, &str) {
     }
 }
 
-/// Whose things a list shows. The guard puts it into requests; calls within the process see everything.
+/// The tenants that a caller may see in a list. The guard attaches it to requests, and internal requests see all.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) enum Sees {
     #[default]
@@ -64,7 +65,7 @@ pub(crate) fn optional<T>(
     (!text.is_empty()).then(|| parse(text)).transpose()
 }
 
-/// Empty is none.
+/// Parses a tenant ID, or returns `None` if `text` is empty.
 pub(crate) fn maybe_tenant(text: &str) -> Result<Option<TenantId>, Status> {
     optional(text, tenant)
 }
@@ -83,7 +84,7 @@ pub(crate) fn layer(scope: Option<wire::Scope>) -> Result<Layer, Status> {
     }
 }
 
-/// An id that nothing had before.
+/// Generates a version 7 UUID.
 pub(crate) fn fresh(clock: &dyn Clock) -> Uuid {
     let now = clock.now();
     let nanos = u32::try_from(now.0 % 1_000_000_000).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Every kind of thing, followed and looked back on, for people and their tools.
+//! API handlers with which users and their tools watch resources of any kind, and list their history.
 
 use std::time::Duration;
 
@@ -18,14 +18,14 @@ use crate::page::{self, Page};
 use crate::refusal::{invalid, reading};
 use crate::rows::{self, Part, Parts, Stands, subject_to_wire};
 
-/// A watcher hears something at least this often.
+/// Maximum interval between messages on a watch stream.
 pub(crate) const QUIET_MAX: Duration = Duration::from_secs(2);
-/// How many decisions are looked at for one page of a filtered history.
+/// Maximum number of log records to scan for one page of a filtered history.
 const LOOK_AT_MAX: usize = 10_000;
-/// And how many at once: one may be of some hundred KiB.
+/// Number of log records to read at once. One record can be several hundred KiB.
 const LOOK_AT: usize = 100;
 
-/// Entries of a history, and where to go on.
+/// One page of history entries, and the revision at which the next page continues.
 type History = Result<(Vec<wire::AuditEntry>, Option<Revision>), Status>;
 
 pub(crate) fn methods(methods: &mut Methods) {
@@ -87,7 +87,7 @@ pub(crate) fn methods(methods: &mut Methods) {
     });
 }
 
-/// Decisions that ended before a revision and meet the filter.
+/// Returns one page of the log entries that end before revision `before` and match the filter.
 async fn matching(log: &Handle, filter: &Filter, before: Revision, size: usize) -> History {
     let mut found = Vec::new();
     let mut last = before;
@@ -109,7 +109,7 @@ async fn matching(log: &Handle, filter: &Filter, before: Revision, size: usize) 
     Ok((found, Some(last)))
 }
 
-/// Decisions about one thing.
+/// Returns one page of the log entries about one resource.
 async fn about(log: &Handle, subject: &Subject, before: Revision, size: usize) -> History {
     let found = log.about(subject, before, size + 1).await;
     let mut found = found.map_err(|error| reading(&error))?;
@@ -121,17 +121,17 @@ async fn about(log: &Handle, subject: &Subject, before: Revision, size: usize) -
     Ok((entries.collect(), last))
 }
 
-/// A stream under way.
+/// The state of a `Watch` stream.
 struct Telling {
     filter: Filter,
     watch: Watch,
     parts: Option<Parts>,
-    /// The last thing told, without its rows: what is said when nothing happens.
+    /// The last message without its rows, which is sent as a keep-alive.
     last: wire::WatchResponse,
 }
 
 impl Telling {
-    /// The next message; `None` when the control plane stops.
+    /// Returns the next message, or `None` when the control plane stops.
     async fn next(&mut self) -> Option<wire::WatchResponse> {
         if self.parts.is_none() {
             match timeout(QUIET_MAX, self.watch.next()).await {

@@ -1,4 +1,5 @@
-//! Lets a dry run say how much a change of retention would delete. The control plane knows no blocks, so the binary supplies that.
+//! Lets a dry run report how much a retention change would delete. The control plane has no access to blocks, so the
+//! binary supplies the estimate.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Rings over the wire.
+//! API handlers for rings and their partitions.
 
 mod convert;
 
@@ -197,7 +197,7 @@ fn partition_holders(methods: &mut Methods) {
     });
 }
 
-/// Carries out a wish about a partition, and tells how the partition stands then.
+/// Runs a command on a partition, and returns the outcome and the updated partition.
 async fn change(
     call: &Call,
     ring: i32,
@@ -209,13 +209,13 @@ async fn change(
     call.change_one(Command { ring, wish }, find).await
 }
 
-/// As it stands.
+/// Looks up a ring and converts it to its API message.
 pub(crate) fn find(state: &State, purpose: Purpose) -> Option<wire::Ring> {
     let ring = state.ring.by_purpose.get(&purpose)?;
     Some(ring_to_wire(purpose, ring))
 }
 
-/// As it stands.
+/// Looks up a partition and converts it to its API message.
 pub(crate) fn find_partition(
     state: &State,
     purpose: Purpose,

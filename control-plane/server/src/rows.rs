@@ -1,4 +1,4 @@
-//! Everything that is kept, by what it is called: the one place that knows every kind.
+//! Looks up a resource of any kind by its `Subject` (kind, tenant and name), and converts it to a generic API row.
 
 pub(crate) mod encoded;
 mod kinds;
@@ -25,7 +25,7 @@ use crate::{access, billing, decisions, jobs, ledger, licences, nodes, policies,
 pub(crate) use kinds::page;
 pub(crate) use parts::{Part, Parts, Stands};
 
-/// A thing as it stands, for people; `None` when it is not there.
+/// Returns a resource as the admin API shows it, or `None` if it does not exist.
 pub(crate) fn find(state: &State, subject: &Subject) -> Option<wire::Row> {
     let (tenant, name) = (subject.tenant.as_ref(), subject.name.as_str());
     // Resources that belong to no tenant are found only if the subject names none.
@@ -72,7 +72,7 @@ pub(crate) fn find(state: &State, subject: &Subject) -> Option<wire::Row> {
         Resource::OidcIssuer => {
             Row::OidcIssuer(access::find_issuer(state, &Name::new(global?).ok()?)?)
         }
-        // Its standing follows from the clock and is told as it was when the newest decision was made.
+        // A licence's status depends on the time. Use the time of the newest log record.
         Resource::Licence => Row::Licence(licences::find(state, global?, state.at)?),
         Resource::RateCard => Row::RateCard(billing::card(state, &CardName::new(global?).ok()?)?),
         Resource::Job => Row::Job(jobs::find(state, global?.parse().ok()?)?),
@@ -92,14 +92,14 @@ pub(crate) fn find(state: &State, subject: &Subject) -> Option<wire::Row> {
     Some(wire::Row { row: Some(row) })
 }
 
-/// The same, and how long it is on the wire.
+/// Returns a resource's row and its encoded size in bytes, or `None` if it does not exist.
 pub(crate) fn find_sized(state: &State, subject: &Subject) -> Option<(wire::Row, usize)> {
     let row = find(state, subject)?;
     let size = row.encoded_len();
     Some((row, size))
 }
 
-/// The layer of the overrides that goes by this name.
+/// Returns the layer of overrides that a subject names.
 fn layer(subject: &Subject) -> Option<Layer> {
     match (&subject.tenant, subject.name.as_str()) {
         (None, "") => Some(Layer::Defaults),
@@ -174,7 +174,7 @@ pub(crate) fn subject(subject: wire::Subject) -> Result<Subject, Status> {
     })
 }
 
-/// What the caller narrows it to; empty fields narrow nothing.
+/// Builds a filter from request fields. An empty field matches everything.
 pub(crate) fn filter(resources: &[i32], tenant: &str, name: String) -> Result<Filter, Status> {
     let resources = resources.iter().map(|number| resource(*number));
     Ok(Filter {

@@ -1,5 +1,5 @@
-//! Tempo's way to take traces out of all that is stored, `tempopb.BackendScheduler/SubmitRedaction`, as a call of the admin
-//! API: the same checks, for the same callers.
+//! Implements Tempo's `tempopb.BackendScheduler/SubmitRedaction` by calling the admin API, so that the same
+//! authentication and checks apply.
 
 use axum::Router;
 use takt_model::TenantId;
@@ -12,11 +12,11 @@ use tonic::{Request, Response, Status};
 
 const AUTHORIZATION: &str = "authorization";
 
-/// Mounted beside the admin API, which it calls.
+/// Tempo's redaction service, which is mounted next to the admin API and calls it.
 #[derive(Debug, Clone)]
 pub struct Scheduler {
     pub(crate) admin: Router,
-    /// Whether the header names the tenant; if not, there is one.
+    /// Whether `X-Scope-OrgID` names the tenant. If not, requests use the single tenant.
     pub(crate) multitenancy: bool,
 }
 
@@ -60,7 +60,7 @@ impl BackendScheduler for Scheduler {
             query: asked.query.unwrap_or_default().query,
         };
         let mut headers = MetadataMap::new();
-        // All of them: two are refused.
+        // Copy every value, so that the guard rejects a request with more than one.
         for token in metadata.get_all(AUTHORIZATION) {
             headers.append(AUTHORIZATION, token.clone());
         }

@@ -1,4 +1,4 @@
-//! The services, ready to be mounted.
+//! Assembles the handlers and middleware into the routers that the binary mounts.
 
 use std::sync::Arc;
 
@@ -36,13 +36,13 @@ use crate::{
     tenants,
 };
 
-/// What an installation is called that nobody named.
+/// The default name of an installation.
 pub const CLUSTER_NAME: &str = "takt";
 
-/// What nodes follow. A follower in the same process calls it directly, without a socket.
+/// The service to which nodes subscribe. A follower in the same process calls it directly, without a socket.
 pub type ControlServer = ControlServiceServer<ControlApi>;
 
-/// Everything the control plane serves. Cheap to clone.
+/// Builder for all of the control plane's services. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Services {
     shared: Shared,
@@ -52,7 +52,7 @@ pub struct Services {
 }
 
 impl Services {
-    /// `base` is where the defaults layer starts: what the process was configured with.
+    /// Creates the services. `base` has the process's configured limits, on top of which the default overrides apply.
     #[must_use]
     pub fn new(log: Handle, views: Views, clock: Arc<dyn Clock>, base: Limits) -> Self {
         let shared = Shared {
@@ -80,7 +80,7 @@ impl Services {
         }
     }
 
-    /// Nodes are heard here and given leases; also takes what other replicas hear of nodes.
+    /// Enables node heartbeats and leases, including the heartbeats that other replicas relay.
     #[must_use]
     pub fn with_presence(self, presence: Presence) -> Self {
         Self {
@@ -89,42 +89,42 @@ impl Services {
         }
     }
 
-    /// Whose licences to believe, instead of those of the built-in roots.
+    /// Sets the keys that are trusted to sign licences, instead of the built-in roots.
     #[must_use]
     pub fn trusting(mut self, trust: Trust) -> Self {
         self.shared.trust = Arc::new(trust);
         self
     }
 
-    /// Queries in overrides and jobs are checked by this, instead of being believed.
+    /// Sets the validator for queries in overrides and redactions. By default, every query is accepted.
     #[must_use]
     pub fn checking(mut self, queries: CheckQuery) -> Self {
         self.shared.queries = queries;
         self
     }
 
-    /// What this installation is called where there may be several, instead of [`CLUSTER_NAME`].
+    /// Sets the name that distinguishes this installation from others. The default is [`CLUSTER_NAME`].
     #[must_use]
     pub fn named(mut self, name: &str) -> Self {
         self.name = name.into();
         self
     }
 
-    /// Sampling policies are checked by this, too.
+    /// Sets the validator for the expressions in sampling policies.
     #[must_use]
     pub fn checking_policies(mut self, policies: CheckPolicy) -> Self {
         self.shared.policies = policies;
         self
     }
 
-    /// Recommendations come from there.
+    /// Sets the source of recommended sampling policies.
     #[must_use]
     pub fn advised_by(mut self, advisor: Advisor) -> Self {
         self.shared.advisor = advisor;
         self
     }
 
-    /// Dry runs of a retention change say how much it would delete.
+    /// Sets the callback with which a dry run reports how much a retention change would delete.
     #[must_use]
     pub fn with_retention_preview(mut self, preview: RetentionPreview) -> Self {
         self.shared.retention = Some(preview);
@@ -138,7 +138,7 @@ impl Services {
         self
     }
 
-    /// Attention also lists these problems.
+    /// Sets the process's problems, which `GetAttention` includes in its response.
     #[must_use]
     pub fn with_problems(mut self, problems: Problems) -> Self {
         self.shared.problems = problems;
@@ -152,7 +152,7 @@ impl Services {
         self
     }
 
-    /// Tenants go to no other cells than these.
+    /// Sets the names of the local cell and the other cells, to which tenants can be assigned.
     #[must_use]
     pub fn with_cells(
         mut self,
@@ -166,36 +166,36 @@ impl Services {
         self
     }
 
-    /// Spans are kept apart by tenant, or all of them belong to one.
+    /// Enables or disables multi-tenancy. Without it, all spans belong to one tenant.
     #[must_use]
     pub fn multitenant(mut self, enabled: bool) -> Self {
         self.shared.multitenancy = enabled;
         self
     }
 
-    /// What is left out of reports is counted there.
+    /// Registers the metric that counts the skipped items of nodes' reports.
     #[must_use]
     pub fn counting(mut self, registry: &mut Registry) -> Self {
         self.shared.left_out = LeftOut::register(registry);
         self
     }
 
-    /// Everything that was decided up to here is in the answers of this process.
+    /// Returns the revision that this process has applied. Its responses include all changes up to that revision.
     #[must_use]
     pub fn revision(&self) -> Revision {
         self.shared.log.state().revision
     }
 
-    /// For people and their tools, and for data planes in other processes. The guard stands before all of it;
-    /// what it lets through goes on to the leader if only the leader can answer.
+    /// Returns the public gRPC routes, for users, their tools and data planes in other processes. The guard checks
+    /// every request, and requests that need the leader are then forwarded to it.
     #[must_use]
     pub fn routes(&self, guard: &Guard) -> Routes {
-        // Browsers speak another framing; within, all is gRPC.
+        // Browsers use gRPC-Web, which this layer translates to gRPC.
         self.guarded(guard).layer(GrpcWebLayer::new()).into()
     }
 
-    /// The admin API in the shapes of Grafana's enterprise products, HTTP and JSON, under `/admin/api/v3` and `/adaptive-traces/api/v1`.
-    /// Its calls are those of [`Services::routes`], past the same guard.
+    /// Returns the HTTP and JSON APIs that are compatible with Grafana's enterprise products, under `/admin/api/v3` and
+    /// `/adaptive-traces/api/v1`. They call the handlers of [`Services::routes`] through the same guard.
     pub fn v3(&self, guard: &Guard) -> Router {
         let api = V3 {
             guard: guard.clone(),
@@ -208,7 +208,7 @@ impl Services {
         api.router()
     }
 
-    /// Tempo's method for taking traces out, past the same guard.
+    /// Returns Tempo's redaction service, which calls the admin API through the same guard.
     pub fn scheduler(&self, guard: &Guard) -> BackendSchedulerServer<Scheduler> {
         BackendSchedulerServer::new(Scheduler {
             admin: self.guarded(guard),
@@ -228,7 +228,7 @@ impl Services {
         let forward = from_fn(move |request, next| forward.clone().pass(request, next));
         let licences = self.licences();
         let licences = from_fn(move |request, next| licences.clone().pass(request, next));
-        // The last one is the outermost.
+        // The layer that is added last runs first.
         let services = services.into_axum_router().layer(forward);
         services.layer(licences).layer(guard)
     }
@@ -240,8 +240,8 @@ impl Services {
         }
     }
 
-    /// For other nodes: Raft and the calls that voters pass on, for voters alone; the log for those who follow it, and what
-    /// these report. `more` adds further services, which are for voters alone.
+    /// Returns the routes of the peer port. Only voters may use Raft, forward requests or call the services that `more`
+    /// adds. Other nodes may subscribe and send their own reports.
     #[must_use]
     pub fn for_nodes(&self, voters: Voters, more: impl FnOnce(Routes) -> Routes) -> Routes {
         let forward = Forward::new(self.shared.log.clone(), Arc::clone(&self.shared.clock));
@@ -261,7 +261,8 @@ impl Services {
         crate::with_aliases(routes.into_axum_router().layer(voters)).into()
     }
 
-    /// What a node in the same process reports and asks for, without a socket. `node` is its name in the log.
+    /// Returns a router for the requests of a node in this process, which need no socket and bypass the guard. `node`
+    /// is the actor that the control log records.
     pub fn within(&self, node: &str) -> Router {
         let forward = Forward::new(self.shared.log.clone(), Arc::clone(&self.shared.clock));
         let forward = from_fn(move |request, next| forward.clone().pass(request, next));
@@ -271,7 +272,7 @@ impl Services {
             .layer(Extension(Actor(node.to_owned())))
     }
 
-    /// What people and nodes call; some need the guard and are added where there is one.
+    /// Registers the handlers for users and nodes, except those that need the guard, which `guarded` adds.
     fn methods(&self) -> Methods {
         let all: [fn(&mut Methods); 23] = [
             tenants::methods,
@@ -305,7 +306,7 @@ impl Services {
         methods
     }
 
-    /// What every node follows.
+    /// Returns the service to which nodes subscribe.
     #[must_use]
     pub fn control(&self) -> ControlServer {
         ControlServiceServer::new(ControlApi {

@@ -1,4 +1,4 @@
-//! Who calls, and how people become somebody.
+//! API handlers for `WhoAmI` and for signing in with OIDC.
 
 use std::collections::BTreeSet;
 use std::future::ready;
@@ -28,7 +28,7 @@ pub(crate) fn methods(methods: &mut Methods, guard: Guard) {
                 let Ok(spec) = issuer(&state, name) else {
                     continue;
                 };
-                // One that does not answer is not offered.
+                // Omit providers that do not respond.
                 if let Some(provider) = guard.sign_ins().provider(&spec.issuer).await {
                     sign_ins.push(wire::SignIn {
                         issuer: name.clone(),
@@ -58,7 +58,7 @@ pub(crate) fn methods(methods: &mut Methods, guard: Guard) {
     });
 }
 
-/// Calls from within the process are nobody's.
+/// Describes the caller and its permissions. The response is empty for an internal request, which has no caller.
 fn who(guard: &Guard, call: &Call) -> Result<wire::WhoAmIResponse, Status> {
     let Some(caller) = &call.caller else {
         return Ok(wire::WhoAmIResponse::default());
@@ -90,7 +90,7 @@ fn who(guard: &Guard, call: &Call) -> Result<wire::WhoAmIResponse, Status> {
     })
 }
 
-/// An issuer whose tokens are taken.
+/// Returns the spec of an issuer. Fails if the issuer is unknown or inactive.
 fn issuer<'a>(state: &'a State, name: &str) -> Result<&'a IssuerSpec, Status> {
     let name = Name::new(name).map_err(|error| invalid_field("issuer", "NAME_INVALID", error))?;
     let issuer = state

@@ -1,4 +1,4 @@
-//! How the control plane is.
+//! API handlers for the control plane's status.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use crate::resources::QUIET_MAX;
 use crate::rows::resource_to_wire;
 
 pub(crate) fn methods(methods: &mut Methods) {
-    // As this node sees it, without asking others: it must answer when nobody leads.
+    // Use only this node's own state, because the method must work without a leader.
     methods.on(|call, _: wire::GetStatusRequest| async move {
         let status = call.shared.log.status();
         Ok(wire::GetStatusResponse {
@@ -35,7 +35,7 @@ pub(crate) fn methods(methods: &mut Methods) {
                 Ok(Some(Heard::Changed { subjects, .. })) => {
                     subjects.iter().map(|subject| subject.resource).collect()
                 }
-                // Nobody knows any more what it was.
+                // The individual changes are no longer known, so report every kind.
                 Ok(Some(Heard::Reset(_))) => Resource::ALL.into_iter().collect(),
                 Ok(None) => return None,
                 Err(_quiet) => BTreeSet::new(),

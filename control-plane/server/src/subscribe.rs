@@ -1,4 +1,4 @@
-//! What every node follows.
+//! The `Subscribe` stream, on which a node receives settings and leases, and sends heartbeats.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -24,9 +24,9 @@ use crate::refusal::invalid;
 use crate::rows::encoded::{Encoded, encode};
 use crate::rows::{self, Part, Parts, Stands, subject_to_wire};
 
-/// A node hears something at least this often.
+/// Maximum interval between messages to a node.
 pub(crate) const QUIET_MAX: Duration = Duration::from_secs(2);
-/// How long a node that sent heartbeats may be silent.
+/// Time without a heartbeat after which the stream ends. Applies only to a node that has sent a heartbeat.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 const BEGIN_WITHIN: Duration = Duration::from_secs(10);
 
@@ -114,26 +114,26 @@ fn position(moment: Moment) -> wire::Position {
     }
 }
 
-/// A stream under way. Nothing is made before the node has room for it.
+/// The state of one subscription. Messages are built on demand, so a slow node causes no queue.
 struct Telling {
     plane: ControlApi,
-    /// The answers to its heartbeats, once there was one.
+    /// The leases that answer the node's heartbeats. `None` until the first valid heartbeat.
     leases: Option<watch::Receiver<wire::Leases>>,
     filter: Filter,
     node: String,
     watch: Watch,
-    /// `None` once the node has nothing more to say.
+    /// The incoming messages. `None` once the node has closed its side of the stream.
     said: Option<Streaming<wire::SubscribeRequest>>,
-    /// The last heartbeat, if there ever was one.
+    /// The time of the last heartbeat, if any.
     silent_since: Option<Instant>,
     quiet_until: Instant,
     parts: Option<Parts>,
-    /// The last thing told, without its rows: what is said when nothing happens.
+    /// The last message without its rows, which is sent as a keep-alive.
     last: wire::SubscribeResponse,
 }
 
 impl Telling {
-    /// The next message; `None` when the control plane stops.
+    /// Returns the next message, or `None` when the control plane stops.
     async fn next(&mut self) -> Result<Option<wire::SubscribeResponse>, Status> {
         loop {
             if let Some(parts) = self.parts.as_mut() {
@@ -194,7 +194,8 @@ impl Telling {
         Ok(())
     }
 
-    /// A node without a name follows and takes no part. What a heartbeat says must not cost a node its view.
+    /// Records a heartbeat. A node without a name only follows the settings, and gets no leases. An invalid heartbeat
+    /// is only logged, so that the node keeps receiving the settings.
     fn present(&mut self, heartbeat: wire::Heartbeat) {
         let Some(presence) = self.plane.presence.as_ref() else {
             return;
@@ -233,7 +234,7 @@ impl Telling {
     }
 }
 
-/// Waits for ever once the node has nothing more to say.
+/// Returns the node's next message. Never completes once `said` is `None`.
 async fn next_said(
     said: &mut Option<Streaming<wire::SubscribeRequest>>,
 ) -> Result<Option<Said>, Status> {
@@ -243,7 +244,7 @@ async fn next_said(
     }
 }
 
-/// Waits for ever while the node takes no part.
+/// Returns the next update of the node's leases. Never completes if the node gets no leases.
 async fn next_leases(leases: &mut Option<watch::Receiver<wire::Leases>>) -> wire::Leases {
     if let Some(answers) = leases {
         if answers.changed().await.is_ok() {
@@ -257,7 +258,7 @@ async fn next_leases(leases: &mut Option<watch::Receiver<wire::Leases>>) -> wire
 fn part(parts: &mut Parts, encoded: &Encoded) -> wire::SubscribeResponse {
     let whole = parts.is_whole();
     let Part { reset, more, rows } = parts.next(|state, subject| {
-        // Everything at once is for this node alone; what changed, others want as well.
+        // A full snapshot is only for this node, so it bypasses the cache. Other subscribers need the same changes.
         let row = if whole {
             encode(state, subject)
         } else {

@@ -1,4 +1,4 @@
-//! Tenants over the wire.
+//! API handlers for tenants.
 
 use std::collections::BTreeMap;
 
@@ -69,7 +69,7 @@ fn list(
     state: &State,
     request: &wire::ListTenantsRequest,
 ) -> Result<wire::ListTenantsResponse, Status> {
-    // A token is what tenants are ordered by and, behind the last blank, an id.
+    // A page token is the sort key, whose last space-separated part is a tenant ID.
     let key = |token: &str| {
         token
             .rsplit(' ')
@@ -107,7 +107,7 @@ fn list(
     })
 }
 
-/// A tenant in a cell that nobody knows could not write.
+/// Validates a cell name, because a tenant in an unknown cell could not write spans. Maps `here` to the empty string.
 pub(crate) fn known_cell(call: &Call, name: String) -> Result<String, Status> {
     let Cells { own, others } = &*call.shared.cells;
     let names: Vec<_> = others.iter().chain(own).map(String::as_str).collect();
@@ -123,7 +123,8 @@ pub(crate) fn known_cell(call: &Call, name: String) -> Result<String, Status> {
     Err(invalid("CELL_UNKNOWN", text))
 }
 
-/// Jobs reach the spans of this cell only, and nobody is to believe that the others are gone.
+/// Fails if the tenant uses another cell, with `instead` as advice. Jobs affect only this cell's spans, so success
+/// would wrongly suggest that the spans in other cells were deleted too.
 pub(crate) async fn all_here(call: &Call, id: &TenantId, instead: &str) -> Result<(), Status> {
     let others = &call.shared.cells.others;
     if others.is_empty() {
@@ -189,15 +190,15 @@ fn standing(methods: &mut Methods) {
     });
 }
 
-/// As it stands.
+/// Looks up a tenant and converts it to its API message.
 pub(crate) fn find(state: &State, id: &TenantId) -> Option<wire::Tenant> {
     state.tenants.get(id).map(|tenant| to_wire(id, tenant))
 }
 
-/// Which tenants a list is to show.
+/// The filter of a `ListTenants` request.
 struct Wanted<'a> {
     request: &'a wire::ListTenantsRequest,
-    /// What is searched for, in small letters.
+    /// The search text, in lower case.
     search: String,
 }
 
@@ -228,7 +229,7 @@ fn state(standing: &Standing) -> wire::TenantState {
     }
 }
 
-/// `None` leaves it.
+/// Parses a block format. Returns `None` if it is unspecified.
 fn block_format(number: i32) -> Result<Option<BlockFormat>, Status> {
     match wire::BlockFormat::try_from(number) {
         Ok(wire::BlockFormat::Unspecified) => Ok(None),

@@ -1,8 +1,9 @@
-//! The admin API in the shapes of Grafana's enterprise products: HTTP and JSON under `/admin/api/v3`, and for sampling under `/adaptive-traces/api/v1`.
+//! HTTP and JSON APIs that are compatible with Grafana's enterprise products: `/admin/api/v3` for administration, and
+//! `/adaptive-traces/api/v1` for sampling.
 //!
-//! A translation and nothing else. What comes in becomes a message of the contract and goes through the
-//! guard, and to the leader, as if it had come in by gRPC; what comes back is shown. Every [`Route`] names the
-//! method whose rule it falls under. The guard knows the caller before a byte of the body is read.
+//! This module only translates. Each request becomes gRPC requests, which pass through the guard and are forwarded to
+//! the leader like any others. Every [`Route`] names the gRPC method whose authorisation rule applies. The guard
+//! authenticates the caller before the body is read.
 
 mod adaptive;
 mod answer;
@@ -35,11 +36,11 @@ use route::{APIS, Route};
 #[derive(Debug)]
 pub(crate) struct V3 {
     pub(crate) guard: Guard,
-    /// The services, with the guard before them.
+    /// The gRPC services, behind the guard.
     pub(crate) grpc: Router,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) licences: Warning,
-    /// What this installation is called.
+    /// The name of this installation.
     pub(crate) cluster: Arc<str>,
     pub(crate) multitenancy: bool,
 }

@@ -1,4 +1,4 @@
-//! Who may speak as a voter on the port between nodes.
+//! Restricts the voters' traffic on the peer port to clients with a voter's certificate.
 
 use std::sync::Arc;
 
@@ -14,11 +14,11 @@ use crate::auth::{Caller, Principal, is_report};
 use crate::forward::is_passed_on;
 use crate::request::Actor;
 
-/// What data planes call beside what they report; everything else on that port is said between voters.
+/// Path prefix of the subscription service. Apart from their own reports, it is all that non-voters may call.
 const FOLLOWING: &str = "/takt.control.v1.ControlService/";
 
-/// The certificates of voters, by their names: URIs, DNS names or `CN=` and a common name. Without names, whoever
-/// was let in to the port is believed.
+/// The names in the voters' certificates: URIs, DNS names, or `CN=` followed by a common name. If there are no names,
+/// every client that can connect to the port is trusted.
 #[derive(Debug, Clone, Default)]
 pub struct Voters(Option<Arc<[String]>>);
 
@@ -28,7 +28,7 @@ impl Voters {
         Self((!names.is_empty()).then(|| names.into()))
     }
 
-    /// The layer around all that is served on the port. What nodes report they report in the name of their certificate.
+    /// Runs the middleware for the whole peer port. Attributes a node's own reports to the name in its certificate.
     pub(crate) async fn pass(self, mut request: Request, next: Next) -> Response {
         let path = request.uri().path();
         let method = AdminMethod::of_path(path);
@@ -49,7 +49,8 @@ impl Voters {
         next.run(request).await
     }
 
-    /// The certificate is read only where it matters: what voters say to each other comes by here.
+    /// Returns whether the client is a voter. All Raft traffic passes here, so this parses the certificate only if
+    /// voter names are configured.
     fn admit(&self, request: &Request) -> bool {
         let Self(Some(voters)) = self else {
             return true;
@@ -60,11 +61,11 @@ impl Voters {
 
 type Encrypted = TlsConnectInfo<TcpConnectInfo>;
 
-/// What the certificate of the connection says, if there is one.
+/// Returns the names in the connection's client certificate, if there is one.
 fn names(request: &Request) -> Vec<String> {
     let connection = request.extensions().get::<Encrypted>();
     let shown = connection.and_then(TlsConnectInfo::peer_certs);
-    // The first one is the peer's own; the others lead to the authority.
+    // The first certificate is the peer's own. The others form the chain to the certificate authority.
     let own = shown.as_deref().and_then(|chain| chain.first());
     own.map(|own| certificate_names(own)).unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! OIDC issuers.
+//! API handlers for OIDC issuers.
 
 use takt_domain::State;
 use takt_domain::access::{Command, Issuer, Name, Rejection};
@@ -62,7 +62,7 @@ pub(super) fn methods(methods: &mut Methods) {
     });
 }
 
-/// As it stands.
+/// Looks up an issuer and converts it to its API message.
 pub(crate) fn find(state: &State, name: &Name) -> Option<wire::OidcIssuer> {
     let issuer = state.access.issuers().get(name)?;
     Some(to_wire(name, issuer))

@@ -1,4 +1,4 @@
-//! Access policies.
+//! API handlers for access policies.
 
 use takt_domain::State;
 use takt_domain::access::{
@@ -87,7 +87,7 @@ pub(super) fn methods(methods: &mut Methods) {
     });
 }
 
-/// As it stands.
+/// Looks up an access policy and converts it to its API message.
 pub(crate) fn find(state: &State, name: &Name) -> Option<wire::AccessPolicy> {
     let policy = state.access.policies().get(name)?;
     Some(to_wire(name, policy))

@@ -1,4 +1,4 @@
-//! What people say of policies and issuers, read.
+//! Parses the specs of access policies and issuers from API messages into domain types.
 
 use takt_domain::access::{
     Algorithm, IssuerSpec, Mapping, Network, Otherwise, PolicySpec, Realm, Redaction,
@@ -125,7 +125,7 @@ fn missing() -> Status {
     invalid("SPEC_MISSING", "the field `spec` is required")
 }
 
-/// A newer client may know more than this server.
+/// Returns the error for an unknown enum value, which a client newer than this server may send.
 fn unknown(field: &str) -> Status {
     invalid(
         "VALUE_UNKNOWN",

@@ -1,4 +1,5 @@
-//! Tokens. The secret of a new one is made here, and leaves only in the answer to the one who asked.
+//! API handlers for tokens. A new token's secret is generated here, and is returned only in the response to the
+//! request that creates the token.
 
 use takt_domain::State;
 use takt_domain::access::{Command, Name, NewToken, Rejection, Token};
@@ -78,7 +79,8 @@ async fn create(
         token.is_some_and(|token| token.spec.hash == hash)
     };
     if changed.repeated && !call.dry_run && !is_ours(&changed.state) {
-        // Whoever asks again did not get the first answer, and the secret in it is known to nobody here.
+        // A retry means that the client missed the first response. Only the hash of that secret is stored, so issue a
+        // new secret.
         let renew = Command::RenewSecret {
             name: name.clone(),
             made_by: call.command,
@@ -103,7 +105,7 @@ async fn create(
     })
 }
 
-/// As it stands.
+/// Looks up a token and converts it to its API message.
 pub(crate) fn find(state: &State, name: &Name) -> Option<wire::Token> {
     let token = state.access.tokens().get(name)?;
     Some(to_wire(name, token))

@@ -1,4 +1,4 @@
-//! May somebody do something: asked of casbin, remembered for as long as who may do what stays the same.
+//! Evaluates permissions with casbin, and caches the results until the access settings change.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,28 +9,28 @@ use takt_model::{Revision, TenantId};
 use super::caller::{Domain, Grant};
 use super::rules::{Kind, Verb};
 
-/// How many answers are remembered.
+/// Maximum number of cached results.
 const MAX_REMEMBERED: u64 = 100_000;
 
-/// As model.conf has it; no tenant is called so.
+/// The domain that means "every tenant" in `model.conf`. No tenant can have this name.
 const EVERY_TENANT: &str = "+";
 
-/// Whether a caller's parts allow something.
+/// Decides whether a caller's grants allow an action.
 pub(super) trait Authoriser: fmt::Debug + Send + Sync {
     /// # Errors
-    /// When there is no answer; then nothing is allowed.
+    /// Fails if the rules cannot be evaluated. The action must then be denied.
     fn may(&self, question: &Question) -> Result<bool, Unanswered>;
 }
 
-/// What is asked.
+/// An authorisation request: a caller's grants, and the action to check. It is also the cache key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Question {
-    /// Since when who may do what has been as it is: answers from before are not found.
+    /// Revision of the last change to the access settings. Results cached for earlier revisions no longer match.
     pub(super) since: Revision,
     pub(super) grants: Arc<[Grant]>,
     pub(super) kind: Kind,
     pub(super) verb: Verb,
-    /// The tenant it is about; none is the whole installation.
+    /// The tenant that the action concerns, or `None` for the whole installation.
     pub(super) about: Option<TenantId>,
 }
 
@@ -39,14 +39,14 @@ pub(super) struct Question {
 #[error("cannot evaluate the authorisation rules")]
 pub struct Unanswered(#[from] casbin::Error);
 
-/// The rules of `rules.csv`.
+/// An authoriser that evaluates `rules.csv` with casbin.
 #[derive(derive_more::Debug)]
 #[debug("Casbin(..)")]
 pub(super) struct Casbin(Enforcer);
 
 impl Casbin {
     /// # Errors
-    /// When model or rules make no sense; both are part of the program.
+    /// Fails if the built-in model or rules are invalid.
     pub(super) async fn new() -> Result<Self, Unanswered> {
         let model = DefaultModel::from_str(include_str!("model.conf")).await?;
         let mut enforcer = Enforcer::new(model, MemoryAdapter::default()).await?;
@@ -87,7 +87,7 @@ impl Authoriser for Casbin {
     }
 }
 
-/// Remembers answers.
+/// Caches the results of another authoriser.
 #[derive(Debug)]
 pub(super) struct Remembering<A> {
     inner: A,

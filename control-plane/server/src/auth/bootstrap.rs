@@ -1,4 +1,4 @@
-//! The first way in: a token in a file, for whoever can read the file.
+//! The initial admin token. It is stored in a file, so any user who can read that file has admin access.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
@@ -10,7 +10,7 @@ use takt_policy::secret::{Secret, equal};
 
 use super::fresh::{NoRandomness, fresh_secret};
 
-/// The token of the file.
+/// The hash of the token in the admin token file.
 #[derive(Debug, Clone)]
 pub struct AdminToken(TokenHash);
 
@@ -31,11 +31,11 @@ pub enum BootstrapError {
 }
 
 impl AdminToken {
-    /// The token in the file. If there is no file, one is made that only its owner can read, and the
-    /// secret is handed out, to be shown once.
+    /// Reads the token from the file. If the file is missing, creates it with a new token, readable only by its owner,
+    /// and also returns the secret so that the caller can show it once.
     ///
     /// # Errors
-    /// When the file cannot be read or made, or holds something else.
+    /// Fails if the file cannot be read or created or does not contain a token, or if no secret can be generated.
     pub fn open(path: &Path) -> Result<(Self, Option<Secret>), BootstrapError> {
         let failed = |source| BootstrapError::File {
             path: path.to_owned(),
@@ -78,7 +78,7 @@ fn create(path: &Path, write: impl FnOnce(&mut File) -> io::Result<()>) -> io::R
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     let mut file = options.open(path)?;
     let written = write(&mut file).and_then(|()| file.sync_all());
-    // An empty file would stop every later start, too.
+    // Remove the file on failure, because an empty file would make every later start fail.
     written.inspect_err(|_| drop(std::fs::remove_file(path)))
 }
 

@@ -1,4 +1,4 @@
-//! Who calls, and as what.
+//! The identity and the roles of an API caller.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -8,7 +8,7 @@ use takt_domain::access::{Name, PolicySpec, Scope, Tenants};
 use takt_model::{TenantId, named};
 use takt_policy::credentials::plain;
 
-/// Somebody who was let in; the handlers find it in the request.
+/// A caller that the guard has accepted. Handlers find it in the request's extensions.
 #[derive(Debug, Clone)]
 pub struct Caller {
     pub principal: Principal,
@@ -16,11 +16,11 @@ pub struct Caller {
     pub grants: Arc<[Grant]>,
 }
 
-/// Who somebody is.
+/// The identity of a caller, by authentication method.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Principal {
     Anonymous,
-    /// Who holds the token of the file.
+    /// A caller that sent the token from the admin token file.
     Admin,
     Token(Name),
     Certificate(String),
@@ -30,24 +30,24 @@ pub enum Principal {
     },
 }
 
-/// A part somebody plays, and for whom.
+/// A role that a caller has, and the tenants to which it applies.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Grant {
     pub role: Role,
     pub domain: Domain,
 }
 
-/// What a part is about.
+/// The extent of a grant: the whole installation, every tenant, or one tenant.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Domain {
     Installation,
-    /// Whatever is about one of them, and nothing that is about the whole.
+    /// Covers requests about any one tenant, but not requests about the whole installation.
     EveryTenant,
     Tenant(TenantId),
 }
 
 named! {
-    /// The parts there are; what each may do stands in `rules.csv`.
+    /// A role in the control plane. `rules.csv` lists the permissions of each role.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub enum Role {
         Admin => "admin",
@@ -63,7 +63,7 @@ named! {
 }
 
 impl Role {
-    /// Whether it is a part in tenants, and never in the installation, however many they are.
+    /// Returns whether the role applies only to tenants, and never to the installation, even if it covers all tenants.
     fn is_in_tenants(self) -> bool {
         match self {
             Self::TenantAdmin | Self::SamplingAdmin | Self::RulesWriter | Self::UsageReader => true,
@@ -71,7 +71,7 @@ impl Role {
         }
     }
 
-    /// The part a scope stands for on the control plane; some are about spans and stand for none.
+    /// Returns the control plane role for a scope, or `None` if the scope applies only to the data plane.
     fn of(scope: Scope) -> Option<Self> {
         match scope {
             Scope::Admin => Some(Self::Admin),
@@ -93,12 +93,12 @@ impl Role {
 }
 
 impl Caller {
-    /// Whether somebody looks after the installation.
+    /// Returns whether the caller is an admin of the whole installation.
     pub(crate) fn is_admin(&self) -> bool {
         self.grants.contains(&Grant::everywhere(Role::Admin))
     }
 
-    /// Those somebody plays a part for by name.
+    /// Returns the tenants that the caller's grants name explicitly.
     pub(crate) fn tenants(&self) -> impl Iterator<Item = &TenantId> {
         self.grants.iter().filter_map(|grant| match &grant.domain {
             Domain::Installation | Domain::EveryTenant => None,
@@ -116,8 +116,8 @@ impl Grant {
         }
     }
 
-    /// What follows from a policy, in a fixed order. Who sees a part of a tenant's spans has nothing to say about the tenant:
-    /// a rule, for one, would tell of all of them.
+    /// Returns the grants that an access policy gives, in a fixed order. A realm that covers only some of a tenant's
+    /// spans gives none, because an alerting rule, for example, would reveal information about all of them.
     pub fn of_policy(spec: &PolicySpec) -> impl Iterator<Item = Self> {
         let roles = spec.scopes.iter().filter_map(|scope| Role::of(*scope));
         roles.flat_map(|role| {
@@ -134,7 +134,7 @@ impl Grant {
     }
 }
 
-/// As it stands in the log: `token:ci@10.0.0.1`.
+/// Formats the caller as it appears in the control log, for example `token:ci@10.0.0.1`.
 impl fmt::Display for Caller {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.address {

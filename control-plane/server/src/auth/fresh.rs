@@ -1,11 +1,11 @@
-//! New secrets.
+//! Generation of token secrets.
 
 use rand::TryRng as _;
 use rand::rngs::SysRng;
 use takt_kit::{Code, Reject};
 use takt_policy::secret::Secret;
 
-/// The machine has no random numbers.
+/// The operating system could not supply random bytes.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot get random bytes from the operating system to generate a secret: {0}")]
 pub struct NoRandomness(#[from] rand::rngs::SysError);
@@ -16,10 +16,10 @@ impl NoRandomness {
     }
 }
 
-/// A secret that nobody has seen.
+/// Generates a random secret.
 ///
 /// # Errors
-/// When the machine has no random numbers.
+/// Fails if the operating system cannot supply random bytes.
 pub fn fresh_secret() -> Result<Secret, NoRandomness> {
     let mut random = [0; 32];
     SysRng.try_fill_bytes(&mut random)?;

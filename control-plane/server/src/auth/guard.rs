@@ -1,4 +1,4 @@
-//! One layer around all services.
+//! The middleware that authenticates and authorises requests to all API services.
 
 mod lasting;
 
@@ -36,17 +36,17 @@ use crate::overrides::can_be_limited_to_rules;
 use crate::request::{Actor, RULES_ONLY, Sees};
 use lasting::Shown;
 
-/// The longest request there may be.
+/// Maximum size of a request body.
 pub const MAX_REQUEST_BYTES: usize = 4 << 20;
 
-/// How long one may take to come.
+/// Time limit for receiving a request body.
 const BODY_WITHIN: Duration = Duration::from_secs(20);
-/// What nobody has to wait for memory for: nearly every request is shorter.
+/// Bytes of each request body that need no memory reservation. Nearly every request is smaller.
 const SMALL_REQUEST_BYTES: usize = 16 << 10;
-/// What the others may take together, beyond that.
+/// Memory budget that all requests share for their bytes beyond `SMALL_REQUEST_BYTES`.
 const LARGE_REQUESTS_BYTES: usize = 64 << 20;
 
-/// Lets calls in, or not. Cheap to clone.
+/// Authenticates and authorises API requests. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Guard(Arc<Inner>);
 
@@ -63,7 +63,7 @@ struct Inner {
     sign_ins: SignIns,
 }
 
-/// The rules of the program are broken.
+/// The built-in authorisation rules are invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum GuardError {
     #[error(transparent)]
@@ -72,12 +72,12 @@ pub enum GuardError {
     Roles(#[from] Unanswered),
 }
 
-/// A call on its way in.
+/// Details of a request that the guard collects while checking it, in order to record a rejection.
 #[derive(Debug)]
 struct Call {
     method: AdminMethod,
     actor: String,
-    /// Whether that is somebody we know.
+    /// Whether the caller was authenticated.
     is_known: bool,
     tenant: Option<TenantId>,
     /// Whether the caller may access only the rules among the tenant's overrides.
@@ -96,19 +96,20 @@ impl Call {
     }
 }
 
-/// Somebody we know, about to call a method in another form than the contract's.
+/// An authenticated caller of the v3 HTTP API, whose request has not yet been translated to gRPC.
 #[derive(Debug)]
 pub(crate) struct Known {
     call: Call,
-    /// To be put into the calls that come of it: it is not asked for again.
+    /// The caller to attach to the resulting gRPC requests, so that the guard does not authenticate it again.
     pub(crate) caller: Caller,
 }
 
 impl Guard {
-    /// Streams end when `tasks` stop: whoever asks again is answered by another node, or after the start.
+    /// Creates the guard, and spawns the task that records token use. Open-ended streams end when `tasks` stop, and
+    /// their clients can then retry on another node or after the restart.
     ///
     /// # Errors
-    /// When the rules that are part of the program make no sense.
+    /// Fails if the built-in authorisation rules are invalid.
     pub async fn start(
         settings: Settings,
         fetch: Arc<dyn Fetch>,
@@ -142,10 +143,10 @@ impl Guard {
         })))
     }
 
-    /// Everybody may do everything: for a control plane nobody else can reach, as in tests.
+    /// Creates a guard that treats anonymous callers as admins. Use it only for a private control plane, as in tests.
     ///
     /// # Errors
-    /// As [`Guard::start`].
+    /// Fails in the same cases as [`Guard::start`].
     pub async fn open_to_all(
         log: Handle,
         clock: Arc<dyn Clock>,
@@ -163,15 +164,15 @@ impl Guard {
         &self.0.refusals
     }
 
-    /// The layer: a call that may be made goes on with its [`Caller`]; what a handler then refuses is
-    /// recorded, too.
+    /// Runs the middleware: passes an allowed request on with its [`Caller`] attached. Also records dry runs, and
+    /// changes that the handler rejects.
     pub(crate) async fn pass(self, request: Request, next: Next) -> Response {
         let Some(method) = AdminMethod::of_path(request.uri().path()) else {
-            // Nothing is served here that has no rule.
+            // Never serve a path that has no authorisation rule.
             return Status::unimplemented("unknown API method").into_http();
         };
         let mut call = Call::of(method);
-        // A caller who is known already is within the process, and soon done.
+        // A request that already has a caller comes from this process and is short, so it needs no periodic recheck.
         let is_known = request.extensions().get::<Caller>().is_some();
         let shown = (!is_known).then(|| Shown::of(method, &request));
         let (request, frame) = match self.admit(request, &mut call).await {
@@ -197,11 +198,11 @@ impl Guard {
         }
     }
 
-    /// Who is about to call `method`, before anything of what they send is read. Where no tenant is part of
-    /// the question, whether they may is answered here, too.
+    /// Authenticates a caller of `method` before the request body is read. If the method's rule does not depend on a
+    /// tenant, also authorises the caller.
     ///
     /// # Errors
-    /// A refusal, recorded.
+    /// Fails if the caller is not authenticated or not authorised, and records the rejection.
     pub(crate) async fn known(
         &self,
         method: AdminMethod,
@@ -227,13 +228,14 @@ impl Guard {
         }
     }
 
-    /// What they sent could not become a call.
+    /// Records the rejection of an HTTP request that could not be translated to a gRPC request.
     pub(crate) fn not_called(&self, known: Known, status: &Status) {
         let reason = status.get_details_error_info().map(|info| info.reason);
         self.record(known.call, status.code(), reason.unwrap_or_default());
     }
 
-    /// The request, with its caller in it, and its bytes if it is a single one.
+    /// Authenticates and authorises a request. Returns it with its caller attached, and its body unless the client
+    /// streams messages.
     async fn admit(
         &self,
         mut request: Request,
@@ -241,7 +243,7 @@ impl Guard {
     ) -> Result<(Request, Option<Bytes>), (Status, &'static str)> {
         let state = self.0.log.state();
         let peer = request.extensions().get::<Peer>().cloned();
-        // Only this process can have put it there.
+        // Clients cannot set extensions, so this caller was attached by this process.
         let caller = match request.extensions_mut().remove::<Caller>() {
             Some(known) => {
                 (call.actor, call.is_known) = (known.to_string(), true);
@@ -356,10 +358,10 @@ impl Guard {
         Err((denied(rule, is_of_tenant), "NOT_ALLOWED"))
     }
 
-    /// What somebody may do, as `kind:verb`: to the whole installation, or where it is about a tenant.
+    /// Lists the caller's permissions as `kind:verb`, for the tenant `about` or, without one, for the installation.
     ///
     /// # Errors
-    /// When the rules cannot be evaluated.
+    /// Fails if the rules cannot be evaluated.
     pub(crate) fn rights(
         &self,
         caller: &Caller,
@@ -376,10 +378,10 @@ impl Guard {
         Ok(rights)
     }
 
-    /// Whether somebody may do something to the whole installation, or where it is about a tenant.
+    /// Returns whether the caller has a permission for the tenant `about` or, without one, for the installation.
     ///
     /// # Errors
-    /// When the rules cannot be evaluated.
+    /// Fails if the rules cannot be evaluated.
     pub(crate) fn allows(
         &self,
         caller: &Caller,
@@ -392,7 +394,7 @@ impl Guard {
         allowed.map_err(|(status, _)| status)
     }
 
-    /// With whom people can sign in.
+    /// Returns the OIDC sign-in options of the console.
     pub(crate) fn sign_ins(&self) -> &SignIns {
         &self.0.sign_ins
     }
@@ -423,7 +425,8 @@ impl Guard {
         status.into_http()
     }
 
-    /// What a handler said no to. A request it could not even read is the caller's fault.
+    /// Handles an error from a handler, and records it if it rejects a change. Turns the internal error for an
+    /// undecodable request into a client error.
     fn refused_inside(
         &self,
         call: Call,
@@ -481,7 +484,7 @@ impl Guard {
 }
 
 impl Guard {
-    /// All of a body, and what its memory is held by.
+    /// Reads a whole request body, and returns it with the reservation that accounts for its memory.
     pub(crate) async fn collect(
         &self,
         body: axum::body::Body,
@@ -519,8 +522,8 @@ impl Guard {
     }
 }
 
-/// Whether something follows the one message of a call. The handler would pass over it, and who checks and records the call
-/// could not read it.
+/// Returns whether extra bytes follow the first gRPC message. The handler would ignore them, but the code that
+/// authorises and records the request could not decode such a body.
 fn has_more_than_one(frame: &Bytes) -> bool {
     let length = frame.get(1..5).and_then(|length| length.try_into().ok());
     let length = length.and_then(|length| usize::try_from(u32::from_be_bytes(length)).ok());
@@ -533,7 +536,7 @@ fn malformed() -> (Status, &'static str) {
     (reject.status(), reject.reason)
 }
 
-/// The same for everybody: what exactly was wrong would tell guessers something.
+/// Returns the same error for every authentication failure, because details would help an attacker to guess.
 fn unauthenticated() -> Status {
     let text = "authentication required: send a valid token with `Authorization: Bearer …` or `takt ctl \
      --token-file` (the initial admin token is in `control/admin.token` under `data_dir`)";

@@ -1,4 +1,4 @@
-//! From what is shown to who it is.
+//! Authentication: finds the caller from a request's credentials.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use super::settings::Settings;
 use super::uses::Uses;
 use crate::access::issuer_to_wire;
 
-/// Knows everybody there is to know.
+/// Authenticates callers by token, JWT or client certificate, or accepts them anonymously if configured.
 #[derive(Debug)]
 pub(super) struct Identify {
     pub(super) settings: Settings,
@@ -30,11 +30,11 @@ pub(super) struct Identify {
     pub(super) uses: Uses,
 }
 
-/// Nobody we know. The reason is for the record, not for the caller.
+/// An authentication failure. The reason is recorded for operators, and is not revealed to the caller.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Unknown {
     pub(super) reason: &'static str,
-    /// Who it seems to have been.
+    /// The apparent identity and address of the caller.
     pub(super) actor: String,
 }
 
@@ -112,7 +112,8 @@ impl Identify {
         Ok(caller(principal, address, Grant::of_policy(spec)))
     }
 
-    /// Policies that are not there, not in force or not for this address give nothing.
+    /// Builds the caller for a verified JWT. Ignores access policies that do not exist, are not in force or exclude
+    /// the caller's address.
     fn vouched(
         &self,
         access: &Access,
@@ -135,17 +136,17 @@ impl Identify {
     }
 }
 
-/// The issuer that says this of itself, if it is not switched off.
+/// Returns the active issuer whose identifier is `said`, the issuer that a JWT claims.
 fn issuer(access: &Access, said: &str) -> Option<OidcIssuer> {
     let mut issuers = access.issuers().iter();
     let found = issuers.find(|(_, issuer)| issuer.spec.issuer == said && !issuer.spec.inactive);
     found.map(|(name, issuer)| issuer_to_wire(name, issuer))
 }
 
-/// A page of somebody else, open in a browser on this machine, must not get what this machine may have without a token: neither by
-/// asking across sites, nor under a name of its own that leads here.
+/// Returns `false` for a browser request from a third-party page. Such a page must not get this machine's anonymous
+/// access, either by a cross-site request or through its own host name that resolves to this machine (DNS rebinding).
 fn of_own_page(headers: &HeaderMap, address: Option<IpAddr>) -> bool {
-    // To a name without TLS, browsers send no `Sec-Fetch-Site`; but they send `Origin` with all that changes something.
+    // Browsers omit `Sec-Fetch-Site` for a host name without TLS, but send `Origin` with every modifying request.
     let site = headers.get("sec-fetch-site");
     if site.is_none() && !headers.contains_key(ORIGIN) {
         return true;
@@ -174,7 +175,7 @@ fn holds(spec: &PolicySpec, now: UnixNano, address: Option<IpAddr>) -> bool {
     spec.in_force(now) && reachable(spec, address)
 }
 
-/// Who is bound to networks and comes from nowhere comes from none of them.
+/// Returns whether the policy allows the address. A policy that lists networks rejects an unknown address.
 fn reachable(spec: &PolicySpec, address: Option<IpAddr>) -> bool {
     let inside = |address| {
         spec.networks

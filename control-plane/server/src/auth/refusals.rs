@@ -1,4 +1,4 @@
-//! What was refused: counted, logged, and kept for a while.
+//! Counts and logs rejected requests, and keeps the most recent ones in memory.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -12,20 +12,21 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 use takt_model::{TenantId, UnixNano};
 
-/// How many are kept of strangers and of those whom we know. One answer shows all of them, so strangers hide nothing.
+/// Maximum number of entries kept for unauthenticated and for authenticated callers. One response can list them all,
+/// so unauthenticated callers cannot hide the other entries by flooding.
 const MAX_KEPT: [usize; 2] = [100, 900];
 
-/// A call that was refused, or a change that was only tried.
+/// A rejected request or a dry run.
 #[derive(Debug, Clone)]
 pub(crate) struct Refusal {
     pub(crate) at: UnixNano,
-    /// Who, as far as that is known, and from where.
+    /// The caller's identity and address, as far as they are known.
     pub(crate) actor: String,
-    /// Whether that is somebody we know.
+    /// Whether the caller was authenticated.
     pub(crate) is_known: bool,
     pub(crate) method: &'static str,
     pub(crate) code: tonic::Code,
-    /// More exact than the caller was told; bounded, ours.
+    /// A reason code from Takt's fixed set. It can be more specific than the error that the caller received.
     pub(crate) reason: String,
     pub(crate) tenant: Option<TenantId>,
 }
@@ -36,19 +37,20 @@ struct Labels {
     code: String,
 }
 
-/// Of strangers, and of those whom we know; the oldest first, with the place each has among all.
+/// Ring buffers for unauthenticated and for authenticated callers, oldest entry first. Each entry has a sequence
+/// number that orders it across both buffers.
 #[derive(Debug, Default)]
 struct Kept {
     rings: [VecDeque<(u64, Refusal)>; 2],
     next: u64,
 }
 
-/// Cheap to clone.
+/// The record of rejected requests and dry runs. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(crate) struct Refusals {
     kept: Arc<Mutex<Kept>>,
     total: Arc<AtomicU64>,
-    /// The second in which the refusal of a stranger was logged last.
+    /// Unix time, in seconds, at which the rejection of an unauthenticated caller was last logged.
     told: Arc<AtomicU64>,
     counts: Family<Labels, Counter>,
 }
@@ -79,7 +81,7 @@ impl Refusals {
             ..
         } = &refusal;
         let tenant = tenant.as_ref().map(TenantId::as_str).unwrap_or_default();
-        // Strangers can make as many as they like.
+        // Log at most one unauthenticated request per second, because anyone can send any number of them.
         let second = refusal.at.as_secs();
         if refusal.is_known || self.told.swap(second, Ordering::Relaxed) != second {
             tracing::info!(actor, method, ?code, reason, tenant, "API call rejected");
@@ -90,7 +92,7 @@ impl Refusals {
         self.keep(refusal);
     }
 
-    /// A dry run is in no log of decisions, and says what somebody was about to do.
+    /// Records a dry run. It does not appear in the control log, but shows what a caller intended to do.
     pub(super) fn tried(&self, tried: Refusal) {
         let Refusal { actor, method, .. } = &tried;
         let tenant = tried.tenant.as_ref().map(TenantId::as_str);
@@ -114,7 +116,7 @@ impl Refusals {
         *next += 1;
     }
 
-    /// The newest first.
+    /// Returns up to `limit` entries, newest first.
     pub(crate) fn newest(&self, limit: usize) -> Vec<Refusal> {
         let kept = self.kept.lock();
         let mut all: Vec<_> = kept.rings.iter().flatten().collect();

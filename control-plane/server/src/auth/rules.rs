@@ -1,50 +1,51 @@
-//! What each method does, to what, and whose it is: the one place a new method must be entered.
+//! The permission that each API method requires. Every new method must be added to `rule`.
 
 use takt_model::named;
 use takt_wire::methods::AdminMethod as M;
 
-/// What a call needs to be allowed.
+/// The permission that a method requires, and where its request names the tenant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Rule {
     pub(super) verb: Verb,
     pub(super) kind: Kind,
-    /// Where the request names the tenant it is about, `scope.tenant`; where there is none, or it is
-    /// left empty, the call is about the whole installation.
+    /// Path of the request field that names the tenant, such as `scope.tenant`. If there is no such field or it is
+    /// empty, the request concerns the whole installation.
     pub(super) tenant: Option<&'static str>,
-    /// Or here.
+    /// Path of another field that names the tenant if the first one is empty.
     pub(super) or: Option<&'static str>,
-    /// Where it asks for something that is nobody's: the call is about the whole installation then, whatever tenant it
-    /// names.
+    /// Path of a field that refers to a resource of no tenant. If that field is set, the request concerns the whole
+    /// installation, whichever tenant it names.
     pub(super) beyond: Option<&'static str>,
-    /// It lists what belongs to tenants: who may not see everybody's sees that of theirs.
+    /// Whether the method is a list that callers with access to only some tenants may call. They see only those
+    /// tenants.
     pub(super) each: bool,
     pub(super) of: Whom,
 }
 
-/// Who may call, before any part they play is looked at.
+/// The level of access that a method requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Whom {
-    /// Who has yet to sign in, too.
+    /// Any caller, even one that has not signed in.
     Anybody,
-    /// Who is known.
+    /// Any authenticated caller.
     Somebody,
-    /// Who plays the part for it.
+    /// A caller with a role that has the permission.
     Allowed,
 }
 
 named! {
-    /// What is done.
+    /// The action part of a permission.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
     pub enum Verb {
         Read => "read",
         Write => "write",
-        /// What nodes say of themselves and their work.
+        /// A node's report on its own state and work.
         Report => "report",
     }
 }
 
 named! {
-    /// To what.
+    /// The resource part of a permission.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
     pub enum Kind {
         Access => "access",
@@ -56,7 +57,7 @@ named! {
         Licence => "licence",
         Node => "node",
         Overrides => "overrides",
-        /// Any of them, followed as it changes.
+        /// Resources of any kind, as read through watches, past revisions and operations.
         Resource => "resource",
         Ring => "ring",
         /// Alerting and recording rules, which are one field of the overrides.
@@ -68,12 +69,13 @@ named! {
     }
 }
 
-/// What nodes say of themselves and their work. What one replica has heard of many of them is not that.
+/// Returns whether nodes call the method in their own name. This excludes `ReportPresence`, with which a replica
+/// relays the heartbeats of many nodes.
 pub(crate) const fn is_report(method: M) -> bool {
     matches!(rule(method).verb, Verb::Report) && !matches!(method, M::PresenceReportPresence)
 }
 
-/// Exhaustive on purpose.
+/// Returns the rule for a method. The match is exhaustive, so that a new method does not compile without a rule.
 #[expect(
     clippy::too_many_lines,
     reason = "a table: every method once, and nothing else"
@@ -124,7 +126,7 @@ pub(super) const fn rule(method: M) -> Rule {
             plain(Verb::Report, Kind::Job)
         }
         M::WorkerPlanJob => plain(Verb::Report, Kind::Job).of("tenant"),
-        // No role of a tenant has this verb: nobody books for themselves.
+        // No tenant role may write to the ledger, so tenants cannot change their own accounts.
         M::LedgerClosePeriod
         | M::LedgerCorrectEntry
         | M::LedgerPostAdjustment
@@ -151,7 +153,7 @@ pub(super) const fn rule(method: M) -> Rule {
         | M::BillingListCommitments
         | M::BillingListCredits
         | M::BillingListInvoices => read(Kind::Ledger).of("tenant"),
-        // By another card than its own a tenant would learn what others pay.
+        // A preview with another rate card would show a tenant what others pay.
         M::BillingPreviewInvoice => read(Kind::Ledger).of("tenant").unless("card"),
         M::CostListCosts => read(Kind::Ledger).each(),
         M::UsagePostUsage => plain(Verb::Report, Kind::Ledger),
@@ -165,7 +167,7 @@ pub(super) const fn rule(method: M) -> Rule {
 
         M::LogAt | M::LogDiff => read(Kind::Resource).of("tenant"),
         M::LogShowLog => read(Kind::Audit).of("tenant"),
-        // All of everybody's, with what tokens are recognised by.
+        // A backup contains the data of all tenants, including token hashes.
         M::LogBackup => write(Kind::Cluster),
 
         M::NodeDrainNode | M::NodeForgetNode | M::NodeResumeNode => write(Kind::Node),
@@ -174,11 +176,11 @@ pub(super) const fn rule(method: M) -> Rule {
             plain(Verb::Report, Kind::Node)
         }
 
-        // What is set for a tenant is the operator's, as are the defaults; only what it sets for itself is its own.
+        // A tenant may change only its user-configurable layer. Its other overrides and the defaults are for operators.
         M::OverridesChangeOverrides
         | M::OverridesReplaceOverrides
         | M::OverridesRollbackOverrides => write(Kind::Overrides).of("scope.user_configurable"),
-        // What there is to be set is the same for everybody, as are the types of policies.
+        // The list of fields is the same for every tenant, as is the list of policy types.
         M::OverridesListOverrideFields => read(Kind::Overrides).each(),
         M::OverridesGetOverrides => read(Kind::Overrides)
             .of("scope.tenant")
@@ -217,7 +219,7 @@ pub(super) const fn rule(method: M) -> Rule {
             of: Whom::Anybody,
             ..read(Kind::Status)
         },
-        // Who may see a part of what there is sees that part.
+        // The handlers return only what the caller may see.
         M::AttentionGetAttention | M::SessionWhoAmI => Rule {
             of: Whom::Somebody,
             ..read(Kind::Status)
@@ -237,7 +239,8 @@ pub(super) const fn rule(method: M) -> Rule {
         M::ResourceWatch => read(Kind::Resource).of("tenant"),
         M::OperationListOperations => read(Kind::Resource).of("tenant"),
         M::OperationGetOperation | M::OperationWaitOperation => read(Kind::Resource),
-        // A `subject` names a tenant of its own, and is refused beside `tenant`: alone, it is about everything.
+        // `subject` can name a tenant too. The handler rejects it together with `tenant`, and without `tenant` the
+        // request needs permission for the whole installation.
         M::ResourceListHistory => read(Kind::Audit).of("tenant"),
     }
 }
@@ -263,25 +266,25 @@ pub(super) const fn plain(verb: Verb, kind: Kind) -> Rule {
 }
 
 impl Rule {
-    /// The request says at `path` whose it is.
+    /// Sets the path of the request field that names the tenant.
     const fn of(mut self, path: &'static str) -> Self {
         self.tenant = Some(path);
         self
     }
 
-    /// Or at `path`.
+    /// Sets the path of an alternative field that names the tenant.
     const fn or(mut self, path: &'static str) -> Self {
         self.or = Some(path);
         self
     }
 
-    /// Something is at `path` that is nobody's.
+    /// Makes the request concern the whole installation if the field at `path` is set.
     const fn unless(mut self, path: &'static str) -> Self {
         self.beyond = Some(path);
         self
     }
 
-    /// The handler leaves out what is not [`Sees`](crate::request::Sees).
+    /// Allows callers with access to only some tenants. The handler must filter by [`Sees`](crate::request::Sees).
     const fn each(mut self) -> Self {
         self.each = true;
         self

@@ -1,4 +1,4 @@
-//! What is configured, and what a connection says of its other end.
+//! Authentication settings from the configuration file.
 
 use std::collections::BTreeMap;
 
@@ -7,14 +7,14 @@ use takt_oidc::SignInClient;
 
 use super::{AdminToken, Role};
 
-/// Who is let in besides tokens and issuers, which are kept in the control log.
+/// Configured ways to authenticate, in addition to the tokens and issuers that are stored in the control log.
 #[derive(Debug, Default)]
 pub struct Settings {
-    /// The token of the file; without one nobody is admin by it.
+    /// The token from the admin token file. `None` disables that token.
     pub admin: Option<AdminToken>,
-    /// What callers may do that show nothing; without it they may do nothing.
+    /// The role of callers without credentials. `None` rejects them.
     pub anonymous: Option<Role>,
-    /// The first rule that fits a client's certificate says what it may do.
+    /// Rules that map client certificates to roles. The first matching rule applies.
     pub certificates: Vec<CertificateRule<Role>>,
     /// The console's OAuth clients, by the name of their issuer.
     pub sign_in: BTreeMap<String, SignInClient>,

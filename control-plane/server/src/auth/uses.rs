@@ -1,8 +1,9 @@
-//! When tokens were last used: by the day, written down now and then.
+//! Records the day on which each token was last used.
 //!
-//! Uses are gathered in memory and become one event per batch, so that a busy token costs the control
-//! log one entry a day. What a killed process had gathered is lost; the next use tells again. The very first use is
-//! written down at once: whoever sends the making of a token again gets another secret only while nobody uses the first.
+//! Uses are collected in memory and written periodically as one event per batch, so a busy token adds only one entry a
+//! day to the control log. A killed process loses its batch, but the next use of the token is recorded again. A
+//! token's first use is written immediately, because a retried `CreateToken` replaces the secret only of an unused
+//! token.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -19,20 +20,20 @@ use tokio::sync::Notify;
 use crate::request::fresh;
 
 const EVERY: Duration = Duration::from_secs(60);
-/// Beyond these, uses are told of later.
+/// Maximum number of tokens waiting to be recorded. Further tokens are recorded on a later use.
 const MAX_GATHERED: usize = 100_000;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Uses {
     gathered: Arc<Mutex<BTreeMap<Name, Day>>>,
-    /// A token was used that never was before.
+    /// Signals that a token was used for the first time.
     first: Arc<Notify>,
 }
 
 impl Uses {
-    /// A token was used; if that day is written down already, that is all.
+    /// Queues the use of a token for recording, unless that day is already recorded.
     pub(super) fn note(&self, name: &Name, token: &Token, day: Day) {
-        // A day further ahead than tomorrow came from a wrong clock.
+        // A recorded day later than tomorrow came from a wrong clock, and does not count.
         let is_recorded = |last: Day| last >= day && last.0 - day.0 <= 1;
         if token.last_used.is_some_and(is_recorded) {
             return;
@@ -46,7 +47,7 @@ impl Uses {
         }
     }
 
-    /// Writes down what is gathered, until the tasks stop; then once more.
+    /// Writes the collected uses to the control log periodically, and once more when the tasks stop.
     pub(super) async fn run(
         self,
         log: Handle,
@@ -91,7 +92,7 @@ impl Uses {
         }
     }
 
-    /// As many of one day as fit one event.
+    /// Removes and returns tokens that were used on the same day, up to the number that fits in one event.
     fn batch(&self) -> Option<(Day, BTreeSet<Name>)> {
         let mut gathered = self.gathered.lock();
         let day = *gathered.values().next()?;

@@ -1,4 +1,4 @@
-//! Which tenant a request is about, read from the request itself by its description.
+//! Finds the tenant that a request concerns, using protobuf reflection.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use takt_wire::methods::AdminMethod;
 use super::rules::rule;
 use crate::request::single_message;
 
-/// The requests of all methods.
+/// The descriptor of each method's request message.
 #[derive(Debug)]
 pub(super) struct Requests(BTreeMap<AdminMethod, Request>);
 
@@ -20,7 +20,7 @@ struct Request {
     streams: bool,
 }
 
-/// A rule names a method or a field that is not there.
+/// The API descriptors are invalid, or a rule names a method or field that they do not contain.
 #[derive(Debug, thiserror::Error)]
 pub enum RuleError {
     #[error("cannot read the API descriptors")]
@@ -70,12 +70,13 @@ impl Requests {
         Ok(Self(requests))
     }
 
-    /// Whether requests come as a stream, so that no single one of them says whose they are.
+    /// Returns whether the client streams messages, in which case no single message identifies the tenant.
     pub(super) fn streams(&self, method: AdminMethod) -> bool {
         self.0.get(&method).is_none_or(|request| request.streams)
     }
 
-    /// The tenant a request is about; none if it is about the whole installation, or cannot be read.
+    /// Returns the tenant that a request concerns, or `None` if it concerns the whole installation or cannot be
+    /// decoded.
     pub(super) fn tenant(&self, method: AdminMethod, frame: &Bytes) -> Option<TenantId> {
         let rule = rule(method);
         let paths = [Some(rule.tenant?), rule.or];
@@ -88,7 +89,7 @@ impl Requests {
         TenantId::new(&tenant).ok()
     }
 
-    /// The tenant a request names, whether it is only about that or not: for the record.
+    /// Returns the tenant that a request names, even if it concerns more than that tenant. Used to record rejections.
     pub(super) fn named(&self, method: AdminMethod, frame: &Bytes) -> Option<TenantId> {
         let message = self.read(method, frame)?;
         let tenant = ["tenant", "scope.tenant"]
@@ -97,7 +98,7 @@ impl Requests {
         TenantId::new(&tenant?).ok()
     }
 
-    /// One request in its frame.
+    /// Decodes a request from its gRPC frame.
     pub(super) fn read(&self, method: AdminMethod, frame: &Bytes) -> Option<DynamicMessage> {
         let request = self.0.get(&method)?;
         DynamicMessage::decode(request.message.clone(), single_message(frame)?).ok()

@@ -1,4 +1,4 @@
-//! Cards, credits, commitments and invoices as they are shown.
+//! Converts rate cards, credits, commitments and invoices to API messages.
 
 use takt_domain::State;
 use takt_domain::ledger::invoice::{Line, parts};
@@ -70,7 +70,7 @@ pub(crate) fn invoice(state: &State, tenant: &TenantId, id: Uuid) -> Option<wire
     })
 }
 
-/// An invoice that is not made yet.
+/// Converts a bill to an invoice message without an ID, status or dates, as used for previews.
 pub(crate) fn bill(tenant: &TenantId, bill: &Bill) -> wire::Invoice {
     wire::Invoice {
         tenant: tenant.to_string(),
@@ -83,7 +83,7 @@ pub(crate) fn bill(tenant: &TenantId, bill: &Bill) -> wire::Invoice {
     }
 }
 
-/// Says whose the lines are. Lists do not: there can be a hundred for each line.
+/// Adds the cost attribution of each invoice line. Lists omit it, because a line can have a hundred parts.
 pub(super) fn tell_apart(invoice: &mut wire::Invoice, book: &Book, bill: &Bill) {
     for (shown, line) in invoice.lines.iter_mut().zip(&bill.lines) {
         let parts = parts(book, bill.period, line).into_iter();

@@ -1,4 +1,4 @@
-//! What samplers, compactors and queriers ask.
+//! Handlers for the decision segment requests of samplers, compactors and queriers.
 
 use takt_domain::decisions::{Command, Segment, SegmentId, unregistered};
 use takt_log::stored_field;

@@ -1,5 +1,5 @@
-//! A change that comes without an id gets one where it comes in, so that it can be sent again: whoever has carried it out
-//! knows it.
+//! Adds a command ID to a change that arrives without one, so that the change can be retried without being applied
+//! twice.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use prost::Message;
@@ -8,36 +8,36 @@ use takt_wire::takt::admin::v1 as wire;
 
 use crate::request::single_message;
 
-/// In front of the one message of a unary call: whether it is compressed, and how long it is.
+/// Length of a gRPC message prefix, which contains the compression flag and the message length.
 const PREFIX: usize = 5;
 
-/// The beginning of every request that changes something, whatever it is about.
+/// The first field, which all requests for changes have in common.
 #[derive(Clone, PartialEq, Message)]
 struct Head {
     #[prost(message, optional, tag = "1")]
     change: Option<wire::Change>,
 }
 
-/// Whether a call only tries a change.
+/// Returns whether the request is a dry run.
 pub(crate) fn is_dry_run(method: AdminMethod, body: &Bytes) -> bool {
     let change = method.has_change().then(|| read(body)).flatten();
     change.is_some_and(|(_, change)| change.dry_run)
 }
 
-/// The one message of a call, and the change it begins with; `None` if it cannot be read here, as when it is compressed.
+/// Returns the message in a request body and its `change` field, or `None` if the body is compressed or malformed.
 fn read(body: &Bytes) -> Option<(&[u8], wire::Change)> {
     let message = single_message(body)?;
     let head = Head::decode(message).ok()?;
     Some((message, head.change.unwrap_or_default()))
 }
 
-/// The body of a call with an id; `None` if it cannot be read here.
+/// Returns the request body with a command ID, adding one if needed. Returns `None` if the body cannot be decoded.
 pub(super) fn identified(body: &Bytes, id: impl FnOnce() -> String) -> Option<Bytes> {
     let (message, change) = read(body)?;
     if !change.command_id.is_empty() {
         return Some(body.clone());
     }
-    // Of a field that comes twice the parts are merged.
+    // Protobuf merges repeated occurrences of a message field, so appending a second `change` sets the ID.
     let more = Head {
         change: Some(wire::Change {
             command_id: id(),

@@ -1,4 +1,4 @@
-//! Jobs that are planned one by one: by people who take traces out, and by nodes that found something to be due.
+//! Handlers that create a single job: a redaction that a user requests, or work that a node finds to be due.
 
 use takt_domain::jobs::{Command, Draft, Event, JobId, Payload};
 use takt_kit::{Code, Reject};
@@ -13,9 +13,9 @@ use crate::call::{Call, Changed, Methods};
 use crate::refusal::invalid;
 use crate::request::tenant;
 
-/// Attempts over more than an hour: what somebody is writing may have the traces.
+/// Maximum attempts of a redaction. They span over an hour, because data still being written may contain the traces.
 const PATIENT: u32 = 12;
-/// Before whatever nobody waits for.
+/// Priority of a redaction, which runs before background work because a user is waiting for it.
 const URGENT: u8 = 9;
 
 pub(crate) fn methods(methods: &mut Methods) {
@@ -69,7 +69,7 @@ pub(crate) fn methods(methods: &mut Methods) {
     });
 }
 
-/// Plans a job; without its id, if the command had been carried out before.
+/// Creates a job. The returned ID is `None` if the result has no events, as for a retry of an old command.
 async fn plan(
     call: &Call,
     tenant: TenantId,

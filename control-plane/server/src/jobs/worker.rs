@@ -1,4 +1,4 @@
-//! A worker's calls: take, report, end.
+//! Handlers with which workers lease jobs, report progress, and complete or fail jobs.
 
 use std::time::Duration;
 
@@ -88,7 +88,7 @@ fn ttl(milliseconds: u64) -> Duration {
     }
 }
 
-/// The job, if this is still its lease.
+/// Returns the job and its lease, if the job is still leased under `fence`.
 fn held(state: &State, id: JobId, fence: Fence) -> Option<(&Job, &Lease)> {
     let job = state.jobs.get(id)?;
     match &job.standing {

@@ -1,4 +1,4 @@
-//! Whoever looks after an installation hears that its licences need that, on whatever they are answered.
+//! Adds a warning header to the responses for admins when a licence needs attention.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::auth::Caller;
 
 const HEADER: HeaderName = HeaderName::from_static("x-takt-licence");
 
-/// Cheap to clone.
+/// Middleware that adds the licence warning header. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(crate) struct Warning {
     pub(crate) log: Handle,
@@ -22,7 +22,7 @@ pub(crate) struct Warning {
 }
 
 impl Warning {
-    /// The layer, behind the guard.
+    /// Runs the middleware. It must run after the guard, which identifies the caller.
     pub(crate) async fn pass(self, request: Request, next: Next) -> Response {
         let caller = request.extensions().get::<Caller>().cloned();
         let mut response = next.run(request).await;
@@ -32,7 +32,7 @@ impl Warning {
         response
     }
 
-    /// Nothing where nothing is to be done, and to nobody who could not do it.
+    /// Adds the header if there is a licence problem and the caller is an admin, who can fix it.
     pub(crate) fn tell(&self, caller: &Caller, headers: &mut HeaderMap) {
         if !caller.is_admin() {
             return;
@@ -45,7 +45,7 @@ impl Warning {
             0 => String::new(),
             more => format!(" (and {more} more)"),
         };
-        // Whoever issued a licence chose its id.
+        // The text can include a licence ID, in which the issuer may have used characters that a header cannot carry.
         let plain = |c: char| if (' '..='~').contains(&c) { c } else { '?' };
         let text: String = format!("{first}{more}").chars().map(plain).collect();
         if let Ok(value) = HeaderValue::from_str(&text) {

@@ -1,4 +1,5 @@
-//! Recommendations. The control plane has no traces to find them by; it adds what one says, and remembers what nobody wants to hear of.
+//! API handlers for recommended sampling policies. The control plane has no traces, so an `Advisor` computes the
+//! recommendations. The control plane applies them, and remembers which ones were dismissed.
 
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ use crate::request::tenant;
 
 type Advice = Result<wire::ListRecommendationsResponse, Status>;
 
-/// Says what to add to a set, by its tenant's traces.
+/// A callback that recommends additions to a policy set, based on the tenant's traces.
 #[derive(Clone, derive_more::Debug)]
 #[debug("Advisor")]
 pub struct Advisor(Arc<dyn Fn(wire::PolicySet) -> BoxFuture<'static, Advice> + Send + Sync>);
@@ -29,7 +30,7 @@ impl Advisor {
     }
 }
 
-/// Of a process that has no traces.
+/// The default advisor is for a process that cannot read traces, and always fails.
 impl Default for Advisor {
     fn default() -> Self {
         let text =

@@ -1,4 +1,4 @@
-//! Policies as they are told.
+//! Converts sampling policies to API messages.
 
 use takt_domain::State;
 use takt_domain::policies::{Finding, Oddity, Policy, PolicyId, Set};
@@ -7,7 +7,7 @@ use takt_wire::takt::admin::v1 as wire;
 use takt_wire::takt::control::log::v1::event::Event as Stored;
 use takt_wire::takt::control::log::v1::policy_event::Event;
 
-/// A set nobody touched is empty and has version 0.
+/// Converts a tenant's policy set. A set that was never changed is empty and has version 0.
 pub(crate) fn set(state: &State, tenant: &TenantId) -> wire::PolicySet {
     let set = state.policies.set(tenant);
     let policies = set.into_iter().flat_map(|set: &Set| &set.policies);
@@ -31,7 +31,7 @@ pub(super) fn policy(tenant: &TenantId, id: PolicyId, policy: &Policy) -> wire::
     }
 }
 
-/// What the events of a replacement come to; `set` is as it stands after them.
+/// Returns the policies that the events of a replacement added, changed and removed. `set` is the resulting set.
 pub(super) fn difference(outcome: &wire::Outcome, set: &wire::PolicySet) -> wire::PolicyDifference {
     let now = |id: u32| set.policies.iter().find(|policy| policy.id == id).cloned();
     let mut difference = wire::PolicyDifference::default();

@@ -1,4 +1,4 @@
-//! Every type of policy, read off the contract: its comments are the documentation.
+//! Describes the types of sampling policies, using the protobuf descriptors and their comments.
 
 use prost_reflect::{
     DescriptorPool, EnumDescriptor, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor,
@@ -7,7 +7,7 @@ use takt_wire::takt::admin::v1 as wire;
 
 const RULE: &str = "takt.control.log.v1.PolicyRule";
 
-/// In the order of the contract.
+/// Returns all policy types, in the order of the protobuf definition.
 pub(super) fn types() -> Vec<wire::PolicyType> {
     let pool = DescriptorPool::decode(takt_wire::DESCRIPTORS)
         .expect("the descriptors are built in, and a test reads them");
@@ -25,7 +25,7 @@ pub(super) fn types() -> Vec<wire::PolicyType> {
     types.collect()
 }
 
-/// `around` are the messages this one stands in: what holds itself is told once.
+/// Describes a message's fields recursively. `around` lists the enclosing messages, which are not expanded again.
 fn fields(
     message: &MessageDescriptor,
     around: &mut Vec<MessageDescriptor>,
@@ -45,7 +45,7 @@ fn fields(
             name: field.name().to_owned(),
             r#type: type_name(&field, &kind),
             repeated: field.is_list(),
-            // A synthetic oneof stands for the word `optional`.
+            // Protobuf represents the keyword `optional` as a synthetic oneof.
             optional: field.supports_presence() && oneof.is_none_or(|it| it.is_synthetic()),
             description: field_doc(&field),
             values,
@@ -68,7 +68,7 @@ fn type_name(field: &FieldDescriptor, kind: &Kind) -> String {
     }
 }
 
-/// Without the one that stands for nothing said.
+/// Describes an enum's values, except the zero (unspecified) value.
 fn values(one: &EnumDescriptor) -> Vec<wire::PolicyTypeValue> {
     let said = one.values().filter(|value| value.number() != 0);
     let values = said.map(|value| wire::PolicyTypeValue {
@@ -82,7 +82,7 @@ fn field_doc(field: &FieldDescriptor) -> String {
     doc(&field.parent_message().parent_file(), field.path())
 }
 
-/// The comment above a thing.
+/// Returns the leading comment of the protobuf element at `path`, as one line.
 fn doc(file: &FileDescriptor, path: &[i32]) -> String {
     let info = file.file_descriptor_proto().source_code_info.as_ref();
     let mut places = info.into_iter().flat_map(|info| &info.location);

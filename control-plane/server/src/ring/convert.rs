@@ -1,4 +1,4 @@
-//! Rings and partitions, to the wire and from it.
+//! Converts rings and partitions to and from API messages.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Rows as nodes get them, encoded once for all who ask for the newest.
+//! Encodes rows for subscribed nodes, and caches them so that each row of the newest revision is encoded only once.
 
 use std::collections::BTreeMap;
 
@@ -12,11 +12,11 @@ use takt_wire::takt::admin::v1::row::Row;
 use takt_wire::takt::control::v1 as wire;
 use takt_wire::takt::control::v1::node_row;
 
-/// Shared by all subscribers of a replica.
+/// A cache of encoded rows, shared by all subscribers of a replica.
 #[derive(Debug, Default)]
 pub(crate) struct Encoded(Mutex<Newest>);
 
-/// The rows somebody asked for, as they stand at the newest revision anybody asked at.
+/// The rows cached for the newest revision that any subscriber has requested.
 #[derive(Debug, Default)]
 struct Newest {
     revision: Revision,
@@ -24,7 +24,7 @@ struct Newest {
 }
 
 impl Encoded {
-    /// The row as it stands; `None` when it is not there.
+    /// Returns the encoded row, from the cache if possible, or `None` if the resource does not exist.
     pub(crate) fn row(&self, state: &State, subject: &Subject) -> Option<Bytes> {
         let mut newest = self.0.lock();
         if state.revision < newest.revision {
@@ -44,7 +44,7 @@ impl Encoded {
     }
 }
 
-/// The row as it stands, of which nobody else needs a copy.
+/// Encodes a row without using the cache. Returns `None` if the resource does not exist.
 pub(crate) fn encode(state: &State, subject: &Subject) -> Option<Bytes> {
     let shown = super::find(state, subject)?;
     let row = match shown.row {
@@ -57,7 +57,7 @@ pub(crate) fn encode(state: &State, subject: &Subject) -> Option<Bytes> {
     Some(wire::NodeRow { row: Some(row) }.encode_to_vec().into())
 }
 
-/// What a token is recognised by; people are not told.
+/// Returns the hash of a token's secret. Nodes need it for authentication, but the admin API's rows omit it.
 fn hash(state: &State, token: &Subject) -> Option<Vec<u8>> {
     let name = Name::new(&token.name).ok()?;
     let token = state.access.tokens().get(&name)?;

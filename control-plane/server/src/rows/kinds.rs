@@ -1,4 +1,4 @@
-//! What there is of each kind, in order and a page at a time, so that nobody needs a list of everything.
+//! Lists the resources of each kind in order, one page at a time, so that no caller needs a complete list in memory.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 type Bounds<T> = (Bound<T>, Bound<T>);
 
-/// The next of a kind after the given one, at most `limit`; `tenant` narrows it to what is that tenant's.
+/// Returns up to `limit` resources of one kind that follow `after`. If `tenant` is set, returns only that tenant's.
 pub(crate) fn page(
     state: &State,
     resource: Resource,
@@ -46,7 +46,7 @@ pub(crate) fn page(
                 .filter(|layer| state.overrides.contains_key(*layer))
                 .map(Layer::subject)
                 .collect(),
-            // They were told together.
+            // The first page had both of the tenant's layers.
             (Some(_), Some(_)) => Vec::new(),
         },
         Resource::PolicySet => {
@@ -96,7 +96,7 @@ pub(crate) fn page(
         }
         Resource::Cluster if after.is_some() || state.cluster.id.is_none() => Vec::new(),
         Resource::Cluster => vec![Subject::named(resource, "")],
-        // Sums of usage are in the account; where it came from is in the history.
+        // Usage has no rows. Its totals are in the account, and its sources are in the history.
         Resource::Usage => Vec::new(),
     }
 }
@@ -106,7 +106,7 @@ fn unnamed<T>(_: T) -> Vec<String> {
     vec![String::new()]
 }
 
-/// Those of each tenant, by name.
+/// Returns a page of resources that belong to tenants, ordered by tenant and name.
 fn of_each<'a, T>(
     resource: Resource,
     tenants: impl Iterator<Item = (&'a TenantId, T)>,
@@ -127,7 +127,7 @@ fn of_each<'a, T>(
         .collect()
 }
 
-/// Those that are nobody's, of which there are few enough to go over what was told already.
+/// Returns a page of resources that belong to no tenant. They are few enough to rescan the earlier pages each time.
 fn named(
     resource: Resource,
     names: impl Iterator<Item: ToString>,
@@ -145,13 +145,13 @@ fn named(
     }
 }
 
-/// Everything after one, or only one.
+/// Returns the range of keys that follow `after`, restricted to the single key `only` if that is set.
 fn bounds<T: Clone + Ord>(after: Option<T>, only: Option<T>) -> Bounds<T> {
     match (after, only) {
         (None, None) => (Bound::Unbounded, Bound::Unbounded),
         (Some(after), None) => (Bound::Excluded(after), Bound::Unbounded),
         (None, Some(only)) => (Bound::Included(only.clone()), Bound::Included(only)),
-        // It was told already.
+        // The first page had the only key, so the range is empty.
         (Some(_), Some(only)) => (Bound::Included(only.clone()), Bound::Excluded(only)),
     }
 }

@@ -1,4 +1,4 @@
-//! What a subscriber has to hear, in messages of bounded size.
+//! Splits an update for a subscriber into messages of limited size.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use super::page;
 const ROWS_MAX: usize = 1000;
 const BYTES_MAX: usize = 256 << 10;
 
-/// One message.
+/// One message of an update.
 #[derive(Debug)]
 pub(crate) struct Part<T> {
     pub(crate) reset: bool,
@@ -19,13 +19,13 @@ pub(crate) struct Part<T> {
     pub(crate) rows: Vec<(Subject, Stands<T>)>,
 }
 
-/// How it is with a thing.
+/// The state of a resource in an update: its current row, or a deletion.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Stands<T> {
     Here(T),
-    /// It is there no more.
+    /// The resource was deleted.
     Gone,
-    /// What there was of its kind and tenant is to be forgotten; what there is follows.
+    /// The subscriber must discard all resources of this kind and tenant. Those that still exist follow.
     AllGone,
 }
 
@@ -38,16 +38,16 @@ impl<T> Stands<T> {
     }
 }
 
-/// What is left to be said of one step. It is made when it is asked for, from one state.
+/// The remaining messages of one update. They are built on demand, all from the same state.
 #[derive(Debug)]
 pub(crate) struct Parts {
     pub(crate) state: Arc<State>,
-    /// Where the subscriber is after all of them.
+    /// The subscriber's position in the log after the last message.
     pub(crate) moment: Moment,
     filter: Filter,
     whole: bool,
     changed: VecDeque<Subject>,
-    /// Over all there is, or over all of what was just said to be forgotten.
+    /// Iterates over all resources for a reset, or over the resources that follow an `AllGone`.
     cursor: Option<Cursor>,
     first: bool,
 }
@@ -70,12 +70,12 @@ impl Parts {
         }
     }
 
-    /// Whether they are everything there is.
+    /// Returns whether the update is a full snapshot instead of a list of changes.
     pub(crate) fn is_whole(&self) -> bool {
         self.whole
     }
 
-    /// The next message; there is always a first one. `row` gives a row and its size.
+    /// Builds the next message. An update always has at least one. `row` returns a resource's row and its size.
     pub(crate) fn next<T>(
         &mut self,
         row: impl Fn(&State, &Subject) -> Option<(T, usize)>,
@@ -113,7 +113,7 @@ impl Parts {
         found.or_else(|| self.changed.pop_front())
     }
 
-    /// Goes on with all of a kind and tenant.
+    /// Starts to list all resources of the kind and tenant that `all` names.
     fn begin(&mut self, all: &Subject) {
         self.cursor = Some(Cursor::new(Filter {
             resources: [all.resource].into(),
@@ -128,7 +128,7 @@ impl Parts {
     }
 }
 
-/// Goes over everything a filter wants, holding a page of it.
+/// Iterates over the resources that match a filter, keeping one page in memory.
 #[derive(Debug)]
 struct Cursor {
     filter: Filter,
@@ -153,7 +153,7 @@ impl Cursor {
         self.page.pop_front()
     }
 
-    /// Whether there is anything left.
+    /// Loads the next page if needed, and returns whether any resources remain.
     fn fill(&mut self, state: &State) -> bool {
         while self.page.is_empty() {
             let Some(kind) = self.kinds.first().copied() else {

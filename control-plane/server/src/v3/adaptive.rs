@@ -1,4 +1,4 @@
-//! Sampling policies and recommendations as the clients of Grafana's Adaptive Traces know them.
+//! Handlers for sampling policies and recommendations, in the format of Grafana's Adaptive Traces API.
 
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -13,7 +13,7 @@ use super::ask::{Ask, Result};
 use super::json::{moment, time};
 use crate::refusal::invalid;
 
-/// What is said of a policy. What else a client has read it may send back.
+/// The request body for a policy. Unknown fields are ignored, so that a client can send back a policy that it has read.
 #[derive(Debug, Deserialize)]
 struct Wanted {
     #[serde(rename = "type")]
@@ -25,7 +25,7 @@ struct Wanted {
 }
 
 impl Wanted {
-    /// What these clients have no words for stays as it is.
+    /// Applies the request to `spec`, and preserves the settings that this API cannot express.
     fn onto(self, mut spec: Spec) -> Result<Spec> {
         let before = spec.rule.as_ref().map(grafana::body);
         if before.is_none_or(|(kind, body)| kind != self.kind || body != self.body) {
@@ -42,7 +42,8 @@ impl Wanted {
     }
 }
 
-/// Shadows and policies for SDKs would look as if they decided, and are left out.
+/// Lists the policies. Omits shadow policies and policies for SDKs, which would look like active tail sampling
+/// policies.
 pub(super) async fn list(ask: &Ask<'_>) -> Result<Answer> {
     let tenant = ask.tenant()?;
     let set = ask.call(&wire::GetPolicySetRequest { tenant }).await?.set;
@@ -126,7 +127,7 @@ pub(super) async fn dismiss(ask: &Ask<'_>) -> Result<Answer> {
     Ok(Answer::gone())
 }
 
-/// Clients insist on UUIDs: a policy's is its number.
+/// Returns the policy ID or name from the path. Clients require UUIDs, so this API shows a policy's number as a UUID.
 async fn which(ask: &Ask<'_>) -> Result<String> {
     let name = ask.name().await?;
     Ok(Uuid::parse_str(&name).map_or(name, |id| id.as_u128().to_string()))

@@ -1,4 +1,4 @@
-//! Answers and refusals as HTTP and JSON.
+//! Builds the JSON responses and errors of the HTTP APIs.
 
 use axum::response::{IntoResponse as _, Response};
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, RETRY_AFTER, WWW_AUTHENTICATE};
@@ -9,17 +9,17 @@ use tonic_types::StatusExt as _;
 
 use super::precondition::etag;
 
-/// What became of a request.
+/// A successful HTTP response.
 #[derive(Debug)]
 pub(super) struct Answer(pub(super) Response);
 
-/// A list in its envelope.
+/// The JSON envelope of a list.
 #[derive(Debug, Serialize)]
 pub(super) struct List<T> {
     pub(super) items: Vec<T>,
     #[serde(rename = "type")]
     pub(super) kind: &'static str,
-    /// Where the next page begins; only where pages were asked for.
+    /// The token of the next page. Present only if the client requested pagination.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(super) next_page_token: String,
 }
@@ -40,13 +40,13 @@ struct Field<'a> {
 }
 
 impl Answer {
-    /// A thing at a version.
+    /// Returns one resource, with its version as the `ETag`.
     pub(super) fn one(thing: &impl Serialize, version: u64) -> Result<Self, Status> {
         let (tag, json) = ([(ETAG, etag(version))], json(thing)?);
         Ok(Self((StatusCode::OK, HEAD, tag, json).into_response()))
     }
 
-    /// What has no version: lists, and what is worked out.
+    /// Returns a value without an `ETag`, such as a list or a computed result.
     pub(super) fn many(things: &impl Serialize) -> Result<Self, Status> {
         Ok(Self((StatusCode::OK, HEAD, json(things)?).into_response()))
     }
@@ -56,7 +56,7 @@ impl Answer {
     }
 }
 
-/// Secrets are among the answers: nothing on the way is to keep them.
+/// Headers of every JSON response. They forbid caching, because some responses contain secrets.
 const HEAD: [(HeaderName, &str); 2] = [
     (CONTENT_TYPE, "application/json"),
     (CACHE_CONTROL, "no-store"),
@@ -66,12 +66,12 @@ fn json(thing: &impl Serialize) -> Result<Vec<u8>, Status> {
     serde_json::to_vec(thing).map_err(|error| Status::internal(error.to_string()))
 }
 
-/// On a route that `names_one`, or not.
+/// Converts a gRPC error to an HTTP response. `names_one` is set if the route's path names a single resource.
 pub(super) fn refusal(names_one: bool, status: &Status) -> Response {
     let details = status.get_error_details();
     let reason = details.error_info().map_or("", |info| info.reason.as_str());
     let code = match reason {
-        // Its name stays taken, but there is nothing at it.
+        // A deleted tenant's name stays reserved, but the resource no longer exists.
         "TENANT_DELETED" if names_one => StatusCode::NOT_FOUND,
         _ => code(status, reason),
     };
@@ -92,13 +92,13 @@ pub(super) fn refusal(names_one: bool, status: &Status) -> Response {
     }
     let wait = details.retry_info().and_then(|info| info.retry_delay);
     if let Some(wait) = wait {
-        // Whole seconds are what HTTP has.
+        // `Retry-After` supports only whole seconds.
         headers.insert(RETRY_AFTER, HeaderValue::from(wait.as_secs().max(1)));
     }
     response
 }
 
-/// Fields are named as in the contract; those at fault here are called as in JSON.
+/// Converts a field violation, translating the gRPC field name to the name of the JSON field or HTTP header.
 fn field(violation: &tonic_types::FieldViolation) -> Field<'_> {
     let field = match violation.field.as_str() {
         "tenant" | "licence" => "name",

@@ -1,4 +1,4 @@
-//! One request: what it says, and the calls that come of it.
+//! The context of one HTTP request: parses its parts, and makes the resulting gRPC calls.
 
 use axum::body::Body;
 use axum::extract::RawPathParams;
@@ -22,12 +22,12 @@ use super::precondition::Precondition;
 use crate::auth::Caller;
 use crate::refusal::invalid;
 
-/// Who sends the same key again gets the first answer again: a UUID, as the contract's `command_id`.
+/// Header with a UUID that becomes the `command_id`, so that a retry with the same key is not applied twice.
 const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
-/// Lists longer than this are shown by pages only.
+/// Maximum length of a list that is returned without pagination.
 const MAX_ITEMS: usize = 10_000;
 
-/// A request of somebody we know.
+/// An HTTP request from an authenticated caller.
 #[derive(Debug)]
 pub(super) struct Ask<'a> {
     pub(super) api: &'a V3,
@@ -37,12 +37,12 @@ pub(super) struct Ask<'a> {
     pub(super) body: Bytes,
 }
 
-/// Who said no, and so whether it is recorded.
+/// A handler's error. The variant determines whether the rejection still has to be recorded.
 #[derive(Debug, derive_more::From)]
 pub(super) enum Refused {
-    /// A call did, and it is.
+    /// The error came from a gRPC call or its result. The guard has already recorded it if necessary.
     Called(Status),
-    /// It never came to a call.
+    /// The request could not be translated to a gRPC call, so the guard has not recorded the error.
     #[from]
     NotCalled(Status),
 }
@@ -58,7 +58,7 @@ impl<'a> Ask<'a> {
         self.api.clock.now().0
     }
 
-    /// Whom it is about where the path does not say. Whether the caller may is for the guard.
+    /// Returns the tenant for a route whose path names none. The guard checks the caller's access to it later.
     pub(super) fn tenant(&self) -> Result<String> {
         let headers = &self.head.headers;
         if let Some(named) = headers.get("x-scope-orgid") {
@@ -76,7 +76,7 @@ impl<'a> Ask<'a> {
         }
     }
 
-    /// The name in the path.
+    /// Returns the resource name in the path.
     pub(super) async fn name(&self) -> Result<String> {
         use axum::extract::FromRequestParts as _;
         let mut head = self.head.clone();
@@ -87,7 +87,7 @@ impl<'a> Ask<'a> {
     }
 
     pub(super) fn json<T: DeserializeOwned>(&self) -> Result<T> {
-        // A list of the values without their names would be read, too.
+        // Serde would also accept a JSON array of the field values.
         if !self.body.trim_ascii_start().starts_with(b"{") {
             return Err(malformed("the request body must be a single JSON object").into());
         }
@@ -95,7 +95,7 @@ impl<'a> Ask<'a> {
         Ok(read.map_err(|error| malformed(format!("cannot parse the request body: {error}")))?)
     }
 
-    /// What every change has in common; what is there already is changed only as it was seen.
+    /// Builds the `change` field of a gRPC request from the `Idempotency-Key` header and the expected version.
     pub(super) fn change(&self, precondition: Option<Precondition>) -> Result<wire::Change> {
         let key = self.head.headers.get(IDEMPOTENCY_KEY);
         let key = key.map_or(Ok(""), |key| key.to_str());
@@ -112,7 +112,7 @@ impl<'a> Ask<'a> {
         Ok(Precondition::read(&self.head.headers)?)
     }
 
-    /// All pages of a list, or the one that is asked for.
+    /// Returns the requested page of a list, or all pages if the request sets no `page_size`.
     pub(super) async fn list<T, Page>(
         &self,
         kind: &'static str,
@@ -145,7 +145,7 @@ impl<'a> Ask<'a> {
         }
     }
 
-    /// A call of the contract, within the process.
+    /// Calls a gRPC method in this process, as the authenticated caller.
     pub(super) async fn call<R: MethodRequest>(&self, message: &R) -> Result<R::Response> {
         let mut request = http::Request::new(Body::from(frame(message)));
         *request.method_mut() = Method::POST;
@@ -175,7 +175,7 @@ impl<'a> Ask<'a> {
     }
 }
 
-/// What of a list is asked for.
+/// Parses `page_size` and `page_token` from a query string.
 fn page_parameters(query: &str) -> Result<(Option<u32>, String)> {
     let (mut size, mut token) = (None, String::new());
     for pair in query.split('&') {
@@ -186,7 +186,7 @@ fn page_parameters(query: &str) -> Result<(Option<u32>, String)> {
                     invalid("QUERY_INVALID", "`page_size` must be a positive integer")
                 })?);
             }
-            // The tokens we give out are names, which are never escaped.
+            // Page tokens are resource names, which need no percent-decoding.
             Some(("page_token", text)) => text.clone_into(&mut token),
             Some(_) | None => {}
         }
@@ -194,7 +194,7 @@ fn page_parameters(query: &str) -> Result<(Option<u32>, String)> {
     Ok((size, token))
 }
 
-/// Compressed or not, and the length.
+/// Length of a gRPC message prefix, which contains the compression flag and the message length.
 const FRAME_HEAD: usize = 5;
 
 fn frame(message: &impl Message) -> Bytes {

@@ -1,4 +1,4 @@
-//! Clusters: there is one, this one.
+//! v3 handlers for clusters. The only cluster is this installation.
 
 use serde::Serialize;
 use takt_kit::{Code, Reject};
@@ -14,9 +14,9 @@ struct Cluster<'a> {
     display_name: &'a str,
     kind: &'static str,
     version: &'static str,
-    /// Active while somebody leads.
+    /// Active while the control plane has a leader.
     status: Standing,
-    /// The UUID of the control log; not there while this node belongs to none.
+    /// The UUID of the control log. Omitted while this node belongs to no cluster.
     #[serde(skip_serializing_if = "String::is_empty")]
     uuid: String,
 }

@@ -1,4 +1,4 @@
-//! What the resources have in common in JSON.
+//! JSON types and validation that the v3 resources share.
 
 use chrono::{DateTime, SecondsFormat};
 use serde::{Deserialize, Serialize};
@@ -6,7 +6,7 @@ use tonic::Status;
 
 use crate::refusal::invalid_field;
 
-/// Whether something counts.
+/// The `status` field of a resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Standing {
@@ -15,14 +15,16 @@ pub(super) enum Standing {
     Inactive,
 }
 
-/// Unix nanoseconds as RFC 3339.
+/// Formats Unix nanoseconds as an RFC 3339 timestamp.
 pub(super) fn time(at: u64) -> String {
     let time = DateTime::from_timestamp_nanos(at.cast_signed());
     time.to_rfc3339_opts(SecondsFormat::AutoSi, true)
 }
 
+/// Parses an RFC 3339 timestamp into Unix nanoseconds.
+///
 /// # Errors
-/// When it is no such text, or a moment outside of 1970 to 2262.
+/// Fails if the text is not such a timestamp, or is outside the years 1970 to 2262.
 pub(super) fn moment(field: &'static str, text: &str) -> Result<u64, Status> {
     let time = DateTime::parse_from_rfc3339(text).ok();
     let nanos = time.and_then(|time| time.timestamp_nanos_opt());
@@ -34,10 +36,10 @@ pub(super) fn moment(field: &'static str, text: &str) -> Result<u64, Status> {
         })
 }
 
-/// There is one cluster here. Whoever names one means it, or all of them.
+/// Checks that a request's cluster name is empty, `*` or the name of this cluster, which is the only one.
 ///
 /// # Errors
-/// When another one is meant.
+/// Fails if the request names another cluster.
 pub(super) fn this_cluster(ours: &str, named: &str) -> Result<(), Status> {
     if ["", "*", ours].contains(&named) {
         return Ok(());
@@ -46,10 +48,10 @@ pub(super) fn this_cluster(ours: &str, named: &str) -> Result<(), Status> {
     Err(invalid_field("cluster", "CLUSTER_UNKNOWN", text))
 }
 
-/// A thing keeps its name.
+/// Checks that a request does not rename a resource.
 ///
 /// # Errors
-/// When the body says another name than the path.
+/// Fails if the body has a different name than the path.
 pub(super) fn same_name(path: &str, body: &str) -> Result<(), Status> {
     if ["", path].contains(&body) {
         return Ok(());

@@ -1,4 +1,4 @@
-//! Licences, and the features that follow from all of them.
+//! v3 handlers for licences and the features that they enable.
 
 use std::collections::BTreeMap;
 
@@ -15,9 +15,9 @@ struct License {
     /// The id of the licence.
     name: String,
     created_at: String,
-    /// Whether it counts: from its first day to the last of its grace.
+    /// Active from the licence's first day to the end of its grace period, unless it is revoked.
     status: Standing,
-    /// Where exactly it stands.
+    /// The detailed status, such as `expiring` or `grace`.
     standing: &'static str,
     customer: String,
     products: Vec<String>,
@@ -27,25 +27,25 @@ struct License {
     issued_at: String,
     not_before: String,
     expiration: String,
-    /// The envelope it came in.
+    /// The signed licence text.
     token: String,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Wanted {
-    /// The envelope.
+    /// The signed licence text.
     token: String,
 }
 
-/// What all licences come to.
+/// The combined features and limits of all licences.
 #[derive(Debug, Serialize)]
 struct Features {
     product: &'static str,
     version: &'static str,
     license_status: &'static str,
     features: Vec<String>,
-    /// What is not here is without limit.
+    /// The licensed limits. Anything that is not listed is unlimited.
     limits: BTreeMap<String, u64>,
 }
 

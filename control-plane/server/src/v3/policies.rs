@@ -1,5 +1,5 @@
-//! Access policies. What v3 has no words for (networks, an end, labels, redaction, stamps, deny selectors)
-//! is not shown, and stays as it is when a policy is replaced.
+//! v3 handlers for access policies. This API cannot express networks, expiry, labels, redaction, stamps or deny
+//! selectors. It omits them from responses, and preserves them when a policy is replaced.
 
 use serde::{Deserialize, Deserializer, Serialize};
 use takt_kit::{Code, Reject};
@@ -30,14 +30,14 @@ struct Realm {
     label_policies: Vec<LabelPolicy>,
 }
 
-/// A span is seen if one of these selects it.
+/// A selector of a realm. A span is visible if any of the realm's selectors matches it.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct LabelPolicy {
     selector: String,
 }
 
-/// What is said of one. What a client has read it may send back.
+/// The request body for an access policy. It accepts `created_at`, so that a client can send back what it has read.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct Wanted {
@@ -81,7 +81,7 @@ pub(super) async fn get(ask: &Ask<'_>) -> Result<Answer> {
     shown(ask, Some(read(ask, name).await?))
 }
 
-/// Read, replaced in part, and written on condition that it is still what was read.
+/// Reads the policy, replaces the fields that v3 supports, and writes it only if it has not changed in the meantime.
 pub(super) async fn replace(ask: &Ask<'_>) -> Result<Answer> {
     let name = ask.name().await?;
     let precondition = ask.precondition()?;
@@ -123,14 +123,14 @@ fn wanted(ask: &Ask<'_>) -> Result<Wanted> {
 }
 
 impl Wanted {
-    /// What the policy becomes that is `found`.
+    /// Applies the request to the existing spec `found`.
     fn spec(self, found: wire::AccessPolicySpec) -> Result<wire::AccessPolicySpec> {
         let realms: Vec<wire::Realm> = self.realms.into_iter().map(Realm::meant).collect();
         let seen: Vec<wire::Realm> = found.realms.iter().map(without_deny).collect();
         let realms = if realms == seen {
             found.realms
         } else if seen != found.realms {
-            // To drop what is denied would show what must not be seen.
+            // Replacing the realms would drop their deny selectors, and expose hidden spans.
             return Err(denies().into());
         } else {
             realms
@@ -200,7 +200,7 @@ fn show(ask: &Ask<'_>, policy: wire::AccessPolicy) -> AccessPolicy {
     }
 }
 
-/// Programs in Go write `null` for a list of none.
+/// Deserializes `null` as an empty list, because Go clients send `null` for one.
 fn or_nothing<'de, D: Deserializer<'de>>(
     from: D,
 ) -> std::result::Result<Vec<LabelPolicy>, D::Error> {

@@ -1,4 +1,4 @@
-//! `If-Match` and `ETag`: the version of a thing, quoted.
+//! The `If-Match` and `ETag` headers, which contain a resource's version in double quotes.
 
 use http::HeaderMap;
 use http::header::IF_MATCH;
@@ -7,17 +7,19 @@ use tonic::Status;
 
 use crate::refusal::invalid;
 
-/// What a change is to be of.
+/// The version that a resource must have for a change to apply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Precondition {
-    /// `*`: whatever is there.
+    /// `*`, which matches any version.
     Any,
     Version(u64),
 }
 
 impl Precondition {
+    /// Parses the `If-Match` header.
+    ///
     /// # Errors
-    /// When there is none, or it could not be a version of ours.
+    /// Fails if the header is missing or repeated, or is neither `*` nor a quoted version number.
     pub(super) fn read(headers: &HeaderMap) -> Result<Self, Status> {
         let mut values = headers.get_all(IF_MATCH).iter();
         let value = values.next().ok_or_else(missing)?;
@@ -39,7 +41,7 @@ impl Precondition {
         }
     }
 
-    /// As the contract says it.
+    /// Returns the value for the gRPC field `if_match`.
     pub(super) fn version(self) -> Option<u64> {
         match self {
             Self::Any => None,
@@ -65,7 +67,7 @@ fn unreadable() -> Status {
     )
 }
 
-/// A tag it may be, but none of ours.
+/// Returns the error for a well-formed entity tag that is not a version number, and so cannot match.
 fn never_was(tag: &str) -> Status {
     let text =
         format!("version `{tag:.64}` in `If-Match` does not match any version of this resource");

@@ -1,4 +1,4 @@
-//! Every route there is, and the method of the contract it is another form of.
+//! The table of HTTP routes, each with its corresponding gRPC method.
 
 use axum::routing::MethodFilter;
 use futures::FutureExt as _;
@@ -12,15 +12,15 @@ use super::{adaptive, clusters, licenses, policies, tenants, tokens};
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Route {
     pub(super) verb: MethodFilter,
-    /// Below the base.
+    /// The path, relative to the API's base path.
     pub(super) path: &'static str,
-    /// Whose rule says who may.
+    /// The gRPC method whose authorisation rule applies.
     pub(super) method: AdminMethod,
     pub(super) answer: for<'a> fn(&'a Ask<'_>) -> BoxFuture<'a, Result<Answer>>,
 }
 
 impl Route {
-    /// Whether it is about one thing that the path names.
+    /// Returns whether the path ends with the name of a single resource.
     pub(super) fn names_one(self) -> bool {
         self.path.ends_with("{name}")
     }
@@ -37,7 +37,7 @@ macro_rules! routes {
     };
 }
 
-/// Routes by their base.
+/// The base path and the routes of each API.
 pub(super) const APIS: &[(&str, &[Route])] = &[
     ("/admin/api/v3", ADMIN),
     ("/adaptive-traces/api/v1", ADAPTIVE_TRACES),

@@ -1,4 +1,4 @@
-//! Tenants. Inactive is suspended; what is being deleted is not there any more.
+//! v3 handlers for tenants. A suspended tenant appears as inactive, and a tenant that is being deleted is not found.
 
 use serde::{Deserialize, Serialize};
 use takt_wire::takt::admin::v1 as wire;
@@ -18,7 +18,7 @@ struct Tenant<'a> {
     cluster: &'a str,
 }
 
-/// What is said of one. What a client has read it may send back.
+/// The request body for a tenant. It accepts `created_at`, so that a client can send back what it has read.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct Wanted {

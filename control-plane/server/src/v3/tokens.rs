@@ -1,4 +1,4 @@
-//! Tokens. The secret is in the answer to the request that made it and nowhere else.
+//! v3 handlers for tokens. A token's secret appears only in the response to the request that creates the token.
 
 use serde::{Deserialize, Serialize};
 use takt_wire::takt::admin::v1 as wire;
@@ -12,7 +12,7 @@ struct Token {
     name: String,
     display_name: String,
     created_at: String,
-    /// Inactive once it is revoked or over.
+    /// Inactive once the token is revoked or has expired.
     status: Standing,
     access_policy: String,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -1,7 +1,7 @@
-//! An answer that takes its time ends when whoever asked may no longer have it.
+//! Ends a long-running response when its caller loses access.
 //!
-//! Streams go on for days. So a call is held to the questions it was let in by for as long as it lasts: is the
-//! token good, and does its policy allow this?
+//! Streams can stay open for days. The guard therefore repeats its checks for as long as a request lasts: the
+//! credentials must still be valid, and their access policy must still allow the request.
 
 use std::time::Duration;
 
@@ -20,16 +20,16 @@ use super::{Call, Guard, rule};
 use crate::auth::Verb;
 use crate::refusal::STOPPED;
 
-/// What is decided is in force within a second.
+/// Interval between checks, chosen so that a change of access takes effect within a second.
 const ASK_EVERY: Duration = Duration::from_millis(500);
 
-/// What a call was let in by.
+/// The credentials and other parts of a request that are needed to check it again.
 #[derive(Debug)]
 pub(super) struct Shown {
     method: AdminMethod,
     headers: HeaderMap,
     peer: Option<Peer>,
-    /// The request, if it is a single one.
+    /// The request body, unless the client streams messages.
     frame: Option<Bytes>,
 }
 
@@ -49,14 +49,14 @@ impl Shown {
 }
 
 impl Guard {
-    /// The answer, up to the moment from which on the call would be refused.
+    /// Awaits the response, and ends it with an error once the caller is no longer allowed to make the request.
     pub(super) async fn while_allowed(
         &self,
         shown: Shown,
         answering: impl Future<Output = Response>,
     ) -> Response {
         let guard = self.clone();
-        // What is being written is not stopped halfway.
+        // Interrupt only reads. A write must not be cancelled halfway.
         let only_reads = rule(shown.method).verb == Verb::Read;
         let is_endless = is_endless(shown.method);
         let mut refused = async move {
@@ -97,7 +97,7 @@ impl Guard {
     }
 }
 
-/// Streams that nobody waits for the end of.
+/// Returns whether the method's stream can stay open indefinitely, so that shutdown must end it.
 fn is_endless(method: AdminMethod) -> bool {
     matches!(
         method,
