@@ -1,4 +1,4 @@
-//! From credentials to access policies.
+//! Authenticates callers, finds their access policies, and applies the rate limits of their credentials.
 
 use std::hash::BuildHasher as _;
 use std::sync::Arc;
@@ -20,13 +20,13 @@ use tokio::time::Instant;
 use crate::forward::Person;
 use crate::{Admitted, Gateway, MISSING, unknown};
 
-/// What tokens of ours begin with.
+/// Prefix of Takt's own tokens.
 const OURS: &str = "takt_";
-/// Who was quiet may make the requests of so many seconds at once.
+/// Burst size of the rate limits, in seconds at the sustained rate.
 pub(crate) const BURST_SECONDS: u64 = 10;
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Somebody who is known, and what follows from that.
+/// An authenticated caller and its access policies.
 pub(crate) struct Caller<'a> {
     pub(crate) policies: Vec<&'a AccessPolicy>,
     /// The tenants that the credentials name.
@@ -34,38 +34,38 @@ pub(crate) struct Caller<'a> {
     pub(crate) who: Who,
 }
 
-/// Somebody whose credentials open nothing.
+/// An authentication failure.
 pub(crate) struct Stranger {
     pub(crate) reject: Reject,
-    /// They may be known nevertheless.
+    /// The caller's identity if it is known anyway, for example from an expired token.
     pub(crate) who: Option<Who>,
 }
 
 #[derive(Debug, Clone)]
 pub(crate) struct Who {
-    /// The same for every request with the same credentials.
+    /// A hash that is the same for every request with the same credentials.
     pub(crate) key: Credential,
     pub(crate) by: By,
 }
 
-/// By what somebody is known.
+/// How a caller was authenticated.
 #[derive(Debug, Clone)]
 pub(crate) enum By {
     Token(TokenHash),
     Issuer(Arc<Vouched>),
     Certificate(String),
-    /// Somebody else knows them.
+    /// By the forward authentication service.
     Elsewhere(Arc<Person>),
 }
 
-/// A refusal before it is known who it is.
+/// Wraps a rejection that occurred before the caller was identified.
 impl From<Reject> for Stranger {
     fn from(reject: Reject) -> Self {
         Self { reject, who: None }
     }
 }
 
-/// What those hear who have more connections than they should where places are few.
+/// Returns the error for credentials that have too many connections while the port is close to its limit.
 fn too_many_connections() -> Reject {
     let text = "too many connections with these credentials; the port's remaining connections are reserved for other clients. \
                 Reuse existing connections";
@@ -73,7 +73,7 @@ fn too_many_connections() -> Reject {
 }
 
 impl Gateway {
-    /// Who calls, by what they show: a token of ours, a signed one, a certificate, or what somebody else knows.
+    /// Authenticates a caller by a Takt token, a JWT, a client certificate or the forward authentication service.
     pub(crate) async fn caller<'a>(
         &self,
         access: &'a Access,
@@ -131,7 +131,7 @@ impl Gateway {
             }
             Err(_) => "CREDENTIALS_MALFORMED",
         };
-        // Nothing that is ours: somebody else may know them. A token of ours with a slip in it is not for them.
+        // Fall back to forward authentication, but never send it a malformed Takt token.
         let shown = headers.get(AUTHORIZATION).map(HeaderValue::as_bytes);
         let is_ours = shown.is_some_and(|shown| String::from_utf8_lossy(shown).contains(OURS));
         let elsewhere = match &self.0.forward {
@@ -142,14 +142,14 @@ impl Gateway {
             KEYS_UNAVAILABLE => keys_unavailable(),
             _ => unknown(reason),
         })?;
-        // Not by what was shown, where any cookie makes another caller.
+        // Derive the key from the identity, not the headers. Otherwise, changing any cookie would create a new caller.
         let address = peer.filter(|_| person.name.is_none());
         let key = hasher.hash_one((&person, address.map(|peer| peer.address)));
         let who = who(key, By::Elsewhere(Arc::clone(&person)));
         Ok(in_force(&person.policies, who))
     }
 
-    /// Refuses who asks too often, or holds too many connections.
+    /// Rejects a request if its credentials exceed the request rate or have too many connections.
     pub(crate) fn slow_down(
         &self,
         view: &View,
@@ -172,20 +172,21 @@ impl Gateway {
         }
     }
 
-    /// Takes what somebody sends to a tenant from what may come with the same credentials.
+    /// Charges `bytes` of spans to the rate limit of the caller's credentials for the tenant.
     ///
     /// # Errors
-    /// When that is more than the tenant allows one of its senders.
+    /// Fails if that exceeds the tenant's `ingestion.credential_rate_limit_bytes`.
     pub fn charge(&self, admitted: &Admitted, tenant: &TenantId, bytes: u64) -> Result<(), Reject> {
         self.within_rate(admitted, tenant, bytes, |key, rate| {
             self.0.byte_rates.take(key, bytes, 0, rate, Instant::now())
         })
     }
 
-    /// Whether [`charge`](Self::charge) would refuse as much, before anybody has work with it.
+    /// Checks whether [`charge`](Self::charge) would accept `bytes`, without charging them. This lets a receiver reject
+    /// a request before processing it.
     ///
     /// # Errors
-    /// As that.
+    /// Fails if `bytes` would exceed the rate limit.
     pub fn check_rate(
         &self,
         admitted: &Admitted,
@@ -227,7 +228,7 @@ impl Gateway {
         })
     }
 
-    /// Whom a signed token stands for. What was verified once is not verified again while its issuer stays as it was.
+    /// Verifies a JWT and returns its identity. Reuses an earlier result while that is still valid.
     async fn vouched(
         &self,
         access: &Access,
@@ -247,7 +248,8 @@ impl Gateway {
         Ok(vouched)
     }
 
-    /// Whether it would be verified again with the same result: the issuer is as it was and has not withdrawn the key.
+    /// Returns whether a cached JWT is still valid: it has not expired, and its issuer is unchanged and still has the
+    /// key.
     async fn holds(&self, access: &Access, vouched: &Vouched, now: UnixNano) -> bool {
         let issuer = access.issuer(&vouched.issuer);
         let issuer =

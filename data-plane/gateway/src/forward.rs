@@ -1,6 +1,8 @@
-//! Asking a company's own service who somebody is, as proxies do: `auth_request` of nginx, `ForwardAuth` of Traefik.
+//! Forward authentication: asks an external service to identify a caller, like nginx's `auth_request` or Traefik's
+//! `ForwardAuth`.
 //!
-//! It says who they are; what they may is decided here, as for everybody: it is told no path, so its answers can be kept.
+//! The service only authenticates. The gateway authorises the request as it does any other. The service does not
+//! receive the request's path, so its responses can be cached.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -16,27 +18,27 @@ use takt_http::Peer;
 use takt_kit::{Code, Reject};
 use tokio::sync::Semaphore;
 
-/// So many answers are kept.
+/// Maximum number of entries in each cache.
 const KEPT: u64 = 10_000;
-/// So many callers are asked about at once, and so many from one address; with more, somebody guesses.
+/// Maximum number of concurrent requests to the service. This and the limit per client address slow down guessing.
 const AT_ONCE: usize = 256;
 const OF_ONE_ADDRESS: usize = 16;
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// Who is asked, and for what.
+/// Settings of the forward authentication service.
 #[derive(Debug, Clone)]
 pub struct Settings {
     pub url: String,
-    /// The header of its answers that names access policies, with commas between.
+    /// The response header that lists the caller's access policies, separated by commas.
     pub policies: HeaderName,
-    /// The header of its answers that says who the caller is; without it, callers are told apart by policies and address.
+    /// The response header that names the caller. Without it, callers are distinguished by policies and address.
     pub name: Option<HeaderName>,
-    /// How long an answer holds, a refusal too.
+    /// How long a response is cached, including a rejection.
     pub keep: Duration,
     pub timeout: Duration,
 }
 
-/// Somebody whom it knows.
+/// A caller that the service has authenticated.
 #[derive(Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Person {
     pub(crate) name: Option<String>,
@@ -48,9 +50,9 @@ pub(crate) struct Forward {
     settings: Settings,
     client: Client,
     places: Semaphore,
-    /// Of those who were asked about lately.
+    /// Limits the concurrent requests for each recently seen client address.
     of_addresses: Cache<Option<IpAddr>, Arc<Semaphore>>,
-    /// By what was shown, and from where. `None` is somebody whom it does not know.
+    /// Cached responses, by a hash of the credentials, host and client address. `None` is a rejection.
     known: Cache<Key, Option<Arc<Person>>>,
 }
 
@@ -58,7 +60,7 @@ type Key = [u8; 32];
 
 impl Forward {
     /// # Errors
-    /// When the machine's certificates cannot be read.
+    /// Fails if the system's TLS certificates cannot be read.
     pub(crate) fn new(settings: Settings) -> Result<Self, reqwest::Error> {
         let client = Client::builder().redirect(Policy::none());
         let client = client.timeout(settings.timeout).build()?;
@@ -72,7 +74,7 @@ impl Forward {
         })
     }
 
-    /// Who a caller is; `None` if they showed nothing, or nobody knows them.
+    /// Identifies a caller. Returns `None` if the request has no credentials, or the service rejects them.
     pub(crate) async fn person(
         &self,
         headers: &HeaderMap,
@@ -88,7 +90,7 @@ impl Forward {
         let address = peer.map(|peer| peer.address.to_string());
         let mut key = Sha256::new_with_prefix(address.as_deref().unwrap_or_default());
         for (name, value) in &shown {
-            // No value has a line feed.
+            // A line feed is a safe separator, because header values cannot contain one.
             key.update(b"\n");
             key.update(name);
             key.update(value);
@@ -103,7 +105,7 @@ impl Forward {
                 .get_with(peer.map(|peer| peer.address), async {
                     Arc::new(Semaphore::new(OF_ONE_ADDRESS))
                 });
-            // Of one address, others wait; they are nobody else's burden.
+            // Excess requests from one address wait here, so that they do not use the permits that all addresses share.
             let of_address = of_address.await;
             let _turn = of_address.acquire().await;
             let mut request = self.client.get(&self.settings.url);

@@ -1,11 +1,13 @@
-//! The door of the data plane: who are you, may you, and whose data is it about.
+//! Authenticates and authorises requests to the data plane, and determines their tenants.
 //!
-//! Everything is decided from the view that the node follows, without a call, so a revoked token is refused as soon as the
-//! control plane's decision arrives. Whoever comes in has the tenants that it is about in `X-Scope-OrgID`, written
-//! here; what the client put there says no more than which of its own tenants it means.
+//! The gateway checks tokens and access policies against the local view, without calling the control plane. It rejects
+//! a revoked token as soon as the view is updated. In an accepted request for tenant data, it overwrites
+//! `X-Scope-OrgID` with the authorised tenants. The client's value only selects among the tenants that the client may
+//! access.
 //!
-//! - Receivers ask with [`Gateway::admit`].
-//! - Before every page and method of the API stands [`pass`]. What each of them needs is in [`routes`].
+//! - The receivers call [`Gateway::admit`]. Start reading there.
+//! - The binary puts the middleware [`pass`] in front of the HTTP and gRPC API. [`routes`] lists the scope that each
+//!   endpoint requires.
 
 mod caller;
 pub mod forward;
@@ -38,56 +40,56 @@ use forward::Forward;
 pub use pages::{is_grpc, pass};
 use refusals::Refusals;
 
-/// The header that names the tenant, or several with `|` between.
+/// The header that names the tenant, or several tenants separated by `|`.
 const TENANT: HeaderName = HeaderName::from_static("x-scope-orgid");
 const MISSING: &str = "CREDENTIALS_MISSING";
 const NO_TENANT: &str = "TENANT_MISSING";
-/// How often it is looked whether somebody who was let in still may. What is decided is in force within a second.
+/// Interval between checks of a running request's access, chosen so that a change takes effect within a second.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
-/// How often it is looked whether keys of issuers are missing, or old soon.
+/// Interval between checks for issuer keys that are missing or about to become stale.
 const KEYS_EVERY: Duration = Duration::from_secs(2);
-/// So many signed tokens are remembered.
+/// Maximum number of verified JWTs in the cache.
 const REMEMBERED: u64 = 10_000;
 
-/// Whether callers have to say who they are.
+/// Whether callers must authenticate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Auth {
-    /// Whoever reaches a port may read and write every tenant.
+    /// Any client that can reach a port may read and write every tenant's data.
     #[default]
     Off,
     Required,
 }
 
-/// How callers are taken.
+/// The gateway's configuration.
 #[derive(Debug, Clone, Default)]
 pub struct Settings {
     pub auth: Auth,
     /// Whether there are several tenants. If not, everything belongs to `single-tenant`.
     pub multitenancy: bool,
-    /// Where the paths of the API begin, as `/tempo`; empty for most.
+    /// Path prefix of the API, such as `/tempo`. Usually empty.
     pub prefix: String,
-    /// Which access policies client certificates stand for.
+    /// Rules that map client certificates to access policies.
     pub certificates: Vec<CertificateRule<String>>,
-    /// Who knows callers that nobody here does.
+    /// The external service that authenticates callers that Takt does not recognise.
     pub forward: Option<forward::Settings>,
-    /// Requests that one credential may make in a second, and ten times as many at once; 0 is no bound.
+    /// Maximum requests per second for each credential, with bursts of ten times as many. 0 means no limit.
     pub requests_per_second: u64,
 }
 
-/// What holds for a caller who was let in.
+/// The restrictions and identity of a caller that the gateway has accepted.
 #[derive(Debug, Clone, Default)]
 pub struct Admitted {
-    /// What they may see, if that is not everything.
+    /// The filter for the spans that the caller may see, or `None` if it may see all.
     pub sight: Option<Arc<Sight>>,
-    /// What is forced on spans that they send.
+    /// The resource attributes to set or require on the spans that the caller sends.
     pub stamps: Vec<Stamp>,
-    /// By this, callers of a tenant are told apart where they share something.
+    /// Distinguishes this caller from others of the same tenant when they share a resource.
     pub credential: Option<Credential>,
-    /// Nothing where nobody is asked.
+    /// The data needed to check the caller again. `None` if authentication is off.
     shown: Option<Shown>,
 }
 
-/// By what somebody was let in, to be asked again.
+/// The credentials and context of an accepted request, kept in order to check it again.
 #[derive(Debug, Clone)]
 struct Shown {
     who: Who,
@@ -97,16 +99,16 @@ struct Shown {
     tenants: Option<HeaderValue>,
 }
 
-/// What somebody may do.
+/// The result of a successful authorisation.
 #[derive(Debug, Default)]
 struct Allowed {
-    /// What it is about, as `X-Scope-OrgID` says it; nothing if that is the installation.
+    /// The request's tenants as a value for `X-Scope-OrgID`, or `None` if it concerns the whole installation.
     tenants: Option<HeaderValue>,
     sight: Option<Arc<Sight>>,
     stamps: Vec<Stamp>,
 }
 
-/// Knows everybody. Clones are the same gateway.
+/// Authenticates and authorises data plane requests. Clones share their state.
 #[derive(Debug, Clone)]
 pub struct Gateway(Arc<Inner>);
 
@@ -120,14 +122,14 @@ struct Inner {
     rates: RateLimiter<Credential>,
     byte_rates: RateLimiter<(Credential, TenantId)>,
     hasher: RandomState,
-    /// What was verified, by the hash of the token.
+    /// Verified JWTs, by the SHA-256 hash of the token.
     vouched: Cache<[u8; 32], Arc<Vouched>>,
     refusals: Refusals,
 }
 
 impl Gateway {
     /// # Errors
-    /// When somebody else is to be asked, and the machine's certificates cannot be read.
+    /// Fails if forward authentication is configured and the system's TLS certificates cannot be read.
     pub fn new(
         settings: Settings,
         view: ViewHandle,
@@ -150,7 +152,7 @@ impl Gateway {
         })))
     }
 
-    /// Whether callers have to say who they are.
+    /// Returns whether callers must authenticate.
     #[must_use]
     pub fn asks_who(&self) -> bool {
         self.0.settings.auth != Auth::Off
@@ -165,10 +167,11 @@ impl Gateway {
         }
     }
 
-    /// Lets in who may do this, with the tenants that it is about in `X-Scope-OrgID` and the credentials taken off.
+    /// Accepts a request whose caller has `scope`. Removes the credentials from `headers`, and sets `X-Scope-OrgID` to
+    /// the authorised tenants. If authentication is off, accepts every request unchanged.
     ///
     /// # Errors
-    /// When nobody knows the caller, or they may not.
+    /// Fails if the caller is not authenticated, is not authorised or exceeds a limit.
     pub async fn admit(
         &self,
         headers: &mut HeaderMap,
@@ -193,11 +196,11 @@ impl Gateway {
         })
     }
 
-    /// Whether somebody who was let in when a request began would be let in still, and to the same: what it brings, or is
-    /// answered, may take its time.
+    /// Checks that an accepted caller still has the same access. This is needed because receiving a request or sending
+    /// its response can take a long time.
     ///
     /// # Errors
-    /// What a new request would hear, or that another answer would be right by now.
+    /// Fails if the caller has lost access, or if its tenants, span filter or stamps have changed.
     pub async fn check_again(&self, admitted: &Admitted) -> Result<(), Reject> {
         let Some(shown) = &admitted.shown else {
             return Ok(());
@@ -215,12 +218,12 @@ impl Gateway {
             }
             // The token may have expired or lost its key, so the request must not continue.
             Err(reject) if reject.reason == KEYS_UNAVAILABLE => Err(reject),
-            // That somebody cannot be asked just now takes nothing back.
+            // A temporary failure, such as an unavailable authentication service, does not revoke access.
             Err(_) => Ok(()),
         }
     }
 
-    /// Why a caller who was let in is so no longer; waits until that is the case.
+    /// Waits until an accepted caller loses its access or that access changes, and returns the error for the caller.
     async fn refused(self, admitted: Admitted) -> Reject {
         loop {
             tokio::time::sleep(CHECK_EVERY).await;
@@ -230,7 +233,7 @@ impl Gateway {
         }
     }
 
-    /// Who somebody is, and what they may. Of how much they may ask, only a new request takes some.
+    /// Authenticates and authorises a caller. Only a new request (`is_new`) counts towards the rate limit.
     async fn find(
         &self,
         headers: &HeaderMap,
@@ -265,7 +268,7 @@ impl Gateway {
         }
     }
 
-    /// What the policies allow of what is asked for.
+    /// Authorises a request against the caller's access policies.
     fn allowed(
         &self,
         mut policies: Vec<&AccessPolicy>,
@@ -297,7 +300,7 @@ impl Gateway {
             return Err(denied("CELL_UNKNOWN", text));
         }
         if scope.of_installation() {
-            // What it opens tells of all spans of all tenants.
+            // Such a scope reveals information about all spans of all tenants.
             return match policies.iter().any(|policy| policy.sees_all()) {
                 true => Ok(Allowed::default()),
                 false => Err(unfit(scope)),
@@ -322,7 +325,7 @@ impl Gateway {
         if sight.is_some() && !fit.contains(&scope) {
             return Err(unfit(scope));
         }
-        // Ids of tenants are ASCII.
+        // Tenant IDs are ASCII, so they are valid header values.
         let tenants = match &tenants[..] {
             [only] => HeaderValue::from_str(only.as_str()),
             several => {
@@ -337,7 +340,8 @@ impl Gateway {
         })
     }
 
-    /// Those that the header means, of those that the credentials name; without either, the only one that the policy reaches.
+    /// Returns the request's tenants: those in `X-Scope-OrgID`, else those that the credentials name, else the only
+    /// tenant of the policies. If the credentials name tenants, the header may only select among them.
     fn tenants(
         &self,
         headers: &HeaderMap,
@@ -387,7 +391,8 @@ impl Gateway {
     }
 }
 
-/// Takes the credentials off, so that they go no further, and says whose data it is about. What there was before is given back.
+/// Removes the credentials from `headers` so that they are not passed on, and sets `X-Scope-OrgID`. Returns the
+/// original headers that are needed to check the request again.
 fn exchange(headers: &mut HeaderMap, tenants: Option<&HeaderValue>) -> HeaderMap {
     let mut shown = HeaderMap::new();
     for name in [AUTHORIZATION, PROXY_ASSERTION, COOKIE] {
@@ -409,7 +414,7 @@ fn exchange(headers: &mut HeaderMap, tenants: Option<&HeaderValue>) -> HeaderMap
     shown
 }
 
-/// What a caller is told of a refusal: nothing that tells one kind of wrong credentials from another.
+/// Returns the rejection to send to the caller. All kinds of invalid credentials get the same reason code.
 #[must_use]
 pub fn told(reject: Reject) -> Reject {
     match reject.code {
@@ -421,7 +426,7 @@ pub fn told(reject: Reject) -> Reject {
     }
 }
 
-/// What the policies force on spans for the tenants: nothing if one of them does not, else what the first does.
+/// Returns the stamps to enforce: none if any policy for these tenants has none, otherwise those of the first policy.
 fn stamps(policies: &[&AccessPolicy], tenants: &[TenantId]) -> Result<Vec<Stamp>, Reject> {
     let reaches = |policy: &&&AccessPolicy| {
         let mut tenants = tenants.iter();
@@ -434,7 +439,7 @@ fn stamps(policies: &[&AccessPolicy], tenants: &[TenantId]) -> Result<Vec<Stamp>
     first.cloned().flatten().ok_or_else(unfit)
 }
 
-/// What the policies show of the tenants together, if that is not everything.
+/// Returns the combined span filter of the policies, or `None` if they allow all spans of the tenants.
 fn sight(policies: &[&AccessPolicy], tenants: &[TenantId]) -> Option<Sight> {
     let mut rules = BTreeMap::new();
     for tenant in tenants {
@@ -459,7 +464,8 @@ fn unfit(scope: Scope) -> Reject {
     denied("SELECTORS_UNFIT", text)
 }
 
-/// The same whatever is wrong with a token: that would tell guessers something.
+/// Returns an authentication error. The message is the same for every invalid token, so that it gives attackers no
+/// hint.
 fn unknown(reason: &'static str) -> Reject {
     let text = match reason {
         MISSING | "CERTIFICATE_UNKNOWN" => {
@@ -470,7 +476,7 @@ fn unknown(reason: &'static str) -> Reject {
     Reject::new(Code::Unauthenticated, reason, text)
 }
 
-/// An answer that began by what was allowed before is not gone on with.
+/// Returns the error that ends a request whose permissions changed after it began.
 fn changed() -> Reject {
     let text = "the permissions of these credentials changed during the request; retry the request";
     Reject::new(Code::Unavailable, "ACCESS_CHANGED", text).retry_after(CHECK_EVERY)

@@ -1,4 +1,4 @@
-//! In front of every page and method of the API.
+//! The gateway's middleware for the HTTP and gRPC API.
 
 use std::sync::Arc;
 
@@ -15,13 +15,14 @@ use takt_kit::{Code, Reject};
 use crate::routes::{self, Rule};
 use crate::{Auth, Gateway, told};
 
-/// Lets requests through whose callers may do what they ask for.
+/// Passes a request on if its caller has the scope that the endpoint requires, and rejects it otherwise.
 pub async fn pass(gateway: Gateway, request: Request, next: Next) -> Response {
     if gateway.0.settings.auth == Auth::Off {
         return next.run(request).await;
     }
     let is_grpc = is_grpc(request.headers());
-    // What it has sent is not read, so the connection cannot go on; a client that is not told takes the end for a fault.
+    // A rejection leaves the body unread, so an HTTP/1 connection must close. Announce that, or the client reports an
+    // error.
     let ends = request.version() < Version::HTTP_2 && !request.body().is_end_stream();
     let refused = |reject: &Reject| {
         let mut response = refused(reject, is_grpc);
@@ -46,7 +47,7 @@ pub async fn pass(gateway: Gateway, request: Request, next: Next) -> Response {
             return refused(&unknown);
         }
     };
-    // Scrapers set no headers; this page has its tenant in its path.
+    // Scrapers set no tenant header, so this endpoint has the tenant in its path.
     let named = path
         .strip_prefix("/metrics/tenants/")
         .map(HeaderValue::from_str);
@@ -75,8 +76,8 @@ pub async fn pass(gateway: Gateway, request: Request, next: Next) -> Response {
     }
 }
 
-/// The answer, up to the moment when a new request would be refused: then that refusal, and nothing more of an answer that has
-/// begun.
+/// Awaits the response until `ended` completes because the caller lost access. From then on, returns that rejection
+/// instead, or truncates a response that has already begun.
 async fn while_allowed(
     ended: impl Future<Output = Reject> + Send + 'static,
     is_grpc: bool,
@@ -88,7 +89,7 @@ async fn while_allowed(
         response = answering => response,
         reject = &mut ended => return refused(&reject, is_grpc),
     };
-    // Where there are trailers, they say why.
+    // For gRPC, the trailers give the reason.
     let trailers = ended.map(move |reject| reject.trailers().filter(|_| is_grpc));
     response.map(|body| Body::new(Lasting::new(body, trailers)))
 }

@@ -1,4 +1,5 @@
-//! Who was refused: all are counted, and of each caller one in a minute is told for each reason, with a name and without a secret.
+//! Counts every rejected request, and logs at most one per minute for each caller and reason. The log names the caller,
+//! but never contains a secret.
 
 use std::net::IpAddr;
 
@@ -20,7 +21,7 @@ use crate::caller::{By, Who};
 use crate::{Gateway, TENANT};
 
 const MINUTE: u64 = 60;
-/// Strangers can come from many addresses: so many are told of in a second.
+/// Maximum number of unauthenticated requests logged per second, because they can come from many addresses.
 const STRANGERS: u64 = 5;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -28,7 +29,7 @@ struct Reason {
     reason: &'static str,
 }
 
-/// Whose refusals are told of apart from those of others.
+/// The caller by which log messages are rate-limited: its credentials or, if unauthenticated, its address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Whose {
     Known(Credential),
@@ -57,7 +58,7 @@ impl Refusals {
         }
     }
 
-    /// Counts one. Whether it is to be told.
+    /// Counts a rejection, and returns whether to log it.
     fn count(&self, reason: &'static str, whose: Whose) -> bool {
         self.counts.get_or_create(&Reason { reason }).inc();
         let now = Instant::now();
@@ -74,7 +75,7 @@ impl Refusals {
 }
 
 impl Gateway {
-    /// Counts a refusal, and says now and then whose it was.
+    /// Counts a rejection, and logs it with the caller's identity if the log's rate limits allow.
     pub(crate) fn note(
         &self,
         access: &Access,
@@ -120,7 +121,7 @@ impl Gateway {
     }
 }
 
-/// As the control plane names them in its log.
+/// Formats an identified caller in the style of the control log.
 fn known(access: &Access, who: &Who) -> String {
     match &who.by {
         By::Token(hash) => format!("token:{}", access.token_name(hash).unwrap_or_default()),
@@ -135,7 +136,7 @@ fn known(access: &Access, who: &Who) -> String {
     }
 }
 
-/// What somebody says of themselves whom nobody vouches for.
+/// Describes an unauthenticated caller by the unverified claims in its JWT or by its certificate's name.
 fn stranger(shown: &Result<Credentials, impl Sized>, peer: Option<&Peer>) -> String {
     let said = match shown {
         Ok(Credentials::Jwt(token)) => {

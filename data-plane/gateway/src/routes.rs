@@ -1,15 +1,15 @@
-//! What each page and method needs: the one place where a new one must be entered. A new method without a rule does not build,
-//! and a page that is not here is not let through.
+//! The access rule of each HTTP path and gRPC method. Every new endpoint must be added here. A gRPC method without a
+//! rule does not compile, and the gateway rejects an HTTP path that is not listed.
 
 use takt_policy::scope::Scope;
 use takt_wire::methods::{AdminMethod, DataMethod};
 
-/// What a caller of a page or method must show.
+/// The access that an endpoint requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rule {
-    /// Nothing: it tells no more than that there is a server.
+    /// No authentication. The endpoint reveals only that the server exists.
     Open,
-    /// What the control plane asks for, whose guard stands there.
+    /// The control plane's own guard checks the request.
     Guarded,
     Needs(Scope),
 }
@@ -19,11 +19,11 @@ const WRITES: Rule = Rule::Needs(Scope::TracesWrite);
 const MEASURES: Rule = Rule::Needs(Scope::MetricsRead);
 const OPERATES: Rule = Rule::Needs(Scope::ControlRead);
 
-/// Whole paths; `*` at the end stands for one or more parts.
+/// The rules for HTTP paths. A path must match exactly, except that a trailing `*` matches any non-empty remainder.
 const PAGES: &[(&str, Rule)] = &[
     ("/", Rule::Open),
     ("/ready", Rule::Open),
-    // The files of the console are the same for everybody; what they show is asked for like anything else.
+    // The console's files are the same for every user. It loads its data through authenticated endpoints.
     ("/console", Rule::Open),
     ("/console/", Rule::Open),
     ("/console/*", Rule::Open),
@@ -51,7 +51,7 @@ const PAGES: &[(&str, Rule)] = &[
     ("/api/sampling/restore", WRITES),
     ("/api/sampling/restore/*", WRITES),
     ("/api/refusals", READS),
-    // SDKs ask what to sample with the token that they send with.
+    // SDKs fetch their sampling settings with the token that they use to send spans.
     ("/sampling", WRITES),
     ("/api/sampling", WRITES),
     ("/GetSamplingRules", WRITES),
@@ -72,7 +72,7 @@ const PAGES: &[(&str, Rule)] = &[
     ("/adaptive-traces/api/v1/*", Rule::Guarded),
 ];
 
-/// The rule of a path; `None` if there is no such page or method.
+/// Returns the rule for a path, or `None` if there is no such endpoint.
 #[must_use]
 pub fn rule(path: &str, is_grpc: bool) -> Option<Rule> {
     if is_grpc {
