@@ -64,7 +64,7 @@ impl Cell {
     /// Requests a path of Tempo's API. The response can have any status.
     ///
     /// # Errors
-    /// When the cell does not respond.
+    /// Fails if the cell does not respond.
     pub async fn get(
         &self,
         tenants: &[TenantId],
@@ -80,7 +80,7 @@ impl Cell {
     /// Adds the tenants and this server's credentials to a request, and sends it.
     ///
     /// # Errors
-    /// When the cell does not respond.
+    /// Fails if the cell does not respond.
     pub async fn send(
         &self,
         tenants: &[TenantId],

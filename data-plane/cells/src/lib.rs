@@ -1,9 +1,9 @@
-//! The other cells of an installation, and which of them has a tenant's spans.
+//! Routes tenants to cells. A cell is a separate Takt or Tempo deployment that stores the spans of some tenants.
 //!
-//! A cell is another Takt, or a Tempo. Which one serves a tenant is read off the view, without a call; `docs/adr/0047-cells.md`
-//! tells why it works as it does.
+//! The local view says which cell serves a tenant, so routing needs no network request (see `docs/adr/0047-cells.md`).
+//! A request from another cell ([`FROM_CELL`]) is never forwarded, so requests cannot loop.
 //!
-//! A request from another cell ([`FROM_CELL`]) is never forwarded, so requests cannot loop. The `receive` crate sends spans to cells.
+//! The `receive` crate uses this crate to send spans to cells, and `query` to query them. Start reading at [`Cells`].
 
 mod cell;
 
@@ -19,48 +19,48 @@ use takt_model::{Route, TenantId};
 pub use cell::{Cell, CellCounter};
 pub use takt_policy::credentials::FROM_CELL;
 
-/// Beside a request that has [`FROM_CELL`].
+/// Request extension that marks a request with the [`FROM_CELL`] header.
 #[derive(Debug, Clone, Copy)]
 pub struct FromCell;
 
-/// The reason of a refusal that is another cell's, and counted there.
+/// Reason code for a rejection by another cell, which has already counted it.
 pub const CELL_REFUSED: &str = "CELL_REFUSED";
 
-/// What this cell is called in overrides, whatever its name is.
+/// The name that always means the local cell in overrides, whatever its configured name is.
 const HERE: &str = "here";
 
-/// When to ask again for a tenant whose cell is not known or does not answer.
+/// Retry delay for a client whose tenant's cell is unknown or unavailable.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
-/// The cells that there are.
+/// The configured cells.
 #[derive(Debug, Clone, Default)]
 pub struct Settings {
-    /// What this one is called where several follow one control plane.
+    /// The name of the local cell, for when several cells share one control plane.
     pub name: Option<String>,
     pub others: BTreeMap<String, Address>,
 }
 
 impl Settings {
-    /// What tenants' cells can be, where there are others than this one.
+    /// Returns the names of all cells, or nothing if there are no other cells.
     pub fn names(&self) -> impl Iterator<Item = String> {
         let own = self.name.iter().filter(|_| !self.others.is_empty());
         self.others.keys().chain(own).cloned()
     }
 }
 
-/// Where a cell is.
+/// Connection settings for another cell.
 #[derive(Debug, Clone)]
 pub struct Address {
-    /// OTLP over HTTP, without a path.
+    /// Base URL for OTLP over HTTP, without a path.
     pub otlp: String,
-    /// Tempo's API, without `/api`.
+    /// Base URL of Tempo's query API, without `/api`.
     pub query: String,
-    /// What it is shown as `Authorization`.
+    /// The `Authorization` header to send to the cell.
     pub authorization: Option<http::HeaderValue>,
     pub timeout: Duration,
 }
 
-/// All of them. Clones are the same ones.
+/// Finds the cells that store a tenant's spans. Clones share their state.
 #[derive(Debug, Clone)]
 pub struct Cells(Arc<Inner>);
 
@@ -71,12 +71,12 @@ struct Inner {
     view: ViewHandle,
 }
 
-/// Who has the spans of some tenants.
+/// The tenants of a query, grouped by the cells that store their spans.
 #[derive(Debug, Clone, Default)]
 pub struct Places {
     pub here: Vec<TenantId>,
     pub elsewhere: Vec<(Arc<Cell>, Vec<TenantId>)>,
-    /// Whether spans may be in two of them, because one gets copies of what the other does.
+    /// Whether two of the cells may return the same spans, because one is a mirror of the other.
     pub copies: bool,
 }
 
@@ -84,7 +84,7 @@ impl Cells {
     /// Creates a client for each other cell.
     ///
     /// # Errors
-    /// When the machine's certificates cannot be read.
+    /// Fails if the system's TLS certificates cannot be read.
     pub fn new(
         settings: Settings,
         view: ViewHandle,
@@ -105,7 +105,7 @@ impl Cells {
         })))
     }
 
-    /// For an installation of this cell alone.
+    /// Creates the routing for an installation that has no other cells.
     #[must_use]
     pub fn alone(view: ViewHandle) -> Self {
         Self(Arc::new(Inner {
@@ -115,10 +115,11 @@ impl Cells {
         }))
     }
 
-    /// The cell that gets a tenant's spans; none if it is this one, as for all that another cell sends.
+    /// Returns the cell that receives a tenant's spans, or `None` for the local cell. Spans from another cell always
+    /// stay local.
     ///
     /// # Errors
-    /// When the tenant may not write, or its cell is not known.
+    /// Fails if the tenant may not write, or its cell is unknown.
     pub fn writes(&self, tenant: &TenantId, from_cell: bool) -> Result<Option<Arc<Cell>>, Reject> {
         self.admit(tenant, Route::Writes)?;
         if from_cell || self.0.others.is_empty() {
@@ -152,10 +153,10 @@ impl Cells {
         Some((self.0.others.get(&limits.mirror_cell)?, limits.mirror_share))
     }
 
-    /// Whether a tenant is served on a route.
+    /// Checks that a route is enabled for a tenant.
     ///
     /// # Errors
-    /// When it was switched off.
+    /// Fails if the override `routing.off` disables the route.
     pub fn admit(&self, tenant: &TenantId, route: Route) -> Result<(), Reject> {
         let view = self.0.view.load();
         if !view.limits(tenant).routes_off.contains(route) {
@@ -167,18 +168,18 @@ impl Cells {
         Err(Reject::new(Code::Denied, "ROUTE_OFF", text))
     }
 
-    /// Who is to be asked about some tenants.
+    /// Returns the cells to query for the tenants: each tenant's own cell, and the one in `routing.read_also`.
     ///
     /// # Errors
-    /// When the cell of one is not known.
+    /// Fails if one of these cells is unknown.
     pub fn reads(&self, tenants: &[TenantId]) -> Result<Places, Reject> {
         self.places(tenants, true)
     }
 
-    /// The same without the cells that are asked as well.
+    /// Returns each tenant's own cell, ignoring `routing.read_also`.
     ///
     /// # Errors
-    /// As [`reads`](Self::reads).
+    /// Fails if a tenant's cell is unknown.
     pub fn homes(&self, tenants: &[TenantId]) -> Result<Places, Reject> {
         self.places(tenants, false)
     }
@@ -211,7 +212,7 @@ impl Cells {
         one == other || self.is_here(one) && self.is_here(other)
     }
 
-    /// Who knows no other cells has everybody's spans.
+    /// Looks up a cell by name. Returns `None` for the local cell, and for every name if there are no other cells.
     fn find(&self, tenant: &TenantId, name: &str) -> Result<Option<Arc<Cell>>, Reject> {
         if self.is_here(name) || self.0.others.is_empty() {
             return Ok(None);
@@ -227,7 +228,7 @@ impl Cells {
 }
 
 impl Places {
-    /// Everybody is here.
+    /// Assigns all of the tenants to the local cell.
     #[must_use]
     pub fn only(tenants: &[TenantId]) -> Self {
         Self {
@@ -236,7 +237,7 @@ impl Places {
         }
     }
 
-    /// How many cells there are to ask.
+    /// Returns the number of cells to query, including the local one if it is needed.
     #[must_use]
     pub fn cells(&self) -> usize {
         usize::from(!self.here.is_empty()) + self.elsewhere.len()
