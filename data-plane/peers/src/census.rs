@@ -1,10 +1,12 @@
-//! Which logs are open, as the bucket says, and who answers for each, as they say.
+//! Tracks which journals are open in the bucket, and which of them a process claims to serve.
 //!
-//! An answer is whole if every open log was asked. A log that nobody answers for has ended, and is in blocks, or is missing: only the bucket
-//! can tell which, so it is listed whenever those who answer are not exactly those known to be open.
+//! A query result is complete if every open journal was queried. A journal that no process serves has either ended,
+//! with its spans in blocks, or is missing. Only the bucket can tell which, so it is listed whenever the journals that
+//! responded differ from those known to be open.
 //!
-//! A log may also be unknown, of a process that began it while cut off. It acknowledges nothing for [`LISTING_HOLDS`], and no listing is believed
-//! for longer. While questions come, the next one is there before that; otherwise the bucket is asked every half minute.
+//! A journal can also be unknown, if its process created it during a network partition. A new journal acknowledges
+//! nothing for [`LISTING_HOLDS`], and no listing is trusted for longer than that. While queries arrive, the listing is
+//! refreshed before it expires. Otherwise the bucket is listed every 30 seconds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,30 +18,32 @@ use takt_model::journal::{LISTING_HOLDS, Name, Topic};
 use takt_store_reader::CatalogueReader;
 use tokio::time::{Instant, timeout};
 
-/// How often the bucket is listed without a reason.
+/// Interval between listings of the bucket while there are no queries.
 const LIST_EVERY: Duration = Duration::from_secs(30);
-/// How long a question waits for that, and for how long none does after it was in vain.
+/// Timeout of a listing, and the time for which no listing is attempted after a failure.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// For so long after a question the next one finds a listing that holds.
+/// How long after a query the listing is kept fresh, so that the next query does not wait for one.
 const READY_FOR: Duration = Duration::from_secs(120);
 
-/// One process's time with a log.
+/// One process's period of ownership of a journal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tenure {
     pub log: Name,
-    /// 0 for who began it; greater for each who took it over. Of a partition: another each time it is read anew.
+    /// 0 for the process that created the journal, and higher after each takeover. For a Kafka partition, it changes
+    /// each time a reader starts.
     pub term: u64,
 }
 
-/// What became of the logs that a question was about.
+/// The journals whose responses to a query are missing or outdated.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Account {
-    /// Open, and nobody answered for them.
+    /// Open journals for which no process responded.
     pub missing: Vec<Name>,
-    /// In blocks, though somebody answered who has not noticed yet. What that one has may have been taken out since.
+    /// Journals that have ended, but for which a process that has not noticed yet still responded. Their spans are in
+    /// blocks, and that process may still have spans that were since deleted.
     pub ended: Vec<Name>,
-    /// There may be others: the bucket had to be listed, and did not answer.
+    /// Whether more journals may be missing, because a necessary listing of the bucket failed.
     pub is_unsure: bool,
 }
 
@@ -50,44 +54,44 @@ pub trait OpenJournals: std::fmt::Debug + Send + Sync {
     async fn list(&self) -> Option<BTreeSet<Name>>;
 }
 
-/// Clones are the same.
+/// The registry of a cluster's open journals in the bucket. Clones share their state.
 #[derive(Debug, Clone)]
 pub struct Census(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
     journals: Box<dyn OpenJournals>,
-    /// They are outdated whenever blocks may have come that nobody will tell of.
+    /// Marked as outdated whenever there may be new blocks that no process will report.
     catalogues: Vec<CatalogueReader>,
     state: Mutex<State>,
-    /// Held by who lists; when that was last in vain.
+    /// Locked during a listing. Contains the time of the last failed listing.
     listing: tokio::sync::Mutex<Option<Instant>>,
 }
 
 #[derive(Debug, Default)]
 struct State {
     open: BTreeMap<Name, Open>,
-    /// How many listings were begun, which of them succeeded last, and when that one was.
+    /// The number of listings started. `listed` has the number and start time of the last successful one.
     begun: u64,
     listed: (u64, Option<Instant>),
-    /// No listing up to this one is to be believed.
+    /// The number of the last listing that must not be trusted.
     doubted: Option<u64>,
-    /// When the last question came.
+    /// The time of the last query.
     asked: Option<Instant>,
-    /// What this process answers for.
+    /// The journals that this process serves.
     here: BTreeSet<Name>,
 }
 
 #[derive(Debug)]
 struct Open {
-    /// The latest in which each topic was read to its end: only then is it settled which of its blocks there are.
+    /// For each topic, the latest term in which it was read to its end. Only then is its set of blocks final.
     terms: BTreeMap<Topic, u64>,
-    /// When somebody last said that they answer for it, or it was found.
+    /// When a process last claimed to serve the journal, or else when the journal was discovered.
     heard: Instant,
     was_answered: bool,
-    /// A listing up to this one may have begun before the log did.
+    /// Listings up to this number may have started before the journal was created.
     since: u64,
-    /// When the last listing without it was begun.
+    /// The start time of the last listing that did not contain the journal.
     absent: Option<Instant>,
 }
 
@@ -106,7 +110,7 @@ impl Census {
         }))
     }
 
-    /// From now on this process answers for a log, which is open.
+    /// Records that a journal is open and that this process serves it.
     pub fn hold(&self, log: &Name) {
         let mut state = self.0.state.lock();
         let found = Open::found(state.begun);
@@ -114,26 +118,26 @@ impl Census {
         state.here.insert(log.clone());
     }
 
-    /// It does no more: the log has ended, or is another's.
+    /// Records that this process no longer serves a journal, because the journal has ended or was taken over.
     pub fn let_go(&self, log: &Name) {
         self.heard(std::slice::from_ref(log));
         self.0.state.lock().here.remove(log);
         self.doubt();
     }
 
-    /// The logs that this process answers for.
+    /// Returns the journals that this process serves.
     #[must_use]
     pub fn held(&self) -> Vec<Name> {
         self.0.state.lock().here.iter().cloned().collect()
     }
 
-    /// Whether a log was open at the last look.
+    /// Returns whether a journal is open, as far as this process knows.
     #[must_use]
     pub fn is_open(&self, log: &Name) -> bool {
         self.0.state.lock().open.contains_key(log)
     }
 
-    /// Whether anybody has said that they answer for a log, since this process knows of it.
+    /// Returns whether any process has claimed to serve a journal since this process discovered it.
     #[must_use]
     pub fn was_answered(&self, log: &Name) -> bool {
         self.0
@@ -144,7 +148,7 @@ impl Census {
             .is_some_and(|open| open.was_answered)
     }
 
-    /// Another process says that it answers for these.
+    /// Records another process's claim to serve these journals. An unknown journal invalidates the listing.
     pub fn heard(&self, logs: &[Name]) {
         let mut state = self.0.state.lock();
         for log in logs {
@@ -155,13 +159,14 @@ impl Census {
         }
     }
 
-    /// There may be other logs than are known.
+    /// Invalidates the listing, because the set of open journals may have changed.
     pub fn doubt(&self) {
         let mut state = self.0.state.lock();
         state.doubted = Some(state.begun);
     }
 
-    /// The open logs of others, the oldest first, and for how long nobody has said that they answer for each.
+    /// Returns the open journals that this process does not serve, oldest first, each with the time since it was last
+    /// claimed.
     #[must_use]
     pub fn elsewhere(&self) -> Vec<(Name, Duration)> {
         let state = self.0.state.lock();
@@ -176,7 +181,7 @@ impl Census {
         others
     }
 
-    /// Lists the bucket if there is a reason, or it is long ago. To be called every second.
+    /// Lists the bucket if the last listing is invalid or too old. Call this every second.
     pub async fn tend(&self) {
         let is_due = {
             let state = self.0.state.lock();
@@ -190,7 +195,8 @@ impl Census {
         }
     }
 
-    /// Holds who answered a question against the open logs; each with whether all of `topic` is read. Ask for blocks after this.
+    /// Compares the journals that responded to a query with the open journals. Each entry of `answered` says whether
+    /// all of `topic` has been read. Call this before listing the query's blocks.
     pub async fn account(&self, topic: Topic, answered: &[(Tenure, bool)]) -> Account {
         let logs: BTreeSet<&Name> = answered.iter().map(|(tenure, _)| &tenure.log).collect();
         let is_as_known = {
@@ -201,7 +207,7 @@ impl Census {
         let is_sure = is_as_known || self.list().await;
         let mut state = self.0.state.lock();
         for (tenure, _) in answered.iter().filter(|(_, is_read)| *is_read) {
-            // What its earlier owners stored, the new one does not tell of.
+            // A new owner does not report the blocks that earlier owners wrote.
             if let Some(open) = state.open.get_mut(&tenure.log)
                 && open.terms.get(&topic).unwrap_or(&0) < &tenure.term
             {
@@ -222,7 +228,8 @@ impl Census {
         }
     }
 
-    /// Sees to it that the bucket was listed after this call began; all who wait share one listing. False if it does not answer.
+    /// Waits for a listing of the bucket that started after this call. Concurrent callers share one listing. Returns
+    /// `false` if the listing fails.
     async fn list(&self) -> bool {
         let before = self.0.state.lock().begun;
         let mut failed = self.0.listing.lock().await;
@@ -255,7 +262,7 @@ impl Census {
             };
             state.open.entry(log).or_insert(found);
         }
-        // A log may have begun and ended in between.
+        // Between two listings that are far apart, a journal may have started and ended unnoticed.
         if !state.is_newer_than(LISTING_HOLDS) || !state.open.keys().eq(&known) {
             self.outdate();
         }
@@ -270,7 +277,7 @@ impl Census {
 }
 
 impl State {
-    /// Whether the last listing was begun less long ago, and nothing has put it in doubt.
+    /// Returns whether the last listing started less than `age` ago, and has not been invalidated.
     fn is_newer_than(&self, age: Duration) -> bool {
         self.doubted.is_none() && self.listed.1.is_some_and(|at| at.elapsed() < age)
     }

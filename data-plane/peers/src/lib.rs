@@ -1,10 +1,12 @@
-//! The other processes of a cluster: which of them answer, and for which logs (ADR 56).
+//! Tracks which other processes of a cluster respond, and which journals they serve (ADR 56).
 //!
-//! The control plane says who is a member, and so where traces live. It learns of a death half a minute late, and may be away. So each
-//! process also greets each other one every two seconds: who does not answer is *silent*, gets no spans and no questions, and its logs are
-//! missing from answers until somebody has taken them over.
+//! The control plane lists the members, and so determines which process owns a trace. But it notices a failure half a
+//! minute late, and may itself be unavailable. Each process therefore also sends a health check (a *greeting*) to every
+//! other process every two seconds. A peer that does not respond is *silent*: it gets no spans and no queries, and its
+//! journals are missing from results until another process takes them over.
 //!
-//! Start reading at [`Peers`], then [`Census`]; over Kafka, [`Partitions`].
+//! `placement` uses this crate to route spans and take over journals, and `query` to distribute queries and detect
+//! partial results. Start reading at [`Peers`], then [`Census`] for journals in a bucket or [`Partitions`] for Kafka.
 
 mod census;
 mod losses;
@@ -37,25 +39,25 @@ pub use losses::{Loss, Losses};
 pub use partitions::Partitions;
 
 pub const GREET_EVERY: Duration = Duration::from_secs(2);
-/// Who has not answered a greeting by then is silent.
+/// Timeout of a greeting. A peer that does not respond in time is marked as silent.
 const ANSWER_WITHIN: Duration = Duration::from_secs(3);
-/// A silent process that is no member is not greeted any more after this; it greets when it is back.
+/// Time after which a silent peer that is not a member is forgotten. It sends its own greeting if it returns.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
 const MOST_PEERS: usize = 1024;
 
-/// Makes a channel to `host:port` that connects when it is used; none if that is no address.
+/// Creates a lazily connecting channel to `host:port`, or returns `None` if the address is invalid.
 pub type Dial = Box<dyn Fn(&str) -> Option<Channel> + Send + Sync>;
 
-/// This process, as the others know it.
+/// The identity of this process in the cluster.
 #[derive(Debug, Clone)]
 pub struct Identity {
     pub node: String,
     pub zone: String,
-    /// Its port for other nodes.
+    /// The address of this process's peer port.
     pub address: String,
 }
 
-/// Where the journals of a cluster are, and how it is known which there are.
+/// The location of a cluster's journals, with the tracker that knows which journals exist.
 #[derive(Debug, Clone)]
 pub enum Journals {
     Bucket(Census),
@@ -70,7 +72,7 @@ impl Journals {
         }
     }
 
-    /// The processes that have to do with each other.
+    /// Returns the processes that must know each other in this kind of cluster.
     fn members<'a>(&self, view: &'a View) -> &'a Arc<[Member]> {
         match self {
             Self::Bucket(_) => &view.members,
@@ -79,7 +81,7 @@ impl Journals {
     }
 }
 
-/// Clones are the same.
+/// The other processes of the cluster and their health. Clones share their state.
 #[derive(Debug, Clone)]
 pub struct Peers(Arc<Inner>);
 
@@ -97,9 +99,9 @@ struct Inner {
 
 #[derive(Debug, Default)]
 struct Known {
-    /// By address, with when each was last heard.
+    /// The peers by address, each with the time at which it was last heard from.
     peers: BTreeMap<String, (Peer, Instant)>,
-    /// Those of the view that was looked at last.
+    /// The members in the most recently used view.
     members: Arc<[Member]>,
     /// The addresses at which the last greeting from this process failed.
     unreachable: BTreeSet<String>,
@@ -110,7 +112,7 @@ struct Known {
 pub struct Peer {
     pub address: Arc<str>,
     pub channel: Channel,
-    /// As the control plane has last told of it.
+    /// The control plane's last description of this peer, if any.
     pub member: Option<Arc<Member>>,
     is_silent: watch::Sender<bool>,
 }
@@ -125,10 +127,11 @@ impl Peer {
         !*self.is_silent.borrow()
     }
 
-    /// What a call to it comes to, unless it falls silent first: one that is paused would be waited for as long as it is.
+    /// Awaits a call to this peer, and aborts it if the peer becomes silent. Otherwise a paused peer would block the
+    /// caller for as long as it is paused.
     ///
     /// # Errors
-    /// Those of the call, or `UNAVAILABLE`.
+    /// Fails with the call's error, or with `UNAVAILABLE` if the peer is silent.
     pub async fn call<T>(
         &self,
         call: impl Future<Output = Result<T, Status>>,
@@ -142,11 +145,11 @@ impl Peer {
     }
 }
 
-/// Where something is done.
+/// The process that does a piece of work: this one or a peer.
 #[derive(Debug, Clone)]
 pub enum Seat {
     Here,
-    /// And whether that is in another zone.
+    /// A peer, and whether it is in another zone.
     At(Peer, bool),
 }
 
@@ -190,7 +193,8 @@ impl Peers {
         &self.0.journals
     }
 
-    /// All that are not silent, members or not: one that is cut off from the control plane has spans all the same.
+    /// Returns all peers that are not silent. This includes non-members, because a process that cannot reach the
+    /// control plane still has spans.
     #[must_use]
     pub fn answering(&self) -> Vec<Peer> {
         let known = self.known(&self.0.view.load());
@@ -198,7 +202,7 @@ impl Peers {
         peers.filter(|peer| peer.answers()).cloned().collect()
     }
 
-    /// The members of a view with a role that take something new and are not silent, by their numbers.
+    /// Returns the members that have `role` and are neither draining nor silent, by member number.
     #[must_use]
     pub fn seats(&self, view: &View, role: Role) -> BTreeMap<u32, Seat> {
         let (known, own) = (self.known(view), &self.0.own);
@@ -215,7 +219,8 @@ impl Peers {
         members.filter_map(seat).collect()
     }
 
-    /// Whose something is that one process of a role should have, such as a block in its cache; this one's if nobody answers.
+    /// Returns the process with `role` that owns `key`, for example to cache a block. Returns this process if none is
+    /// available.
     #[must_use]
     pub fn owner_of(&self, role: Role, key: &[u8]) -> Seat {
         let mut seats = self.seats(&self.0.view.load(), role);
@@ -223,7 +228,7 @@ impl Peers {
         owner.and_then(|it| seats.remove(&it)).unwrap_or(Seat::Here)
     }
 
-    /// Another process has greeted. What to answer.
+    /// Handles a greeting from another process, and returns the response.
     #[must_use]
     pub fn greeted(&self, greeting: &GreetRequest) -> GreetResponse {
         let mut logs = parse_names(&greeting.logs);
@@ -231,7 +236,8 @@ impl Peers {
         self.meet(&mut known, &greeting.address);
         let is_unreachable = known.unreachable.contains(&greeting.address);
         drop(known);
-        // Queries cannot read the journals of a peer that only connects outwards, so its claim must not prevent a takeover.
+        // Queries cannot read the journals of a peer that only connects outwards, so its claim must not prevent a
+        // takeover.
         if let Some(census) = self.0.journals.census().filter(|_| is_unreachable) {
             logs.retain(|log| !census.is_open(log));
         }
@@ -239,15 +245,15 @@ impl Peers {
         GreetResponse { logs: self.held() }
     }
 
-    /// Greets everybody once. After that they know of this process's logs, whatever the control plane has told them.
+    /// Greets every peer once, so that the peers know this process's journals independently of the control plane.
     pub async fn greet_all(&self) {
         join_all(self.all().into_iter().map(|peer| self.greet(peer))).await;
     }
 
-    /// Greets and keeps the census until stopped.
+    /// Greets the peers periodically and keeps the list of journals up to date, until `tasks` stop.
     ///
     /// # Errors
-    /// Never; the type is what [`Tasks::spawn`] takes.
+    /// Never fails. The return type is the one that [`Tasks::spawn`] requires.
     pub async fn run(self, tasks: Tasks) -> Result<(), Infallible> {
         let greet = async {
             let (mut every, mut greetings) = (interval(GREET_EVERY), FuturesUnordered::new());
@@ -298,7 +304,7 @@ impl Peers {
         };
         let mut known = self.0.known.lock();
         known.unreachable.insert(peer.address.to_string());
-        // It has been started anew meanwhile, or this process was asleep.
+        // Do not mark the peer as silent if it was heard from since (it restarted), or if this process was suspended.
         let is_back = known
             .peers
             .get(&*peer.address)
@@ -330,7 +336,7 @@ impl Peers {
         held.iter().flatten().map(Name::to_string).collect()
     }
 
-    /// Everybody who is worth a greeting.
+    /// Returns the peers to greet. Also forgets long-silent non-members, and updates the gauges.
     fn all(&self) -> Vec<Peer> {
         let view = self.0.view.load();
         let mut known = self.known(&view);
@@ -352,7 +358,7 @@ impl Peers {
         all
     }
 
-    /// What is known, with the members of a view.
+    /// Locks the table of peers, and updates it with the members of `view`.
     fn known(&self, view: &View) -> parking_lot::MutexGuard<'_, Known> {
         let mut known = self.0.known.lock();
         let members = self.0.journals.members(view);

@@ -1,6 +1,7 @@
 //! Lists the Kafka partitions that lost records before their spans were stored (ADR 80).
 //!
-//! Each loss is an empty object named `<milliseconds>.<journal name>`. It makes results partial until an operator dismisses it.
+//! Each loss is an empty object named `<milliseconds>.<journal name>`. It makes results partial until an operator
+//! dismisses it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -80,7 +81,7 @@ impl Losses {
     /// Reads the losses from the bucket.
     ///
     /// # Errors
-    /// When the bucket cannot be listed.
+    /// Fails if the bucket cannot be listed.
     pub async fn list(&self) -> Result<Vec<Loss>, object_store::Error> {
         let listed = self.0.store.list(Some(&self.0.dir));
         let listed: Vec<ObjectMeta> = listed.try_collect().await?;

@@ -1,7 +1,7 @@
-//! Over Kafka: which partitions an answer needs, as the control plane says (ADR 59).
+//! Determines which Kafka partitions a query must read, according to the control plane (ADR 59).
 //!
-//! Live stores tell of others that have records. Who reads one tells of each block that is stored from it; of those before it began, the
-//! catalogue has to find out.
+//! Live stores report any other partitions that have records. The reader of a partition also reports each block written
+//! from it. Blocks that were written before the reader started must come from the catalogue.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -15,10 +15,10 @@ use takt_store_reader::CatalogueReader;
 use crate::losses::describe;
 use crate::{Losses, Tenure};
 
-/// So many readers of a partition are remembered: more than there are zones.
+/// Number of recent readers remembered for each partition. It is larger than the number of zones.
 const TERMS: usize = 32;
 
-/// Clones are the same.
+/// Tracks the journals of a Kafka cluster, which are its partitions. Clones share their state.
 #[derive(Debug, Clone)]
 pub struct Partitions(Arc<Inner>);
 
@@ -28,9 +28,9 @@ struct Inner {
     losses: Losses,
     view: ViewHandle,
     catalogues: Vec<CatalogueReader>,
-    /// Of those who have answered for each log lately.
+    /// For each journal, the terms of the readers that have recently responded.
     terms: Mutex<BTreeMap<Name, VecDeque<u64>>>,
-    /// At the last look.
+    /// The journals that were open at the last call of `tend`.
     open: Mutex<BTreeSet<Name>>,
 }
 
@@ -57,8 +57,8 @@ impl Partitions {
         &self.0.losses
     }
 
-    /// Returns why a result for `tenants` whose time range begins at `start` may lack spans that Kafka has lost. Call this
-    /// after the live stores have responded.
+    /// Returns why a result for `tenants` whose time range begins at `start` may lack spans that Kafka has lost. Call
+    /// this after the live stores have responded.
     pub async fn lost_since(&self, tenants: &[TenantId], start: UnixNano) -> Option<String> {
         let Some(mut losses) = self.0.losses.current().await else {
             return Some(
@@ -82,7 +82,7 @@ impl Partitions {
         Name::of_partition(duty, &self.0.topic, partition)
     }
 
-    /// The logs of the ring.
+    /// Returns the journals of the ring's readable partitions. Samplers have journals only if sampling is in use.
     #[must_use]
     pub fn of_ring(&self, view: &View, duty: Duty) -> BTreeSet<Name> {
         let is_in_use = duty == Duty::Build || view.sampling.is_used();
@@ -91,7 +91,7 @@ impl Partitions {
         ring.map(|it| self.name(duty, it.number)).collect()
     }
 
-    /// Those, and all others that somebody has the lease for.
+    /// Returns the journals of the ring's readable partitions, and of leased partitions that are not in the ring.
     #[must_use]
     pub fn open(&self, view: &View, duty: Duty) -> BTreeSet<Name> {
         let prefix = format!("{}/", duty.name());
@@ -107,7 +107,8 @@ impl Partitions {
         others.chain(self.of_ring(view, duty)).collect()
     }
 
-    /// Somebody has answered who has read all of a log. Ask for blocks after this.
+    /// Records a response from a reader that has read all of a journal. A new reader makes the catalogues outdated, so
+    /// call this before listing the query's blocks.
     pub fn heard(&self, tenure: &Tenure) {
         let mut terms = self.0.terms.lock();
         let terms = terms.entry(tenure.log.clone()).or_default();
@@ -118,7 +119,8 @@ impl Partitions {
         }
     }
 
-    /// Notices logs that are gone: nobody tells of their last blocks. To be called every second, and with each question.
+    /// Marks the catalogues as outdated if a journal has disappeared, because no reader will report its last blocks.
+    /// Call this every second, and for each query.
     pub fn tend(&self) {
         let view = self.0.view.load();
         let open = [Duty::Build, Duty::Sample]
