@@ -1,4 +1,4 @@
-//! Whose the bytes are that a tenant sends: counters by the labels that it asks for, for Prometheus.
+//! Cost attribution: Prometheus counters of each tenant's received bytes, by the labels that the tenant configures.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::Write as _;
@@ -10,11 +10,11 @@ use takt_trace::attribution::Values;
 
 use crate::usage::Labels;
 
-/// As Tempo has it.
+/// Default maximum number of series per tenant, the same as in Tempo.
 const MOST: u64 = 10_000;
-/// A series that does not grow for so long is forgotten.
+/// Time without an increase after which a series is removed.
 const STALE: Duration = Duration::from_secs(15 * 60);
-/// Longer values are not told apart.
+/// Maximum length of a label value. A longer value is replaced with `OVERFLOW`.
 const MOST_VALUE_BYTES: usize = 128;
 const MISSING: &str = "__missing__";
 pub(crate) const OVERFLOW: &str = "__overflow__";
@@ -27,7 +27,7 @@ pub(crate) struct Costs(BTreeMap<TenantId, Tenant>);
 struct Tenant {
     labels: Vec<CostLabel>,
     series: HashMap<Values, Series>,
-    /// Of all that there was no room for.
+    /// Total bytes of the series that exceeded the cardinality limit.
     overflow: u64,
 }
 
@@ -38,7 +38,7 @@ struct Series {
 }
 
 impl Costs {
-    /// Counts the parts of a request that was taken in.
+    /// Adds the bytes of an accepted request, split by label values.
     pub(crate) fn add(
         &mut self,
         tenant: &TenantId,
@@ -92,14 +92,14 @@ impl Costs {
         });
     }
 
-    /// In the text form of Prometheus.
+    /// Renders the counters in the Prometheus text format.
     pub(crate) fn text(&mut self, now: UnixNano) -> String {
         let mut text = format!(
             "# HELP {NAME}_total Bytes of acknowledged spans, by the labels of cost_attribution.dimensions\n# TYPE {NAME}_total counter\n"
         );
         self.forget(now);
         for (tenant, of) in &self.0 {
-            // Spans can have the values that stand for none and for too many, and no series may be there twice.
+            // A span's real value can equal `MISSING` or `OVERFLOW`, so merge equal series to avoid duplicates.
             let mut sums: BTreeMap<Vec<&str>, u64> = BTreeMap::new();
             if of.overflow > 0 {
                 sums.insert(vec![OVERFLOW; of.labels.len()], of.overflow);
@@ -125,7 +125,7 @@ impl Tenant {
     }
 }
 
-/// Parts with short values.
+/// Replaces overlong label values with `OVERFLOW`, and merges the parts that become equal.
 pub(crate) fn plain(parts: BTreeMap<Values, u64>) -> BTreeMap<Values, u64> {
     let mut sums = BTreeMap::new();
     for (mut values, bytes) in parts {
@@ -137,7 +137,7 @@ pub(crate) fn plain(parts: BTreeMap<Values, u64>) -> BTreeMap<Values, u64> {
     sums
 }
 
-/// As the ledger has them.
+/// Pairs label names with their values, in the form that the ledger stores.
 pub(crate) fn told(labels: &[CostLabel], values: &Values) -> Labels {
     let values = values
         .iter()

@@ -1,11 +1,15 @@
-//! What tenants use, counted once and reported to the ledger of the control plane.
+//! Meters each tenant's usage exactly once, and reports it to the control plane's ledger.
 //!
-//! Received spans are counted where their log is read, in order: a replay counts nothing twice, since how far the count
-//! has come is kept with it, and saved before the log forgets what was counted. What queries use and what was refused is
-//! counted as it happens; a crash loses what was not saved yet.
+//! Received spans are counted as the journal is read, in order. The meter saves its journal offset together with the
+//! counts, before the journal discards the records, so a replay counts nothing twice. Query usage and rejected bytes
+//! are counted as they occur, and a crash loses what was not yet saved.
 //!
-//! A report is written down before it is sent and sent until it is answered; the ledger takes each of its ranges once
-//! (ADR 46). Where a log outlives its process the count is written into it, and whoever takes the log over goes on with both.
+//! A report is saved before it is sent, and is retried until the ledger responds. The ledger accepts each of its ranges
+//! only once (ADR 46). If a journal can outlive its process, the counts are saved in the journal, and the process that
+//! takes it over continues from them.
+//!
+//! The binary and `placement` create meters, and the live store and the sampler pass records to them. Start reading at
+//! [`Meter::record`], then `report.rs`.
 
 mod costs;
 mod report;
@@ -35,10 +39,10 @@ pub use usage::Dimension;
 use costs::Costs;
 use usage::{Counted, Usage};
 
-/// After so long, a low offset is taken for one of a topic that was made anew.
+/// How long the last copied offset is remembered. After that, a lower offset is assumed to be from a recreated topic.
 const COPIES_REMEMBERED: Duration = Duration::from_secs(3600);
 
-/// Counts for one process and its log. Clones are the same meter.
+/// Counts the usage of one journal and its process. Clones share their state.
 #[derive(Debug, Clone)]
 pub struct Meter(Arc<Inner>);
 
@@ -49,7 +53,7 @@ struct Inner {
     metrics: Metrics,
 }
 
-/// Where the count is written down. A lock is held meanwhile, so that no older one comes last.
+/// Where the counts are saved. The lock is held while saving, so that older counts never overwrite newer ones.
 #[derive(Debug)]
 enum Place {
     File(PathBuf, Mutex<()>),
@@ -57,7 +61,7 @@ enum Place {
 }
 
 takt_kit::metrics! {
-    /// What the meters of a process say of themselves, and of costs.
+    /// Metrics and cost attribution counters that all meters of a process share.
     #[derive(Debug, Clone, Default)]
     pub struct Metrics {
         #[metric("takt_meter_reports", "Usage reports accepted by the control plane")]
@@ -82,25 +86,25 @@ impl Metrics {
     }
 }
 
-/// What is saved.
+/// The meter's persistent state.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Counts {
-    /// Who measures, as the ledger knows it; a file that is lost begins another.
+    /// The meter's identity in the ledger. If the file with the counts is lost, the meter gets a new one.
     source: Uuid,
     log: Uuid,
-    /// One past the last record of the log that is counted.
+    /// The offset of the next record to count in `log`.
     counted_to: u64,
-    /// Another log and the same of it: spans that wait for a sampler.
+    /// The ID and next offset of the arrivals log, in which spans wait for a sampler.
     #[serde(default)]
     arrivals: Option<(Uuid, u64)>,
-    /// The last copy that is counted of each origin: its offset there, and when it was made.
+    /// For each source log, the last counted copy of a record: its offset in that log, and the time of the copy.
     #[serde(default)]
     copies: BTreeMap<Uuid, (u64, u64)>,
-    /// The number of the last report; each is an epoch of the source.
+    /// The epoch of the last report. Each report has its own epoch.
     epoch: u64,
-    /// The last report, as far as it is not taken.
+    /// The part of the last report that the ledger has not yet acknowledged.
     reported: Usage,
-    /// What comes in the next one.
+    /// Usage that is waiting for the next report.
     next: Usage,
 }
 
@@ -113,7 +117,8 @@ impl Counts {
         arrivals.map(|(_, to)| to)
     }
 
-    /// False for a copy that a sampler makes again because it could not note the first. The parts of one copy have the same time.
+    /// Returns `false` for a duplicate, which a sampler writes if it could not checkpoint the first copy. All records
+    /// of one copy have the same time.
     fn is_first_copy(&mut self, origin: Origin, made: UnixNano) -> bool {
         self.copies
             .retain(|_, (_, then)| made.apart(UnixNano(*then)) < COPIES_REMEMBERED);
@@ -127,8 +132,9 @@ impl Counts {
 }
 
 impl Meter {
-    /// Goes on where the file says, for a log that ends at `end` now. Without one that can be read the count begins there:
-    /// rather is something not billed than twice, and nobody waits for bills.
+    /// Opens a meter that saves its counts in the file at `path`. If the file is missing, unreadable or for another
+    /// log, counting starts at `end`, the log's current end. It is better to bill too little than to bill twice or to
+    /// block startup.
     pub fn open(path: &Path, log: LogId, end: Offset, registry: &mut Registry) -> Self {
         let saved = saved(path).unwrap_or_else(|error| {
             let aside = path.with_extension("damaged");
@@ -157,11 +163,11 @@ impl Meter {
         meter
     }
 
-    /// Goes on where a log of spans says, for that and its log of arrivals. `source` is what the ledger knows the meter by: no two may have
-    /// the same at once.
+    /// Opens a meter that saves its counts in the log `spans`, and counts both that log and `arrivals`. `source`
+    /// identifies the meter in the ledger, so no two running meters may have the same one.
     #[must_use]
     pub fn within(spans: &Taken, arrivals: &Taken, source: &str, metrics: Metrics) -> Self {
-        // Nothing is reported, and nothing forgotten, before it is written down.
+        // Without saved counts, start at offset 0: nothing is reported or discarded before the counts are saved.
         let from_the_start = |to: &dyn Fn(&Taken) -> Offset| Counts {
             source: Uuid::new_v5(&Uuid::NAMESPACE_URL, source.as_bytes()),
             log: spans.log.id().0,
@@ -184,26 +190,26 @@ impl Meter {
         }))
     }
 
-    /// For other meters of the same process.
+    /// Returns the metrics, to share with other meters of the process.
     #[must_use]
     pub fn metrics(&self) -> Metrics {
         self.0.metrics.clone()
     }
 
-    /// Takes what another one could not report: the usage of tenants that the ledger does not know yet.
+    /// Takes over the usage that another meter could not report, which is that of tenants the ledger does not know yet.
     pub fn inherit(&self, other: &Self, now: UnixNano) {
         let left = std::mem::take(&mut other.0.counts.lock().next);
         self.0.counts.lock().next.take_all(left, now);
     }
 
-    /// Writes down where the count of a log begins, or what comes now would count as billed after a crash.
+    /// Saves the starting offset of a new log. Otherwise, after a crash, the records since then would count as billed.
     fn begin_log(&self) {
         if let Err(error) = self.save_in_file() {
             tracing::warn!(%error, "cannot save tenant usage");
         }
     }
 
-    /// Counts another log, too: one of arrivals, that ends at `end` now. It goes on where it was.
+    /// Also counts the arrivals log `log`. Continues at the saved offset, or starts at `end` if the log is new.
     pub fn follow(&self, log: LogId, end: Offset) {
         let mut counts = self.0.counts.lock();
         if counts.arrivals.is_none_or(|(known, _)| known != log.0) {
@@ -213,8 +219,8 @@ impl Meter {
         }
     }
 
-    /// Counts a record of a log and its spans, unless it was counted before. They come in their order. Of a copy only that it was
-    /// kept counts here: the rest did where it was copied from.
+    /// Counts a record and its spans, unless the record was already counted. Records must be passed in log order. A
+    /// sampler's copy counts only as kept bytes, because the rest of its usage was counted in the source log.
     pub fn record(&self, log: LogId, record: &Record, spans: u64, view: &View) {
         let is_new = |to: &mut u64| record.offset.0 >= *to;
         if !self.0.counts.lock().counted_to(log).is_some_and(is_new) {
@@ -222,7 +228,7 @@ impl Meter {
         }
         let tenant = &record.tenant;
         let is_arrival = self.0.counts.lock().log != log.0;
-        // A copy, or a piece of a request, says what it came as.
+        // A copy or a part of a request records its original size.
         let size = noted_size(&record.body);
         let kept = if is_arrival { 0 } else { size };
         if let Some(origin) = record.origin {
@@ -235,7 +241,7 @@ impl Meter {
         let labels = limits.cost_labels.labels();
         let mut parts = match labels {
             [] => BTreeMap::new(),
-            // What cannot be read has no parts: nobody acknowledges that.
+            // A body that cannot be parsed gets no attribution. Receivers do not acknowledge such a request.
             labels => costs::plain(attribute(&record.body, labels).unwrap_or_default()),
         };
         let length = (record.body.len() as u64).max(1);
@@ -285,13 +291,14 @@ impl Meter {
         }
     }
 
-    /// What tenants sent since the start, by the labels that they ask for, in the text form of Prometheus.
+    /// Returns the bytes that tenants have sent since startup, by cost attribution labels, in the Prometheus text
+    /// format.
     #[must_use]
     pub fn costs(&self, now: UnixNano) -> String {
         self.0.metrics.costs.lock().text(now)
     }
 
-    /// Counts what is in no log.
+    /// Counts usage that does not come from a journal, such as that of queries.
     pub fn add(
         &self,
         tenant: &TenantId,
@@ -302,7 +309,7 @@ impl Meter {
         self.count(tenant, view, at, (dimension.into(), quantity));
     }
 
-    /// Counts bytes that were refused for a reason.
+    /// Counts rejected bytes, with the reason as a label.
     pub fn refused(
         &self,
         tenant: &TenantId,
@@ -325,10 +332,10 @@ impl Meter {
         }
     }
 
-    /// Writes down what is counted.
+    /// Saves the counts in the file or the log.
     ///
     /// # Errors
-    /// When disk or log refuse; what was saved before stands then.
+    /// Fails if the write fails. The previously saved counts then remain valid.
     async fn save(&self) -> io::Result<()> {
         let Place::Log(log, writing) = &self.0.place else {
             let meter = self.clone();
@@ -340,10 +347,10 @@ impl Meter {
         noted.map_err(io::Error::other)
     }
 
-    /// The same where the count is kept in a file. Waits for the disk.
+    /// Saves the counts if the meter uses a file, and otherwise does nothing. Blocks until they are on disk.
     ///
     /// # Errors
-    /// When that refuses.
+    /// Fails if the file cannot be written.
     pub fn save_in_file(&self) -> io::Result<()> {
         let Place::File(path, writing) = &self.0.place else {
             return Ok(());

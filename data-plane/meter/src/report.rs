@@ -1,4 +1,4 @@
-//! Telling the ledger.
+//! Sends usage reports to the ledger.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -16,10 +16,11 @@ use crate::{Meter, Place};
 const RETRY: Duration = Duration::from_secs(10);
 
 impl Meter {
-    /// Reports what was used, until `tasks` stop. What waits then is reported after the next start.
+    /// Reports usage periodically until `tasks` stop. Unreported usage is then saved, and reported after the next
+    /// start.
     ///
     /// # Errors
-    /// Never; the type is what [`Tasks::spawn`] takes.
+    /// Never fails. The return type is the one that [`Tasks::spawn`] requires.
     pub async fn report<S: Source>(
         self,
         replicas: Replicas<S>,
@@ -27,7 +28,7 @@ impl Meter {
         clock: Arc<dyn Clock>,
         tasks: Tasks,
     ) -> Result<(), Infallible> {
-        // What an earlier run had written down comes first.
+        // Send the first report soon, because it has the usage that an earlier run saved.
         let mut pause = RETRY.min(every);
         let mut number = 0;
         loop {
@@ -54,10 +55,10 @@ impl Meter {
         Ok(())
     }
 
-    /// Reports everything, for a log that is about to end. What is left then, the ledger does not take yet.
+    /// Reports all remaining usage, for a log that is about to end. Usage that the ledger does not accept yet remains.
     ///
     /// # Errors
-    /// When the control plane cannot be told, or the log is another's.
+    /// Fails if the report cannot be delivered, or the counts cannot be saved because another process now owns the log.
     pub async fn report_rest<S: Source>(
         &self,
         replicas: &Replicas<S>,
@@ -72,7 +73,7 @@ impl Meter {
         Ok(())
     }
 
-    /// Sends one report to its end.
+    /// Sends one complete report, in as many requests as it needs.
     async fn report_all<S: Source>(
         &self,
         number: usize,
@@ -80,7 +81,7 @@ impl Meter {
         clock: &dyn Clock,
     ) -> Result<(), Status> {
         self.begin(number, clock);
-        // Before it is sent: after a crash the same ranges go under the same epoch.
+        // Save before sending, so that after a crash the same ranges are sent again with the same epoch.
         if !self.write_down().await {
             return Err(Status::unavailable(
                 "cannot save usage before reporting it; a crash now would lose it",
@@ -108,7 +109,7 @@ impl Meter {
                 .as_ref()
                 .is_err_and(|status| status.code() == Code::InvalidArgument)
             {
-                // What was counted while the clock was ahead would hold up all reports until that day. The ranges stay the same ones.
+                // Usage counted while the clock was ahead would block all reports until that day. Change only its time.
                 for range in &mut request.ranges {
                     range.used_at = range.used_at.min(clock.now().0);
                 }
@@ -126,7 +127,8 @@ impl Meter {
                 let Some(days) = counts.reported.remove(&tenant) else {
                     continue;
                 };
-                // Not taken: its ranges join on to what they did, whatever they are then.
+                // The ledger did not accept this tenant's usage, so move it to a later report, which assigns new
+                // ranges.
                 if answer.unposted.iter().any(|part| part.tenant == tenant) {
                     counts.next.take_back(&tenant, days, clock.now());
                 }
@@ -135,11 +137,11 @@ impl Meter {
         self.0.metrics.reports.inc();
         let now = i64::try_from(clock.now().as_secs()).unwrap_or(i64::MAX);
         self.0.metrics.last_report.set(now);
-        // That it was taken need not be written down: what is sent again changes nothing.
+        // The acknowledgement need not be saved, because sending a report again has no effect.
         Ok(())
     }
 
-    /// What was counted becomes a report, if the last one was taken.
+    /// Starts a new report from the usage that is due, unless the previous report is still unacknowledged.
     fn begin(&self, number: usize, clock: &dyn Clock) {
         let mut counts = self.0.counts.lock();
         if counts.reported.is_empty() {
@@ -148,7 +150,8 @@ impl Meter {
         }
     }
 
-    /// The epoch after another. It rises even if an old file is put back, and from one log of a source to its next.
+    /// Returns the epoch that follows `before`. It is based on the clock, so it increases even if an old file is
+    /// restored, and from one log of a source to the next.
     fn epoch_at(&self, before: u64, clock: &dyn Clock) -> u64 {
         let now = match self.0.place {
             Place::File(..) => clock.now().as_secs(),
@@ -157,14 +160,15 @@ impl Meter {
         now.max(before.saturating_add(1))
     }
 
-    /// Whether an earlier log of this source was reported by a clock that is ahead of ours. Nothing of this report is taken then.
+    /// Returns whether the ledger rejected the report because an earlier log of this source used a higher epoch, from a
+    /// clock that was ahead. The ledger has then accepted none of the report.
     fn is_behind(&self, status: &Status) -> bool {
         let why = status.get_details_error_info();
         matches!(self.0.place, Place::Log(..))
             && why.is_some_and(|why| why.reason == "USAGE_EPOCH_CLOSED")
     }
 
-    /// Whether what is counted is saved now; the log says why not.
+    /// Saves the counts and returns whether that succeeded. Logs a warning on failure.
     pub async fn write_down(&self) -> bool {
         let saved = self.save().await;
         if let Err(error) = &saved {

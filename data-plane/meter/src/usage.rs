@@ -1,4 +1,4 @@
-//! Quantities by tenant and day, and by labels where a tenant tells its costs apart.
+//! Usage totals by tenant, day and dimension, and by labels if the tenant uses cost attribution.
 
 use std::collections::BTreeMap;
 
@@ -8,45 +8,48 @@ use takt_wire::takt::control::v1::UsageRange;
 
 use crate::costs::OVERFLOW;
 
-/// A day in seconds. Months, by which usage is billed, begin with one, as days do, in UTC.
+/// Seconds in a day. Days and billing months both use UTC, so no day spans two months.
 const DAY: u64 = 86_400;
-/// With so many tenants, usage of others that the control plane does not know is not kept: somebody makes them up.
+/// Number of tenants beyond which the usage of further unknown tenants is discarded, because their names are probably
+/// made up.
 const MOST_UNKNOWN: usize = 100_000;
-/// So many quantities are kept of a tenant's day; what has labels and finds no room counts under [`OVERFLOW`], as in the ledger,
-/// which keeps no more sets of labels of a month.
+/// Maximum number of quantities for one tenant and day. Further labelled usage is counted under [`OVERFLOW`]. The
+/// ledger does the same, and keeps no more label sets than this for a month.
 const MOST_QUANTITIES: usize = 100;
-/// So many bytes of the control log a report may take for each tenant: less than a kilobyte, for around midnight there are
-/// more. Who needs more is reported less often,
+/// Bytes of the control log that one report may use for a tenant. This is less than a kilobyte, because reports around
+/// midnight are larger. A tenant that needs more is reported less often.
 const BYTES_A_REPORT: usize = 800;
-/// but with one of so many reports.
+/// Maximum interval at which a tenant is reported, as a number of reports.
 const MOST_REPORTS: usize = 24;
-/// The ledger takes no longer requests. Each kilobyte counts as a range, so that messages stay small as well.
+/// Maximum number of ranges that the ledger accepts in a request. Each kilobyte also counts as a range, to keep
+/// messages small.
 const MOST_RANGES: usize = 1000;
-/// Usage that the ledger has not taken for so long belongs to nobody.
+/// Days after which usage that the ledger has not accepted is discarded.
 const KEPT_DAYS: u64 = 90;
 
 named! {
-    /// What is counted, under the names that rate cards have for it.
+    /// A kind of metered usage, with the name that rate cards use for it.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
     pub enum Dimension {
-        /// Bytes of acknowledged spans, as OTLP and not packed.
+        /// Bytes of acknowledged spans, as uncompressed OTLP.
         ReceivedBytes => "received_bytes",
         ReceivedSpans => "received_spans",
-        /// Bytes of spans that were kept: all, or what sampling left.
+        /// Bytes of the spans that were kept. Without sampling, these are all spans.
         KeptBytes => "kept_bytes",
-        /// Bytes of spans that were refused, by reason.
+        /// Bytes of rejected spans, by reason.
         RefusedBytes => "refused_bytes",
         /// Bytes that queries read.
         QueriedBytes => "queried_bytes",
-        /// Time that queries had on processors.
+        /// CPU time that queries used.
         QueriedCpuNanoseconds => "queried_cpu_nanoseconds",
     }
 }
 
-/// Values by label.
+/// A map from label names to values.
 pub(crate) type Labels = BTreeMap<String, String>;
 
-/// What is counted, and whose it is. Written down as the dimension and, if there are any, the labels in JSON.
+/// The key of a quantity: a dimension and its labels. It is stored as the dimension's name, followed by any labels as
+/// JSON.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub(crate) struct Counted {
@@ -55,7 +58,7 @@ pub(crate) struct Counted {
 }
 
 impl Counted {
-    /// About what a range of it takes in the control log.
+    /// Estimates the bytes that one range with this key uses in the control log.
     fn logged_bytes(&self) -> usize {
         let labels = self.labels.iter();
         let labels: usize = labels
@@ -101,7 +104,7 @@ impl TryFrom<String> for Counted {
     }
 }
 
-/// By tenant and day since 1970.
+/// Quantities by tenant and by day since 1970.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct Usage(BTreeMap<String, Days>);
@@ -110,7 +113,7 @@ type Days = BTreeMap<u64, Day>;
 type Day = BTreeMap<Counted, u64>;
 
 impl Usage {
-    /// Counts more. False if there is no room for another tenant that nobody knows.
+    /// Adds usage. Returns `false` and discards the usage if the tenant is unknown and the limit on tenants is reached.
     pub(crate) fn add(
         &mut self,
         tenant: &TenantId,
@@ -148,8 +151,8 @@ impl Usage {
         true
     }
 
-    /// Takes out what belongs into the report of this number: tenants that fill several kilobytes come in every so many, and each with
-    /// as many of its oldest days as one request holds.
+    /// Removes and returns the usage for report number `report`. A tenant with a lot of data is included only in every
+    /// nth report. Each tenant contributes as many of its oldest days as fit in one request.
     pub(crate) fn due(&mut self, report: usize) -> Self {
         let mut due = Self::default();
         self.0.retain(|tenant, days| {
@@ -167,7 +170,8 @@ impl Usage {
         due
     }
 
-    /// Counts what was another's, but for what is too old.
+    /// Adds unreported usage of a tenant. Discards it if it is older than `KEPT_DAYS` or the limit on tenants is
+    /// reached.
     pub(crate) fn take_back(&mut self, tenant: &str, days: Days, now: UnixNano) {
         let today = now.as_secs() / DAY;
         for (day, quantities) in days {
@@ -197,8 +201,8 @@ impl Usage {
         self.0.remove(tenant)
     }
 
-    /// The first tenants and what to report of them in one request. Offsets are the quantities themselves: each epoch of a dimension
-    /// begins at 0.
+    /// Returns the first tenants that fit in one request, and their ranges. A range's offsets are running totals of the
+    /// quantities, which start at 0 for each dimension in each epoch.
     pub(crate) fn first(&self) -> (Vec<String>, Vec<UsageRange>) {
         let (mut tenants, mut ranges, mut taken) = (Vec::new(), Vec::new(), 0);
         for (tenant, days) in &self.0 {
@@ -213,7 +217,7 @@ impl Usage {
     }
 }
 
-/// Under what something counts in a day: its labels while there is room, then [`OVERFLOW`], at last none.
+/// Returns the key under which to count usage in a day: its own labels if they fit, else [`OVERFLOW`], else no labels.
 fn fitted(mut counted: Counted, day: &Day) -> Counted {
     let of_a_day = BYTES_A_REPORT * MOST_REPORTS;
     let fits = |counted: &Counted, quantities, bytes| {
@@ -236,7 +240,7 @@ fn logged_bytes(day: &Day) -> usize {
     day.keys().map(Counted::logged_bytes).sum()
 }
 
-/// What a day takes of [`MOST_RANGES`].
+/// Returns how much of [`MOST_RANGES`] a day uses.
 fn room(day: &Day) -> usize {
     day.len() + logged_bytes(day) / 1024
 }
