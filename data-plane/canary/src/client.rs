@@ -1,4 +1,4 @@
-//! The requests of the canary. What goes wrong is a finding, and told in words.
+//! The canary's HTTP client. Errors are plain text, because they are reported as findings.
 
 use std::error::Error;
 use std::time::Duration;
@@ -17,14 +17,14 @@ use crate::usage::Usage;
 
 const PROTOBUF: &str = "application/x-protobuf";
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// Queries look so many seconds before and after a trace.
+/// Seconds by which a query's time range extends before and after the trace was sent.
 const AROUND: u64 = 120;
 
 #[derive(Debug, Clone)]
 pub struct Client {
-    /// With the headers that say who asks.
+    /// An HTTP client that adds the tenant and authentication headers.
     pub http: reqwest::Client,
-    /// The URLs before `/v1/traces` and before `/api`, without a slash at the end.
+    /// The base URL for `/v1/traces`. Like `api`, the base URL for `/api`, it has no trailing slash.
     pub otlp: String,
     pub api: String,
 }
@@ -49,7 +49,7 @@ impl Client {
         }
     }
 
-    /// Sorted by id.
+    /// Looks up the trace by ID, and returns its spans sorted by span ID.
     pub(crate) async fn spans(&self, probe: &Probe) -> Result<Vec<Span>, String> {
         let request = self
             .about("traces", probe)
@@ -64,7 +64,7 @@ impl Client {
         Ok(spans)
     }
 
-    /// None from a server that has no such path, as Tempo.
+    /// Returns the server's sampling decision for the trace, or `None` if the server has no such endpoint, like Tempo.
     pub(crate) async fn decision(&self, probe: &Probe) -> Result<Option<Told>, String> {
         let answer = ask(self.about("sampling/explain", probe)).await?;
         if answer.status() == StatusCode::NOT_FOUND {
@@ -148,7 +148,7 @@ async fn ask(request: RequestBuilder) -> Result<Response, String> {
     request.timeout(TIMEOUT).send().await.map_err(chain)
 }
 
-/// What there is for people in a `google.rpc.Status`, with which OTLP refuses.
+/// The message field of a `google.rpc.Status`, which is the body of an OTLP error response.
 #[derive(prost::Message)]
 struct Refusal {
     #[prost(string, tag = "2")]
@@ -176,7 +176,7 @@ async fn json(answer: Response) -> Result<Value, String> {
     serde_json::from_slice(&body(answer).await?).map_err(chain)
 }
 
-/// An error with its causes.
+/// Formats an error together with its causes.
 fn chain(error: impl Error) -> String {
     let causes = std::iter::successors(error.source(), |&cause| cause.source());
     causes.fold(error.to_string(), |text, cause| format!("{text}: {cause}"))

@@ -1,7 +1,8 @@
-//! Sends known traces through every path, reads them back in every way, and says what is not as it should be.
+//! The canary: an end-to-end monitor that sends known traces, reads them back in several ways, and reports differences.
 //!
-//! It speaks OTLP and Tempo's API from outside, and needs to know no policy: whatever the server says that it decided must agree with what is
-//! found and counted. Start reading at [`Canary::round`].
+//! It is an ordinary client of OTLP and Tempo's API. It does not need the sampling policies, because it checks that
+//! search and metrics agree with the decision that the server reports. The binary runs it as `takt canary`, or as a
+//! role of `takt serve`. Start reading at [`Canary::round`].
 
 mod client;
 mod metrics;
@@ -24,9 +25,10 @@ pub use metrics::Metrics;
 pub use probe::Kind;
 use probe::Probe;
 
-/// How long to wait before asking again.
+/// Delay between the attempts of a check.
 const PAUSE: Duration = Duration::from_millis(250);
-/// How long to wait for a tenant to appear in `/usage_metrics`. Over Kafka, spans are metered after they become readable.
+/// How long to wait for a tenant to appear in `/usage_metrics`. Over Kafka, spans are metered after they become
+/// readable.
 const FIRST_USAGE_WITHIN: Duration = Duration::from_secs(5);
 const METERING_ATTEMPTS: u64 = 3;
 
@@ -35,40 +37,40 @@ named! {
     pub enum Check {
         /// All spans are acknowledged.
         Write => "write",
-        /// The trace comes back by its id: every span once, as it was sent.
+        /// A lookup by ID returns every span exactly once, as it was sent.
         TraceById => "trace_by_id",
-        /// It is kept if and only if its randomness reaches the share that the server tells, and weighs the inverse.
+        /// The trace is kept if and only if the reported sample rate selects its ID, and its spans record that rate.
         Decision => "decision",
-        /// A search finds it if and only if it is kept.
+        /// A search finds the trace if and only if it was kept.
         Search => "search",
-        /// Metrics count its spans by their weight.
+        /// A metrics query counts the trace's spans with their sampling weight.
         Metrics => "metrics",
-        /// Another tenant does not see it.
+        /// Another tenant cannot read the trace.
         Isolation => "isolation",
         /// The tenant's usage grows by the bytes that were sent.
         Metering => "metering",
     }
 }
 
-/// What came of one check of one trace.
+/// The result of one check of one trace.
 #[derive(Debug, Clone)]
 pub struct Finding {
     pub kind: Kind,
     pub trace: String,
     pub check: Check,
-    /// How long after the trace was sent it passed, or why it did not.
+    /// The time from sending the trace until the check passed, or the reason for its failure.
     pub outcome: Result<Duration, String>,
 }
 
 #[derive(Debug)]
 pub struct Canary {
-    /// The same server and tenant over two connections.
+    /// Two clients for the same server and tenant, with separate connections.
     pub clients: [Client; 2],
-    /// A tenant who must see nothing of it.
+    /// Another tenant, which must not be able to read the traces. `None` skips the isolation check.
     pub stranger: Option<String>,
-    /// The tenant's own name, if its usage is to be checked; nobody else may send in it then.
+    /// The canary's own tenant, if its usage is to be checked. No other client may then send spans to that tenant.
     pub metered: Option<String>,
-    /// How long a check may take to pass.
+    /// How long a check is retried before it fails.
     pub patience: Duration,
 }
 
@@ -151,7 +153,7 @@ impl Canary {
         order
     }
 
-    /// Ends early where what follows would fail for the same reason.
+    /// Sends one trace and runs its checks. Stops early if the remaining checks would fail for the same reason.
     async fn follow(&self, probe: &Probe, checks: &mut Checks<'_>) -> Option<()> {
         let [client, second] = &self.clients;
         let (first, rest) = probe.parts();

@@ -1,4 +1,4 @@
-//! What the canary found, for Prometheus.
+//! Prometheus metrics for the canary's findings.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -42,7 +42,7 @@ impl Metrics {
             kind: finding.kind.name(),
             check: finding.check.name(),
         };
-        // Also by 0: the first failure must show as an increase.
+        // Create the series even on success, so that the first failure appears as an increase.
         self.failures
             .get_or_create(&labels)
             .inc_by(finding.outcome.is_err().into());

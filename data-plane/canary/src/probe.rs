@@ -1,4 +1,4 @@
-//! The traces that are sent, and what must be true of them afterwards.
+//! The canary's test traces, and the checks of what is read back.
 
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value::Value};
@@ -7,25 +7,25 @@ use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use takt_model::{UnixNano, named};
 
 const SERVICE: &str = "takt-canary";
-/// Every span has its trace's id in this attribute, to be searched by.
+/// Attribute in which every span has its trace ID, so that a search can select the trace.
 const ATTRIBUTE: &str = "canary.trace";
-/// The 56 bits of an id that samplers go by.
+/// The highest value of a trace ID's randomness, which is the low 56 bits that samplers use.
 const HIGHEST: u128 = (1 << 56) - 1;
-/// Below this, samplers take an id for a counter, and go by a hash of it.
+/// The lowest usable randomness. Samplers treat a lower value as a counter, and use a hash of the ID instead.
 const LOWEST: u128 = 1 << 32;
 
 named! {
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
     pub enum Kind {
-        /// With the highest randomness, which any share keeps. The kinds after the next have it, too.
+        /// A trace with the highest randomness, which any sample rate above 0 keeps. All kinds but `Unlikely` use it.
         Likely => "likely",
-        /// With the lowest, which any share drops.
+        /// A trace with the lowest randomness, which any realistic sample rate below 1 drops.
         Unlikely => "unlikely",
-        /// Half of it over another connection.
+        /// A trace whose second half is sent over another connection.
         Split => "split",
-        /// Half of it once the other can be read.
+        /// A trace whose second half is sent only after the first half is readable.
         Late => "late",
-        /// Of 5,000 spans.
+        /// A trace of 5,000 spans.
         Huge => "huge",
     }
 }
@@ -35,15 +35,15 @@ pub(crate) struct Probe {
     pub(crate) kind: Kind,
     pub(crate) id: u128,
     pub(crate) sent: UnixNano,
-    /// By id.
+    /// The trace's spans, sorted by span ID.
     pub(crate) spans: Vec<Span>,
 }
 
-/// What a server says that became of a trace.
+/// The sampling decision that the server reports for a trace.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Told {
     pub(crate) is_kept: bool,
-    /// None where nobody samples.
+    /// The sample rate, or `None` if the trace was not subject to sampling.
     pub(crate) share: Option<f64>,
 }
 
@@ -82,12 +82,12 @@ impl Probe {
         format!("{:032x}", self.id)
     }
 
-    /// What finds its spans and no others.
+    /// Returns a TraceQL query that matches only this trace's spans.
     pub(crate) fn filter(&self) -> String {
         format!("{{ span.{ATTRIBUTE} = \"{}\" }}", self.hex())
     }
 
-    /// What is sent first, and what then.
+    /// Splits the spans into those of the first request and those of the second, which may be none.
     pub(crate) fn parts(&self) -> (&[Span], &[Span]) {
         match self.kind {
             Kind::Split | Kind::Late => self.spans.split_at(self.spans.len() / 2),
@@ -123,7 +123,8 @@ fn text(key: &str, value: String) -> KeyValue {
     }
 }
 
-/// Both are sorted by id. Samplers change the trace state, and gateways may add attributes.
+/// Checks that the spans read back match those sent. Both must be sorted by span ID. Ignores the trace state, which
+/// samplers change, and extra attributes, which gateways may add.
 pub(crate) fn same(sent: &[Span], found: &[Span]) -> Result<(), String> {
     if sent.len() != found.len() {
         return Err(format!(
@@ -155,7 +156,8 @@ pub(crate) fn same(sent: &[Span], found: &[Span]) -> Result<(), String> {
 }
 
 impl Told {
-    /// For how many each span must count, if the decision agrees with the trace's randomness and with the different `shares` that its spans tell.
+    /// Returns the weight that metrics must give each span, which is 0 for a dropped trace. Fails if the decision
+    /// contradicts the trace's randomness or `shares`, the distinct sample rates stored in its spans.
     pub(crate) fn weight(self, probe: &Probe, shares: &[Option<f64>]) -> Result<f64, String> {
         let share = self.share.unwrap_or(1.0);
         let is_within = if probe.kind == Kind::Unlikely {
@@ -181,7 +183,7 @@ impl Told {
     }
 }
 
-/// A decision tells no more of a share; spans tell all.
+/// Rounds a sample rate to three significant digits, the precision of a decision. Spans store the exact rate.
 fn three_digits(share: f64) -> String {
     format!("{share:.2e}")
 }

@@ -1,4 +1,4 @@
-//! A tenant's series in `/usage_metrics`.
+//! Parses a tenant's series from `/usage_metrics`.
 
 use std::collections::BTreeMap;
 
