@@ -44,11 +44,12 @@ pub(crate) async fn strategy(
     })
 }
 
-/// Converts a strategy. Jaeger's SDKs use one rate for all operations. It is set to the highest, because spans that an SDK drops are lost.
+/// Converts a strategy to Jaeger's format. Jaeger's SDKs use one rate limit for all operations, so this picks the
+/// highest, because spans that an SDK drops are lost.
 fn for_jaeger(Strategy { rest, operations }: Strategy) -> SamplingStrategyResponse {
     let rates = operations.values().map(|quota| quota.per_second);
     let (share, per_second) = (rest.share, rates.fold(rest.per_second, u64::max));
-    // Older SDKs read it into 16 bits.
+    // Older SDKs read the rate into a 16-bit integer.
     let per_second = i16::try_from(per_second).unwrap_or(i16::MAX);
     if share == Share::NONE && per_second > 0 && operations.is_empty() {
         return SamplingStrategyResponse {

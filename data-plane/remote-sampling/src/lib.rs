@@ -1,6 +1,7 @@
-//! Serves head sampling policies to SDKs, by the remote sampling protocols of Jaeger and X-Ray.
+//! Serves head sampling policies to SDKs, using the remote sampling protocols of Jaeger and X-Ray.
 //!
-//! The handlers read only the tenant's settings. They do not count as queries.
+//! The handlers read only the tenant's settings, and do not count as queries. The binary mounts them next to the query
+//! API. Start reading at [`RemoteSampling`].
 
 mod jaeger;
 mod xray;
@@ -87,7 +88,8 @@ impl RemoteSampling {
     }
 }
 
-/// Returns the tenant in `X-Scope-OrgID`. The header has the same syntax as for queries, but must name exactly one tenant.
+/// Returns the tenant in `X-Scope-OrgID`. The header has the same syntax as for queries, but must name exactly one
+/// tenant.
 fn named_tenant(headers: &HeaderMap, view: &View) -> Result<TenantId, Error> {
     let header = headers.get(TENANT_HEADER).and_then(|it| it.to_str().ok());
     let names = header.unwrap_or_default().split('|');

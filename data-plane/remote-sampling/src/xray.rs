@@ -19,7 +19,7 @@ const DEFAULT_RULE: &str = "Default";
 const RULE_OF: &str = "service:";
 /// Separates the service from the operation in the name of a rule.
 const OF_OPERATION: &str = " operation:";
-/// Each rule needs its own priority, and this is the highest number that X-Ray allows.
+/// Maximum number of rules. Each rule needs its own priority, and this is the highest priority that X-Ray allows.
 const MOST_RULES: usize = 10_000;
 /// Seconds between the polls of an SDK.
 const ASK_AGAIN: u64 = 10;
@@ -28,7 +28,8 @@ const QUOTA_LASTS: u64 = 300;
 /// Maximum number of rules in one request.
 const MOST_TARGETS: usize = 1000;
 
-/// Returns one rule for each operation of a service, and one for its other spans. An SDK uses the first rule that matches.
+/// Returns one rule for each operation of a service, and one for its other spans. An SDK uses the first rule that
+/// matches.
 pub(crate) async fn rules(State(sampling): State<RemoteSampling>, headers: HeaderMap) -> Response {
     sampling.respond(&headers, |head| {
         let mut records = Vec::new();
@@ -69,7 +70,8 @@ pub(crate) async fn rules(State(sampling): State<RemoteSampling>, headers: Heade
     })
 }
 
-/// X-Ray's SDKs know methods and paths, and no names of spans: `GET /cart/{id}` is `GET` and `/cart/*`.
+/// An operation as an HTTP method and path, because X-Ray's SDKs do not match span names. `GET /cart/{id}` becomes
+/// `GET` and `/cart/*`.
 struct Route<'a> {
     name: String,
     method: &'a str,
@@ -77,7 +79,8 @@ struct Route<'a> {
     quota: Quota,
 }
 
-/// The deepest first. A `*` matches slashes too, so before those with one stands a route that takes all longer paths.
+/// Converts a strategy's operations to routes, deepest path first. A `*` also matches slashes, so routes with a `*` are
+/// preceded by a catch-all route for longer paths.
 fn routes(strategy: &Strategy) -> Vec<Route<'_>> {
     let named = strategy.operations.iter().filter_map(|(name, quota)| {
         let (method, route) = name.split_once(' ').unwrap_or(("*", name));
