@@ -1,6 +1,7 @@
-//! The web console, as part of the binary: what `npm run build` has made of `web-admin/`, under `/console/`.
+//! Embeds the web console, which `npm run build` builds from `web-admin/`, and serves it under `/console/`.
 //!
-//! A binary that was built without Node has no console, and says so there.
+//! The binary mounts [`router`], which is the place to start reading. A binary that was built without Node has no
+//! console, and serves a page that says so.
 
 use std::io::Read as _;
 
@@ -19,11 +20,12 @@ use rust_embed::{Embed, EmbeddedFile};
 // Declares `Files`, in which text is stored as `NAME.gz`.
 include!(concat!(env!("OUT_DIR"), "/files.rs"));
 
-/// Whatever a span or a tenant is called, nothing of it runs, and nothing is asked of anybody else.
+/// The Content Security Policy. It prevents span or tenant names from running as scripts, and blocks requests to other
+/// origins.
 const POLICY: &str = "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; object-src 'none'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'";
 const MISSING: &str = "<!doctype html><title>Takt</title><p>This program was built without its console. Install Node 20.19 or newer, then run <code>make run</code> or <code>cargo install</code> again.\n";
 
-/// Where spans are taken in, for pages that tell how to send some.
+/// The receivers' ports and TLS setting, which the console shows in its instructions for sending spans.
 #[derive(Debug, Clone, Copy)]
 pub struct Receivers {
     pub grpc_port: u16,
@@ -37,7 +39,7 @@ pub fn is_included() -> bool {
     Files::get("index.html.gz").is_some()
 }
 
-/// The console under `/console/`.
+/// Returns the routes that serve the console under `/console/`.
 pub fn router(receivers: Receivers) -> Router {
     let Receivers {
         grpc_port,
@@ -59,7 +61,8 @@ pub fn router(receivers: Receivers) -> Router {
         )
 }
 
-/// Files have hashes in their names and are kept for ever. Every other address is that of a page, and the script finds out which.
+/// Serves an asset, which can be cached forever because its name contains a hash. Any other path gets `index.html`,
+/// and the console routes it in the browser.
 fn file(path: &str, headers: &HeaderMap) -> Response {
     if !path.starts_with("assets/") {
         return page(headers);
