@@ -1,12 +1,14 @@
-//! Logs in a bucket: one writer, one request for all that wait, and "create if absent" as the only fence (ADR 55).
+//! Journals in object storage. Each log has one writer, which stores all pending writes with one request. Fencing
+//! relies only on conditional writes ("create if absent", ADR 55).
 //!
 //! ```text
-//! open/<name>                      empty; there from before a log's first entry until all of it is in blocks
-//! logs/<name>/<topic>/<number>     entries: dense numbers, each created once and never changed
+//! open/<name>                      empty marker; exists from before the first entry until all spans are in blocks
+//! logs/<name>/<topic>/<number>     entries, numbered consecutively; each is created once and never changed
 //! ```
-//! A process [begins](Bucket::begin) a log and needs no permission for that. Anybody may [take it over](Bucket::take_over), by creating
-//! the entry that its owner would create next: a *fence*. Leases only say who should try; the bucket says who did. Fences and ends
-//! stay for [`FENCES_KEPT`], since "create if absent" does not remember what was deleted.
+//! A process needs no permission to [create](Bucket::begin) a journal. Any process can
+//! [take it over](Bucket::take_over) by writing a *fence*, an entry with the number that the owner would use next.
+//! Leases only select the process that should try, and the conditional write decides which one succeeds. Fences and end
+//! entries are kept for [`FENCES_KEPT`], because a deleted object could be created again.
 //!
 //! Start reading at [`Bucket`], then `writer`, then `take`.
 
@@ -40,10 +42,11 @@ use self::objects::Objects;
 use crate::flaws::Flaw;
 use crate::{AppendError, Log as _, LogId, Logs, Metrics, Offset, OpenError, Taken, Topic};
 
-/// No process may sleep longer than this and then go on.
+/// How long fences and end entries are kept. A process must not resume writing after a longer pause.
 pub const FENCES_KEPT: Duration = Duration::from_hours(30 * 24);
 
-/// The logs under one name, in the order in which they are taken and ended: an end in the first says that all are done.
+/// The topics of one journal, in the order in which they are ended. An end entry in the first topic means that all of
+/// them are complete.
 const TOPICS: [Topic; 5] = [
     Topic::SPANS,
     Topic::ARRIVALS,
@@ -53,25 +56,26 @@ const TOPICS: [Topic; 5] = [
 ];
 const OPEN: &str = "open";
 const LOGS: &str = "logs";
-/// So many create one object at once to see whether the store keeps the condition, and so often.
+/// The number of concurrent writers, and the number of rounds, in the test of the store's conditional writes.
 const RACERS: u8 = 16;
 const RACES: usize = 10;
-/// A mark is asked for again when it is older.
+/// How long a journal's low watermark is cached.
 const MARKS_FRESH: Duration = Duration::from_secs(10);
 
-/// What the engine is told at start.
+/// Settings of the journals in a bucket.
 #[derive(Debug, Clone, Copy)]
 pub struct Settings {
-    /// An entry is begun no sooner than this after the one before it,
+    /// Minimum time between the starts of two entries, unless `entry_bytes` are pending.
     pub interval: Duration,
-    /// unless so many bytes of records wait.
+    /// Bytes of pending records at which an entry is written without waiting for `interval`.
     pub entry_bytes: usize,
-    /// Bytes of records that may wait, in each log; more are refused at once.
+    /// Maximum bytes of pending records in each log. Further appends are rejected immediately.
     pub queue_bytes: usize,
-    /// Bytes of stored records that each log keeps for its readers; older ones are fetched.
+    /// Bytes of the newest records that each log caches for its readers. Older records are fetched from the bucket.
     pub cache_bytes: usize,
     pub max_record_bytes: usize,
-    /// So many entries of a log without records stay when they are needed no more, for who [follows](Bucket::follow) it.
+    /// Number of obsolete entries that a log without records keeps, so that [followers](Bucket::follow) can still read
+    /// them.
     pub notes_kept: u64,
 }
 
@@ -88,14 +92,14 @@ impl Default for Settings {
     }
 }
 
-/// The engine. Clones are the same.
+/// The storage engine for journals in a bucket. Clones share their state.
 #[derive(Debug, Clone)]
 pub struct Bucket {
     store: Arc<dyn ObjectStore>,
     root: Path,
     settings: Settings,
     metrics: Metrics,
-    /// The marks of the open logs of spans.
+    /// Cached low watermarks of the spans topics of the open journals.
     marks: Arc<Mutex<BTreeMap<LogId, CachedMark>>>,
 }
 
@@ -124,13 +128,14 @@ impl Bucket {
         }
     }
 
-    /// Finds out whether the store lets only one create an object. Some take the condition and do not keep it.
+    /// Checks that only one of several concurrent writers can create an object. Some stores accept the condition but do
+    /// not enforce it.
     ///
     /// # Errors
-    /// When it does not, or cannot be asked.
+    /// Fails if the store does not enforce the condition, or a request fails.
     pub async fn check(&self) -> Result<(), OpenError> {
         let dir = self.root.clone().join("check");
-        // A directory that is empty is deleted, also under the hands of another process that checks.
+        // Keep the directory non-empty. An empty one is deleted, even while another process runs this check.
         self.store
             .put(&dir.clone().join("keep"), PutPayload::new())
             .await?;
@@ -149,7 +154,7 @@ impl Bucket {
                 }
             };
             let mut raced = join_all((0..RACERS).map(&create)).await;
-            // All may be told of a conflict, and none be stored.
+            // All writers may get a conflict although none has created the object, so try once more.
             raced.push(create(RACERS).await);
             let raced = raced.into_iter().filter_map(Result::transpose);
             let winners = raced.collect::<Result<Vec<u8>, _>>()?;
@@ -163,10 +168,10 @@ impl Bucket {
         Ok(())
     }
 
-    /// The logs that may hold spans which no block has.
+    /// Lists the open journals, which may contain spans that are not in blocks yet.
     ///
     /// # Errors
-    /// When the store cannot be listed.
+    /// Fails if the store cannot be listed.
     pub async fn open(&self) -> Result<BTreeSet<Name>, object_store::Error> {
         let dir = self.root.clone().join(OPEN);
         let listed: Vec<ObjectMeta> = self.store.list(Some(&dir)).try_collect().await?;
@@ -177,10 +182,10 @@ impl Bucket {
         Ok(listed.iter().filter_map(name).collect())
     }
 
-    /// Begins a log of a node. It is written by `tasks`, until they stop.
+    /// Creates a journal for `node`. Its writers run in `tasks` until those stop.
     ///
     /// # Errors
-    /// When the store cannot be asked.
+    /// Fails if a request to the store fails.
     pub async fn begin(&self, node: &str, now: UnixNano, tasks: &Tasks) -> Result<Held, OpenError> {
         let open = self.open().await?;
         let own = || open.iter().filter(|name| name.node == node);
@@ -197,16 +202,18 @@ impl Bucket {
         Ok(self.held(name, node, Some(Instant::now()), tasks))
     }
 
-    /// A log of another process, for `node`. Each topic is fenced when it is [taken](Logs::take).
+    /// Returns a handle with which `node` takes over another process's journal. Each topic is fenced only when it is
+    /// [opened](Logs::take).
     #[must_use]
     pub fn take_over(&self, name: Name, node: &str, tasks: &Tasks) -> Held {
         self.held(name, node, None, tasks)
     }
 
-    /// The same for one that never ends, and may not be there yet.
+    /// Takes over a permanent journal, such as the checkpoints of a Kafka partition, and creates it if it does not
+    /// exist.
     ///
     /// # Errors
-    /// When the store cannot be asked.
+    /// Fails if the journal's marker cannot be written.
     pub async fn take_notes(
         &self,
         name: Name,
@@ -218,10 +225,10 @@ impl Bucket {
         Ok(self.take_over(name, node, tasks))
     }
 
-    /// Reads the notes of a log of spans that another process has.
+    /// Starts reading the checkpoints in the spans topic of a journal that another process owns.
     ///
     /// # Errors
-    /// When the store cannot be asked.
+    /// Fails if a request to the store fails, or a newer version of Takt wrote the journal.
     pub async fn follow(&self, name: &Name) -> Result<Follower, OpenError> {
         Follower::begin(self.objects(name, Topic::SPANS)).await
     }
@@ -238,10 +245,11 @@ impl Bucket {
         }
     }
 
-    /// Which blocks a replay may still look for, so that they must not be merged. Ask after the blocks were listed.
+    /// Returns the low watermarks of the open journals. They show which blocks a replay may still look for, and
+    /// compaction must not merge those. Call this after listing the blocks.
     ///
     /// # Errors
-    /// When the store cannot be asked.
+    /// Fails if a request to the store fails.
     pub async fn marks(&self) -> Result<Marks, OpenError> {
         let mut marks = BTreeMap::new();
         for name in self.open().await? {
@@ -270,10 +278,11 @@ impl Bucket {
         Ok(Marks(told))
     }
 
-    /// Deletes what is left of logs that ended more than [`FENCES_KEPT`] ago, both by `now` and by the store's clock.
+    /// Deletes the remaining objects of journals that ended more than [`FENCES_KEPT`] ago, according to both `now` and
+    /// the store's clock.
     ///
     /// # Errors
-    /// When the store refuses; sweeping again goes on.
+    /// Fails if a request to the store fails. The next call continues the work.
     pub async fn sweep(&self, now: UnixNano) -> Result<(), object_store::Error> {
         let probe = self.root.clone().join("check").join("keep");
         self.store.put(&probe, PutPayload::new()).await?;
@@ -324,26 +333,26 @@ impl Bucket {
     }
 }
 
-/// How far each open log of spans is in blocks for good.
+/// The low watermark of each open journal: the offset before which all spans are permanently in blocks.
 #[derive(Debug, Clone, Default)]
 pub struct Marks(BTreeMap<LogId, Offset>);
 
 impl Marks {
-    /// Whether nobody will ask any more what became of the block with the records of a log up to `to`.
+    /// Returns whether no replay will look for the block whose range in `log` ends at `to`.
     #[must_use]
     pub fn have_passed(&self, log: LogId, to: Offset) -> bool {
         Flaw::MergeEarly.is_on() || self.0.get(&log).is_none_or(|mark| to <= *mark)
     }
 }
 
-/// The topics of one name, as long as this process has them.
+/// A handle to the topics of one journal that this process owns.
 #[derive(Debug)]
 pub struct Held {
     bucket: Bucket,
     name: Name,
-    /// Who has them now.
+    /// The node that owns the journal now.
     node: String,
-    /// When its marker was stored, if this process began it.
+    /// When the journal's marker was stored, if this process created the journal.
     opened: Option<Instant>,
     tasks: Tasks,
     chains: Mutex<BTreeMap<Topic, Arc<Chain>>>,
@@ -356,24 +365,24 @@ impl Held {
         &self.name
     }
 
-    /// How often the log of spans has been taken over, this time too.
+    /// Returns the number of takeovers of the spans topic, including the one by this process.
     #[must_use]
     pub fn term(&self) -> u64 {
         let chains = self.chains.lock();
         chains.get(&Topic::SPANS).map_or(0, |chain| chain.term)
     }
 
-    /// Completes when an entry was refused: another process has the log.
+    /// Completes when a write finds that another process has taken over the journal.
     pub async fn lost(&self) {
         let mut lost = self.lost.subscribe();
         let _never_closed = lost.wait_for(|lost| *lost).await;
     }
 
-    /// For a log that is not listed as open. Either another has ended it, and it is [lost](Self::lost) now; or its marker was deleted by
-    /// mistake, and is there again.
+    /// Recreates the marker of a journal that is not listed as open, in case it was deleted by mistake. If another
+    /// process has ended the journal instead, [`lost`](Self::lost) completes.
     ///
     /// # Errors
-    /// In the first case, and when the store cannot be asked.
+    /// Fails if another process has taken over or ended the journal, or a request to the store fails.
     pub async fn reopen(&self) -> Result<(), AppendError> {
         let chain = self.chains.lock().get(&Topic::SPANS).cloned();
         chain.ok_or(AppendError::Closed)?.note(Vec::new()).await?;
@@ -383,16 +392,18 @@ impl Held {
             .map_err(|error| AppendError::Failed(error.to_string()))
     }
 
-    /// Refuses the requests of clients from now on, and waits for those that came before.
+    /// Rejects all further client requests, and waits for the pending ones.
     pub async fn stop_intake(&self) {
         let chains: Vec<_> = self.chains.lock().values().cloned().collect();
         join_all(chains.iter().map(|chain| chain.stop_intake())).await;
     }
 
-    /// Says for good that everything is in blocks, and deletes all but fences and ends. Also finishes that for one who was cut short.
+    /// Ends the journal: records permanently that all spans are in blocks, and deletes everything except fences and end
+    /// entries. Also completes this work if another process was interrupted during it.
     ///
     /// # Errors
-    /// When not everything is, the log is another's, or the store cannot be asked. It stays open then.
+    /// Fails if some spans are not in blocks, another process owns the journal, or a request to the store fails. The
+    /// journal then stays open.
     pub async fn end(&self) -> Result<(), AppendError> {
         let failed = |error: OpenError| AppendError::Failed(error.to_string());
         let mut is_ended_elsewhere = false;
@@ -403,7 +414,7 @@ impl Held {
                 None => self.chain(topic).await.map(|(chain, _)| chain),
             };
             match chain {
-                // Decisions and series are remembered for a while, and are no spans.
+                // The topics of decisions and series contain no spans, so their records need not be in blocks.
                 Ok(chain)
                     if [Topic::DECISIONS, Topic::SERIES].contains(&topic)
                         || is_ended_elsewhere

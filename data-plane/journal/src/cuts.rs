@@ -1,13 +1,13 @@
-//! What is in which block, as the log itself remembers it: one protocol for the block builder, the restart
-//! and the replay.
+//! Checkpoints that record which spans of a journal are in which block. The block builder, crash recovery and replay
+//! all use this protocol.
 //!
 //! ```text
 //! live --begun--> pending --stored--> stored --mark passes it--> forgotten
 //!                    |
 //!                    +--dropped--> live again, by replay
 //! ```
-//! A cut is `begun` before its block is written and `stored` when `meta.json` is there. A restart settles the
-//! pending ones by looking for their blocks. ADR 41 draws the states.
+//! The block builder records `begun` before it writes a block, and `stored` once the block's `meta.json` exists. A
+//! restart resolves the pending blocks by looking for them in the store. ADR 41 describes the states.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,8 +17,10 @@ use takt_model::{BlockId, TenantId, TraceId};
 
 use crate::{Append, LogId, Offset, Origin};
 
-/// The records of a tenant from `from` up to, not including, `to` are in `block`, with what the cut before
-/// carried, but for the spans of the `carried` traces: those stayed live for the next cut.
+/// The range of a tenant's records, `from..to`, whose spans are in `block`.
+///
+/// The spans of the `carried` traces are not in the block: they stay in memory for the next one. Likewise, the block
+/// includes the spans that the previous range carried over.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cut {
     pub block: BlockId,
@@ -28,28 +30,30 @@ pub struct Cut {
     pub is_stored: bool,
 }
 
-/// One thing that happened to a cut, or to all before an offset.
+/// A checkpoint: one change to the state in [`Cuts`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "Written", try_from = "Written")]
 pub enum Note {
-    /// Its block is about to be written.
+    /// The block is about to be written.
     Begun(TenantId, Cut),
     Stored(TenantId, BlockId),
-    /// Its block will never be there; its spans are read again.
+    /// The block was abandoned, so a replay reads its spans again.
     Dropped(TenantId, BlockId),
-    /// Every span that came before this is in a stored block.
+    /// The low watermark: every span before this offset is in a stored block.
     Mark(Offset),
-    /// What is to be copied of another log is here, up to and with this record of it. Each copy says it for itself.
+    /// The source log has been copied up to and including this record. Each copied record implies such a checkpoint.
     Copied(Origin),
-    /// How far the records are counted, and what of that is still to be billed, as whoever counts writes it. The last one stands.
+    /// The meter's serialised state: how far it has counted the records, and the usage that is not billed yet. It
+    /// replaces the previous one.
     Usage(Arc<str>),
-    /// Where the records are another's to keep: one that is behind all that is noted. By it a log is told from a later one of its name.
+    /// For records in external storage (Kafka), a record at the end of the checkpointed range. It distinguishes the log
+    /// from a later one with the same name.
     Seen(Seen),
-    /// Everything that is known: each segment begins with it.
+    /// A snapshot of the whole state. Each segment file starts with one.
     All(Cuts),
 }
 
-/// A record, and the time that it says it is of, in the unit of whoever keeps it.
+/// The offset and timestamp of a record in external storage, in the units of that storage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Seen {
@@ -58,7 +62,7 @@ pub struct Seen {
 }
 
 impl Note {
-    /// How far each source is copied once these records are there.
+    /// Returns a `Copied` checkpoint for each source log of `records`, with the last record copied from it.
     #[must_use]
     pub fn copied(records: &[Append]) -> Vec<Self> {
         let origins = records.iter().filter_map(|record| record.origin);
@@ -67,56 +71,57 @@ impl Note {
     }
 }
 
-/// The cuts that a replay can meet, by tenant and in order; each begins where the one before ended.
+/// The checkpoint state of a log. It has each tenant's block ranges that a replay can encounter, in order and without
+/// gaps.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Cuts {
     tenants: BTreeMap<TenantId, Vec<Cut>>,
     mark: Offset,
-    /// The last copy from each source.
+    /// The last record copied from each source log.
     copied: Vec<Origin>,
     usage: Option<Arc<str>>,
     seen: Option<Seen>,
 }
 
 impl Cuts {
-    /// Where a replay begins.
+    /// Returns the low watermark, at which a replay starts.
     #[must_use]
     pub fn mark(&self) -> Offset {
         self.mark
     }
 
-    /// One past the last record that anything is said of.
+    /// Returns the highest end offset of any block range, or the low watermark if that is higher.
     #[must_use]
     pub fn end(&self) -> Offset {
         let cuts = self.tenants.values().flatten();
         cuts.map(|cut| cut.to).fold(self.mark, Offset::max)
     }
 
-    /// One past the last record of `log` that has a copy here.
+    /// Returns the offset after the last record that was copied from `log`, or 0 if there is none.
     #[must_use]
     pub fn copied(&self, log: LogId) -> Offset {
         let last = self.copied.iter().find(|origin| origin.log == log);
         last.map_or(Offset(0), |origin| Offset(origin.offset.0 + 1))
     }
 
-    /// The last [`Note::Usage`].
+    /// Returns the last [`Note::Usage`].
     #[must_use]
     pub fn usage(&self) -> Option<&str> {
         self.usage.as_deref()
     }
 
-    /// The last [`Note::Seen`].
+    /// Returns the last [`Note::Seen`].
     #[must_use]
     pub fn seen(&self) -> Option<Seen> {
         self.seen
     }
 
-    /// As if nobody had said how far everything is in blocks.
+    /// Moves the low watermark back to `to`. Only fault injection uses this.
     pub(crate) fn unmark(&mut self, to: Offset) {
         self.mark = to;
     }
 
-    /// Saying something twice changes nothing.
+    /// Applies a checkpoint. Applying it twice in a row has the same effect as applying it once.
     pub fn apply(&mut self, note: &Note) {
         match note {
             Note::Begun(tenant, cut) => {
@@ -151,7 +156,7 @@ impl Cuts {
         }
     }
 
-    /// The cuts of which nobody wrote down what became of their blocks.
+    /// Returns the blocks that were begun, but are not recorded as stored or abandoned.
     #[must_use]
     pub fn pending(&self) -> Vec<(TenantId, BlockId)> {
         let of = |(tenant, cuts): (&TenantId, &Vec<Cut>)| {
@@ -163,7 +168,7 @@ impl Cuts {
         self.tenants.iter().flat_map(of).collect()
     }
 
-    /// What a replay skips.
+    /// Returns each tenant's stored block ranges, which a replay skips.
     #[must_use]
     pub fn covered(&self) -> BTreeMap<TenantId, Covered> {
         let of = |(tenant, cuts): (&TenantId, &Vec<Cut>)| {
@@ -174,7 +179,7 @@ impl Cuts {
     }
 }
 
-/// The stored cuts of a tenant, in order; each begins where the one before ended.
+/// The ranges of a tenant's stored blocks, in order and without gaps.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Covered(Vec<Cut>);
 
@@ -185,22 +190,22 @@ impl Covered {
         Self(cuts)
     }
 
-    /// Where the last stored cut ended.
+    /// Returns the end offset of the last range, or 0 if there is none.
     #[must_use]
     pub fn end(&self) -> Offset {
         self.0.last().map_or(Offset(0), |cut| cut.to)
     }
 
-    /// Whether the record at `offset` needs a look at all.
+    /// Returns whether the record at `offset` may have spans that are already in a block.
     #[must_use]
     pub fn reaches(&self, offset: Offset) -> bool {
         offset < self.end()
     }
 
-    /// Whether a span of `trace` that came with the record at `offset` is in a block.
+    /// Returns whether the spans of `trace` in the record at `offset` are in a block.
     ///
-    /// A carried trace moves on to the next cut, and from there again; only a trace that the last
-    /// cut carried is still live.
+    /// A trace can be carried over from one block to the next several times. Its spans are in no block only if every
+    /// range from `offset` on has carried it over.
     #[must_use]
     pub fn contains(&self, offset: Offset, trace: TraceId) -> bool {
         let first = self.0.partition_point(|cut| cut.to <= offset);
@@ -211,7 +216,7 @@ impl Covered {
     }
 }
 
-/// A note as it is in the file. Unknown keys are refused: a note that is not understood must not be passed over.
+/// The serialised form of a checkpoint. Unknown keys are rejected, because skipping an unknown checkpoint is not safe.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 enum Written {

@@ -1,19 +1,19 @@
-//! What the disk can do and refuse in interesting ways, as a seam.
+//! The disk operations of the journal writer, behind a trait so that tests can inject failures.
 
 use std::fmt;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt as _;
 
-/// Writing, syncing and how much space there is; tests pass one that runs full.
+/// Writes and syncs files, and reports free space. Tests use an implementation that simulates a full disk.
 pub(crate) trait Disk: Send + fmt::Debug {
     fn write(&mut self, file: &File, bytes: &[u8], at: u64) -> io::Result<()>;
     fn sync(&mut self, file: &File) -> io::Result<()>;
-    /// Bytes that are free on the disk of a file.
+    /// Returns the free bytes on the file system that contains `file`.
     fn free(&mut self, file: &File) -> io::Result<u64>;
 }
 
-/// The real one.
+/// The implementation that uses the operating system.
 #[derive(Debug)]
 pub(crate) struct Real;
 

@@ -1,25 +1,25 @@
-//! Rules of the bucket log that can be left out on purpose, so that the simulation can show that it would notice.
+//! Deliberate faults in the bucket journal. The simulation enables them to show that it detects each fault.
 //!
-//! Only a build with debug assertions can have a flaw.
+//! Only a build with debug assertions can enable a fault.
 
-/// What is wrong with everything that runs on this thread.
+/// A fault that can be enabled for all code on the current thread.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Flaw {
     /// Records are acknowledged before their entry is stored.
     AcknowledgeBeforePut,
-    /// An entry that exists is taken for another's without a look at it.
+    /// A writer assumes that an existing entry is from another process, without reading it.
     TrustExists,
-    /// Who has created a fence does not look whether the log is longer.
+    /// After writing a fence, a process does not check for later entries.
     NoSecondLook,
     /// Fences are deleted with the rest of a log.
     ForgetFences,
-    /// A block that is not there is believed never to come.
+    /// A takeover assumes that a missing block will never be written, and does not void it.
     NoVoids,
-    /// A replay begins at the first entry that is there.
+    /// A replay starts at the oldest existing entry instead of the low watermark.
     NoMark,
-    /// Blocks are merged that a replay may look for.
+    /// Compaction merges blocks that a replay may still look for.
     MergeEarly,
-    /// A new log is written before everybody can know of it.
+    /// A new journal accepts writes before all processes can have listed it.
     WriteAtOnce,
 }
 
@@ -28,14 +28,14 @@ thread_local! {
     static FLAW: std::cell::Cell<Option<Flaw>> = const { std::cell::Cell::new(None) };
 }
 
-/// From now on this thread has this flaw.
+/// Enables a fault for the current thread. `None` disables it.
 #[cfg(debug_assertions)]
 pub fn set(flaw: Option<Flaw>) {
     FLAW.set(flaw);
 }
 
 impl Flaw {
-    /// Every one, and what it is called.
+    /// All faults, with their names.
     pub const ALL: [(&str, Self); 8] = [
         ("acknowledge-before-put", Self::AcknowledgeBeforePut),
         ("trust-exists", Self::TrustExists),
@@ -47,7 +47,7 @@ impl Flaw {
         ("write-at-once", Self::WriteAtOnce),
     ];
 
-    /// Whether this thread has it.
+    /// Returns whether this fault is enabled for the current thread.
     #[must_use]
     pub fn is_on(self) -> bool {
         #[cfg(debug_assertions)]

@@ -1,13 +1,16 @@
-//! Logs of spans: what is acknowledged is in one of them until it is in blocks.
+//! The journal is Takt's write-ahead log: it stores acknowledged spans until they are in blocks.
 //!
-//! - [`Intake`] takes spans in; `Ok` means that they are as durable as the engine promises.
-//! - [`Log`] is one ordered log with one owner. Readers see only what was acknowledged, by dense offsets.
-//! - What went into which block is written down in the log itself ([`Note`]), so that a restart finds
-//!   spans and [`Cuts`] in one place and in one order.
-//! - [`Logs`] is an engine. [`Local`] has files of this machine, [`bucket`] objects that outlive it. Both are described byte by byte
-//!   in `docs/developers/journal-format.md`. `takt-kafka` has records in Kafka, and their notes in the bucket.
+//! `takt-placement` appends to journals. The live store, block builder, sampler and metrics generator read them.
 //!
-//! Start reading here, then at [`Cuts`], then `local`.
+//! - [`Intake`] appends records. `Ok` means that they are as durable as the storage engine promises.
+//! - [`Log`] is one ordered log with one owner. Readers see only acknowledged records, at consecutive offsets.
+//! - Checkpoints ([`Note`]) in the log record which spans are in which block. A restart therefore finds the spans and
+//!   the checkpoint state ([`Cuts`]) in one place and in one order.
+//! - [`Logs`] is a storage engine. [`Local`] uses local files, and [`bucket`] uses objects that outlive the machine.
+//!   `docs/developers/journal-format.md` specifies both formats. `takt-kafka` stores records in Kafka, and their
+//!   checkpoints in the bucket.
+//!
+//! Start reading at the traits in this file, then [`Cuts`], then `local`.
 
 pub mod bucket;
 mod cuts;
@@ -37,19 +40,19 @@ pub use cuts::{Covered, Cut, Cuts, Note, Seen};
 pub use local::{Fsync, Journal, Local, Settings};
 pub use metrics::Metrics;
 
-/// One record as it was appended.
+/// A record that was read from a journal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
     pub offset: Offset,
     pub tenant: TenantId,
     pub received: UnixNano,
-    /// What it was copied from, if it was.
+    /// The source record, if this record is a copy.
     pub origin: Option<Origin>,
     pub body: Bytes,
 }
 
 impl Record {
-    /// What it takes of the bytes that [`Log::read`] counts.
+    /// Returns the number of bytes that this record counts towards the `max_bytes` of [`Log::read`].
     #[must_use]
     pub fn size(&self) -> usize {
         record::HEADER + record::FIXED + self.tenant.as_str().len() + self.body.len()
@@ -66,7 +69,7 @@ pub struct Append {
 }
 
 impl Append {
-    /// One that is no copy.
+    /// Creates a record that is not a copy of another one.
     #[must_use]
     pub fn of(tenant: &TenantId, received: UnixNano, body: Bytes) -> Self {
         Self {
@@ -78,7 +81,7 @@ impl Append {
     }
 }
 
-/// A record of another log. Whoever copies a log in its order finds in [`Cuts::copied`] where to go on.
+/// The position of a copied record in its source log. A task that copies a log in order resumes at [`Cuts::copied`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Origin {
@@ -86,14 +89,14 @@ pub struct Origin {
     pub offset: Offset,
 }
 
-/// What was read, and where the next read begins: behind the last record, or behind some that are lost.
+/// The records of one read, and the offset of the next read. That offset skips any records that are lost.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Batch {
     pub records: Vec<Record>,
     pub next: Offset,
 }
 
-/// Why a log cannot be taken.
+/// Why a journal cannot be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     #[error("journal `{path}`: {source}")]
@@ -140,7 +143,8 @@ fn io_error(path: &Path) -> impl Fn(io::Error) -> OpenError + Copy {
     }
 }
 
-/// Why something was not written. Nothing of it will be read, unless a bucket was [closed](Self::Closed) on while it was asked.
+/// Why a write failed. Readers never see the rejected data, unless a journal in a bucket was [closed](Self::Closed)
+/// while the write was in flight.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {
     #[error(
@@ -182,10 +186,10 @@ pub enum ReadError {
     Thread(#[from] tokio::task::JoinError),
 }
 
-/// Where spans come in.
+/// The append side of a journal.
 #[async_trait]
 pub trait Intake: fmt::Debug + Send + Sync {
-    /// Appends an encoded `ExportTraceServiceRequest`. `Ok`: it is as durable as the engine promises.
+    /// Appends an encoded `ExportTraceServiceRequest`. `Ok` means that it is as durable as the storage engine promises.
     async fn append(
         &self,
         tenant: &TenantId,
@@ -193,66 +197,70 @@ pub trait Intake: fmt::Debug + Send + Sync {
         body: Bytes,
     ) -> Result<(), AppendError>;
 
-    /// Appends several in their order, all or none of them; a crash may leave the first ones alone. Their bodies may be
-    /// longer than [`max_record_bytes`](Self::max_record_bytes): they are nobody's request.
+    /// Appends all of the records in order, or none of them. After a crash, only the first ones may remain. Bodies may
+    /// exceed [`max_record_bytes`](Self::max_record_bytes), because that limit is for client requests.
     async fn append_all(&self, records: Vec<Append>) -> Result<(), AppendError>;
 
-    /// The longest body that is taken.
+    /// Returns the maximum size of a body that `append` accepts.
     fn max_record_bytes(&self) -> usize;
 }
 
-/// One ordered log with one owner: what a lane follows.
+/// One ordered log with one owner. A lane reads its records and writes checkpoints to it.
 #[async_trait]
 pub trait Log: fmt::Debug + Send + Sync {
     fn id(&self) -> LogId;
 
-    /// Whether an earlier owner may still be at work, unaware that the log is another's now.
+    /// Returns whether a previous owner may still be running, unaware that the log has been taken over.
     fn is_shared(&self) -> bool {
         false
     }
 
-    /// One past the last record that may be read; follows it.
+    /// Subscribes to the end of the log: the offset after the last readable record.
     fn watch(&self) -> watch::Receiver<Offset>;
 
-    /// The same for a question that came just now. Where others append, they are asked, for as long as that takes.
+    /// Returns the current end of the log, for a query that has just arrived. If other processes append to the log,
+    /// this requests the end from the storage and has no timeout.
     async fn end(&self) -> Offset {
         *self.watch().borrow()
     }
 
-    /// Where others append: how long ago the last record came that was read, if more have come since or may have.
+    /// Returns the age of the last record read, if newer records exist or may exist. It is zero unless other processes
+    /// append to the log.
     fn lag(&self) -> Duration {
         Duration::ZERO
     }
 
-    /// Reads from a record on, until `max_bytes` are passed; at least one record, if there is one and it can be had now.
+    /// Reads records starting at `from`, until their size reaches `max_bytes`. Returns at least one record if one is
+    /// available now.
     async fn read(&self, from: Offset, max_bytes: usize) -> Result<Batch, ReadError>;
 
-    /// Writes down what is in which block, or about to be. It is durable when this returns.
+    /// Writes checkpoints, such as which spans are in which block. They are durable when this returns.
     async fn note(&self, notes: Vec<Note>) -> Result<(), AppendError>;
 
-    /// Notes that nothing before `offset` will be read again, and deletes what it can of that.
+    /// Truncates the log: records that nothing before the offset `before` will be read again, and deletes as much of
+    /// that part as possible.
     async fn forget(&self, before: Offset) -> Result<(), AppendError>;
 
-    /// Separates what was appended so far from what comes, so that it can be deleted as a whole. Where the
-    /// new part begins.
+    /// Starts a new part of the log, so that all earlier records can be deleted together. Returns the first offset of
+    /// the new part.
     async fn part(&self) -> Result<Offset, AppendError>;
 
-    /// Writes what waits and refuses everything after.
+    /// Closes the log at shutdown. A log on the local disk completes its pending writes and rejects all later ones.
     async fn close(&self);
 }
 
-/// A log that this process has now, as its last owner left it.
+/// A log that this process has opened, with the checkpoint state that its previous owner left.
 #[derive(Debug, Clone)]
 pub struct Taken {
     pub log: Arc<dyn Log>,
-    /// What comes in here goes to the end of that log.
+    /// Appends to `log`.
     pub intake: Arc<dyn Intake>,
     pub cuts: Cuts,
 }
 
-/// An engine.
+/// A storage engine for journals.
 #[async_trait]
 pub trait Logs: fmt::Debug + Send + Sync {
-    /// Takes a log over from whoever had it.
+    /// Opens the log of `topic`, and takes it over from its previous owner.
     async fn take(&self, topic: Topic) -> Result<Taken, OpenError>;
 }

@@ -1,12 +1,12 @@
-//! Logs as files of this machine.
+//! Journals in files on the local disk.
 //!
-//! - [`Journal::append`] returns when the record is as durable as `fsync` promises. Writers that
-//!   wait at the same time share one write and one fsync.
-//! - A torn tail (a crash in the middle of a write) is cut at open. Damage anywhere else is passed over,
-//!   told, and kept beside for whoever can read it.
-//! - A full disk refuses writers and leaves no half record; when space returns, so does service. It
-//!   counts as full a little early, so that what frees space again (blocks, notes) still finds some.
-//! - A segment is deleted when everything in it is forgotten.
+//! - [`Journal::append`] returns when the record is as durable as the `fsync` setting promises. Concurrent appends
+//!   share one write and one fsync (group commit).
+//! - Opening a journal truncates a torn write at its end, which a crash can leave. Damage elsewhere is skipped and
+//!   logged, and the file is kept for manual recovery.
+//! - When the disk is full, appends fail without leaving a partial record. They succeed again when space is free. The
+//!   journal leaves a reserve for blocks and checkpoints, which are needed to free space.
+//! - A segment file is deleted when all of its records are before the low watermark.
 
 use std::fs::{self, File};
 use std::io;
@@ -29,7 +29,7 @@ use crate::{
     ReadError, Taken, Topic, io_error, v1,
 };
 
-/// The file in the directory of a log that its owner keeps locked.
+/// The name of the lock file in a log's directory.
 pub(crate) const LOCK: &str = "lock";
 
 /// When a record counts as written.
@@ -44,24 +44,24 @@ pub enum Fsync {
     Never,
 }
 
-/// What a journal is told at start.
+/// Settings of a journal on the local disk.
 #[derive(Debug, Clone)]
 pub struct Settings {
     pub dir: PathBuf,
     /// A segment is closed when it has this many bytes.
     pub segment_bytes: u64,
     pub fsync: Fsync,
-    /// Bytes that may wait for the writer; more are refused at once.
+    /// Maximum bytes of records that wait for the writer. Further appends are rejected immediately.
     pub queue_bytes: usize,
     pub max_record_bytes: usize,
-    /// Records are refused when less than this would be left on the disk.
+    /// Records are rejected if they would leave fewer free bytes than this on the disk.
     pub reserve_bytes: u64,
-    /// Records are refused when a log would be larger than this.
+    /// Records are rejected if they would make a log larger than this.
     pub max_bytes: Option<u64>,
 }
 
 impl Settings {
-    /// The defaults, in a directory.
+    /// Returns the default settings for a journal in `dir`.
     #[must_use]
     pub fn in_dir(dir: &Path) -> Self {
         Self {
@@ -76,7 +76,7 @@ impl Settings {
     }
 }
 
-/// The engine: a directory, with one for each topic in it.
+/// The storage engine for the local disk. Each topic has its own subdirectory.
 #[derive(Debug)]
 pub struct Local {
     settings: Settings,
@@ -89,10 +89,10 @@ impl Local {
         Self { settings, metrics }
     }
 
-    /// Whether a process has spans in `dir` open. Nothing is made or changed.
+    /// Returns whether a process has a journal of spans in `dir` open. Creates and changes no files.
     ///
     /// # Errors
-    /// When a lock is there and cannot be looked at.
+    /// Fails if a lock file exists but cannot be checked.
     pub fn is_in_use(dir: &Path) -> io::Result<bool> {
         // Format version 1 has its lock in `dir` itself.
         for log in [Topic::SPANS.0, Topic::SPOOL.0, "."] {
@@ -112,7 +112,7 @@ impl Local {
     /// Returns whether `dir` has a log for `topic`, in any format version.
     ///
     /// # Errors
-    /// When the directory cannot be listed.
+    /// Fails if the directory cannot be listed.
     pub fn has_log(dir: &Path, topic: Topic) -> io::Result<bool> {
         Ok(dir.join(topic.0).exists() || (topic == Topic::SPANS && v1::exists(dir)?))
     }
@@ -139,7 +139,8 @@ impl Logs for Local {
     }
 }
 
-/// One log in a directory of its own. A cheap handle; clones are the same one. It closes when the last is dropped.
+/// A handle to one log in its own directory. Clones are cheap and share the log, which closes when the last one is
+/// dropped.
 #[derive(Debug, Clone)]
 pub struct Journal {
     inner: Arc<Inner>,
@@ -152,24 +153,24 @@ struct Inner {
     max_record_bytes: usize,
     log: LogId,
     metrics: Metrics,
-    /// What of the gauge of bytes on disk is this log's.
+    /// This log's contribution to the gauge of bytes on disk.
     held: AtomicI64,
     _lock: File,
 }
 
-/// What readers and the writer both hold.
+/// State that the readers and the writer share.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) segments: RwLock<Vec<Arc<Segment>>>,
-    /// One past the last acknowledged record.
+    /// The offset after the last acknowledged record.
     pub(crate) end: watch::Sender<Offset>,
 }
 
 impl Journal {
-    /// Opens the log of a directory, which is made if it is not there, with what its last owner noted. Blocks on the disk.
+    /// Opens or creates the log in `settings.dir`, and returns it with its checkpoint state. Blocks on disk I/O.
     ///
     /// # Errors
-    /// When the directory cannot be used, another process uses it, or there are segments of two logs in it.
+    /// Fails if the directory cannot be used, another process has locked it, or it mixes the segments of two logs.
     pub fn open(settings: Settings, metrics: Metrics) -> Result<(Self, Cuts), OpenError> {
         Self::open_on(settings, metrics, Box::new(disk::Real))
     }
@@ -231,16 +232,16 @@ impl Journal {
         done.await.unwrap_or(Err(AppendError::Closed))
     }
 
-    /// One past the last acknowledged record.
+    /// Returns the offset after the last acknowledged record.
     #[must_use]
     pub fn end(&self) -> Offset {
         *self.inner.shared.end.borrow()
     }
 
-    /// As [`Log::read`], but blocks on the disk.
+    /// Reads records like [`Log::read`], but blocks on disk I/O.
     ///
     /// # Errors
-    /// When a segment cannot be read, or the record has been deleted.
+    /// Fails if a segment cannot be read, or the record at `from` has been deleted.
     pub fn read_now(&self, from: Offset, max_bytes: usize) -> Result<Batch, ReadError> {
         let end = self.end();
         let mut records = Vec::new();
@@ -250,7 +251,7 @@ impl Journal {
             if next >= segment.end()
                 && let Some(after) = after
             {
-                // Those between are lost.
+                // The records between the two segments are lost.
                 next = after;
                 continue;
             }
@@ -261,7 +262,7 @@ impl Journal {
         Ok(Batch { records, next })
     }
 
-    /// The last segment that begins before a record or with it, and where the next one begins.
+    /// Returns the last segment that starts at or before `offset`, and the first offset of the segment after it.
     fn segment_of(&self, offset: Offset) -> Option<(Arc<Segment>, Option<Offset>)> {
         let segments = self.inner.shared.segments.read();
         let after = segments.partition_point(|segment| segment.first <= offset);
@@ -271,10 +272,10 @@ impl Journal {
 
     fn delete_before(&self, mark: Offset) {
         let mut segments = self.inner.shared.segments.write();
-        // The newest segment stays whatever was forgotten: it says where offsets go on.
+        // Always keep the newest segment, because it determines the next offset.
         while segments.len() > 1 && segments[0].end() <= mark {
             let gone = segments.remove(0);
-            // A reader that holds it goes on reading; the space returns when it is done.
+            // A reader that has the file open can continue. The space is freed when it finishes.
             if let Err(error) = gone.delete() {
                 tracing::warn!(path = %gone.path.display(), %error, "cannot delete a journal segment that is no longer needed");
             }
@@ -328,7 +329,7 @@ impl Log for Journal {
     async fn read(&self, from: Offset, max_bytes: usize) -> Result<Batch, ReadError> {
         let this = self.clone();
         let read = move || {
-            // Whatever is written is read at once, also while nothing can be forgotten.
+            // Update the gauge here, because reads closely follow writes even while nothing can be truncated.
             this.gauge(&this.inner.shared.segments.read());
             this.read_now(from, max_bytes)
         };
@@ -366,7 +367,7 @@ pub(crate) fn lock(dir: &Path) -> Result<File, OpenError> {
     }
 }
 
-/// The segments of a directory, in order.
+/// Lists the segment files in a directory, oldest first.
 pub(crate) fn files(dir: &Path) -> io::Result<Vec<PathBuf>> {
     let mut paths = Vec::new();
     for entry in fs::read_dir(dir)? {
@@ -382,18 +383,19 @@ pub(crate) fn files(dir: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// The segments that are there, without a gap, and all notes in their order.
+/// Opens the segments in `dir`, and returns them with all their checkpoints in order. Logs a gap between segments as a
+/// loss.
 fn segments(dir: &Path, metrics: &Metrics) -> Result<(Vec<Arc<Segment>>, Vec<Note>), OpenError> {
     let paths = files(dir).map_err(io_error(dir))?;
     let mut segments: Vec<Arc<Segment>> = Vec::new();
     let mut notes = Vec::new();
     for (at, path) in paths.iter().enumerate() {
         let next = paths.get(at + 1).map(|next| {
-            // A name that is no number is found out when that segment is opened itself.
+            // A file name that is not a number is dealt with when that segment is opened.
             Segment::first_of(next).unwrap_or(Offset(u64::MAX))
         });
         let Some((segment, noted)) = Segment::open(path, next, metrics)? else {
-            // It is gone, so another one may be the newest.
+            // The file was removed, so start again: another segment may now be the newest.
             return self::segments(dir, metrics);
         };
         let expected = segments.last().map_or(segment.first, |last| last.end());

@@ -1,4 +1,4 @@
-//! What the journal says of itself.
+//! The journal's metrics.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
@@ -44,7 +44,7 @@ impl Metrics {
         metrics
     }
 
-    /// Bytes of records that wait for a bucket, and that are kept for readers of one.
+    /// Returns the bytes of records that wait to be written to a bucket, and the bytes that are cached for readers.
     #[must_use]
     pub fn in_memory(&self) -> (i64, i64) {
         (self.waiting.get(), self.cached.get())

@@ -1,4 +1,4 @@
-//! What a segment holds, one behind the other, as bytes: records, notes, and marks that say what is synced.
+//! The binary encoding of the entries in a segment file: records, checkpoints and sync markers.
 
 use bytes::Bytes;
 use takt_model::{TenantId, UnixNano};
@@ -6,20 +6,21 @@ use uuid::Uuid;
 
 use crate::{Append, LogId, Note, Offset, Origin, Record};
 
-/// Length (u32) and CRC-32 of the payload (u32), little endian.
+/// Size of an entry's header: the length (u32) and CRC-32 (u32) of the payload, little endian.
 pub(crate) const HEADER: usize = 8;
-/// Received time (u64) and length of the tenant (u8). Where that length is 0, the first eight bytes say what else it is.
+/// Size of the fixed part of a payload: the receive time (u64) and the length of the tenant ID (u8). If that length is
+/// 0, the entry is not a record, and the first eight bytes give its type.
 pub(crate) const FIXED: usize = 9;
 const MARK: u64 = 1;
 const NOTES: u64 = 2;
-/// Instead of the length of the tenant, which has at most 150 bytes: first comes where the record was copied from.
+/// Replaces the length of the tenant ID (at most 150) in a copied record. The origin and the real length follow.
 const COPY: u8 = 255;
-/// Id of the log (16) and offset there (8).
+/// Size of an encoded origin: the log ID (16 bytes) and the offset (8 bytes).
 const ORIGIN: usize = 24;
-/// Bytes of a whole mark.
+/// Size of a sync marker, including its header.
 pub(crate) const MARK_BYTES: usize = HEADER + FIXED + 16 + 3 * 8;
 
-/// A payload whose checksum was right.
+/// A decoded payload with a valid checksum.
 #[derive(Debug)]
 pub(crate) enum Entry {
     Record(Record),
@@ -27,20 +28,20 @@ pub(crate) enum Entry {
     Mark(Mark),
 }
 
-/// Stands before each write. Behind damage the next one tells where reading goes on, and whether what is
-/// damaged had been synced.
+/// A sync marker, which precedes each write. After a damaged part, the next marker shows where reading can resume and
+/// whether the damaged bytes had been synced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Mark {
     pub(crate) log: LogId,
-    /// Its own place, so that a copy of it elsewhere is none.
+    /// The marker's own position in the file, so that a copy of its bytes elsewhere is not mistaken for a marker.
     pub(crate) at: u64,
     /// Bytes of the file that were known to be synced.
     pub(crate) synced: u64,
-    /// Of the next record.
+    /// The offset of the next record.
     pub(crate) next: Offset,
 }
 
-/// Appends to `out` what stands before the body of a record. Returns the length of the whole record.
+/// Encodes a record without its body, and appends it to `out`. Returns the length of the record including the body.
 pub(crate) fn put_head(out: &mut Vec<u8>, record: &Append) -> usize {
     let tenant = record.tenant.as_str().as_bytes();
     let length = u8::try_from(tenant.len()).expect("a tenant id has at most 150 bytes");
@@ -71,7 +72,7 @@ pub(crate) fn put_mark(out: &mut Vec<u8>, mark: Mark) -> usize {
     put(out, MARK, 0, &body, &[])
 }
 
-/// Appends all but `rest`, which is counted and checked with it.
+/// Appends an entry to `out`, except for `rest`, which the caller writes. The length and the checksum include `rest`.
 fn put(out: &mut Vec<u8>, first: u64, length: u8, text: &[u8], rest: &[u8]) -> usize {
     let begin = out.len();
     out.extend_from_slice(&[0; HEADER]);
@@ -88,7 +89,7 @@ fn put(out: &mut Vec<u8>, first: u64, length: u8, text: &[u8], rest: &[u8]) -> u
     length
 }
 
-/// The length of the payload and its checksum, from a header.
+/// Decodes a header into the payload's length and checksum.
 pub(crate) fn header(bytes: [u8; HEADER]) -> (usize, u32) {
     let [a, b, c, d, e, f, g, h] = bytes;
     (
@@ -97,12 +98,12 @@ pub(crate) fn header(bytes: [u8; HEADER]) -> (usize, u32) {
     )
 }
 
-/// Whether a payload that begins like this is a record.
+/// Returns whether a payload with this prefix is a record, and not a checkpoint or a sync marker.
 pub(crate) fn is_record(beginning: &[u8]) -> bool {
     beginning.get(FIXED - 1).is_some_and(|length| *length != 0)
 }
 
-/// Reads a payload whose checksum was right. Of a record the beginning is enough.
+/// Decodes a payload whose checksum is verified. For a record, a prefix is enough, and yields a truncated body.
 pub(crate) fn parse(offset: Offset, payload: &Bytes) -> Option<Entry> {
     let first = u64::from_le_bytes(payload.get(..8)?.try_into().ok()?);
     let length = usize::from(*payload.get(8)?);

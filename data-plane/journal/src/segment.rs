@@ -1,4 +1,4 @@
-//! One file of a log.
+//! A segment: one file of a log on the local disk.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -14,16 +14,16 @@ use crate::record::{self, Entry, FIXED, HEADER, MARK_BYTES, Mark};
 use crate::{Cuts, LogId, Metrics, Note, Offset, OpenError, ReadError, Record, io_error};
 
 pub(crate) const EXTENSION: &str = "journal";
-/// Of files that cannot be read, or not all of them.
+/// The extension of quarantined files, which are partly or completely unreadable.
 pub(crate) const DAMAGED: &str = "damaged";
-/// The last byte is the version.
+/// The magic bytes at the start of a segment. The last byte is the format version.
 const MAGIC: &[u8; 8] = b"TAKTJNL2";
-/// Magic, first offset, id of the log.
+/// Size of the file header: the magic bytes, the first offset and the log ID.
 const PREFIX: usize = 32;
-/// A place is remembered about every this many bytes, so that a reader finds its record quickly.
+/// Approximate number of bytes between two entries of the in-memory index that readers use to find a record.
 const STRIDE: u64 = 64 << 10;
 
-/// A file of records with consecutive offsets. Many may read while one writes behind [`Segment::end`].
+/// A file of records with consecutive offsets. Many threads may read it while one appends after [`Segment::end`].
 #[derive(Debug)]
 pub(crate) struct Segment {
     pub(crate) path: PathBuf,
@@ -34,12 +34,12 @@ pub(crate) struct Segment {
     state: RwLock<State>,
 }
 
-/// A stretch that cannot be read, and the record that comes after it.
+/// An unreadable byte range, and the offset of the first record after it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Lost {
     bytes: Range<u64>,
     next: Offset,
-    /// Whether it was on disk once: then the disk changed it. Otherwise the machine stopped too early.
+    /// True if the range had been synced, so the disk has corrupted it. Otherwise the machine stopped before the sync.
     was_synced: bool,
 }
 
@@ -47,17 +47,17 @@ struct Lost {
 struct State {
     end: Offset,
     bytes: u64,
-    /// (offset, byte) of some records, ascending; the first record is always among them.
+    /// A sparse index of (record offset, byte position), in ascending order. It always includes the first record.
     places: Vec<(Offset, u64)>,
 }
 
-/// How far a read came.
+/// The result of a read: the next offset, and the bytes read.
 pub(crate) struct Read {
     pub(crate) next: Offset,
     pub(crate) bytes: usize,
 }
 
-/// What was written behind the end of a segment.
+/// The size and type of an entry that the writer has appended to a segment.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Written {
     pub(crate) bytes: usize,
@@ -65,7 +65,7 @@ pub(crate) struct Written {
 }
 
 impl Segment {
-    /// Makes a file that begins with all that is known of the cuts, so that those before it can be deleted.
+    /// Creates a segment that starts with a snapshot of the checkpoint state, so that earlier segments can be deleted.
     pub(crate) fn create(dir: &Path, log: LogId, first: Offset, cuts: &Cuts) -> io::Result<Self> {
         let path = dir.join(format!("{:020}.{EXTENSION}", first.0));
         let mut head = Vec::new();
@@ -94,10 +94,11 @@ impl Segment {
         })
     }
 
-    /// Opens a file and walks it; the notes in it are returned beside it. What cannot be read is passed over
-    /// and told. `next` is where the segment after it begins. The newest has none, and may end in a torn write,
-    /// which is cut off; one that was torn before its first entry was whole is removed, and one without a beginning is put
-    /// aside (`None`).
+    /// Opens and scans a segment, and returns it with its checkpoints. Unreadable parts are skipped and logged.
+    ///
+    /// `next` is the first offset of the following segment. The newest segment has none, and may end in a torn write,
+    /// which is truncated. Returns `None` after deleting a newest segment that has no complete entry, or after
+    /// quarantining a segment with a damaged header.
     pub(crate) fn open(
         path: &Path,
         next: Option<Offset>,
@@ -108,7 +109,7 @@ impl Segment {
         let file = options.read(true).write(true).open(path).map_err(io)?;
         let length = file.metadata().map_err(io)?.len();
         let Some((first, log)) = prefix(&file, length) else {
-            // As a crash leaves it that came when the file was made.
+            // A crash during the creation of the file leaves it in this state.
             let is_unmade = next.is_none() && is_zero(&file, length).map_err(io)?;
             if is_unmade {
                 std::fs::remove_file(path).map_err(io)?;
@@ -153,12 +154,12 @@ impl Segment {
         Ok(Some((this, notes)))
     }
 
-    /// The first record of a segment, from its name.
+    /// Parses a segment's first offset from its file name.
     pub(crate) fn first_of(path: &Path) -> Option<Offset> {
         path.file_stem()?.to_str()?.parse().ok().map(Offset)
     }
 
-    /// Deletes the file. One with a part that cannot be read stays under another name, for whoever can.
+    /// Deletes the file. If part of it is unreadable, renames it instead, for manual recovery.
     pub(crate) fn delete(&self) -> io::Result<()> {
         if self.lost.is_empty() {
             return std::fs::remove_file(&self.path);
@@ -166,17 +167,17 @@ impl Segment {
         takt_kit::file::rename(&self.path, &self.path.with_extension(DAMAGED))
     }
 
-    /// One past the last record that was acknowledged.
+    /// Returns the offset after the last acknowledged record.
     pub(crate) fn end(&self) -> Offset {
         self.state.read().end
     }
 
-    /// Where the next entry goes.
+    /// Returns the size of the segment, which is the position of the next entry.
     pub(crate) fn bytes(&self) -> u64 {
         self.state.read().bytes
     }
 
-    /// Makes readable what the writer has put behind the end.
+    /// Makes the entries that the writer has appended visible to readers.
     pub(crate) fn extend(&self, written: &[Written]) {
         let mut state = self.state.write();
         for entry in written {
@@ -184,7 +185,8 @@ impl Segment {
         }
     }
 
-    /// Reads records from `from` up to `end`, until `max_bytes` are passed; at least one.
+    /// Reads records in `from..end` into `out`, until their size reaches `max_bytes`. Reads at least one, if there is
+    /// one.
     pub(crate) fn read(
         &self,
         from: Offset,
@@ -247,7 +249,7 @@ fn header(bytes: &[u8]) -> (usize, u32) {
     record::header(bytes[..HEADER].try_into().expect("asked for a header"))
 }
 
-/// First offset and log, if the file begins as a segment.
+/// Reads the first offset and the log ID from the file header. Returns `None` if the header is invalid.
 fn prefix(file: &File, length: u64) -> Option<(Offset, LogId)> {
     let mut prefix = [0; PREFIX];
     if length < PREFIX as u64
@@ -267,7 +269,7 @@ fn is_of_another_version(file: &File) -> bool {
     is_read && magic != *MAGIC && magic[..7] == MAGIC[..7]
 }
 
-/// Whether nothing, or too little to be anything, ever reached the file.
+/// Returns whether the file is shorter than a header, or contains only zeros.
 fn is_zero(file: &File, length: u64) -> io::Result<bool> {
     let mut window = Window::default();
     let mut at = 0;
@@ -298,7 +300,7 @@ impl State {
     }
 }
 
-/// Goes through a file, entry by entry, and past what is damaged.
+/// Scans a segment file entry by entry, and skips damaged parts.
 struct Walk<'a> {
     file: &'a File,
     log: LogId,
@@ -331,7 +333,7 @@ impl<'a> Walk<'a> {
             let at = self.state.bytes;
             let entry = self.entry(at, self.state.end)?;
             match entry {
-                // Behind the first record of the next segment is a refused write that could not be taken back.
+                // The next segment starts at this offset, so this is a rejected write that could not be removed.
                 Some((Entry::Record(_), _)) if next == Some(self.state.end) => return Ok(()),
                 Some((Entry::Record(record), bytes)) => {
                     self.notes.extend(record.origin.map(Note::Copied));
@@ -348,7 +350,7 @@ impl<'a> Walk<'a> {
                         self.lose(mark.at, mark.next, mark.synced > at);
                     }
                     (_, Some(next)) => self.lose(self.length, next, true),
-                    // Nothing whole comes after it: a torn write.
+                    // No sync marker follows, so this is a torn write.
                     (_, None) => return Ok(()),
                 },
             }
@@ -367,7 +369,7 @@ impl<'a> Walk<'a> {
         self.state.places.push((next, to));
     }
 
-    /// The entry at a place and its length; `None` if there is none, or one that cannot be understood.
+    /// Returns the entry at byte `at` and its length, or `None` if there is no valid entry there.
     fn entry(&mut self, at: u64, offset: Offset) -> io::Result<Option<(Entry, u64)>> {
         let left = self.length - at;
         if left < (HEADER + FIXED) as u64 {
@@ -392,7 +394,7 @@ impl<'a> Walk<'a> {
         Ok(entry.map(|entry| (entry, (HEADER + length) as u64)))
     }
 
-    /// The first mark from a place on.
+    /// Returns the first sync marker at or after byte `from`.
     fn next_mark(&mut self, from: u64) -> io::Result<Option<Mark>> {
         const ID_AT: usize = HEADER + FIXED;
         let id = self.log.0.into_bytes();
@@ -402,7 +404,7 @@ impl<'a> Walk<'a> {
             let bytes = self.window.get(self.file, at, bytes, self.length)?;
             let found = bytes.windows(id.len()).position(|window| window == id);
             let Some(found) = found else {
-                // It may begin in this piece and end in the next.
+                // Overlap the chunks, because the ID may start in this one and end in the next.
                 at += (bytes.len() - (id.len() - 1)) as u64;
                 continue;
             };
@@ -419,7 +421,7 @@ impl<'a> Walk<'a> {
     }
 }
 
-/// A piece of a file that is read ahead, so that small records do not cost a system call each.
+/// A read-ahead buffer, so that small records do not cost one system call each.
 #[derive(Default)]
 struct Window {
     at: u64,
@@ -429,8 +431,8 @@ struct Window {
 const READ_AHEAD: usize = 1 << 20;
 
 impl Window {
-    /// The checksum of `length` bytes at `at`, and the first of them. Goes piece by piece: until it is
-    /// right, a length says nothing about how much memory is worth taking.
+    /// Returns the first chunk of the `length` bytes at `at`, and the checksum of all of them. Reads in chunks, because
+    /// an unverified length must not determine the size of an allocation.
     fn checksum(
         &mut self,
         file: &File,
@@ -450,7 +452,7 @@ impl Window {
         Ok((beginning, crc.finalize()))
     }
 
-    /// `length` bytes at `at`, of a file that has `limit` bytes.
+    /// Returns `length` bytes at position `at`. `limit` is the size of the file.
     fn get(&mut self, file: &File, at: u64, length: usize, limit: u64) -> io::Result<Bytes> {
         let begin = at
             .checked_sub(self.at)

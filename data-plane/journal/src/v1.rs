@@ -1,4 +1,4 @@
-//! Imports a journal of format version 1, which release 309f80b wrote, into the log of spans (ADR 82).
+//! Imports a journal of format version 1 into the log of spans (ADR 82).
 //!
 //! Version 1 has segments directly in the journal's directory. The file `commits` has the offset where a replay
 //! begins, and `blocks.checkpoint` lists the blocks that cover later records.
@@ -27,12 +27,12 @@ use crate::{
 /// The parts of an old journal that the import needs before it copies a record.
 struct OldJournal {
     segments: Vec<Scanned>,
-    /// Where a replay begins.
+    /// The offset at which a replay starts.
     committed: Offset,
     /// Offsets of the readable records from `committed` on, ascending.
     offsets: Vec<Offset>,
     cuts: Vec<(TenantId, Cut)>,
-    /// Version 1 has no id. This one derives from the last record, whose segment is deleted last.
+    /// An ID derived from the last record, whose segment is deleted last. Version 1 stores no ID.
     id: LogId,
     _lock: fs::File,
 }
@@ -115,7 +115,7 @@ impl OldJournal {
         Ok(Some(old))
     }
 
-    /// Appends the records that `journal` does not have yet. `known` is what the journal knew when it was opened.
+    /// Appends the records that `journal` does not have yet. `known` is its checkpoint state when it was opened.
     async fn copy(&self, dir: &Path, journal: &Journal, known: &Cuts) -> Result<(), OpenError> {
         let failed = |source| OpenError::Import {
             dir: dir.to_owned(),
@@ -123,7 +123,8 @@ impl OldJournal {
         };
         let resume_at = known.copied(self.id);
         if resume_at == Offset(0) && !self.cuts.is_empty() {
-            // A later cut covers the traces that earlier cuts carried, so two unfinished series cannot be joined.
+            // A block includes the traces that earlier blocks carried over, so two unfinished sequences of blocks
+            // cannot be joined.
             if known.mark() == journal.end() {
                 let notes = self.notes(journal.end());
                 journal.note(notes).await.map_err(failed)?;
@@ -153,7 +154,8 @@ impl OldJournal {
         Ok(())
     }
 
-    /// Returns the old cuts in the offsets of the new log, where the first imported record gets `base`.
+    /// Returns checkpoints for the old block ranges, translated to the new log. `base` is the new offset of the first
+    /// imported record.
     fn notes(&self, base: Offset) -> Vec<Note> {
         let moved = |old: Offset| {
             let before = self.offsets.partition_point(|offset| *offset < old);

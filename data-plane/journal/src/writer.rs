@@ -1,5 +1,5 @@
-//! The one thread that writes: it takes everything that waits, writes it with one call, syncs once,
-//! and answers all of them.
+//! The writer thread of a local journal. It writes the queued items as one batch, syncs at most once, and then responds
+//! to all of them (group commit).
 
 use std::collections::VecDeque;
 use std::io;
@@ -19,7 +19,7 @@ use crate::{Append, AppendError, Cuts, Metrics, Note, Offset};
 
 type Answer = Result<Offset, AppendError>;
 
-/// The handle: hands entries to the thread and joins it at the end.
+/// The handle of the writer thread. It queues items, and joins the thread when it is closed or dropped.
 #[derive(derive_more::Debug)]
 #[debug("Writer {{ limit: {limit}, .. }}")]
 pub(crate) struct Writer {
@@ -49,12 +49,12 @@ struct Item {
 pub(crate) enum What {
     Records(Vec<Append>),
     Notes(Vec<Note>),
-    /// A new segment, whatever the newest holds.
+    /// Starts a new segment, even if the newest one is not full.
     Part,
 }
 
 impl Item {
-    /// About what it takes on disk.
+    /// Returns the approximate size on disk of the item's records.
     fn size(&self) -> usize {
         match &self.what {
             What::Records(records) => {
@@ -103,7 +103,7 @@ impl Writer {
         })
     }
 
-    /// Queues an entry; the receiver answers when it is written.
+    /// Queues an item. The returned receiver gets the result of the write.
     pub(crate) fn submit(&self, what: What) -> Result<oneshot::Receiver<Answer>, AppendError> {
         let (done, answer) = oneshot::channel();
         let item = Item { what, done };
@@ -111,7 +111,7 @@ impl Writer {
         if waiting.closed {
             return Err(AppendError::Closed);
         }
-        // A record that is larger than the whole queue may pass when it is alone.
+        // An empty queue accepts a record of any size.
         if waiting.bytes > 0 && waiting.bytes + item.size() > self.limit && item.is_record() {
             return Err(AppendError::Busy);
         }
@@ -126,7 +126,7 @@ impl Writer {
         self.queue.state.lock().closed = true;
         self.queue.wake.notify_one();
         if let Some(thread) = self.thread.lock().take() {
-            // The thread ends by itself.
+            // The thread exits once it has written the queued items.
             let _joined = thread.join();
         }
     }
@@ -138,11 +138,11 @@ impl Drop for Writer {
     }
 }
 
-/// The thread's state.
+/// The state of the writer thread.
 struct Work {
     settings: Settings,
     shared: Arc<Shared>,
-    /// As they are with every note that was written.
+    /// The checkpoint state after the last write.
     cuts: Cuts,
     disk: Box<dyn Disk>,
     metrics: Metrics,
@@ -150,18 +150,18 @@ struct Work {
     buffer: Vec<u8>,
     /// Bytes of the newest segment that are known to be synced.
     synced: u64,
-    /// Since when the newest segment may hold records that are acknowledged and not synced, those of an
-    /// earlier run among them. They are before its successor exists: only the newest may end in a torn write.
+    /// Since when the newest segment may have acknowledged records that are not synced, including those of an earlier
+    /// run. They are synced before the next segment is created, so only the newest segment can end in a torn write.
     unsynced: Option<Instant>,
-    /// The newest segment may hold bytes behind its end that could not be taken back.
+    /// Whether a write or sync of the newest segment has failed. It may then have extra bytes after its end.
     broken: bool,
-    /// The last write failed: the log says so once, and once when it is over.
+    /// Whether writes are being rejected. The writer logs the start and the end of this state once each.
     refusing: bool,
 }
 
-/// The most that one write takes: more would make those who come first wait for those who come last.
+/// Size at which a batch is complete. In a larger batch, the first appends would wait too long for the last ones.
 const GROUP_BYTES: usize = 8 << 20;
-/// A body from here on is written from where it lies.
+/// A body of at least this size is written directly, without a copy into the buffer.
 const LARGE_BYTES: usize = 128 << 10;
 
 enum Next {
@@ -177,8 +177,8 @@ impl Work {
         Arc::clone(segments.last().expect("a journal always has a segment"))
     }
 
-    /// Writers would wait for ever on a thread that is gone, so a panic refuses those it was writing for
-    /// and no others.
+    /// Runs the writer, and restarts it after a panic. Only the batch in progress fails. If the thread exited, all
+    /// later appends would wait forever.
     fn run(mut self) {
         while catch_unwind(AssertUnwindSafe(|| self.serve())).is_err() {
             self.metrics.failures.inc();
@@ -207,7 +207,7 @@ impl Work {
 
     fn next(&self) -> Next {
         let due = self.sync_due();
-        // Before the next group, so that unbroken load does not put the sync off for ever.
+        // Sync before the next batch, so that continuous load cannot delay the sync forever.
         if due.is_some_and(|due| due <= now()) {
             return Next::Sync;
         }
@@ -244,7 +244,7 @@ impl Work {
         Next::Group(items)
     }
 
-    /// When what was acknowledged without a sync must be synced.
+    /// Returns the deadline for syncing the records that were acknowledged without a sync.
     fn sync_due(&self) -> Option<Instant> {
         match self.settings.fsync {
             Fsync::Interval(within) => self.unsynced.map(|since| since + within),
@@ -255,7 +255,7 @@ impl Work {
     fn group(&mut self, mut items: Vec<Item>) {
         let left = self.leave_reserve(&items);
         if let Err(error) = left {
-            // Notes go in: without them nothing would ever be deleted, and the disk would stay full.
+            // Still write the checkpoints. Without them nothing could be deleted, and the disk would stay full.
             let (records, notes) = items.into_iter().partition(Item::is_record);
             items = notes;
             self.refuse(records, &error);
@@ -275,7 +275,7 @@ impl Work {
                         self.metrics.records.inc_by(records.len() as u64);
                         next = Offset(next.0 + records.len() as u64);
                     }
-                    // Whoever asked may have gone away; the entry stays.
+                    // The caller may have stopped waiting. The entry stays in the log.
                     let _gone = item.done.send(Ok(offset));
                 }
             }
@@ -294,7 +294,7 @@ impl Work {
         }
     }
 
-    /// Writes and syncs a group and makes it readable; returns the offset of its first record.
+    /// Writes a batch, syncs it if required, and makes it readable. Returns the offset of its first record.
     fn write(&mut self, items: &[Item]) -> io::Result<Offset> {
         let segment = self.segment()?;
         let written = match self.put(&segment, items) {
@@ -325,7 +325,8 @@ impl Work {
         Ok(first)
     }
 
-    /// Writes a mark and entries behind the end of a segment, with one call but for large ones: those are not copied.
+    /// Appends a sync marker and the items to a segment. Uses one write call, except for large bodies, which are not
+    /// copied.
     fn put(&mut self, segment: &Segment, items: &[Item]) -> io::Result<Vec<Written>> {
         let mut at = segment.bytes();
         let mut written = Vec::with_capacity(items.len() + 1);
@@ -364,7 +365,7 @@ impl Work {
         if !self.buffer.is_empty() {
             self.disk.write(&segment.file, &self.buffer, at)?;
         }
-        // What a note says must be on disk before anybody acts on it.
+        // A checkpoint must be on disk before the caller acts on it.
         if self.settings.fsync == Fsync::Always || is_noted {
             self.disk.sync(&segment.file)?;
             self.unsynced = None;
@@ -374,7 +375,8 @@ impl Work {
         Ok(written)
     }
 
-    /// After a clean end, damage in the last write can be told from a torn one.
+    /// Writes a final sync marker, so that after a clean shutdown, damage in the last write is not mistaken for a torn
+    /// write.
     fn mark_end(&mut self) {
         let newest = self.newest();
         self.buffer.clear();
@@ -385,8 +387,8 @@ impl Work {
         }
     }
 
-    /// Removes what a failed write may have left. After a failed fsync the kernel may have dropped dirty
-    /// pages and report the next fsync as fine, so this file is not written to any more either way.
+    /// Removes what a failed write may have left, and prevents further appends to the file. After a failed fsync, the
+    /// kernel may drop the dirty pages and still report the next fsync as successful.
     fn take_back(&mut self, segment: &Segment) {
         self.broken = true;
         if let Err(error) = segment.file.set_len(segment.bytes()) {
@@ -394,8 +396,8 @@ impl Work {
         }
     }
 
-    /// Refuses to use up the space that blocks and notes need: without those the journal could never let go
-    /// of anything and the disk would stay full.
+    /// Fails if the items would exceed `max_bytes`, or use the disk space that is reserved for blocks and checkpoints.
+    /// Without that space, the journal could never be truncated and the disk would stay full.
     fn leave_reserve(&mut self, items: &[Item]) -> io::Result<()> {
         let wanted = items.iter().map(Item::size).sum::<usize>() as u64;
         if wanted == 0 {
@@ -415,7 +417,7 @@ impl Work {
         Ok(())
     }
 
-    /// The segment to write to, a new one if the newest is full or broken.
+    /// Returns the segment to write to. Starts a new one if the newest is full or broken.
     fn segment(&mut self) -> io::Result<Arc<Segment>> {
         let newest = self.newest();
         if newest.bytes() < self.settings.segment_bytes && !self.broken {
@@ -424,7 +426,8 @@ impl Work {
         self.next_segment()
     }
 
-    /// Begins a new segment, unless the newest has no record: then its name is that of its successor.
+    /// Starts a new segment. If the newest one has no records, both would have the same name, so it is reused, or
+    /// replaced if it is broken.
     fn next_segment(&mut self) -> io::Result<Arc<Segment>> {
         let newest = self.newest();
         let is_empty = newest.end() == newest.first;
@@ -447,7 +450,7 @@ impl Work {
         Ok(next)
     }
 
-    /// The sync that [`Fsync::Interval`] owes, and for all the last one before closing.
+    /// Syncs the unsynced records. Runs when [`Fsync::Interval`] is due, and in every mode before the journal closes.
     fn sync_late(&mut self) {
         if self.unsynced.take().is_none() {
             return;

@@ -1,4 +1,4 @@
-//! One log in a bucket, as those see it who write to it and read from it.
+//! One log in a bucket: its write queue, its record cache, and its implementations of `Intake` and `Log`.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,22 +19,22 @@ use super::take::Left;
 use crate::flaws::Flaw;
 use crate::{Append, AppendError, Batch, Intake, Log, LogId, Note, Offset, ReadError, Record};
 
-/// When an entry takes longer, clients are refused instead of being made to wait behind it.
+/// If the write of an entry takes longer than this, new client requests are rejected instead of queued.
 const STALLED_AFTER: Duration = Duration::from_secs(5);
-/// So many entries are fetched at once.
+/// Maximum number of entries that one read fetches concurrently.
 const READ_AHEAD: usize = 16;
 const READ_AGAIN: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
 pub(super) struct Chain {
     id: LogId,
-    /// How many fences it has.
+    /// Number of fences in the log.
     pub(super) term: u64,
     fences: Vec<u64>,
     pub(super) objects: Objects,
     pub(super) settings: Settings,
     state: Mutex<State>,
-    /// Something was put into the queue.
+    /// Wakes the writer when an item is queued.
     wake: Notify,
     end: watch::Sender<Offset>,
     lost: watch::Sender<bool>,
@@ -43,22 +43,22 @@ pub(super) struct Chain {
 #[derive(Debug, Default)]
 struct State {
     queue: VecDeque<Waiting>,
-    /// Bytes of records in the queue, and in the entry that is under way.
+    /// Bytes of records in the queue (`queued`) and in the entry that is being written (`sent`).
     queued: usize,
     sent: usize,
-    /// Since when an entry is under way, and what the store said last.
+    /// When the write of the current entry started, and the store's last error for it.
     under_way: Option<(Instant, Option<String>)>,
     takes_no_requests: bool,
     shut: Option<AppendError>,
-    /// The entries with records from the mark on, in order.
+    /// The entries that have records at or after the low watermark, in order.
     stored: VecDeque<Stored>,
     cached: usize,
     mark: Offset,
-    /// Entries from the first to the second are there, and needed no more.
+    /// The half-open range of entry numbers that are obsolete but not deleted yet.
     deletable: (u64, u64),
 }
 
-/// Something for the next entry.
+/// A queued write, which will be part of an entry.
 #[derive(Debug, Default)]
 pub(super) struct Waiting {
     pub(super) records: Vec<Append>,
@@ -76,14 +76,14 @@ impl Waiting {
     }
 }
 
-/// An entry with records.
+/// A stored entry that contains records.
 #[derive(Debug, Clone)]
 pub(super) struct Stored {
     number: u64,
     pub(super) first: u64,
     end: u64,
     bytes: usize,
-    /// As long as they are kept in memory.
+    /// The entry's records, while they are cached.
     records: Option<Arc<[Record]>>,
 }
 
@@ -131,7 +131,8 @@ impl Chain {
         }
     }
 
-    /// Has something written, and waits for that. Records are held against the bound of the queue; a client's are refused for more reasons.
+    /// Queues a write and waits until it is stored. Records count towards the queue limit. A client request
+    /// (`is_request`) is also rejected if the bucket is stalled or intake has stopped.
     async fn write(&self, mut waiting: Waiting, is_request: bool) -> Result<(), AppendError> {
         let (done, answer) = oneshot::channel();
         waiting.bytes = waiting.records.iter().map(|record| record.body.len()).sum();
@@ -154,7 +155,7 @@ impl Chain {
         answer.await.unwrap_or(Err(AppendError::Closed))
     }
 
-    /// Completes when something waits, with so many bytes of records if more than one is asked for.
+    /// Waits until the queue has at least `bytes` bytes of records. If `bytes` is 1, any queued item is enough.
     pub(super) async fn waits(&self, bytes: usize) {
         let is_enough = |state: &State| !state.queue.is_empty() && state.queued.max(1) >= bytes;
         while !is_enough(&self.state.lock()) {
@@ -162,7 +163,8 @@ impl Chain {
         }
     }
 
-    /// What goes into the next entry. Requests that nobody waits for any more are sent again, and need not be here twice.
+    /// Removes the items for the next entry from the queue. Skips records whose caller has stopped waiting, because the
+    /// client will send them again.
     pub(super) fn next_batch(&self) -> Vec<Waiting> {
         let (mut state, mut batch) = (self.state.lock(), Vec::new());
         while state.sent < self.settings.entry_bytes
@@ -180,7 +182,7 @@ impl Chain {
         batch
     }
 
-    /// An attempt to store an entry has failed; another follows.
+    /// Records a failed attempt to store an entry. The writer retries.
     pub(super) fn failed(&self, error: String) {
         self.objects.metrics.failures.inc();
         if let Some((_, said)) = &mut self.state.lock().under_way {
@@ -191,7 +193,7 @@ impl Chain {
         }
     }
 
-    /// An entry of so many bytes is stored: its records can be read.
+    /// Makes the records of a stored entry readable. `packed` is the entry's size in the bucket.
     pub(super) fn publish(&self, number: u64, head: &Head, records: Vec<Append>, packed: usize) {
         let (mut state, metrics) = (self.state.lock(), &self.objects.metrics);
         metrics.groups.inc();
@@ -221,7 +223,7 @@ impl Chain {
         self.end.send_replace(Offset(head.first + head.records));
     }
 
-    /// Nothing is written any more.
+    /// Fails all queued and future writes with `why`, and empties the cache.
     pub(super) fn shut(&self, why: AppendError) {
         let (mut state, metrics) = (self.state.lock(), &self.objects.metrics);
         metrics.waiting.dec_by(gauged(state.queued + state.sent));
@@ -237,7 +239,7 @@ impl Chain {
         state.shut = Some(why);
     }
 
-    /// The first entry with a record from this one on.
+    /// Returns the number of the first entry that has a record at or after `offset`.
     pub(super) fn entry_of(&self, offset: Offset) -> Option<u64> {
         let state = self.state.lock();
         let at = state
@@ -253,12 +255,12 @@ impl Chain {
             state.queued + state.sent > 0
         };
         if is_busy {
-            // Behind them in the queue. Why it fails, if it does, is heard by who ends the log.
+            // This empty write completes after the queued records. If it fails, the call that ends the log reports why.
             let _written = self.note(Vec::new()).await;
         }
     }
 
-    /// Whether every record is in a block.
+    /// Returns whether every record is in a block.
     pub(super) fn is_stored(&self) -> bool {
         let state = self.state.lock();
         state.mark >= *self.end.borrow() && state.queued + state.sent == 0
@@ -272,7 +274,7 @@ impl Chain {
         self.write(end, false).await
     }
 
-    /// The records of an entry; none of one that is lost.
+    /// Returns the records of an entry from the cache or the bucket. Returns no records if the entry is lost.
     async fn fetch(&self, stored: &Stored) -> Result<Arc<[Record]>, ReadError> {
         if let Some(records) = &stored.records {
             return Ok(Arc::clone(records));
@@ -295,7 +297,7 @@ impl Chain {
         {
             return Ok(records.into());
         }
-        // Whoever has taken the log over may have deleted it.
+        // A new owner may have deleted the entry. An empty write fails in that case, so no loss is reported.
         self.note(Vec::new()).await.map_err(|_| gone())?;
         self.objects.give_up(stored.number).await;
         Ok(Arc::default())
@@ -303,12 +305,12 @@ impl Chain {
 }
 
 impl State {
-    /// Whether a client's request is taken.
+    /// Checks whether a client request can be accepted.
     fn admit(&self) -> Result<(), AppendError> {
         match &self.under_way {
             _ if self.takes_no_requests => Err(AppendError::Closed),
             Some((since, said)) if since.elapsed() >= STALLED_AFTER => {
-                // What the store said names buckets and hosts, which are no business of clients.
+                // The store's error names buckets and hosts, which clients must not see.
                 let how = if said.is_some() {
                     "is rejecting writes"
                 } else {
@@ -320,7 +322,7 @@ impl State {
         }
     }
 
-    /// Forgets what is before the mark, and keeps no more than so many bytes of the newest records.
+    /// Drops the entries before the low watermark, and evicts the oldest records until at most `most` bytes are cached.
     fn trim(&mut self, most: usize) {
         let mark = self.mark.0;
         while let Some(gone) = self.stored.pop_front_if(|stored| stored.end <= mark) {
@@ -392,7 +394,7 @@ impl Log for Chain {
             let mut left = max_bytes.max(1);
             let fits = |stored: &&Stored| {
                 let fits = left > 0;
-                // Most of the first one may be read already.
+                // Do not count a first entry that starts before `from`, because most of it may have been read already.
                 left = left.saturating_sub(if stored.first < from.0 {
                     0
                 } else {
@@ -413,7 +415,7 @@ impl Log for Chain {
         let (mut records, mut bytes) = (Vec::new(), 0);
         for fetched in join_all(entries.iter().map(|stored| self.fetch(stored))).await {
             for record in fetched?.iter().filter(|record| record.offset >= from) {
-                // An entry that had to be fetched is read to its end, or it would be fetched again.
+                // Return fetched entries in full, or the next read would fetch them again.
                 if bytes >= max_bytes.max(1) && entries.iter().all(|it| it.records.is_some()) {
                     next = next.min(record.offset);
                     break;
@@ -452,13 +454,14 @@ impl Log for Chain {
         Ok(())
     }
 
-    /// Every entry can be deleted by itself.
+    /// Only returns the end of the log, because each entry can be deleted separately.
     async fn part(&self) -> Result<Offset, AppendError> {
         let shut = self.state.lock().shut.clone();
         shut.map_or_else(|| Ok(*self.end.borrow()), Err)
     }
 
-    /// Nothing that waits was acknowledged, and the bucket may be away.
+    /// Rejects further client requests. Does not wait for queued writes, because they are not acknowledged and the
+    /// bucket may be unavailable.
     async fn close(&self) {
         self.state.lock().takes_no_requests = true;
     }

@@ -1,5 +1,5 @@
-//! An entry as bytes: `TAKTLOG1`, length and CRC-32 of the head, the head in JSON, then notes and records, each a zstd frame
-//! with a checksum, or nothing.
+//! The encoding of an entry: `TAKTLOG1`, the length and CRC-32 of the header, the header as JSON, the checkpoints, and
+//! the records. Each of the last two is a zstd frame with a checksum, or is absent.
 
 use std::io::{self, Write as _};
 
@@ -11,54 +11,54 @@ use crate::record;
 use crate::{Append, Note, Offset, Record};
 
 const MAGIC: &[u8; 8] = b"TAKTLOG1";
-/// All versions begin like this.
+/// The prefix of the magic bytes that all format versions share.
 const FAMILY: &[u8] = b"TAKTLOG";
 const BEFORE_HEAD: usize = MAGIC.len() + record::HEADER;
-/// A fast one: every span is packed before it is acknowledged.
+/// The zstd level. It is a fast one, because every span is compressed before it is acknowledged.
 const LEVEL: i32 = 1;
 
-/// What an entry is.
+/// The type of an entry.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
-    /// Records, notes, or both.
+    /// Contains records, checkpoints, or both.
     #[default]
     Spans,
-    /// Another process has the log from here on.
+    /// Transfers the log to a new owner.
     Fence,
-    /// All of the log is in blocks.
+    /// Ends the log. All of its spans are in blocks.
     End,
 }
 
-/// All that the next owner has to know to go on behind an entry.
+/// The header of an entry. It has all the state that a new owner needs to continue the log after this entry.
 ///
 /// The default value precedes the first entry of a log.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
     pub kind: Kind,
-    /// The node that wrote it.
+    /// The node that wrote the entry.
     pub writer: String,
-    /// By this its writer knows it again.
+    /// A random ID by which the writer recognises its own entry after a retry.
     pub id: Uuid,
-    /// The offset of its first record, and how many there are.
+    /// The offset of the entry's first record. `records` is the number of its records.
     pub first: u64,
     pub records: u64,
-    /// Bytes of those, not packed.
+    /// Uncompressed size of the records in bytes.
     pub bytes: usize,
-    /// The offset before which everything is in blocks.
+    /// The low watermark: the offset before which all spans are in blocks.
     pub mark: u64,
-    /// The newest entry whose notes say everything; those after it say what changed.
+    /// The number of the newest entry with a full snapshot of the checkpoint state. Later entries have only changes.
     pub base: u64,
-    /// No entry before this one is needed.
+    /// The number of the oldest entry that is still needed.
     pub needed: u64,
     /// The numbers of all fences so far.
     pub fences: Vec<u64>,
-    /// Bytes of the notes, packed.
+    /// Compressed size of the checkpoints in bytes.
     pub notes: usize,
 }
 
 impl Head {
-    /// The head of the entry after this one, as long as that has neither records nor notes.
+    /// Returns the header for the following entry, with no records yet.
     pub(super) fn next(&self, kind: Kind, writer: &str) -> Self {
         Self {
             kind,
@@ -71,16 +71,16 @@ impl Head {
     }
 }
 
-/// Why bytes are no entry.
+/// Why an entry cannot be parsed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Unreadable {
-    /// Or cut short.
+    /// The entry is corrupt or truncated.
     Damaged,
-    /// Of another version.
+    /// The entry has a format version that this build does not know.
     Newer,
 }
 
-/// An entry, or its beginning with at least the head.
+/// A whole entry, or a prefix of one that includes the header.
 #[derive(Debug, Clone)]
 pub struct Entry {
     pub head: Head,
@@ -88,7 +88,7 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// `None` if the bytes are no entry of this version.
+    /// Parses an entry. Returns `None` if it is damaged or has another format version.
     #[must_use]
     pub fn of(bytes: &Bytes) -> Option<Self> {
         Self::parse(bytes).ok()
@@ -116,7 +116,7 @@ impl Entry {
         })
     }
 
-    /// `None` if they are damaged, or not all here.
+    /// Decodes the entry's checkpoints. Returns `None` if they are damaged or incomplete.
     #[must_use]
     pub fn notes(&self) -> Option<Vec<Note>> {
         match self.rest.get(..self.head.notes)? {
@@ -125,7 +125,7 @@ impl Entry {
         }
     }
 
-    /// `None` if they are damaged, or not all here.
+    /// Decodes the entry's records. Returns `None` if they are damaged or incomplete.
     #[must_use]
     pub fn records(&self) -> Option<Vec<Record>> {
         let Head { first, records, .. } = self.head;
@@ -146,7 +146,7 @@ impl Entry {
     }
 }
 
-/// Fills in what the head says of the lengths. Takes the packer's time.
+/// Encodes an entry, and sets the lengths in `head`. This compresses the data, so it is CPU-intensive.
 pub(super) fn encode(head: &mut Head, notes: &[Note], records: &[Append]) -> Bytes {
     let packed = || -> io::Result<_> {
         let mut packed = Vec::new();

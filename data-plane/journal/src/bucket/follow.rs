@@ -1,4 +1,5 @@
-//! Reading the notes that another process writes: one request for the next entry, and seldom a listing.
+//! Reads the checkpoints that another process writes. A poll requests the next entry, and only occasionally lists the
+//! log.
 
 use std::time::Duration;
 
@@ -7,10 +8,10 @@ use tokio::time::Instant;
 use super::objects::{Found, Objects};
 use crate::{Cuts, Note, OpenError};
 
-/// An entry that is not there has not been written yet, or is deleted already. Only a listing tells which.
+/// How often the log is listed. Only a listing shows whether a missing entry is not written yet or already deleted.
 const LIST_EVERY: Duration = Duration::from_secs(30);
 
-/// Knows the cuts of a log as its owner has noted them, and harms nobody.
+/// A read-only follower of the checkpoint state of a log that another process owns.
 #[derive(Debug)]
 pub struct Follower {
     objects: Objects,
@@ -20,7 +21,7 @@ pub struct Follower {
     listed: Instant,
 }
 
-/// Notes were deleted, or are damaged, that a follower has not read.
+/// Checkpoints that a follower has not read yet are deleted or damaged.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "some of the block builder's checkpoints, which record the spans already stored in blocks, are deleted or unreadable"
@@ -31,7 +32,7 @@ impl Follower {
     pub(super) async fn begin(objects: Objects) -> Result<Self, OpenError> {
         let (mut cuts, mut next, listed) = (Cuts::default(), 0, Instant::now());
         if let Some((last, head)) = objects.newest().await? {
-            // What cannot be read is taken for spans that are in no block.
+            // Skip unreadable checkpoints. Their spans then count as not stored in a block.
             for number in head.base..=last {
                 if let Found::Entry(entry) = objects.whole(number).await? {
                     let notes = entry.notes().unwrap_or_default();
@@ -54,10 +55,11 @@ impl Follower {
         &self.cuts
     }
 
-    /// The notes of the next entry, which count from now on; none as long as there is none, or the store does not say.
+    /// Reads, applies and returns the checkpoints of the next entry. Returns `None` if that entry does not exist yet,
+    /// or the request to the store fails.
     ///
     /// # Errors
-    /// When it has to begin anew.
+    /// Fails if the entry is deleted or unreadable. The caller must then create a new follower.
     pub async fn next(&mut self) -> Result<Option<Vec<Note>>, Missed> {
         let mut is_written = false;
         if self.listed.elapsed() >= LIST_EVERY

@@ -1,4 +1,4 @@
-//! The entries of one log as objects.
+//! Lists, reads, creates and deletes the objects that store the entries of one log.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -16,9 +16,9 @@ use super::entry::{Entry, Head, Kind, Unreadable};
 use crate::flaws::Flaw;
 use crate::{Metrics, OpenError};
 
-/// A head is nearly always within so many bytes, and often the notes are.
+/// Bytes to read for an entry's header. They almost always contain the header, and often the checkpoints too.
 const HEAD_BYTES: u64 = 4096;
-/// An entry that takes longer is sent a second time; whichever comes first counts.
+/// A write that takes longer than this is sent a second time (hedged). The first response is used.
 const HEDGE_AFTER: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone)]
@@ -28,7 +28,7 @@ pub(super) struct Objects {
     pub(super) metrics: Metrics,
 }
 
-/// What stands under a number.
+/// The result of reading an entry.
 #[derive(Debug)]
 pub(super) enum Found {
     Entry(Entry),
@@ -36,12 +36,12 @@ pub(super) enum Found {
     Absent,
 }
 
-/// What came of one attempt to create an entry.
+/// The result of one attempt to create an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Created {
     Ours,
     Theirs,
-    /// The store told of a conflict, and nothing is there.
+    /// The store reported a conflict, but the entry does not exist.
     Nothing,
 }
 
@@ -57,7 +57,8 @@ impl Objects {
 
     /// Returns the numbers of the entries from `from` on, in ascending order.
     ///
-    /// A versioned bucket keeps a delete marker for each deleted entry. A listing that starts after them does not scan them.
+    /// A versioned bucket keeps a delete marker for each deleted entry. A listing that starts after them does not scan
+    /// them.
     pub(super) async fn numbers_from(&self, from: u64) -> Result<Vec<u64>, Error> {
         let dir = Some(&self.dir);
         let listed = match from.checked_sub(1) {
@@ -75,25 +76,25 @@ impl Objects {
         Ok(numbers)
     }
 
-    /// All of an entry.
+    /// Reads a whole entry.
     pub(super) async fn whole(&self, number: u64) -> Result<Found, OpenError> {
         let path = self.path(number);
         let bytes = async { self.store.get(&path).await?.bytes().await };
         found(&path, bytes.await)
     }
 
-    /// At least the head of an entry.
+    /// Reads enough of an entry to parse its header.
     pub(super) async fn beginning(&self, number: u64) -> Result<Found, OpenError> {
         let path = self.path(number);
         match self.store.get_range(&path, 0..HEAD_BYTES).await {
             Ok(bytes) if Entry::parse(&bytes).is_ok() => found(&path, Ok(bytes)),
             Err(Error::NotFound { .. }) => Ok(Found::Absent),
-            // A long head, or no bytes at all, of which there is no range.
+            // The header is long, or the object is empty and so has no range to read.
             Ok(_) | Err(_) => self.whole(number).await,
         }
     }
 
-    /// The highest number there is, with the last head that can be read.
+    /// Returns the highest entry number, and the header of the newest readable entry. Returns `None` for an empty log.
     pub(super) async fn newest(&self) -> Result<Option<(u64, Head)>, OpenError> {
         self.newest_from(0).await
     }
@@ -129,7 +130,8 @@ impl Objects {
         }
     }
 
-    /// "Exists already" is not yet a refusal: it may be an earlier attempt of ours whose answer was lost.
+    /// Creates an entry if its number is free. After a conflict, checks who wrote the entry, because it may be from an
+    /// earlier attempt of this process whose response was lost.
     pub(super) async fn create(
         &self,
         number: u64,
@@ -160,7 +162,8 @@ impl Objects {
             Ok(Found::Entry(entry)) if entry.head.id == id => Created::Ours,
             Ok(Found::Absent) => Created::Nothing,
             Ok(Found::Entry(_)) => match self.newest_from(number).await? {
-                // Ours was here, was read and deleted; this is of one who slept and fenced the gap.
+                // Our entry was stored, read and deleted. A paused process has since written a stale fence in its
+                // place.
                 Some((last, head)) if last > number && !head.fences.contains(&number) => {
                     Created::Ours
                 }
@@ -171,7 +174,8 @@ impl Objects {
         })
     }
 
-    /// Counts an entry that cannot be read. What there is of it is copied to a name that is not deleted with the log.
+    /// Reports an unreadable entry as lost. Copies its remains to an object that truncating or ending the log does not
+    /// delete.
     pub(super) async fn give_up(&self, number: u64) {
         self.metrics.lost.inc();
         let entry = self.path(number);
@@ -192,7 +196,7 @@ impl Objects {
         .await
     }
 
-    /// Deletes all of a log that has ended but its fences and its end.
+    /// If the log has ended, deletes all entries except its fences and its end entry.
     pub(super) async fn clear(&self) -> Result<(), OpenError> {
         let Some((last, head)) = self
             .newest()
@@ -221,7 +225,7 @@ fn found(path: &Path, bytes: Result<Bytes, Error>) -> Result<Found, OpenError> {
     }
 }
 
-/// In as few requests as the store allows. What is not there counts as deleted.
+/// Deletes objects in as few requests as the store allows. A missing object counts as deleted.
 pub(super) async fn delete(store: &dyn ObjectStore, paths: Vec<Path>) -> Result<(), Error> {
     if paths.is_empty() {
         return Ok(());

@@ -1,4 +1,4 @@
-//! Taking a log over: after a crash, a restart or a wrong suspicion, always the same.
+//! Takes over a log. The procedure is the same whether the owner has crashed, has restarted, or is still running.
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
@@ -9,25 +9,28 @@ use super::writer::Tail;
 use crate::flaws::Flaw;
 use crate::{Note, Offset, OpenError};
 
-/// So many heads are read at once.
+/// Number of entries that a takeover reads concurrently.
 const AT_ONCE: usize = 32;
 
-/// A log as its last owner left it.
+/// The state of a log as its previous owner left it.
 #[derive(Debug, Default)]
 pub(super) struct Left {
     pub(super) tail: Tail,
     /// The entries with records that are still needed, in order.
     pub(super) stored: Vec<Stored>,
-    /// The first entry that may not be deleted yet.
+    /// The number of the oldest entry that may still exist. Deletion resumes there.
     pub(super) oldest: u64,
 }
 
-/// Creates the entry that the owner would create next. From then on nothing of that one is stored.
+/// Writes a fence with the entry number that the owner would use next, so that the owner can store nothing more.
+/// Returns the state of the log.
 ///
 /// # Errors
-/// [`OpenError::Ended`] if there is nothing to take; when the store cannot be asked, or this version cannot read the log.
+/// Fails with [`OpenError::Ended`] if the log has ended. Also fails if a request to the store fails, or this version
+/// cannot read the log.
 pub(super) async fn fence(objects: &Objects, node: &str) -> Result<Left, OpenError> {
-    // Only a listing from the start finds the entries that the last owner has not deleted yet. Later listings skip them.
+    // Only a listing from the start finds the entries that the last owner has not deleted yet. Later listings skip
+    // them.
     let listed = objects.numbers().await?;
     let oldest = listed.first().copied().unwrap_or_default();
     let mut newest = objects.newest_among(listed, 0).await?;
@@ -41,7 +44,8 @@ pub(super) async fn fence(objects: &Objects, node: &str) -> Result<Left, OpenErr
         head.fences.push(number);
         let bytes = entry::encode(&mut head, &[], &[]);
         if objects.create(number, head.id, &bytes).await? == Created::Ours {
-            // Who slept since the first look may have filled a gap that was deleted meanwhile. That fence stays, and fences nobody.
+            // If this process was paused after the listing, the fence may fill the place of a deleted entry. Such a
+            // fence stays in the bucket but has no effect.
             let numbers = objects.numbers_from(number).await?;
             if numbers.last() == Some(&number) || Flaw::NoSecondLook.is_on() {
                 return read(objects, oldest, number, head).await;
@@ -51,7 +55,8 @@ pub(super) async fn fence(objects: &Objects, node: &str) -> Result<Left, OpenErr
     }
 }
 
-/// What the entries before a fence say. What cannot be read is passed over: the rest is not to be lost with it.
+/// Rebuilds the state of a log from the entries before a fence. Skips unreadable entries, so that the others are not
+/// lost.
 async fn read(objects: &Objects, oldest: u64, fence: u64, head: Head) -> Result<Left, OpenError> {
     let from = if Flaw::NoMark.is_on() {
         oldest
@@ -82,7 +87,7 @@ async fn read(objects: &Objects, oldest: u64, fence: u64, head: Head) -> Result<
         };
         match notes {
             Some(notes) => notes.iter().for_each(|note| tail.cuts.apply(note)),
-            // Deleted by the next owner already; the first write tells.
+            // An even newer owner has deleted the entry. The first write will detect its fence.
             None if objects.numbers_from(fence).await?.last() > Some(&fence) => break,
             None => objects.give_up(number).await,
         }

@@ -1,4 +1,4 @@
-//! Writes the entries of a log: one at a time, each with all that waits.
+//! The writer task of a log. It stores one entry at a time, each with a batch of queued writes.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -15,21 +15,22 @@ use super::objects::Created;
 use crate::flaws::Flaw;
 use crate::{Append, AppendError, Cuts, Note};
 
-/// After so many entries one says everything again: the next owner reads the notes of no more.
+/// Maximum number of entries between two snapshots of the checkpoint state. This limits what a new owner must read.
 const BASE_EVERY: u64 = 64;
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
 
-/// Where a log ends.
+/// The state at the end of a log.
 #[derive(Debug, Default)]
 pub(super) struct Tail {
-    /// Of the next entry.
+    /// The number of the next entry.
     pub(super) number: u64,
-    /// Of the last one.
+    /// The header of the last entry.
     pub(super) head: Head,
     pub(super) cuts: Cuts,
 }
 
-/// Writes until the log has ended or is another's, or `tasks` stop. `opened` is when a new one came to be.
+/// Writes entries until the log ends, another process fences it, or `tasks` stop. `opened` is the creation time of a
+/// new journal, whose first write waits for `LISTING_HOLDS`.
 pub(super) async fn run(
     chain: Arc<Chain>,
     tail: Tail,
@@ -88,7 +89,7 @@ async fn write(chain: &Chain, mut tail: Tail, node: &str) -> AppendError {
 }
 
 impl Tail {
-    /// What the next entry holds.
+    /// Builds the header, checkpoints and records of the next entry from `batch`.
     fn next(
         &mut self,
         chain: &Chain,
@@ -100,7 +101,7 @@ impl Tail {
             records.append(&mut waiting.records);
             notes.append(&mut waiting.notes);
         }
-        // So the next owner need not unpack records to know how far their source was copied.
+        // Record the copy progress, so that the next owner need not decompress records to find it.
         notes.extend(Note::copied(&records));
         notes.iter().for_each(|note| self.cuts.apply(note));
 
@@ -110,10 +111,11 @@ impl Tail {
             .next(if ends { Kind::End } else { Kind::Spans }, node);
         (head.records, head.mark) = (records.len() as u64, self.cuts.mark().0);
         let marked = chain.entry_of(self.cuts.mark()).unwrap_or(self.number);
-        // An entry is not kept for its notes alone: it may have spans that are to be gone.
+        // Also write a snapshot if the last one would keep obsolete entries alive. They may have spans that must be
+        // deleted.
         if self.number >= head.base + BASE_EVERY || head.base < marked && head.mark > self.head.mark
         {
-            // Everything does not name the blocks that the mark has passed, and who follows has to hear of each.
+            // A snapshot omits the blocks before the low watermark, but followers must learn of every stored block.
             notes.retain(|note| matches!(note, Note::Stored(..)));
             notes.push(Note::All(self.cuts.clone()));
             head.base = self.number;
@@ -123,7 +125,7 @@ impl Tail {
     }
 }
 
-/// Tries until the entry is stored. False when another's is.
+/// Retries until the entry is stored. Returns false if another process has used its number.
 async fn create(chain: &Chain, number: u64, head: &Head, bytes: &Bytes) -> bool {
     let mut backoff = BACKOFF;
     loop {
