@@ -1,4 +1,4 @@
-//! Clients of librdkafka, and what they are told.
+//! Creates and configures librdkafka clients.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -17,12 +17,14 @@ use crate::sasl::Native;
 use crate::{Connection, Error, Sasl, Settings, Tokens};
 
 pub(crate) const ANSWER_WITHIN: Duration = Duration::from_secs(3);
-/// No more requests than this are under way to one broker. With more waiting, librdkafka's thread for it spins.
+/// Maximum number of produce requests in flight to one broker. If more are queued, librdkafka's thread for that broker
+/// busy-loops.
 pub(crate) const REQUESTS_PER_BROKER: usize = 4;
-/// Of a batch around the value of its one record, with the padding of the longest.
+/// Bytes that a batch may need in addition to the value of its only record, including the padding of the largest
+/// record.
 pub(crate) const BATCH_MARGIN: usize = 768 << 10;
 
-/// Hears what goes wrong in the background. Clones are the same.
+/// The librdkafka callback context. It records background errors and has the SASL tokens. Clones share the state.
 #[derive(Debug, Clone)]
 pub(crate) struct Context {
     last: Arc<Mutex<Option<String>>>,
@@ -35,7 +37,8 @@ impl Context {
         Self { last, tokens }
     }
 
-    /// Returns the last errors of the token source and of a broker connection. They name hosts, so they are for operators.
+    /// Returns the last errors of the token source and of a broker connection. They name hosts, so they are for
+    /// operators.
     pub(crate) fn last_error(&self) -> Option<String> {
         let of_token = self.tokens.failure();
         let of_broker = self.last.lock().clone();
@@ -53,7 +56,7 @@ impl ClientContext for Context {
 
     fn error(&self, error: KafkaError, reason: &str) {
         tracing::debug!(%error, reason, "librdkafka");
-        // It follows each of those that say why.
+        // `AllBrokersDown` follows the errors that name the cause, so it must not replace them.
         if error.rdkafka_error_code() != Some(RDKafkaErrorCode::AllBrokersDown) {
             *self.last.lock() = Some(reason.to_owned());
         }
@@ -112,7 +115,8 @@ impl<T: Native> Drop for Detached<T> {
     }
 }
 
-/// For a call that waits for a coordinator longer than a process that stops may: it gets no thread of the runtime.
+/// Runs a blocking call on its own thread, with a timeout. The call can wait for a group coordinator for longer than a
+/// shutdown may take, so it must not occupy a thread of the runtime.
 pub(crate) async fn apart(
     call: impl FnOnce() -> KafkaResult<()> + Send + 'static,
 ) -> Result<(), Error> {
@@ -138,7 +142,7 @@ pub(crate) fn common(settings: &Connection) -> ClientConfig {
         .set("allow.auto.create.topics", "false")
         .set("enable.metrics.push", "false")
         .set("socket.nagle.disable", "true")
-        // A broker that hangs closes no connection, and tells nobody that another leads.
+        // A broker that hangs neither closes its connections nor reports a new leader, so use short timeouts.
         .set("socket.timeout.ms", "10000")
         .set("socket.connection.setup.timeout.ms", "5000")
         .set("topic.metadata.refresh.interval.ms", "5000")
@@ -179,9 +183,9 @@ pub(crate) fn consumer(settings: &Connection, group: &str) -> ClientConfig {
         .set("enable.auto.commit", "false")
         .set("enable.auto.offset.store", "false")
         .set("auto.offset.reset", "error")
-        // As Tempo reads: an open transaction of another producer is not to hide what is behind it.
+        // As in Tempo, another producer's open transaction must not hide the records after it.
         .set("isolation.level", "read_uncommitted")
-        // All of a fetch is unpacked at once, to no more than 32 MiB with the padding of records.
+        // A fetch is decompressed as a whole. The padding in records limits the result to 32 MiB.
         .set("max.partition.fetch.bytes", "262144")
         .set("queued.max.messages.kbytes", "8192")
         .set("fetch.queue.backoff.ms", "10")
@@ -199,7 +203,7 @@ pub(crate) fn producer(settings: &Settings) -> ClientConfig {
         .set("max.in.flight", REQUESTS_PER_BROKER.to_string())
         .set("compression.codec", &settings.compression)
         .set("compression.level", "1")
-        // Records are gathered before they come here.
+        // The `producer` module has already batched the records.
         .set("linger.ms", "1")
         .set("message.max.bytes", longest.to_string())
         .set("message.timeout.ms", timeout.to_string())

@@ -1,8 +1,9 @@
 //! Keeps the offsets of a partition increasing when Kafka reuses them (ADR 80).
 //!
-//! A recreated topic starts at offset 0 again, and a truncated partition assigns its last offsets a second time. Each such
-//! reset starts a new *generation*. Readers see the generation in the upper bits of an [`Offset`] and Kafka's offset in the
-//! lower bits. To a block builder, meter, sampler or metrics generator, a reset is therefore only a gap in the log.
+//! A recreated topic starts at offset 0 again, and a truncated partition assigns its last offsets a second time. Each
+//! such reset starts a new *generation*. Readers see the generation in the upper bits of an [`Offset`] and Kafka's
+//! offset in the lower bits. To a block builder, meter, sampler or metrics generator, a reset is therefore only a gap
+//! in the log.
 
 use std::ops::Range;
 
@@ -10,9 +11,10 @@ use takt_journal::{Cuts, LogId, Note, Offset, Origin};
 use uuid::Uuid;
 
 const KAFKA_OFFSET_BITS: u32 = 48;
-/// The upper half of the ids under which generations are stored in the checkpoints.
+/// The upper half of the pseudo log IDs under which the checkpoints store generations.
 const ID_PREFIX: u64 = u64::from_be_bytes(*b"taktkgen");
-/// The lower half of the id that stores [`Generations::expired_to`]. Other ids end in the number of a generation.
+/// The lower half of the ID that stores [`Generations::expired_to`]. In the other IDs, it is the number of a
+/// generation.
 const EXPIRED: usize = 0;
 
 /// Returns the offset that Kafka uses for a position in the log.

@@ -1,4 +1,4 @@
-//! The way into one partition, for those who know a log and no Kafka.
+//! Implements the journal's `Intake` trait for one Kafka partition.
 
 use std::sync::Arc;
 
@@ -13,13 +13,14 @@ use crate::Kafka;
 struct PartitionIntake {
     kafka: Kafka,
     at: (Topic, u32),
-    /// For how far a sampler has copied. Kafka and the bucket are not written at one moment: one that dies in between has its last
-    /// copies made again.
+    /// The log that records a sampler's copy progress. Kafka and the bucket are not written atomically, so after a
+    /// crash between the two writes, the last records are copied again.
     notes: Option<Arc<dyn Log>>,
 }
 
 impl Kafka {
-    /// The way into a partition of spans for a sampler, which has `notes` for how far it has copied.
+    /// Returns `notes` with an intake that appends to partition `number` of the spans topic. A sampler uses it, and
+    /// each append records the copy progress in `notes`.
     #[must_use]
     pub fn copying(&self, number: u32, notes: Taken) -> Taken {
         let intake = self.intake((Topic::SPANS, number), Some(Arc::clone(&notes.log)));

@@ -1,10 +1,14 @@
-//! The journal in Kafka (ADR 59): Tempo's topic and Tempo's records, so that either side can be exchanged while spans flow.
+//! Stores the journal in Kafka (ADR 59). It uses Tempo's topic and record format, so Takt and Tempo can replace each
+//! other as producer or consumer without stopping ingestion.
 //!
-//! - [`Kafka::append`] writes to the partitions that it is told; `Ok` means that all in-sync replicas have the records.
-//! - A partition is a [`Log`](takt_journal::Log). Kafka has its records; what of them is in which block is noted in a log of the
-//!   bucket, whose fence makes sure that one process at a time does that. Offsets are committed for Kafka's own tools, and for
-//!   whoever takes the topic over.
-//! - Nobody joins a consumer group: who reads which partition is the control plane's word.
+//! `takt-placement` uses [`Kafka`] as its journal. The Kafka receiver in `takt-receive` uses [`Subscription`].
+//!
+//! - [`Kafka::append`] writes to the partitions that the caller chooses. `Ok` means that all in-sync replicas have the
+//!   records.
+//! - Each partition is a [`Log`](takt_journal::Log). Kafka stores its records. A log in the bucket stores its
+//!   checkpoints, and fencing ensures that only one process writes them. Offsets are also committed to Kafka, for
+//!   Kafka's tools and for a consumer that takes over the topic.
+//! - Journal readers do not join a consumer group, because the control plane assigns the partitions.
 //!
 //! Start reading at [`Kafka`], then `record`, `producer`, `resume` and `partition`.
 
@@ -40,48 +44,49 @@ pub use resume::{Opened, Resume};
 pub use sasl::{OAuthClient, Sasl, Tokens};
 pub use subscription::Subscription;
 
-/// What the engine is told at start.
+/// Settings of the journal in Kafka.
 #[derive(Debug, Clone)]
 pub struct Settings {
     pub connection: Connection,
-    /// For spans. Those that wait for a sampler are in another, with `-arrivals` behind this name.
+    /// The topic for spans. Spans that wait for a sampler are in a second topic, with the suffix `-arrivals`.
     pub topic: String,
-    /// Under which offsets are committed, and where a partition without notes begins.
+    /// The group under which offsets are committed. A partition without checkpoints starts at this group's offset.
     pub consumer_group: String,
     pub write_timeout: Duration,
     pub max_record_bytes: usize,
-    /// Bytes of records that may wait for brokers; more are refused at once.
+    /// Maximum bytes of records that wait for the brokers. Further appends are rejected immediately.
     pub max_buffered_bytes: usize,
     /// Kafka's name for the codec of written batches, such as `zstd` or `none`.
     pub compression: String,
-    /// An entry for each trace with its id, as Tempo needs it.
+    /// Whether records have one entry per trace, with the trace ID, as Tempo requires.
     pub tempo_records: bool,
-    /// Topics are made with so many partitions, and get more when the ring has more. None: they stay as they are.
+    /// The minimum number of partitions for a topic that Takt creates. Takt also adds partitions when the ring grows.
+    /// If `None`, Takt neither creates nor extends topics.
     pub create_partitions: Option<u32>,
 }
 
-/// How brokers are reached.
+/// Settings for connecting to the brokers.
 #[derive(Debug, Clone)]
 pub struct Connection {
-    /// Some of the brokers, each as `host:port`.
+    /// The bootstrap brokers, each as `host:port`.
     pub brokers: Vec<String>,
     pub client_id: String,
-    /// Brokers that are set up for it let this process read from the replica in this rack.
+    /// The rack of this process. Brokers that allow fetching from followers serve it from a replica in the same rack.
     pub rack: String,
     pub tls: Option<Tls>,
     pub sasl: Option<Sasl>,
 }
 
-/// Files of PEM.
+/// Paths of the PEM files for TLS.
 #[derive(Debug, Clone, Default)]
 pub struct Tls {
-    /// None: those of the system.
+    /// The CA certificates. If `None`, the system's certificates are used.
     pub authority: Option<PathBuf>,
-    /// The certificate of this process and its key.
+    /// The client certificate and its private key.
     pub identity: Option<(PathBuf, PathBuf)>,
 }
 
-/// Why Kafka cannot be used.
+/// Why a Kafka operation failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(transparent)]
@@ -106,7 +111,8 @@ pub enum Error {
     Fatal(String),
 }
 
-/// One cluster of brokers, and the consumer group under which offsets are committed there. Clones are the same.
+/// A client for one Kafka cluster, with the consumer group under which it commits offsets. Clones share the
+/// connections.
 #[derive(Debug, Clone)]
 pub struct Kafka(Arc<Inner>, Arc<str>);
 
@@ -115,7 +121,8 @@ pub struct Kafka(Arc<Inner>, Arc<str>);
 struct Inner {
     settings: Settings,
     context: Context,
-    /// Asks for all that is no record, one for each group. One that consumes would have its answers wait behind a long poll.
+    /// A client for metadata and offset requests for each consumer group. On a client that also fetches records, these
+    /// requests would wait behind a long poll.
     askers: Mutex<BTreeMap<Arc<str>, Client<BaseConsumer<Context>>>>,
     known: Mutex<BTreeMap<Topic, topics::Known>>,
     producer: producer::Producer,
@@ -125,7 +132,7 @@ struct Inner {
 }
 
 impl Kafka {
-    /// Records are written by `tasks`, until they stop.
+    /// Creates a client. Its producer tasks run in `tasks` until those stop.
     #[must_use]
     pub fn new(
         settings: Settings,
@@ -148,16 +155,16 @@ impl Kafka {
         Self(inner, group)
     }
 
-    /// The same for readers who go at their own pace.
+    /// Returns a handle with another consumer group, for readers that track their progress separately.
     #[must_use]
     pub fn in_group(&self, group: &str) -> Self {
         Self(Arc::clone(&self.0), group.into())
     }
 
-    /// Begins to connect, and waits for no broker.
+    /// Starts connecting in the background, without waiting for a broker.
     ///
     /// # Errors
-    /// When the settings cannot be used, such as a certificate that cannot be read.
+    /// Fails if the settings are unusable, for example if a certificate cannot be read.
     pub fn connect(&self) -> Result<(), Error> {
         self.connected().map(drop)
     }
@@ -173,13 +180,13 @@ impl Kafka {
         Ok(asker)
     }
 
-    /// A partition of spans as Kafka's tools write it: `tempo-3`.
+    /// Returns the name of a partition of the spans topic as Kafka's tools write it, such as `tempo-3`.
     #[must_use]
     pub fn label(&self, partition: u32) -> String {
         format!("{}-{partition}", self.0.settings.topic)
     }
 
-    /// What Kafka calls it.
+    /// Returns the name of the Kafka topic for a journal topic.
     fn name(&self, topic: Topic) -> String {
         match topic {
             Topic::SPANS => self.0.settings.topic.clone(),

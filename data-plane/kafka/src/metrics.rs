@@ -1,4 +1,4 @@
-//! What the engine says of itself; the names that dashboards of Tempo know are kept.
+//! Metrics of the Kafka journal. Those that Tempo's dashboards use have Tempo's names.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;

@@ -1,4 +1,4 @@
-//! One partition as a log.
+//! Implements the journal's `Log` trait for one Kafka partition.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,11 +21,11 @@ use crate::generations::{Generations, in_generation_of, kafka_offset};
 use crate::resume::{Resume, VERIFIED_WITHIN};
 use crate::{Error, Kafka, record, topics};
 
-/// How often the broker is asked where a partition ends while no question makes it.
+/// How often the end offset is requested from the broker, unless a query needs it sooner.
 pub(crate) const ASK_EVERY: Duration = Duration::from_millis(250);
-/// A read waits so long for its first record.
+/// How long a read waits for its first record.
 const FETCH_WITHIN: Duration = Duration::from_millis(500);
-/// A sampler reads each record twice, and some a third time.
+/// Maximum number of cached consumers for a partition. A sampler reads at up to three positions.
 const CURSORS: usize = 3;
 
 /// Fetch errors after which the partition may have other records than before.
@@ -48,15 +48,15 @@ struct Partition {
     notes: Option<Arc<dyn Log>>,
     generations: Generations,
     end: watch::Sender<Offset>,
-    /// When the broker was asked that has last said where it ends.
+    /// When the last successful request for the end offset was sent.
     asked: watch::Sender<Instant>,
-    /// A question waits for that.
+    /// Signals that a caller is waiting for a fresh end offset.
     wanted: Notify,
-    /// The one that was used last comes last.
+    /// The cached consumers, with the most recently used one last.
     cursors: Mutex<Vec<Cursor>>,
-    /// One past the furthest record that was read, and until when all that came is.
+    /// The offset after the furthest record read, and the time up to which all records have been read.
     read: Mutex<(Offset, UnixNano)>,
-    /// That record.
+    /// The offset and timestamp of the furthest record read.
     seen: Mutex<Option<Seen>>,
     continuity: Mutex<Continuity>,
     tasks: Tasks,
@@ -66,7 +66,7 @@ struct Partition {
 struct Continuity {
     /// When the broker last reported an end offset that continues the known records.
     confirmed: Instant,
-    /// When something last indicated a reset, unless the partition has been verified since.
+    /// When a possible reset was last noticed. `None` if the partition has been verified since.
     doubted: Option<Instant>,
 }
 
@@ -79,13 +79,13 @@ pub(crate) fn seen_of(message: &BorrowedMessage<'_>) -> Seen {
     }
 }
 
-/// A consumer, which fetches ahead of where it stands.
+/// A consumer and its read position. It prefetches the records after that position.
 struct Cursor {
     consumer: Consumer,
     next: Offset,
 }
 
-/// Starts to follow a partition in `tasks`.
+/// Opens a partition as a log, and starts a task in `tasks` that polls its end offset.
 pub(crate) fn open(resume: Resume, tasks: &Tasks) -> Taken {
     let (seen, generations) = (resume.seen(), Generations::of(&resume.cuts));
     let Resume {
@@ -144,14 +144,14 @@ impl Kafka {
 }
 
 impl Partition {
-    /// Asks where it ends, once for all questions that wait.
+    /// Polls the end offset, with one request for all waiting callers. Fails if the partition was reset.
     async fn follow(self: Arc<Self>) -> Result<(), Error> {
         let follow = async {
             loop {
                 let _due = timeout(ASK_EVERY, self.wanted.notified()).await;
                 match self.ask().await {
                     Ok(()) => {}
-                    // The next lane finds out what is left.
+                    // The lane that reopens the partition determines which records remain.
                     Err(failed @ (Error::Replaced | Error::Shorter)) => return Err(failed),
                     Err(error) => {
                         tracing::debug!(%error, partition = self.number, "cannot get the end offset of the Kafka partition");
@@ -258,7 +258,7 @@ impl Partition {
         let (mut batch, mut bytes, mut last) = (Batch { records, next }, 0, None);
         let limit = self.generations.limit(from).unwrap_or(Offset(u64::MAX));
         let mut is_out_of_range = false;
-        // Whether there is room for more.
+        // Adds a message to the batch, and returns whether the batch has room for more.
         let mut take = |fetched: KafkaResult<BorrowedMessage<'_>>| {
             match fetched {
                 Ok(message) => {
@@ -291,7 +291,7 @@ impl Partition {
             batch.next = self.skip_expired(batch.next).await?;
             return Ok((batch, last));
         }
-        // What ends a transaction of another producer has an offset, and is no record.
+        // Skip the transaction markers of other producers, which have an offset but are not records.
         if batch.next == from
             && let [Some(stands)] = topics::offsets(&consumer.position()?)?[..]
         {
@@ -322,14 +322,15 @@ impl Partition {
         Ok(self.generations.skip_lost(from, first))
     }
 
-    /// How many bytes it counts as.
+    /// Decodes a message into `batch`, or skips it if it is unreadable. Returns the bytes that it counts towards the
+    /// read limit.
     fn take(&self, message: &BorrowedMessage<'_>, offset: Offset, batch: &mut Batch) -> usize {
         let (metrics, length) = (&self.kafka.0.metrics, message.payload_len());
         metrics.read_bytes.inc_by(length as u64);
         match record::decode(message) {
             Ok(mut record) => {
                 record.offset = offset;
-                // It is the word of whoever wrote it, and what is from the future would never be due.
+                // The producer sets the timestamp. Cap it, because a record from the future would never become due.
                 record.received = record.received.min(self.kafka.0.clock.now());
                 batch.records.push(record);
                 batch.records.last().map_or(0, takt_journal::Record::size)
@@ -415,7 +416,7 @@ impl Log for Partition {
     async fn forget(&self, before: Offset) -> Result<(), AppendError> {
         self.note(vec![Note::Mark(before)]).await?;
         self.notes()?.forget(before).await?;
-        // The offset could belong to records that the partition no longer has.
+        // Do not commit, because the offset could refer to records that the partition no longer has.
         if !self.becomes_continuous(FETCH_WITHIN).await {
             return Ok(());
         }
@@ -424,7 +425,7 @@ impl Log for Partition {
         committed.map_err(|error| AppendError::Failed(error.to_string()))
     }
 
-    /// Kafka deletes by its own rules.
+    /// Only returns the position after the last record, because Kafka deletes records by its own retention rules.
     async fn part(&self) -> Result<Offset, AppendError> {
         let end = timeout(self.kafka.0.settings.write_timeout, self.end()).await;
         let end = end.map_err(|_| AppendError::Failed(Error::Silent.to_string()))?;

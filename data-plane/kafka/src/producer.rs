@@ -1,4 +1,5 @@
-//! Writing: for each partition one batch at a time, with all that has come meanwhile.
+//! Writes records to Kafka. Each partition has one batch in flight, and the next batch has the records queued
+//! meanwhile.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,31 +18,32 @@ use crate::client::{self, ANSWER_WITHIN, Client, Context, REQUESTS_PER_BROKER};
 use crate::record::{self, Encoded};
 use crate::{Error, Kafka, Settings};
 
-/// A piece that waits counts as so many at least, which bounds their number.
+/// Minimum size at which a queued write is counted. This limits the number of queued writes.
 const LEAST_BYTES: usize = 1 << 10;
-/// A batch takes no more once it has so many.
+/// Size at which a batch is complete.
 const BATCH_BYTES: usize = 900_000;
-/// So many bytes are not cut by a thread that serves connections.
+/// An append above this size is encoded on a blocking thread, so that it does not delay other connections.
 const LONG_BYTES: usize = 1 << 20;
-/// A sampler writes its decision into each span that it keeps, so what it reads has to be so many times shorter than what it may write.
+/// The record size limit for arrivals is lower by this factor, because the sampler adds its decision to each kept span.
 const GROWTH: usize = 4;
-/// Until a broker is asked again that does not know a new partition yet.
+/// Delay before requesting metadata again from a broker that does not know a new partition yet.
 const ASK_AGAIN: Duration = Duration::from_millis(50);
 
 type Sender = Client<FutureProducer<Context>>;
 
 pub(crate) struct Producer {
-    /// Made for the first record: who only reads needs no permission to write.
+    /// The producer client. It is created on the first write, so a process that only reads needs no write permission.
     sender: Mutex<Option<Sender>>,
     room: Budget,
     queues: Mutex<BTreeMap<(Topic, u32), mpsc::Sender<Waiting>>>,
-    /// Places for requests, by the broker's number.
+    /// Permits for in-flight requests, by broker ID.
     brokers: Mutex<BTreeMap<i32, Arc<Semaphore>>>,
-    /// How many partitions the sender knows of. Locked while it asks, so that one asks for all.
+    /// The number of partitions of each topic that the client knows. It stays locked during a metadata request, so that
+    /// one request serves all writers.
     heard_of: tokio::sync::Mutex<BTreeMap<Topic, usize>>,
 }
 
-/// The records of one piece.
+/// The records of one append for one partition, waiting to be written.
 struct Waiting {
     records: Vec<Encoded>,
     done: oneshot::Sender<Result<(), AppendError>>,
@@ -66,7 +68,7 @@ impl Producer {
     /// Replaces a client that has failed because a partition lost records that it had written.
     ///
     /// # Errors
-    /// When the client has failed for another reason, so that nothing can be written any more.
+    /// Fails if the client has a fatal error of another kind. Nothing can be written after that.
     pub(crate) async fn recover(&self) -> Result<(), Error> {
         let sender = self.sender.lock().clone();
         let Some((code, why)) = sender.and_then(|it| it.client().fatal_error()) else {
@@ -96,10 +98,12 @@ impl Producer {
 }
 
 impl Kafka {
-    /// Writes each piece to its partition, those of one partition in their order. `Ok`: all in-sync replicas have all of them.
+    /// Writes each record to the given partition, in order within each partition. `Ok` means that all in-sync replicas
+    /// have all records.
     ///
     /// # Errors
-    /// When it is not known that they have. Unless the error is that there is no room, some may be written all the same.
+    /// Fails if Kafka has not acknowledged all records. Some may still be written, unless the error is that the buffer
+    /// is full.
     pub async fn append(
         &self,
         topic: Topic,
@@ -123,7 +127,7 @@ impl Kafka {
             true => takt_kit::blocking(encode).await?,
             false => encode()?,
         };
-        // What is longer than all the room goes alone.
+        // Cap the counted size, so that an append larger than the whole buffer can still be sent alone.
         let most = (producer.room.limit() / encoded.len().max(1)).max(LEAST_BYTES);
         let counted = encoded
             .values()
@@ -173,8 +177,9 @@ impl Kafka {
         Ok(queue)
     }
 
-    /// Has the sender learn of a partition that may be new. By itself it would look seconds later, and refuse records for it until then,
-    /// while the other pieces of their requests are written: again with each retry. What goes wrong here, the first record meets too.
+    /// Refreshes the client's metadata until it knows a partition that may be new. The client would otherwise reject
+    /// records for that partition for several seconds, while every retry wrote the request's other parts again. Errors
+    /// are ignored, because the first record will hit them too.
     async fn discover(&self, sender: &Sender, (topic, partition): (Topic, u32)) {
         let mut heard_of = self.0.producer.heard_of.lock().await;
         let count = heard_of.entry(topic).or_default();
@@ -220,7 +225,7 @@ impl Kafka {
                 length += bytes(&next.records);
                 batch.push(next);
             }
-            // What nobody waits for any more is sent again, and need not be there twice.
+            // Skip writes whose caller has stopped waiting. The client will send those spans again.
             batch.retain(|waiting| !waiting.done.is_closed());
             let send = |record: &Encoded| {
                 let record = FutureRecord::to(&name)
@@ -259,7 +264,7 @@ impl Kafka {
             return Ok(());
         };
         metrics.failures.inc();
-        // Not the client's fault, so it is to come again.
+        // This is not the client's fault, so it stays a retryable error.
         if error.rdkafka_error_code() == Some(RDKafkaErrorCode::MessageSizeTooLarge) {
             tracing::error!(
                 bytes,

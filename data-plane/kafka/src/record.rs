@@ -1,7 +1,8 @@
-//! Records as Tempo has them (`docs/developers/journal-format.md`): the key is the tenant, the value a `PushBytesRequest`.
+//! Encodes and decodes Kafka records in Tempo's format (`docs/developers/journal-format.md`). The key is the tenant,
+//! and the value is a `PushBytesRequest`.
 //!
-//! Its `traces`, one behind the other, are an `ExportTraceServiceRequest`, so nothing is decoded on either way. Takt adds headers,
-//! which Tempo does not read.
+//! The concatenation of its `traces` is an `ExportTraceServiceRequest`, so spans need no decoding in either direction.
+//! Takt adds headers, which Tempo ignores.
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -13,31 +14,32 @@ use takt_trace::split::by_trace;
 use takt_trace::{stamp, walk};
 use uuid::Uuid;
 
-/// What the spans are billed as: 8 bytes, big-endian. Without it, their length.
+/// Header with the billed size of the spans (8 bytes, big-endian). Without it, they are billed by their length.
 const SIZE: &str = "takt-size";
-/// What a sampler has copied them from: 16 bytes of a log's id, 8 of the offset.
+/// Header with the source record that a sampler copied: the log ID (16 bytes) and the offset (8 bytes).
 const ORIGIN: &str = "takt-origin";
-/// Bytes that cannot be packed, one for so many of the value. Readers unpack whatever they fetch, and a few kilobytes could be gigabytes.
+/// Header with incompressible bytes, one for every `PACKS_AT_MOST` bytes of the value. It limits the compression ratio:
+/// readers decompress everything that they fetch, and a few kilobytes could otherwise expand to gigabytes.
 const PADDING: &str = "takt-padding";
 const PACKS_AT_MOST: usize = 128;
-/// No more than this is around the spans of one entry: two tags, two lengths and an id.
+/// Maximum encoding overhead of one trace in a record: two field tags, two lengths and the trace ID.
 const ENTRY_MARGIN: usize = 32;
 const MILLISECOND: u64 = 1_000_000;
 
-/// Of `tempopb`; what else it has is of no use here.
+/// The fields of Tempo's `tempopb.PushBytesRequest` that Takt uses.
 #[derive(Clone, PartialEq, prost::Message)]
 struct PushBytesRequest {
     #[prost(bytes = "bytes", repeated, tag = "2")]
     traces: Vec<Bytes>,
-    /// One for each of `traces`, where each is one trace.
+    /// The ID of each element of `traces`, if each element is a single trace.
     #[prost(bytes = "vec", repeated, tag = "3")]
     ids: Vec<Vec<u8>>,
-    /// In Takt each resource says that itself.
+    /// Tempo's flag for the whole record. Takt marks each resource instead.
     #[prost(bool, tag = "5")]
     skip_metrics_generation: bool,
 }
 
-/// A record that is to be written.
+/// An encoded record, ready to be written.
 #[derive(Debug)]
 pub(crate) struct Encoded {
     pub(crate) tenant: TenantId,
@@ -66,7 +68,7 @@ impl Encoded {
     }
 }
 
-/// At least so many bytes, by xorshift.
+/// Returns at least `bytes` pseudo-random bytes (xorshift).
 fn noise(bytes: usize) -> Vec<u8> {
     let mut state = takt_kit::ids::seed() | 1;
     let next = |_| {
@@ -78,10 +80,10 @@ fn noise(bytes: usize) -> Vec<u8> {
     (0..bytes.div_ceil(8)).flat_map(next).collect()
 }
 
-/// One record, or several that are cut between traces where one would have more than `limit` bytes.
+/// Encodes an append as one record. If that would exceed `limit` bytes, splits it by trace into several records.
 ///
 /// # Errors
-/// When the spans of one trace have more.
+/// Fails if the spans of one trace exceed `limit`, or the request cannot be split by trace.
 pub(crate) fn encode(
     append: &Append,
     for_tempo: bool,
@@ -97,7 +99,7 @@ pub(crate) fn encode(
         }]
     };
     let mut requests = match for_tempo || body.len() + ENTRY_MARGIN > limit {
-        // What a sampler has kept was acknowledged long ago, and cannot be refused.
+        // Spans that a sampler has kept are already acknowledged, so they must not be rejected.
         true if append.origin.is_some() && body.len() + ENTRY_MARGIN <= limit => {
             pack(body, limit).unwrap_or_else(|error| {
                 tracing::warn!(tenant = %append.tenant, %error, "cannot split sampled spans by trace, so they are written to Kafka as one entry; Takt reads them normally, but Tempo files them under trace id 0");
@@ -156,8 +158,10 @@ fn pack(body: &[u8], limit: usize) -> Result<Vec<PushBytesRequest>, AppendError>
     Ok(requests)
 }
 
+/// Decodes a Kafka message into a journal record.
+///
 /// # Errors
-/// Why it is none of Tempo's or Takt's.
+/// Fails with the reason if the message is not a valid Tempo or Takt record.
 pub(crate) fn decode(message: &impl Message) -> Result<Record, String> {
     let key = String::from_utf8_lossy(message.key().unwrap_or_default());
     let tenant = TenantId::new(&key)
@@ -176,9 +180,10 @@ pub(crate) fn decode(message: &impl Message) -> Result<Record, String> {
         all.find(|header| header.key == key)?.value
     };
     let size = header(SIZE).and_then(|size| size.try_into().ok());
-    // A client of Tempo's may end its spans like a noted size.
+    // Set the size even without the header, because spans from Tempo's clients may end in bytes that look like a billed
+    // size.
     let size = size.map_or(body.len() as u64, u64::from_be_bytes);
-    // Takt's own have the stamp already.
+    // In records that Takt wrote, the resources are already marked.
     if request.skip_metrics_generation && header(SIZE).is_none() {
         body = uncounted(&body)?.into();
     }
@@ -195,7 +200,7 @@ pub(crate) fn decode(message: &impl Message) -> Result<Record, String> {
         })
     });
     let whole = |number: i64| u64::try_from(number).unwrap_or_default();
-    // Without one it is from the future, which is taken for now.
+    // A missing timestamp becomes the maximum, which the reader caps at the current time.
     let written = message.timestamp().to_millis().map_or(u64::MAX, whole);
     Ok(Record {
         offset: Offset(whole(message.offset())),
@@ -208,7 +213,7 @@ pub(crate) fn decode(message: &impl Message) -> Result<Record, String> {
 
 fn uncounted(body: &[u8]) -> Result<Vec<u8>, String> {
     let stamps = [stamp::uncounted()];
-    // Tempo's entries have a span with both its ids for each resource, so none of them grows that much.
+    // In Tempo's records each resource has a span with both IDs, so a valid record never grows this much.
     if stamp::longest(body, &stamps) > 4 * body.len() {
         return Err("the record has resources without spans".to_owned());
     }

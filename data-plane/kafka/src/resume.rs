@@ -13,10 +13,12 @@ use crate::partition::{self, ASK_EVERY, seen_of};
 use crate::topics::millis;
 use crate::{Error, Kafka};
 
-/// How long a partition must stay shorter to count as truncated. A former leader briefly reports an outdated end offset.
+/// How long a partition must stay shorter to count as truncated. A former leader briefly reports an outdated end
+/// offset.
 const SHRUNK_AFTER: Duration = Duration::from_secs(20);
 pub(crate) const VERIFIED_WITHIN: Duration = Duration::from_secs(5);
-/// Maximum time, in milliseconds, by which a record is expected to be older than a record that Kafka accepted before it.
+/// Maximum time, in milliseconds, by which a record is expected to be older than a record that Kafka accepted before
+/// it.
 const MAX_REORDERING_MILLIS: i64 = 60_000;
 
 /// The checkpoints of a partition.
@@ -45,10 +47,12 @@ pub struct Resume {
 }
 
 impl Kafka {
-    /// Compares a partition with its checkpoints. Without checkpoints, reading starts at the consumer group's committed offset.
+    /// Compares a partition with its checkpoints. Without checkpoints, reading starts at the consumer group's committed
+    /// offset.
     ///
     /// # Errors
-    /// When Kafka does not respond, or when the partition was reset and its owner has not recorded that yet.
+    /// Fails if Kafka does not respond, the partition does not exist, or it was reset and its owner has not recorded
+    /// that yet.
     pub async fn resume(&self, at: (Topic, u32), opened: Opened) -> Result<Resume, Error> {
         if at.1 >= self.partitions(at.0) {
             return Err(Error::Absent(self.name(at.0)));
@@ -82,8 +86,8 @@ impl Kafka {
         Ok(resume)
     }
 
-    /// Checks that a partition still has a record, or has deleted it by retention. Offsets alone do not show this, because
-    /// Kafka reuses them after a reset.
+    /// Checks that a partition still has a record, or has deleted it by retention. Offsets alone do not show this,
+    /// because Kafka reuses them after a reset.
     pub(crate) async fn verify(&self, at: (Topic, u32), seen: Seen) -> Result<(), Error> {
         let offset = kafka_offset(Offset(seen.offset));
         self.wait_for_end(at, Offset(offset.0 + 1)).await?;
@@ -144,7 +148,8 @@ impl Kafka {
     }
 }
 
-/// Finds the first record after a reset in a partition that begins at `first`, if the timestamp of `lost` can be trusted.
+/// Finds the first record after a reset in a partition that begins at `first`, if the timestamp of `lost` can be
+/// trusted.
 async fn first_by_timestamps<F: Future<Output = Result<Offset, Error>>>(
     lost: Seen,
     first: Offset,
@@ -172,7 +177,7 @@ impl Resume {
     /// Saves the position and opens the partition as a log. `tasks` stop when the partition loses records.
     ///
     /// # Errors
-    /// When the checkpoints cannot be written.
+    /// Fails if the checkpoints cannot be written.
     pub async fn open(mut self, tasks: &Tasks) -> Result<Taken, Error> {
         let unwritten = std::mem::take(&mut self.unwritten);
         if let Some(notes) = &self.notes {
@@ -225,7 +230,7 @@ impl Resume {
         Ok(())
     }
 
-    /// Moves the mark past the records that Kafka no longer has.
+    /// Moves the low watermark past the records that Kafka no longer has.
     async fn skip_lost(&mut self) -> Result<(), Error> {
         let (kafka, (topic, partition)) = (self.kafka.clone(), self.at);
         let generations = Generations::of(&self.cuts);

@@ -33,10 +33,10 @@ pub enum Sasl {
         username: String,
         password: String,
     },
-    /// Needs [`Tokens::oauth`].
+    /// OAuth client credentials. Requires [`Tokens::oauth`].
     #[debug("Sasl({_0:?})")]
     OAuth(OAuthClient),
-    /// Needs [`Tokens::msk_iam`].
+    /// IAM access control of Amazon MSK. Requires [`Tokens::msk_iam`].
     #[debug("Sasl(AWS_MSK_IAM, {region})")]
     MskIam { region: String },
 }
@@ -44,7 +44,7 @@ pub enum Sasl {
 /// A token for SASL OAUTHBEARER.
 struct Token {
     value: String,
-    /// Further names and values that the client sends with the token.
+    /// SASL extensions, which the client sends with the token.
     extensions: BTreeMap<String, String>,
     refresh_after: Duration,
 }

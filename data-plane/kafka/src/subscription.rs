@@ -1,4 +1,5 @@
-//! A topic that others fill, read as a member of a consumer group. It is no journal: what is in it has yet to be taken in.
+//! Reads a topic that other systems write to, as a member of a consumer group. This topic is not a journal: its spans
+//! still have to be ingested.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,20 +17,20 @@ use tokio::time::sleep;
 use crate::client::{self, ANSWER_WITHIN, Client, Context, apart};
 use crate::{Connection, Error, Tokens};
 
-/// A batch ends after so many messages or bytes.
+/// A batch is complete at this many messages, or at `BATCH_BYTES`.
 const BATCH_MESSAGES: usize = 1000;
 const BATCH_BYTES: usize = 4 << 20;
 const RETRY: Duration = Duration::from_secs(1);
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
-/// Each message is given out at least once.
+/// A consumer of one topic, with at-least-once delivery.
 #[derive(derive_more::Debug)]
 #[debug("Subscription({topic})")]
 pub struct Subscription {
     consumer: Client<StreamConsumer<Context>>,
     context: Context,
     topic: String,
-    /// By partition, the last message that was given out.
+    /// The offset of the last message returned from each partition.
     given: BTreeMap<i32, i64>,
     warnings: Throttle,
     from_first: bool,
@@ -37,10 +38,11 @@ pub struct Subscription {
 }
 
 impl Subscription {
-    /// Where the `group` has committed nothing, it begins with the first message or behind the last. Waits for no broker.
+    /// Creates a consumer without waiting for a broker. If `group` has no committed offsets, it starts at the first
+    /// message if `from_first` is set, and otherwise at the end of the topic.
     ///
     /// # Errors
-    /// When the settings cannot be used, such as a certificate that cannot be read.
+    /// Fails if the settings are unusable, for example if a certificate cannot be read.
     pub fn new(
         connection: &Connection,
         tokens: Tokens,
@@ -66,7 +68,7 @@ impl Subscription {
         })
     }
 
-    /// Waits for some messages, and gives out their values.
+    /// Waits for a batch of messages, and returns their values.
     pub async fn next(&mut self) -> Vec<Bytes> {
         while !self.is_subscribed {
             match self.subscribe().await {
@@ -106,7 +108,7 @@ impl Subscription {
         Ok(self.consumer.subscribe(&[&self.topic])?)
     }
 
-    /// All that was given out need not come again.
+    /// Marks all messages returned so far as processed, so that their offsets are committed.
     pub fn done(&mut self) {
         for (partition, offset) in std::mem::take(&mut self.given) {
             if let Err(error) = self.consumer.store_offset(&self.topic, partition, offset) {
@@ -115,7 +117,7 @@ impl Subscription {
         }
     }
 
-    /// Commits what is done, if Kafka takes that soon.
+    /// Tries to commit the offsets of the processed messages, with a short timeout.
     pub async fn close(self) {
         let commit = move || self.consumer.commit_consumer_state(CommitMode::Sync);
         let _or_read_again = apart(commit).await;
@@ -129,8 +131,8 @@ impl Subscription {
     }
 }
 
-/// Commits the ends of a topic for a group that has nothing committed there. Otherwise each start would begin at the end anew, and
-/// pass over what has come and was not taken in.
+/// Commits the end offsets of a topic if the group has no committed offsets for it. Otherwise each restart would begin
+/// at the new end, and skip the messages that arrived but were not ingested.
 fn begin_at_end(consumer: &StreamConsumer<Context>, topic: &str) -> KafkaResult<()> {
     let (metadata, mut all) = (
         consumer.fetch_metadata(Some(topic), ANSWER_WITHIN)?,
@@ -139,7 +141,7 @@ fn begin_at_end(consumer: &StreamConsumer<Context>, topic: &str) -> KafkaResult<
     for partition in metadata.topics().iter().flat_map(|it| it.partitions()) {
         all.add_partition_offset(topic, partition.id(), Offset::End)?;
     }
-    // All of a topic that is yet to be made is new.
+    // The topic does not exist yet, so all of its messages will be new.
     if all.count() == 0 {
         return Ok(());
     }

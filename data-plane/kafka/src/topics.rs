@@ -1,4 +1,5 @@
-//! What the brokers say of the topics: which partitions there are, who leads them, and where they begin and end.
+//! Topic metadata and offsets: which partitions exist, which brokers lead them, and where they start and end. Also
+//! creates topics and partitions.
 
 mod risks;
 
@@ -17,26 +18,26 @@ use crate::generations::in_generation_of;
 use crate::{Error, Kafka};
 
 const TICK: Duration = Duration::from_millis(250);
-/// Between two looks at a topic that is as it should be, and at one that is not.
+/// How often a topic's metadata is refreshed. `LOOK_AGAIN` applies while the topic has too few partitions.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 const LOOK_AGAIN: Duration = Duration::from_millis(500);
-/// Says "as the brokers are set up".
+/// The replication factor that selects the brokers' default.
 const DEFAULT_REPLICAS: i32 = -1;
 
-/// Of one topic.
+/// The cached metadata of one topic.
 #[derive(Debug, Default)]
 pub(crate) struct Known {
-    /// By partition.
+    /// The ID of each partition's leader, indexed by partition.
     leaders: Vec<i32>,
     at: Option<Instant>,
-    /// What an operator has to see to.
+    /// A problem that an operator must fix.
     trouble: Option<String>,
     /// Whether the check for risky settings has been started.
     is_checked: bool,
 }
 
 impl Kafka {
-    /// How many partitions a topic had at the last look.
+    /// Returns the number of partitions that a topic had at the last metadata refresh.
     #[must_use]
     pub fn partitions(&self, topic: Topic) -> u32 {
         let known = self.0.known.lock();
@@ -52,11 +53,11 @@ impl Kafka {
             .unwrap_or(&-1)
     }
 
-    /// Keeps what is known of the topics current, until stopped. `wanted` says how many partitions each should have; a topic that needs
-    /// none is not made.
+    /// Refreshes topic metadata and, if allowed, creates missing partitions, until the tasks stop. `wanted` returns the
+    /// number of partitions that each topic needs. A topic that needs none is not created.
     ///
     /// # Errors
-    /// When nothing can be written any more.
+    /// Fails if the producer has a fatal error, after which nothing can be written.
     pub async fn tend(self, wanted: impl Fn() -> Vec<(Topic, u32)> + Send) -> Result<(), Error> {
         let tasks = self.0.tasks.clone();
         let tend = async move {
@@ -87,7 +88,7 @@ impl Kafka {
             return;
         }
         let (name, looked) = (self.name(topic), self.look(topic).await);
-        // What went wrong in the background is heard only when it is asked for.
+        // librdkafka reports background errors only when the client is polled.
         let askers: Vec<_> = self.0.askers.lock().values().cloned().collect();
         for asker in askers {
             while asker.poll(Duration::from_millis(1)).is_some() {}
@@ -117,8 +118,10 @@ impl Kafka {
         }
     }
 
+    /// Checks that the topic of spans is usable.
+    ///
     /// # Errors
-    /// Why the topic of spans cannot be used yet.
+    /// Fails with the reason if no partition of the topic is known yet.
     pub fn check(&self) -> Result<(), String> {
         let known = self.0.known.lock();
         match known.get(&Topic::SPANS) {
@@ -130,7 +133,7 @@ impl Kafka {
         }
     }
 
-    /// What an operator has to see to, a line for each topic.
+    /// Returns the problems that an operator must fix, one line for each affected topic.
     #[must_use]
     pub fn troubles(&self) -> String {
         let known = self.0.known.lock();
@@ -163,7 +166,7 @@ impl Kafka {
         Client::new(&config, &self.0.context)
     }
 
-    /// Several may do this at once.
+    /// Creates a topic, or extends it to `wanted` partitions. Several processes may do this concurrently.
     async fn grow(&self, topic: Topic, wanted: u32) -> Result<(), String> {
         let (settings, name, has) = (&self.0.settings, self.name(topic), self.partitions(topic));
         let lacks = |why: &str| {
@@ -207,10 +210,10 @@ impl Kafka {
         Ok(())
     }
 
-    /// Those of some partitions that have records which nobody has said are done with.
+    /// Returns the partitions selected by `is_asked` that have records not covered by their committed offset.
     ///
     /// # Errors
-    /// When not all of their brokers answer.
+    /// Fails if one of their brokers does not respond.
     pub async fn unread(
         &self,
         topic: Topic,
@@ -225,12 +228,12 @@ impl Kafka {
             self.committed(topic, &all),
             self.offsets(topic, &all, Position::End),
         )?;
-        // What is committed behind the end is of an earlier topic of that name.
+        // A committed offset beyond the end belongs to an earlier topic with the same name.
         let is_unread = |at: &usize| ends[*at] > firsts[*at] && ends[*at] != committed[*at];
         Ok((0..all.len()).filter(is_unread).map(|at| all[at]).collect())
     }
 
-    /// Where each of some partitions begins or ends.
+    /// Returns the start or end offset of each of `partitions`.
     pub(crate) async fn offsets(
         &self,
         topic: Topic,
@@ -256,10 +259,11 @@ impl Kafka {
         Ok(self.offsets(topic, &[number], which).await?[0])
     }
 
-    /// Returns the position in `log` of the partition's first record that was written at `time` or later, or else its end.
+    /// Returns the position in `log` of the partition's first record that was written at `time` or later, or else its
+    /// end.
     ///
     /// # Errors
-    /// When its broker does not answer.
+    /// Fails if the partition's broker does not respond.
     pub async fn first_since(
         &self,
         at: (Topic, u32),
@@ -276,14 +280,14 @@ impl Kafka {
         at: (Topic, u32),
         millis: i64,
     ) -> Result<Offset, Error> {
-        // First: what comes meanwhile is behind it.
+        // Get the end first, so that records that arrive in the meantime are after it.
         let end = self.offset(at, Position::End).await?;
         let list = self.list(at.0, &[at.1], Position::Offset(millis.max(0)))?;
         let found = self.ask(move |asker| offsets(&asker.offsets_for_times(list, ANSWER_WITHIN)?));
         Ok(found.await?[0].unwrap_or(end))
     }
 
-    /// The first record of one for which nothing is.
+    /// Returns the committed offset of each of `partitions`, or 0 if it has none.
     pub(crate) async fn committed(
         &self,
         topic: Topic,
@@ -337,7 +341,7 @@ pub(crate) fn millis(time: UnixNano) -> i64 {
     (time.0 / 1_000_000).cast_signed()
 }
 
-/// By partition.
+/// Returns the offsets in `list`, sorted by partition. A partition without a concrete offset yields `None`.
 pub(crate) fn offsets(list: &TopicPartitionList) -> KafkaResult<Vec<Option<Offset>>> {
     let mut elements = list.elements();
     elements.sort_by_key(|element| element.partition());

@@ -11,10 +11,10 @@ use rdkafka::types::{RDKafka, RDKafkaRespErr};
 use super::Token;
 use crate::client::Context;
 
-/// The end of the year 9999, in Unix milliseconds. librdkafka uses a token's expiry only to request a refresh, which Takt
-/// schedules itself.
+/// The end of the year 9999, in Unix milliseconds. librdkafka uses a token's expiry only to request a refresh, which
+/// Takt schedules itself.
 const NEVER_EXPIRES: i64 = 253_402_300_799_000;
-/// Appears only in librdkafka's messages. The broker takes the principal from the token.
+/// The principal name for librdkafka's own messages. The broker takes the principal from the token.
 const PRINCIPAL: &CStr = c"takt";
 
 /// A client that owns a librdkafka handle.
@@ -61,10 +61,10 @@ pub(super) fn set_token(client: &dyn Native, token: &Token) -> Result<(), String
         extensions.push(CString::new(value.as_str()).or(Err(has_nul))?);
     }
     let mut pointers: Vec<*const c_char> = extensions.iter().map(|it| it.as_ptr()).collect();
-    // It is never read, because librdkafka's message can quote the token.
+    // This error buffer is never read, because librdkafka's message can quote the token.
     let mut message: [c_char; 256] = [0; 256];
-    // SAFETY: `client` keeps the handle alive, and any thread may call the function. All strings end with NUL and outlive the
-    // call, which copies them. Both lengths are those of their buffers.
+    // SAFETY: `client` keeps the handle alive, and any thread may call the function. All strings end with NUL and
+    // outlive the call, which copies them. Both lengths are those of their buffers.
     let code = unsafe {
         rd_kafka_oauthbearer_set_token(
             client.handle(),

@@ -10,10 +10,10 @@ use takt_oidc::{Fetch, percent_encoded};
 
 use super::{Token, TokenSource, Tokens};
 
-/// Assumed if the response has no `expires_in`.
+/// The token lifetime to assume if the response has no `expires_in`.
 const DEFAULT_LIFETIME_SECONDS: u64 = 120;
 
-/// The OAuth client as which Takt requests its tokens. `Debug` omits the secret.
+/// The OAuth client credentials with which Takt requests tokens. `Debug` omits the secret.
 #[derive(Clone, derive_more::Debug)]
 #[debug("OAuthClient {{ token_url: {token_url:?}, id: {id:?}, .. }}")]
 pub struct OAuthClient {

@@ -11,14 +11,15 @@ use tokio::time::timeout;
 use crate::client::ANSWER_WITHIN;
 use crate::{Error, Kafka};
 
-/// How often to request the settings of a topic if no response arrives.
+/// Maximum number of requests for the settings of a topic, if Kafka does not respond.
 const MAX_ATTEMPTS: usize = 3;
 
 /// The configuration of a topic, by the names of its settings.
 type TopicConfig = BTreeMap<String, String>;
 
 impl Kafka {
-    /// Logs a warning for each risky setting of a topic. Runs in the background, because some brokers never respond to the request.
+    /// Logs a warning for each risky setting of a topic. Runs in the background, because some brokers never respond to
+    /// the request.
     pub(super) fn warn_about_risks(&self, topic: Topic) {
         let (kafka, name) = (self.clone(), self.name(topic));
         self.0.tasks.spawn_until_stopped("kafka_topic_check", async move {
