@@ -5,12 +5,14 @@
 //!                  -> free the segment -> checkpoint `Stored` -> checkpoint `Mark`
 //! ```
 //! After a crash between two steps, a begun block either has no `meta.json` and its spans are replayed, or has one and
-//! its spans are skipped. No span is lost or stored twice. If the store is unavailable, the builder replays all spans and
-//! deletes the block later. If the journal's previous owner may still be running, the builder first voids a missing block,
-//! which prevents a late write, and replays nothing until that has succeeded.
+//! its spans are skipped. No span is lost or stored twice. If the store is unavailable, the builder replays all spans
+//! and deletes the block later. If the journal's previous owner may still be running, the builder first *voids* each
+//! missing block, so that the previous owner can no longer complete it. The replay starts only after that has
+//! succeeded.
 //!
-//! The builder writes tenants concurrently within a memory limit, and each tenant's segments in order. It retries a failed
-//! step until the process stops, without blocking other tenants. It quarantines a segment that cannot be encoded in a file.
+//! The builder writes tenants concurrently within a memory limit, and each tenant's segments in order. It retries a
+//! failed step until the process stops, without blocking other tenants. If a segment cannot be encoded as a block, the
+//! builder writes its spans to a quarantine file.
 
 pub mod metrics;
 
@@ -106,7 +108,7 @@ pub struct Parts {
     pub live: Live,
     pub log: Arc<dyn Log>,
     pub catalogue: Catalogue,
-    /// Selects each tenant's block format. Without it, blocks are native.
+    /// Selects each tenant's block format. If `None`, blocks have the native format.
     pub formats: Option<ViewHandle>,
     pub metrics: Metrics,
     pub meter: Option<Meter>,
@@ -131,11 +133,11 @@ impl BlockBuilder {
         Arc::clone(&self.is_store_unavailable)
     }
 
-    /// Resolves the blocks that the journal's previous owner left unfinished, and then writes blocks until `tasks` stop.
-    /// Finally it tries once to write the remaining spans.
+    /// Resolves the blocks that the journal's previous owner left unfinished, and then writes blocks until `tasks`
+    /// stop. Finally it tries once to write the remaining spans.
     ///
     /// # Errors
-    /// Never. [`Tasks::spawn`] requires a `Result`.
+    /// Never fails. [`Tasks::spawn`] requires a `Result`.
     pub async fn run(self, mut cuts: Cuts, tasks: Tasks) -> Result<(), Infallible> {
         let set_aside = self.set_aside.clone();
         if let Err(error) = takt_kit::blocking(move || set_aside.sweep()).await {
@@ -174,7 +176,7 @@ impl BlockBuilder {
         }
         drop(attempts);
         self.build(&tasks).await;
-        // The journal has all these spans, so the rest only shortens the next replay.
+        // The journal has all these spans, so the remaining steps only shorten the next replay.
         self.parts.live.catch_up(Duration::from_secs(5)).await;
         let live = self.parts.live.clone();
         let seal = move || {
@@ -222,8 +224,8 @@ impl BlockBuilder {
         Ok(())
     }
 
-    /// Deletes interrupted blocks whose spans have been replayed. Between the store's recovery and this call, queries count the
-    /// spans of such a block twice if the block is complete.
+    /// Deletes interrupted blocks whose spans have been replayed. Between the store's recovery and this call, queries
+    /// count the spans of such a block twice if the block is complete.
     async fn delete_replayed(&self, blocks: &[(TenantId, BlockId)]) -> Result<(), WriteError> {
         let catalogue = &self.parts.catalogue;
         let mut notes = Vec::new();
@@ -279,7 +281,8 @@ impl BlockBuilder {
     /// Seals the segments that are due, and returns the tenants that have sealed segments.
     async fn seal_due(&self) -> Vec<TenantId> {
         let (live, mut max_age) = (self.parts.live.clone(), self.settings.max_block_age);
-        // A full live store reads no more of the journal, so acknowledged spans are not found until a block frees memory.
+        // A full live store reads no more of the journal, so acknowledged spans are not found until a block frees
+        // memory.
         if live.saturated() {
             max_age = Duration::ZERO;
         }
@@ -313,7 +316,8 @@ impl BlockBuilder {
         tenant
     }
 
-    /// Makes one attempt to store a segment. `is_begun` says whether an earlier attempt has written the first checkpoint.
+    /// Makes one attempt to store a segment. `is_begun` says whether an earlier attempt has written the first
+    /// checkpoint.
     async fn write(
         &self,
         tenant: &TenantId,
@@ -436,7 +440,7 @@ impl BlockBuilder {
     }
 }
 
-/// Waits before the next attempt. Returns false if the process is stopping, which allows no further attempt.
+/// Waits for `pause`, or until `tasks` stop. Returns false if they had already stopped, so the caller must not retry.
 async fn wait(pause: Duration, tasks: &Tasks) -> bool {
     if tasks.is_stopped() {
         return false;

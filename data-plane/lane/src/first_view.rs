@@ -1,14 +1,15 @@
-//! Delays all work on spans until the process has a view of the control plane.
+//! Delays all work on spans until the process has a view (its copy of the control plane's settings).
 //!
-//! Before that, the process knows no tenants, limits or sampling policies. It would keep traces that a policy drops, truncate
-//! attributes at the default limit, and skip spans that a metrics generator should count.
+//! Before that, the process knows no tenants, limits or sampling policies. It would keep traces that a policy drops,
+//! truncate attributes at the default limit, and skip spans that a metrics generator should count.
 
 use std::fmt::Display;
 
 use takt_kit::Tasks;
 use tokio::sync::watch;
 
-/// Whether the process has received a view, in this run or an earlier one. Clones share the state, and the default has a view.
+/// Tracks whether the process has received a view, in this run or an earlier one. Clones share the state. The default
+/// value counts as received.
 #[derive(Debug, Clone)]
 pub struct FirstView(watch::Sender<bool>);
 

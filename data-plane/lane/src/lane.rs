@@ -36,7 +36,7 @@ pub struct Lane {
     /// Identifies the journal in a cluster.
     pub tenure: Option<Tenure>,
     kind: Kind,
-    /// The end of the journal when this process opened it.
+    /// The end of the journal when this process opened it. The replay is complete at this offset.
     replay_end: Offset,
     is_store_unavailable: Arc<AtomicBool>,
 }
@@ -64,7 +64,7 @@ pub struct Context<'a> {
 struct Output<'a> {
     catalogue: &'a Catalogue,
     metrics: &'a LaneMetrics,
-    /// Selects each tenant's block format. Without it, blocks are native.
+    /// Selects each tenant's block format. If `None`, blocks have the native format.
     formats: Option<ViewHandle>,
     meter: Option<Meter>,
 }
@@ -112,7 +112,8 @@ impl Lane {
         start_builder(spans, settings, output, cx)
     }
 
-    /// Starts a live store for a Kafka partition whose blocks another lane writes. The caller must serve the purge requests.
+    /// Starts a live store for a Kafka partition whose blocks another lane writes. The caller must serve the purge
+    /// requests.
     #[must_use]
     pub fn reader(
         spans: Taken,
@@ -186,7 +187,8 @@ impl Lane {
     /// Checks whether the process may report this lane as ready.
     ///
     /// # Errors
-    /// The progress of the replay. A replay that waits for the object store is no error, because the lane can still accept spans.
+    /// Fails with a progress message while the replay is incomplete. It succeeds if the replay waits for an unavailable
+    /// object store, because the lane can still accept spans.
     pub fn check_ready(&self) -> Result<(), String> {
         let (read, end) = (self.live.consumed().0, self.replay_end.0);
         if self.has_replayed() || self.is_store_unavailable.load(Ordering::Relaxed) {
@@ -195,9 +197,10 @@ impl Lane {
         Err(format!("replaying the journal: at record {read} of {end}"))
     }
 
-    /// Writes every span acknowledged before this call to blocks, and removes it from the journal. Returns false after `timeout`.
+    /// Writes every span acknowledged before this call to blocks, and removes it from the journal. Returns false after
+    /// `timeout`.
     pub async fn flush(&self, timeout: Duration) -> bool {
-        // The timeout does not apply to the decision wait, which is no sign of a fault.
+        // The timeout excludes the wait for sampling decisions, because a long wait there is normal.
         if let Some(sampler) = self.sampler_handle()
             && sampler.flush().await.is_err()
         {
@@ -300,7 +303,8 @@ fn start_builder(
     lane
 }
 
-/// Starts a sampler, and the lane that stores its dropped spans. `samplers` counts the samplers that share a tenant's budgets.
+/// Starts a sampler, and the lane that stores its dropped spans. `samplers` counts the samplers that share a tenant's
+/// budgets.
 fn start_sampler(
     topics: Topics,
     meter: &Meter,

@@ -17,7 +17,7 @@ use crate::{ForQueries, Lane};
 /// The lanes that run in this process. Clones share the set.
 #[derive(Debug, Clone, Default)]
 pub struct Lanes {
-    /// Only appends that wait for an own lane subscribe to this.
+    /// The running lanes. Only appends that wait for the process's own lane subscribe to this channel.
     running: watch::Sender<Running>,
     restore_locks: Arc<Mutex<BTreeMap<TenantId, Arc<tokio::sync::Mutex<()>>>>>,
 }
@@ -37,13 +37,14 @@ impl From<Lane> for Lanes {
 }
 
 impl Lanes {
-    /// Returns the lane that accepts new spans. There is none with Kafka, or while this process has no journal.
+    /// Returns the process's own lane, which accepts new spans. There is none with Kafka, or while this process has no
+    /// journal.
     #[must_use]
     pub fn own(&self) -> Option<Arc<Lane>> {
         self.running.borrow().own.clone()
     }
 
-    /// Returns all lanes, starting with the own one.
+    /// Returns all lanes, starting with the process's own lane.
     #[must_use]
     pub fn all(&self) -> Vec<Arc<Lane>> {
         let running = self.running.borrow();
@@ -54,7 +55,7 @@ impl Lanes {
         self.running.send_modify(|running| running.own = own);
     }
 
-    /// Makes a lane that accepts no new spans visible to queries.
+    /// Adds a lane that queries can read, but that accepts no new spans.
     pub fn add(&self, lane: Arc<Lane>) {
         self.running
             .send_modify(|running| running.others.push(lane));
@@ -65,12 +66,13 @@ impl Lanes {
             .send_modify(|running| running.others.retain(|it| !Arc::ptr_eq(it, lane)));
     }
 
-    /// Appends spans to the own lane, or to its sampler if the tenant has sampling policies. Waits while there is no own lane.
+    /// Appends spans to the process's own lane, or to its sampler if the tenant has sampling policies. Waits until
+    /// there is such a lane.
     ///
     /// If another process has taken the journal over, the spans go to the next journal, so the client sees no error.
     ///
     /// # Errors
-    /// When the journal rejects the spans for another reason.
+    /// Fails if the journal rejects the spans for another reason.
     pub async fn append(
         &self,
         tenant: &TenantId,
@@ -93,7 +95,7 @@ impl Lanes {
         }
     }
 
-    /// Waits for an own lane other than `failed`.
+    /// Waits until the process has a lane of its own, other than `failed`.
     async fn next_own(&self, failed: Option<&Arc<Lane>>) -> Result<Arc<Lane>, AppendError> {
         let is_next = |own: &Arc<Lane>| failed.is_none_or(|failed| !Arc::ptr_eq(failed, own));
         if let Some(own) = self.own().filter(is_next) {
@@ -111,8 +113,8 @@ impl Lanes {
         self.running.receiver_count() > 0
     }
 
-    /// Returns the lock that serializes restores and redactions of a tenant's traces. Without it, a trace could be restored twice,
-    /// or after its redaction.
+    /// Returns the lock that serializes restores and redactions of a tenant's traces. Without it, a trace could be
+    /// restored twice, or after its redaction.
     #[must_use]
     pub fn restore_lock(&self, tenant: &TenantId) -> Arc<tokio::sync::Mutex<()>> {
         let mut locks = self.restore_locks.lock();

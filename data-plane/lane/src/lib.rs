@@ -7,7 +7,7 @@
 //!                        └─ dropped spans ─► their own journal, live store and block builder
 //! ```
 //!
-//! A lane works the same on every kind of journal. The `placement` crate decides which lanes run in a process.
+//! A lane works the same on every kind of journal. The `placement` crate starts the lanes of a process.
 //! Start reading at [`Lane`], which has one constructor for each kind of lane.
 
 pub mod builder;

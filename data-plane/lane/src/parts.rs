@@ -78,7 +78,8 @@ impl Metrics {
         }
     }
 
-    /// Returns metrics that count only blocks. An adopted journal uses them, so that the gauges describe the process's own one.
+    /// Returns metrics that export only the block builders' counters. Lanes taken over from another process use them,
+    /// so that the gauges describe only the process's own lane.
     #[must_use]
     pub fn blocks_only(&self) -> Self {
         let mut metrics = Self::default();
@@ -101,7 +102,7 @@ impl Topics {
     /// Opens the topics for writing. Dropped spans go to `dropped`, which may be less durable than `logs`.
     ///
     /// # Errors
-    /// When a topic cannot be opened.
+    /// Fails if a topic cannot be opened.
     pub async fn take(logs: &dyn Logs, dropped: &dyn Logs) -> Result<Self, OpenError> {
         // This topic comes first, because its owner owns the whole journal.
         let spans = logs.take(Topic::SPANS).await?;
@@ -118,10 +119,11 @@ impl Topics {
         })
     }
 
-    /// Starts a metrics generator on all incoming spans. `instance` labels its series, and `checkpoints` stores its state.
+    /// Starts a metrics generator on all incoming spans. `instance` labels its series, and `checkpoints` stores its
+    /// state.
     ///
     /// # Errors
-    /// When the checkpoints cannot be opened.
+    /// Fails if the checkpoints cannot be opened.
     pub async fn start_generator(
         &mut self,
         generators: &Generators,
@@ -141,12 +143,12 @@ impl Topics {
     }
 }
 
-/// The task groups of a lane. They stop in the order of the fields, because each one needs those after it.
+/// The task groups of a lane. They stop in the order of the fields, because each group depends on the later ones.
 #[derive(Debug, Clone, Default)]
 pub struct Stages {
     pub sample: Tasks,
     pub build: Tasks,
     pub live: Tasks,
-    /// No task starts before the process has a view.
+    /// Delays the start of the tasks until the process has a view.
     pub first_view: FirstView,
 }

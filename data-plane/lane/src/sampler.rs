@@ -3,10 +3,10 @@
 //! ```text
 //! arrivals ──read──► Window ──decisions──► decisions ──then──► arrivals, read again ──kept spans──► spans
 //! ```
-//! The sampler records a decision before it copies any span because of it, and each copy names its source record. A restart
-//! therefore continues after the last copy, and decides no trace twice (ADR 49). Spans that are certain to be kept are copied on
-//! the first read (ADR 53), and traces that wait for their root span in a third pass (ADR 68).
-//! [`takt_sampling`] makes the decisions.
+//! The sampler records a decision before it copies any span because of it, and each copy names its source record. A
+//! restart therefore continues after the last copy, and decides no trace twice (ADR 49). Spans that are certain to be
+//! kept are copied on the first read (ADR 53). Traces that wait for their root span are copied in a third pass (ADR
+//! 68). [`takt_sampling`] makes the decisions.
 
 mod allowance;
 mod arriving;
@@ -51,7 +51,7 @@ const TRUNCATE_EVERY: Duration = Duration::from_secs(2);
 const SAVE_EVERY: Duration = Duration::from_secs(300);
 const RETRY_FIRST: Duration = Duration::from_millis(20);
 const RETRY_MAX: Duration = Duration::from_secs(5);
-/// The number of dropped records in one append, and the number of retries while the journal is busy.
+/// Maximum number of records in one append of dropped spans to a local journal.
 const DROPPED_BATCH_RECORDS: usize = 100;
 const BUSY_RETRIES: usize = 10;
 
@@ -64,7 +64,7 @@ pub struct Parts {
     pub spans: Taken,
     /// The journal for dropped spans, which are stored for a limited time.
     pub dropped: Taken,
-    /// The file with the policies' learned state. An adopted journal has none.
+    /// The file with the policies' learned state. It is `None` for a journal taken over from another process.
     pub learned: Option<PathBuf>,
     pub view: ViewHandle,
     pub clock: Arc<dyn Clock>,
@@ -80,10 +80,11 @@ pub struct Parts {
 pub struct Sampler {
     parts: Parts,
     window: Arc<Mutex<Window>>,
-    /// The offset after the last arrival that was read, and how far the kept spans are copied.
+    /// The offset after the last arrival that was read.
     read: watch::Sender<Offset>,
     copied: watch::Sender<Copied>,
-    /// The offset and size of each arrival that is read and not yet copied. The sizes limit later reads.
+    /// The offset and size of each arrival that is read but not yet copied. The later passes use the sizes to limit
+    /// their reads.
     uncopied: VecDeque<(Offset, usize)>,
     truncated_to: watch::Sender<Offset>,
     /// When the sampler last had no work left.
@@ -161,7 +162,7 @@ impl Sampler {
     /// Samples until `tasks` stop. Undecided traces stay in the journal of arrivals for the next start.
     ///
     /// # Errors
-    /// When a journal cannot be read. Continuing would hide the loss of acknowledged spans.
+    /// Fails if a journal cannot be read. Continuing would hide the loss of acknowledged spans.
     pub async fn run(mut self, tasks: Tasks) -> Result<(), SampleError> {
         self.load_decisions().await?;
         let mut end = self.parts.arrivals.log.watch();
@@ -253,7 +254,8 @@ impl Sampler {
         Ok(())
     }
 
-    /// Reads the next arrivals. Returns the early copies, which may be appended once the decisions are recorded.
+    /// Reads the next arrivals. Returns copies of the spans that are certain to be kept, to be appended once the
+    /// decisions are recorded.
     async fn read_next(&mut self) -> Result<Vec<Append>, SampleError> {
         let log = &self.parts.arrivals.log;
         let from = *self.read.borrow();
@@ -317,7 +319,8 @@ impl Sampler {
         Ok(append(&*self.parts.decisions.intake, records.collect(), tasks).await)
     }
 
-    /// Copies the kept spans of decided arrivals and of traces that waited for a root. Returns false if the process stops first.
+    /// Copies the kept spans of decided arrivals and of traces that waited for a root. Returns false if the process
+    /// stops first.
     async fn copy(&mut self, tasks: &Tasks) -> Result<bool, SampleError> {
         let (settled, released, held_until) = {
             let window = self.window.lock();
@@ -352,7 +355,8 @@ impl Sampler {
         Ok(true)
     }
 
-    /// Copies one batch from the start of `wanted`, and returns the next offset. Returns `None` if the process stops first.
+    /// Copies one batch from the start of `wanted`, and returns the next offset. Returns `None` if the process stops
+    /// first.
     async fn copy_batch(
         &mut self,
         pass: Pass,
@@ -373,7 +377,8 @@ impl Sampler {
         let copier = self.copier(pass);
         let copies = takt_kit::spawn_blocking(move || copier.settled(&records));
         let Copies { kept, dropped } = copies.await?;
-        // A restart may skip copied records, so save their usage first. This is rare, because reading is a decision wait ahead.
+        // A restart may skip copied records, so save their usage first. This is rarely needed, because reading is ahead
+        // of copying by the decision wait.
         if let Some(meter) = self.parts.meter.as_ref().filter(|_| next > self.metered) {
             self.metered = *self.read.borrow();
             meter.write_down().await;
@@ -419,7 +424,7 @@ impl Sampler {
         let next = *decisions.watch().borrow();
         let expired = self.window.lock().forget(self.parts.clock.now(), next.0);
         let mut result = arrivals.forget(copied).await;
-        // A restart replays the arrivals from their mark, and needs the decisions for them.
+        // A restart replays the arrivals from their low watermark, and needs the decisions for them.
         if let Some(before) = expired.filter(|_| result.is_ok()) {
             result = decisions.forget(Offset(before)).await;
         }

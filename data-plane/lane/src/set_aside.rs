@@ -1,4 +1,4 @@
-//! Quarantines spans that cannot be encoded as a block. Each such block becomes a file that `takt send` can read.
+//! Quarantines spans that cannot be encoded as a block, in files that `takt send` can read.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader, BufWriter, Read as _, Write as _};
@@ -47,7 +47,7 @@ impl SetAside {
     /// Lists the files of a tenant.
     ///
     /// # Errors
-    /// When the directory cannot be read.
+    /// Fails if the directory cannot be read.
     pub fn of(&self, tenant: &TenantId) -> io::Result<Vec<Spans>> {
         let spans = |path: PathBuf| {
             let name = path.file_name()?.to_str()?.strip_prefix(tenant.as_str())?;
@@ -75,8 +75,10 @@ impl SetAside {
 }
 
 impl Spans {
+    /// Reads the spans in the file.
+    ///
     /// # Errors
-    /// When the file cannot be read, or is damaged.
+    /// Fails if the file cannot be read, or is damaged.
     pub fn read(&self) -> io::Result<SpanColumns> {
         read(&self.path).map_err(|error| self.with_path(&error))
     }
@@ -84,7 +86,7 @@ impl Spans {
     /// Replaces the spans of the file, or deletes the file if `columns` is empty.
     ///
     /// # Errors
-    /// When the file cannot be written or deleted.
+    /// Fails if the file cannot be written or deleted.
     pub fn replace(&self, columns: &SpanColumns) -> io::Result<()> {
         let replaced = match columns.is_empty() {
             true => remove(&self.path),

@@ -1,4 +1,5 @@
-//! Limits each tenant's share of the sampler's time. One sampler serves all tenants, and a regular expression can be slow.
+//! Limits each tenant's share of the sampler's time. One sampler serves all tenants, and a regular expression can be
+//! slow.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,11 +7,13 @@ use std::time::Duration;
 use takt_model::TenantId;
 use tokio::time::Instant;
 
-/// A tenant's conditions may take `PER_SPAN` for each span, plus one `TIME_DIVISOR`th of the time with bursts of `MAX_BURST`.
+/// A tenant's policy conditions may run for `PER_SPAN` per span. In addition, they may use `1 / TIME_DIVISOR` of the
+/// wall-clock time, in bursts of up to `MAX_BURST`.
 const PER_SPAN: Duration = Duration::from_micros(20);
 const TIME_DIVISOR: u32 = 10;
 const MAX_BURST: Duration = Duration::from_secs(2);
-/// Limits the time that a tenant is charged, for example when the process was paused during its work.
+/// Maximum time until a tenant's allowance is full again. This matters if, for example, the process was paused during
+/// the tenant's work.
 const MAX_DEBT: Duration = Duration::from_secs(120);
 
 /// The time at which each tenant's allowance is full again.

@@ -28,7 +28,8 @@ pub(super) struct ArrivalDecoder {
 }
 
 impl ArrivalDecoder {
-    /// Adds records to the window, which is CPU-intensive. Returns the records with spans that can be copied immediately.
+    /// Adds records to the window, which is CPU-intensive. Returns the records with spans that can be copied
+    /// immediately.
     pub(super) fn decode(&self, mut records: Vec<Record>) -> Vec<Record> {
         let (view, mut ahead) = (self.view.load(), Vec::new());
         for records in records.chunk_by(|one, next| one.tenant == next.tenant) {

@@ -1,4 +1,5 @@
-//! Saves the policies' learned state in the journal of decisions, where it survives a crash and moves with a partition (ADR 62).
+//! Saves the policies' learned state in the journal of decisions, where it survives a crash and moves with a partition
+//! (ADR 62).
 //!
 //! A checkpoint is in the same record as the decisions that led to it, so the journal has both or neither.
 
@@ -8,7 +9,7 @@ use std::io;
 use takt_model::TenantId;
 use takt_sampling::{END_OF_DECISIONS, Learned, Made, Traffic};
 
-/// The contents of a checkpoint, stored in its first byte.
+/// How much of the learned state a checkpoint contains. It is stored in the checkpoint's first byte.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Extent {
     Whole = 1,
@@ -19,7 +20,8 @@ impl Extent {
     /// All extents, the largest first.
     const ALL: [Self; 2] = [Self::Whole, Self::WithoutBaselines];
 
-    /// The bytes per second that such checkpoints may use for all tenants together, in addition to the size of their decisions.
+    /// Returns the budget for checkpoints of this extent, in bytes per second for all tenants together. Each tenant may
+    /// also use as many bytes as its decisions take.
     fn bytes_per_second(self) -> usize {
         match self {
             Self::Whole => 1 << 10,

@@ -31,7 +31,10 @@ pub(super) struct Copies {
     pub(super) dropped: Vec<Append>,
 }
 
-/// Arrivals are copied in three passes, each with its own position. Each span belongs to one pass.
+/// One of the three passes that copy arrivals, each with its own position. Each span belongs to one pass.
+///
+/// `Ahead` copies spans that are certain to be kept, on the first read. `Due` copies spans after their decision. `Held`
+/// copies the spans of traces that waited for their root span.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Pass {
     Ahead,
@@ -52,7 +55,7 @@ impl Pass {
 }
 
 impl Copier {
-    /// Copies the spans that are certain to be kept, before their record is due.
+    /// Copies the spans that are certain to be kept, without waiting for the other decisions of their record.
     pub(super) fn ahead(&self, records: &[Record]) -> Vec<Append> {
         let copies = records.iter().filter_map(|record| {
             let picked = self.pick(record, &self.window.lock(), Decision::ahead);
@@ -61,7 +64,7 @@ impl Copier {
         copies.collect()
     }
 
-    /// Copies the remaining spans of records that are due.
+    /// Copies the remaining spans of records whose traces are decided.
     pub(super) fn settled(&self, records: &[Record]) -> Copies {
         let mut copies = Copies::default();
         for record in records {

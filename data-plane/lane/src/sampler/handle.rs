@@ -9,7 +9,7 @@ use takt_recent::SamplerReader;
 use takt_sampling::{Decision, Made, Window};
 use tokio::sync::watch;
 
-/// Sends spans to a sampler, and tells it about restored traces. Clones refer to the same sampler.
+/// A handle for sending spans to a sampler and notifying it of restored traces. Clones refer to the same sampler.
 #[derive(Debug, Clone)]
 pub struct SamplerHandle {
     pub reader: SamplerReader,
@@ -21,7 +21,8 @@ pub struct SamplerHandle {
 }
 
 impl SamplerHandle {
-    /// Waits until every span acknowledged before this call is decided, copied, and removed from the journal of arrivals.
+    /// Waits until every span acknowledged before this call is decided, copied, and removed from the journal of
+    /// arrivals.
     pub(crate) async fn flush(&self) -> Result<(), AppendError> {
         let end = self.log.part().await?;
         self.window.lock().hurry(end.0);
@@ -41,7 +42,8 @@ impl SamplerHandle {
         self.window.lock().restored(tenant, trace);
     }
 
-    /// Returns the traces that a late span has turned from dropped to kept, and whose earlier spans can be restored now.
+    /// Returns the traces that a late span has turned from dropped to kept, and whose earlier spans can be restored
+    /// now.
     #[must_use]
     pub fn reviving(&self) -> Made {
         let copied = *self.reader.progress().copied.borrow();

@@ -1,4 +1,5 @@
-//! Saves the policies' learned state in a file, because the next run may use another journal. Losing the file loses no trace.
+//! Saves the policies' learned state in a file, because the next run may use another journal. Losing the file loses no
+//! trace.
 
 use std::io::{self, Write as _};
 use std::path::Path;
