@@ -1,7 +1,8 @@
 //! The placement of a cluster whose journals are in a bucket (ADR 55).
 //!
-//! Each process opens a journal of its own. If another process fences that journal, the process opens the next one. At shutdown
-//! it writes all spans to blocks and ends the journal. The `adopt` module does the same for the journals of failed processes.
+//! Each process opens a journal of its own. If another process fences that journal, the process opens the next one. At
+//! shutdown it writes all spans to blocks and ends the journal. The `adopt` module does the same for the journals of
+//! failed processes.
 
 mod adopt;
 mod isolation;
@@ -39,7 +40,8 @@ const SWEEP_EVERY: Duration = Duration::from_hours(12);
 
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// Maximum number of adopted journals. Together they may use as much memory as the process's own one.
+    /// Maximum number of journals taken over from other processes at one time. Together they may use as much memory as
+    /// the process's own journal.
     pub max_adopted: usize,
     pub max_request_bytes: usize,
     pub lane: takt_lane::Settings,
@@ -59,7 +61,7 @@ pub struct Parts {
     pub metrics: Metrics,
 }
 
-/// Runs this process's own lane and the adopted ones.
+/// Runs this process's own lane, and the lanes of the journals that it has taken over.
 #[derive(Debug)]
 pub struct BucketCluster {
     pub(crate) settings: Settings,
@@ -91,8 +93,8 @@ enum Retirement {
 }
 
 impl BucketCluster {
-    /// Opens no journal yet. Results are partial while an unreachable process has an open journal, so call [`Self::run`] only
-    /// after the process has joined the cluster.
+    /// Creates the cluster state without opening a journal. Call [`Self::run`] only after the process has joined the
+    /// cluster, because query results are partial while an unreachable process has an open journal.
     #[must_use]
     pub fn new(settings: Settings, parts: Parts) -> Arc<Self> {
         Arc::new(Self {
@@ -114,7 +116,7 @@ impl BucketCluster {
         &self.lanes
     }
 
-    /// Returns for how long the rest of the cluster has been working without this process, if it is.
+    /// Returns how long this process has been isolated from the rest of the cluster, or `None` if it is not isolated.
     #[must_use]
     pub fn isolated_for(&self) -> Option<Duration> {
         self.isolation.duration()
@@ -123,7 +125,7 @@ impl BucketCluster {
     /// Runs the lanes until `tasks` stop. Then writes their spans to blocks and ends their journals.
     ///
     /// # Errors
-    /// When the own lane fails although no other process has fenced it.
+    /// Fails if the process's own lane fails for a reason other than fencing.
     pub async fn run(self: Arc<Self>, tasks: Tasks) -> Result<(), OwnLaneFailed> {
         let Some(own) = Box::pin(self.open_own(&tasks)).await else {
             return Ok(());
@@ -157,7 +159,7 @@ impl BucketCluster {
         self.leases.unclaim(log);
     }
 
-    /// Opens a journal and makes it the own lane. Returns `None` if `tasks` stop first.
+    /// Opens a journal and starts the process's own lane on it. Returns `None` if `tasks` stop first.
     ///
     /// An isolated process opens a journal only when it has spans to write.
     async fn open_own(&self, tasks: &Tasks) -> Option<Journal> {
@@ -208,7 +210,8 @@ impl BucketCluster {
             let started = topics.start_generator(generators, &instance, held, &tasks.stages);
             generator = Some(started.await?);
         }
-        // The ledger keeps state for each source forever, so all journals of a slot are one source.
+        // The ledger keeps state for each usage source forever, so all journals with the same node and slot share one
+        // source.
         let (source, meters) = (format!("{}/{}", log.node, log.slot), &self.parts.meters);
         let meter = Meter::within(&topics.spans, &topics.arrivals, &source, meters.clone());
         self.hold(&log);
@@ -221,7 +224,8 @@ impl BucketCluster {
         })
     }
 
-    /// Keeps one own journal open until `tasks` stop.
+    /// Keeps a journal open for this process until `tasks` stop. Replaces it if it is fenced or the process is
+    /// unreachable.
     async fn run_own(&self, mut own: Journal, tasks: &Tasks) -> Result<(), OwnLaneFailed> {
         loop {
             let log = own.life.held.name().clone();
@@ -260,7 +264,8 @@ impl BucketCluster {
                 tracing::warn!(%log, "another process took over this process's journal");
                 self.parts.metrics.fenced.inc();
                 self.release(log);
-                // An append that is in flight must learn its outcome. Repeating it in the next journal could duplicate its spans.
+                // An append that is in flight must learn its outcome. Repeating it in the next journal could duplicate
+                // its spans.
                 let _settled = timeout(SETTLE_TIMEOUT, own.life.held.stop_intake()).await;
             }
             Retirement::Unreachable => {
@@ -273,7 +278,8 @@ impl BucketCluster {
         }
     }
 
-    /// Recreates the object that lists the journal as open whenever it is missing. An idle process would not notice that otherwise.
+    /// Recreates the journal's open marker in the bucket whenever it is missing. An idle process would not otherwise
+    /// notice that it is gone.
     async fn keep_marked_open(&self, own: &Journal) -> Infallible {
         let (census, held) = (&self.parts.census, &own.life.held);
         loop {

@@ -18,7 +18,7 @@ use tokio::time::timeout;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// No acknowledged span depends on the success of these calls.
+/// Calls to the control plane and to other processes. No acknowledged span depends on their success.
 #[async_trait]
 pub trait Control: fmt::Debug + Send + Sync {
     /// Tells the other processes which journals this one serves. This must precede the first append to a new journal.
@@ -36,7 +36,7 @@ pub trait Control: fmt::Debug + Send + Sync {
     /// Releases this process's leases, except those of `kept`.
     async fn release_others(&self, kept: &BTreeSet<Name>);
 
-    /// Sets the state of Kafka partitions that the following heartbeats report.
+    /// Sets the status of Kafka partitions that this process reports in its next heartbeats.
     fn report_partitions(&self, reports: Vec<PartitionReport>);
 
     /// Reports a meter's usage periodically, until `tasks` stop.

@@ -1,4 +1,5 @@
-//! Deliberate faults in the life cycle of lanes. The simulation enables one at a time to show that it detects the fault.
+//! Deliberate faults in the life cycle of lanes. The simulation enables one at a time to show that it detects the
+//! fault.
 //!
 //! Only a build with debug assertions can enable a flaw.
 

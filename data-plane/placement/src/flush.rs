@@ -25,7 +25,8 @@ impl Flushed {
 }
 
 impl Placement {
-    /// Writes every span that any process has acknowledged to blocks, and removes it from the journals. Returns false if some remain.
+    /// Writes every span that any process has acknowledged to blocks, and removes it from the journals. Returns false
+    /// if some remain.
     pub async fn flush(&self) -> bool {
         match self {
             Self::Local(_) => self.flush_here().await.is_some(),

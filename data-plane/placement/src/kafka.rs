@@ -1,8 +1,9 @@
 //! The placement of a cluster whose journals are Kafka partitions (ADR 59).
 //!
-//! Four times a second, each process computes its jobs from the view. A job is one kind of work on one partition. Reading needs
-//! an assignment in the ring (`reader`). Building, sampling and generating need a lease, and fence the partition's previous
-//! owner (`owner`). A job that fails is restarted, and does not stop the others.
+//! Four times a second, each process computes its jobs from the view. A job is one kind of work on one partition. A
+//! reading job (module `reader`) needs an assignment in the ring. Jobs that build blocks, sample or generate metrics
+//! (module `owner`) need a lease, and fence the partition's previous owner. A job that fails is restarted, and does not
+//! stop the others.
 
 mod broker;
 mod losses;
@@ -101,8 +102,8 @@ pub struct KafkaCluster {
 #[derive(Debug, Default)]
 struct State {
     lanes: BTreeMap<Job, Arc<Lane>>,
-    /// The journals that another process has taken from this one. The view may be outdated, so only a newly granted lease
-    /// allows this process to take them back.
+    /// The journals that another process has taken from this one. The view may be outdated, so only a newly granted
+    /// lease allows this process to take them back.
     fenced: BTreeSet<Name>,
     strays: Strays,
     /// The last error of each job that has no lane.
@@ -128,7 +129,7 @@ impl Work {
 }
 
 impl KafkaCluster {
-    /// Runs jobs from the first view until `tasks` stop.
+    /// Starts a task that runs this process's jobs, from the arrival of the first view until `tasks` stop.
     #[must_use]
     pub fn start(
         settings: Settings,
@@ -170,7 +171,7 @@ impl KafkaCluster {
     /// Checks that this live store has replayed each of its partitions.
     ///
     /// # Errors
-    /// The first partition that it has not replayed, and the progress there.
+    /// Fails with a message that names the first partition that is not replayed, and its progress.
     pub fn check_ready(&self) -> Result<(), String> {
         let (view, state) = (self.view(), self.state.lock());
         for partition in self.assigned(&view) {
@@ -330,8 +331,8 @@ impl KafkaCluster {
         }
     }
 
-    /// Returns the states that the control plane waits for: a successor has replayed its partition, or an inactive partition
-    /// is completely in blocks.
+    /// Returns the partition reports that the control plane waits for: the next owner has replayed its partition, or
+    /// all spans of an inactive partition are in blocks.
     fn partition_reports(&self, view: &View) -> Vec<PartitionReport> {
         let state = self.state.lock();
         let reports = view.partitions.iter().filter_map(|partition| {
@@ -361,7 +362,7 @@ impl State {
     }
 }
 
-/// Returns a tenure that distinguishes a lane from all other lanes of the same partition.
+/// Returns an ID with a random term, which distinguishes a lane from all other lanes of the same partition.
 fn new_tenure(log: &Name) -> Tenure {
     Tenure {
         log: log.clone(),

@@ -53,8 +53,8 @@ impl Leases {
         self.control.release_others(&claimed).await;
     }
 
-    /// Acquires the claimed leases that are free, and releases all others. A lease becomes free when the control plane has
-    /// received no heartbeat from its holder for a while.
+    /// Acquires the claimed leases that are free, and releases all others. A lease becomes free when the control plane
+    /// has received no heartbeat from its holder for a while.
     pub(crate) async fn maintain(&self) -> Infallible {
         loop {
             sleep(RETRY).await;

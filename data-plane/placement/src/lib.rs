@@ -1,8 +1,9 @@
 //! Placement decides which lanes run in this process, and where each span is sent.
 //!
-//! [`Placement`] has one variant for each way to deploy Takt. The two cluster variants have different policies: [`bucket`] adopts
-//! the journals of failed processes, and [`kafka`] holds the partitions that the view assigns to it. Both run their lanes
-//! through the same `lifecycle`, and keep their `leases` with the same loop.
+//! The `takt` binary creates a [`Placement`], and the distributor calls it for each request. It has one variant for
+//! each way to deploy Takt. In a [`bucket`] cluster, a process takes over the journals of failed processes. In a
+//! [`kafka`] cluster, it works on the partitions that the view assigns to it. Both use the modules `lifecycle` and
+//! `leases`.
 //!
 //! Start reading at [`Placement::route`].
 
@@ -47,8 +48,8 @@ pub enum Placement {
 }
 
 impl Placement {
-    /// Starts the lane of a single process. No other process can take its journal over, so it needs no lease and runs in the
-    /// process's own `stages`.
+    /// Starts the lane of a single process. No other process can take its journal over, so it needs no lease and runs
+    /// in the process's own `stages`.
     #[must_use]
     pub fn local(
         topics: Topics,
@@ -104,7 +105,7 @@ impl Placement {
         }
     }
 
-    /// Returns the bucket that has a cluster's journals, or its checkpoints of Kafka partitions.
+    /// Returns the bucket that stores a cluster's journals, or the checkpoints of its Kafka partitions.
     #[must_use]
     pub fn journal_bucket(&self) -> Option<&Bucket> {
         match self {

@@ -102,8 +102,8 @@ impl Lifecycle {
         }
     }
 
-    /// Stops the tasks that write, gives each stage `stage_timeout` to finish, and reports the remaining usage.
-    /// A failed report is repeated until `stop` has stopped. The live store keeps serving queries.
+    /// Stops the sampler and the block builders, gives each stage `stage_timeout` to finish, and reports the remaining
+    /// usage. Retries a failed report until `stop` stops. The live store keeps serving queries.
     pub(crate) async fn drain(
         &self,
         control: &dyn Control,

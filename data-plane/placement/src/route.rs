@@ -22,7 +22,8 @@ use crate::Placement;
 use crate::bucket::Spool;
 use crate::kafka::Broker;
 
-/// Scanning a larger request takes milliseconds, so it must not run on a thread that serves connections.
+/// Requests above this size are scanned on a blocking thread. The scan takes milliseconds, which would delay other
+/// connections.
 pub const LONG_REQUEST_BYTES: usize = 1 << 20;
 /// How many owners to try for a trace before this process keeps its spans itself.
 const MAX_OWNERS_TRIED: usize = 2;
@@ -48,7 +49,7 @@ pub enum RouteError {
 /// Accepts the spans of traces that this process owns in a cluster.
 #[async_trait]
 pub trait Owner: std::fmt::Debug + Sync {
-    /// Applies the limits of each trace, and calls [`Placement::append_here`].
+    /// Applies the per-trace limits, and calls [`Placement::append_here`].
     async fn accept(&self, tenant: &TenantId, spans: Bytes) -> Result<PartialSuccess, RouteError>;
 }
 
@@ -73,7 +74,7 @@ impl Placement {
     /// Writes an encoded request to the journals that own its traces. The spans are durable when this returns `Ok`.
     ///
     /// # Errors
-    /// When a journal has not accepted its part. Other parts may be stored.
+    /// Fails if a journal does not accept its part of the request. Other parts may be stored.
     pub async fn route(
         &self,
         route: &Route<'_>,
@@ -95,7 +96,7 @@ impl Placement {
     /// Appends spans to this process's own journal.
     ///
     /// # Errors
-    /// When the journal rejects them. With Kafka, a process has no journal of its own.
+    /// Fails if the journal rejects the spans. Always fails with Kafka, where a process has no journal of its own.
     pub async fn append_here(
         &self,
         tenant: &TenantId,
@@ -112,7 +113,8 @@ impl Placement {
 }
 
 impl Route<'_> {
-    /// Sends each trace to the process that owns it. The processes in `tried` have already failed to accept these spans.
+    /// Sends each trace to the process that owns it. The processes in `tried` have already failed to accept these
+    /// spans.
     fn to_owners<'a>(
         &'a self,
         peers: &'a Peers,
@@ -200,7 +202,7 @@ impl Route<'_> {
     }
 }
 
-/// Splits a request by trace ID, and returns each owner that has spans with its piece.
+/// Splits a request by trace ID. Returns each owner that has spans, with its part of the request.
 async fn split(spans: Bytes, owners: &[u32]) -> impl Iterator<Item = (u32, Bytes)> {
     let (all, is_long) = (owners.to_vec(), spans.len() > LONG_REQUEST_BYTES);
     let split = move || {
@@ -213,7 +215,7 @@ async fn split(spans: Bytes, owners: &[u32]) -> impl Iterator<Item = (u32, Bytes
         };
         match takt_trace::split::split(&spans, all.len(), index) {
             Ok(Some(pieces)) => pieces.into_iter().map(Bytes::from).collect(),
-            // The first owner gets the whole request. Queries also find spans outside their owner.
+            // The first owner gets the whole request. Queries also find spans that are not stored at their owner.
             Ok(None) | Err(_) => vec![spans],
         }
     };

@@ -22,13 +22,13 @@ use super::{BucketCluster, TICK};
 use crate::LaneError;
 use crate::lifecycle::{LaneTasks, Lifecycle, RETRY};
 
-/// How long no process must have served a journal before this process requests its lease.
+/// How long a journal must be unserved before this process requests its lease.
 const UNSERVED_FOR: Duration = Duration::from_secs(5);
-/// How long this process leaves a journal to the others after its lane has failed here.
+/// How long this process waits after a failed takeover, so that another process can try.
 const LEAVE_FOR: Duration = Duration::from_secs(10);
 
 impl BucketCluster {
-    /// Adopts journals until `tasks` stop, and then finishes the adopted ones.
+    /// Takes over unserved journals until `tasks` stop, and then waits for the takeovers in progress.
     pub(super) async fn adopt(&self, tasks: &Tasks) {
         let (mut busy, mut adopting) = (BTreeSet::new(), FuturesUnordered::new());
         let own = self.lanes.own().and_then(|it| Some(it.tenure.clone()?.log));

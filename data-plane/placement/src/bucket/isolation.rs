@@ -1,8 +1,8 @@
-//! Detects that the rest of the cluster works without this process.
+//! Detects that this process is isolated: the rest of the cluster is working without it.
 //!
-//! A process is isolated if it receives nothing from the control plane although the control plane is available. A takeover of
-//! its journal proves that availability, because it needs a lease. So does a lease that the process itself is granted. Every
-//! journal that an isolated process has open makes the cluster's results partial.
+//! A process is isolated if it receives nothing from the control plane although the control plane is available. Two
+//! events prove that it is available: a takeover of the process's journal, which needs a lease, and a lease granted to
+//! the process itself. While an isolated process has a journal open, the cluster's query results are partial.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +27,7 @@ pub(super) struct Isolation {
 #[derive(Debug, Clone, Copy)]
 struct Evidence {
     noticed: Instant,
-    /// When the control plane had last confirmed the view at that time.
+    /// The time of the view's last confirmation when this evidence was recorded.
     confirmed_at: Option<UnixNano>,
 }
 
@@ -39,8 +39,8 @@ impl Isolation {
         }
     }
 
-    /// Completes when other processes cannot reach this one and its own journal receives no spans. Such a process keeps its
-    /// lease, so no other process takes the journal over.
+    /// Completes when other processes cannot reach this one and its own journal receives no spans. Such a process keeps
+    /// its lease, so no other process takes the journal over.
     pub(super) async fn unreachable_and_idle(&self, log: &Name, own: &Lane) {
         let logs = [Some(own.live.log()), own.sampler_handle().map(|it| &it.log)];
         let ends = || logs.map(|log| log.map(|it| *it.watch().borrow()));
@@ -63,7 +63,8 @@ impl Isolation {
         });
     }
 
-    /// Checks for some seconds whether this process can connect to the control plane, but not the reverse. `log` is its journal.
+    /// Returns whether this process can reach the control plane but receives no view confirmations from it. Takes
+    /// several seconds. `log` is the process's own journal.
     async fn is_unreachable(&self, log: &Name) -> bool {
         let before = self.confirmed_at();
         // After an outage, a lease can be granted just before the view is confirmed. The second round rules that out.

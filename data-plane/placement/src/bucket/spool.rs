@@ -1,4 +1,5 @@
-//! With `cluster.ack: disk`, a process acknowledges spans from a journal on its own disk and uploads them to the bucket afterwards.
+//! With `cluster.ack: disk`, a process acknowledges spans from a journal on its own disk and uploads them to the bucket
+//! afterwards.
 //!
 //! A process that is killed uploads the rest at its next start, and may then upload the last batch twice.
 
@@ -13,17 +14,17 @@ use takt_lane::Lanes;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-/// The size of one entry of the bucket journal.
+/// Bytes to read for one upload, which is the default size of an entry of the bucket journal.
 const BATCH_BYTES: usize = 8 << 20;
 const RETRY: Duration = Duration::from_millis(250);
 /// The usual time to upload the entry in flight and the next one, with a margin.
 const SENT_WITHIN: Duration = Duration::from_secs(2);
 
-/// The journal on disk. Clones refer to the same one.
+/// The journal on the local disk, in which spans wait for upload. Clones share it.
 #[derive(Debug, Clone)]
 pub struct Spool {
     taken: Taken,
-    /// False if the spool only remains from a run with `cluster.ack: disk`.
+    /// False if the spool is only left over from an earlier run with `cluster.ack: disk`.
     accepts_spans: bool,
     /// The offset after the last uploaded record.
     sent: watch::Sender<Offset>,
@@ -46,7 +47,7 @@ impl Spool {
     /// Uploads records until `tasks` stop, and then the remaining ones while the bucket accepts them.
     ///
     /// # Errors
-    /// When the journal cannot be read. Continuing would hide the loss of acknowledged spans.
+    /// Fails if the journal cannot be read. Continuing would hide the loss of acknowledged spans.
     pub async fn run(
         self,
         lanes: Lanes,

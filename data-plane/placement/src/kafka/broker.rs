@@ -11,12 +11,14 @@ use takt_model::UnixNano;
 
 use crate::LaneError;
 
-/// A Kafka cluster, as one consumer group uses it. Methods without a comment are those of [`Kafka`].
+/// A Kafka cluster, as one consumer group uses it. The undocumented methods are documented on [`Kafka`].
 #[async_trait]
 pub trait Broker: fmt::Debug + Send + Sync {
-    /// Opens a partition as a journal that continues at its checkpoints. `tasks` stop if the partition loses records later.
+    /// Opens a partition as a journal that continues at its checkpoints. `tasks` stop if the partition loses records
+    /// later.
     ///
-    /// If it has lost records already, `report_loss` runs before the checkpoints change, which would hide the loss.
+    /// If the partition has already lost records, `report_loss` runs before the checkpoints are updated, because the
+    /// update hides the loss.
     async fn open(
         &self,
         partition: (Topic, u32),
@@ -43,8 +45,10 @@ pub trait Broker: fmt::Debug + Send + Sync {
 
     fn label(&self, partition: u32) -> String;
 
+    /// Checks that the topic of spans is usable.
+    ///
     /// # Errors
-    /// The reason why the topic of spans is not usable.
+    /// Fails with the reason why it is not.
     fn check(&self) -> Result<(), String>;
 
     fn troubles(&self) -> String;

@@ -1,4 +1,4 @@
-//! Records and dismisses the losses that [`Losses`] lists.
+//! Records and dismisses Kafka data losses, which [`Losses`] lists.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ impl LossRecords {
         Ok(self.losses.list().await?)
     }
 
-    /// Deletes all losses and returns them. After an error, some may have been deleted.
+    /// Deletes all loss records and returns them. After an error, some may have been deleted.
     pub async fn dismiss(&self) -> Result<Vec<Loss>, OpenError> {
         let losses = self.list().await?;
         for loss in &losses {

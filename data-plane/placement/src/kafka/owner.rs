@@ -129,7 +129,8 @@ impl KafkaCluster {
         Ok((lane, meter))
     }
 
-    /// Starts a sampler. Its arrivals and kept spans are in Kafka, and its decisions and dropped spans are in the bucket.
+    /// Starts a sampler. Its arrivals and kept spans are in Kafka, and its decisions and dropped spans are in the
+    /// bucket.
     async fn start_sampler(
         &self,
         Lifecycle { held, tasks }: &Lifecycle,
@@ -153,7 +154,7 @@ impl KafkaCluster {
         Ok((Lane::sampler(topics, &meter, settings, &cx), meter))
     }
 
-    /// Continues the series of the partition's previous metrics generator.
+    /// Runs the metrics generator of a partition. It continues the series of the previous generator.
     async fn run_generator(&self, name: &Name, stop: &Tasks) -> Result<(), LaneError> {
         let has_arrivals = || name.slot < self.parts.broker.partitions(Topic::ARRIVALS);
         let topics = [Topic::SPANS, Topic::ARRIVALS];

@@ -16,8 +16,8 @@ pub(super) fn ring(view: &View, duty: Duty) -> &[Partition] {
     if is_used { &view.partitions } else { &[] }
 }
 
-/// Returns the partitions outside the ring that `node` reads. The assigned live stores of a zone share them, because every query
-/// reaches those.
+/// Returns the partitions outside the ring (`strays`) that `node` reads. They are divided among the live stores of its
+/// zone that have an assignment in the ring, because every query reaches those.
 pub(super) fn strays_read(view: &View, node: &str, strays: &[u32]) -> Vec<u32> {
     let Some(own) = view.node(node).filter(|_| !strays.is_empty()) else {
         return Vec::new();
@@ -31,10 +31,10 @@ pub(super) fn strays_read(view: &View, node: &str, strays: &[u32]) -> Vec<u32> {
     strays.iter().filter(is_own).copied().collect()
 }
 
-/// Returns the partitions for which `node` has a duty, from the ring and from the `unread` ones outside it.
+/// Returns the partitions for which `node` must do `duty`, from the ring and from the `unread` partitions outside it.
 ///
-/// The ring uses rendezvous hashing with bounded loads, so the load is even and few partitions move. A live store that already
-/// reads a partition is preferred as its block builder.
+/// The ring uses rendezvous hashing with bounded loads, so the load is even and few partitions move. A live store that
+/// already reads a partition is preferred as its block builder.
 pub(super) fn duties(view: &View, duty: Duty, node: &str, unread: &[u32]) -> BTreeSet<u32> {
     let role = match duty {
         Duty::Build => Role::BlockBuilder,

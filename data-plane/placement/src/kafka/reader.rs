@@ -1,4 +1,5 @@
-//! The job of a live store: it reads a partition, and discards the spans that the block builder's checkpoints show as stored.
+//! The job of a live store: it reads a partition, and discards the spans that the block builder's checkpoints show as
+//! stored.
 
 use std::time::Duration;
 
@@ -19,16 +20,17 @@ use crate::lifecycle::LaneTasks;
 
 /// How often a live store polls the block builder's checkpoints.
 const POLL_EVERY: Duration = Duration::from_millis(500);
-/// The checkpoints normally end a live store's segments. It ends one itself only at this multiple of the block size.
+/// A reader seals a segment by itself only at this multiple of the block size. Normally the block builder's checkpoints
+/// end its segments earlier.
 const MAX_SEGMENT_BLOCKS: usize = 4;
-/// How long a live store leaves it to the block builder to store spans that Kafka has lost.
+/// How long a live store waits for the block builder to store spans that Kafka has lost, before it stores them itself.
 const RESCUE_AFTER: Duration = Duration::from_secs(15);
 
-/// The result of following a partition that has to be reopened.
+/// Signals that a partition has to be reopened.
 struct Reopen {
     /// Whether the block builder has skipped records whose spans this live store may hold.
     needs_rescue: bool,
-    /// A redaction that waits until this is dropped.
+    /// The purge request of a redaction, which waits until this is dropped.
     _purge: Option<PurgeRequest>,
 }
 
@@ -89,7 +91,8 @@ impl KafkaCluster {
         purges: &mut mpsc::Receiver<PurgeRequest>,
         source: &Tasks,
     ) -> Result<Reopen, Missed> {
-        // The checkpoints up to a loss. After a loss, the builder's mark also passes records that are in no block.
+        // The checkpoint state before any loss. After a loss, the builder's low watermark also skips records that are
+        // in no block.
         let mut cuts = checkpoints.cuts().clone();
         let (at_start, mut lost_at) = (Generations::of(&cuts), None);
         // Whether the live store has, or may still read, spans that are in blocks.
@@ -126,7 +129,8 @@ impl KafkaCluster {
                 && (purge.is_some()
                     || held.is_empty()
                     || lost_at.get_or_insert_with(Instant::now).elapsed() >= RESCUE_AFTER);
-            // A trace that has grown stays in memory as a whole, but a redaction must not leave its earlier spans here.
+            // A trace that received more spans stays in memory as a whole, but a redaction must not leave its stored
+            // spans here.
             let must_purge = purge.is_some() && held.start < cuts.mark();
             if after_loss.is_some() || has_waited || must_purge {
                 return Ok(Reopen {

@@ -41,7 +41,7 @@ async fn flush_builder(live: &Live) {
 }
 
 impl KafkaCluster {
-    /// Opens a partition, and reports it if the partition has lost records. `source` stops if it loses records later.
+    /// Opens a partition, and reports a loss if it has lost records. `source` stops if it loses records later.
     pub(super) async fn open_partition(
         &self,
         name: &Name,
@@ -53,7 +53,8 @@ impl KafkaCluster {
         self.broker().open(at, checkpoints, report, source).await
     }
 
-    /// Reports that a partition has lost records. A block builder also stores the spans that it still has in `unstored`.
+    /// Reports that a partition has lost records. A block builder also stores the spans that it still has in
+    /// `unstored`.
     pub(super) async fn end_after_loss(&self, life: &Lifecycle, unstored: Option<Live>) {
         let flush = async {
             if let Some(live) = unstored {
@@ -91,7 +92,8 @@ impl KafkaCluster {
 
     /// Writes the spans of a live store to blocks without a block builder. The consumer of `live` must have stopped.
     ///
-    /// Another zone or the builder may store the same spans. Queries return each span once, and compaction removes the copies.
+    /// Another zone or the builder may store the same spans. Queries return each span once, and compaction removes the
+    /// copies.
     pub(super) async fn rescue(&self, live: &Live) {
         for tenant in live.tenants() {
             let (live, of) = (live.clone(), tenant.clone());

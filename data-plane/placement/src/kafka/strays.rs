@@ -1,6 +1,7 @@
 //! Finds partitions that have unread records although they are not in the ring.
 //!
-//! Tempo's distributors choose their own partitions, and a Takt distributor with an old view may write to a removed one.
+//! Tempo's distributors choose their own partitions, and a Takt distributor with an old view may write to a removed
+//! one.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
