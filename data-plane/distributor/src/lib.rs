@@ -1,8 +1,10 @@
 //! The distributor does everything before the journal: it validates a request and applies the tenant's limits.
 //!
-//! It does not decode spans. One scan finds their IDs and byte ranges, and a request is copied only if some of its spans are
-//! rejected. Unlike Tempo, Takt then accepts the other spans and responds with a partial success.
-//! [`Placement::route`] decides where the accepted spans go. Start reading at [`Distributor::push`].
+//! It does not decode spans. One scan finds their IDs and byte ranges, and a request is copied only if some of its
+//! spans are rejected. Unlike Tempo, Takt then accepts the other spans and responds with a partial success.
+//! [`Placement::route`] decides where the accepted spans go.
+//!
+//! The receivers in `takt-receive` call [`Distributor::push`]. Start reading there.
 
 mod metrics;
 mod owner;
@@ -38,8 +40,8 @@ pub const RETRY_AFTER: std::time::Duration = std::time::Duration::from_secs(5);
 /// The burst size of the span rate limit, in seconds of that rate.
 const BURST_SECONDS: u64 = 10;
 
-/// A tenant is charged for a request's length until its decoded size exceeds this multiple of the length.
-/// Spans of twenty bytes stay below it.
+/// The rate limit charges a request's length, or its decoded size divided by this factor if that is more. Spans of
+/// twenty bytes are still charged by length.
 const FREE_EXPANSION: u64 = 8;
 
 /// The result of an accepted request.
@@ -106,7 +108,7 @@ impl Distributor {
         }
     }
 
-    /// Rejects every request, for a process whose store is read-only.
+    /// Sets whether to reject every request, as a process with a read-only store must.
     #[must_use]
     pub fn with_read_only(self, is_read_only: bool) -> Self {
         Self {
@@ -115,13 +117,13 @@ impl Distributor {
         }
     }
 
-    /// Rejects all spans, with a retry hint, until there is a view.
+    /// Makes the distributor reject all spans, with a retry hint, until `first_view` is received.
     #[must_use]
     pub fn with_first_view(self, first_view: FirstView) -> Self {
         Self { first_view, ..self }
     }
 
-    /// Returns the view that decides about incoming spans.
+    /// Returns the current view. Fails if the process is read-only, or has not received a view yet.
     fn received_view(&self) -> Result<Arc<View>, Reject> {
         if self.is_read_only {
             let message = "this process accepts no spans, because `storage.read_only` is set";
@@ -149,7 +151,7 @@ impl Distributor {
         self.metrics
             .rejected(tenant, &reason, (spans.max(1), bytes));
         let (view, now) = (self.view.load(), self.clock.now());
-        // Invented tenant names must not displace real tenants.
+        // Track only admitted tenants, so that made-up tenant names cannot displace real ones.
         if view.admit(tenant).is_ok() {
             self.rejections
                 .count(tenant, now, &reason, (spans.max(1), bytes));
@@ -162,8 +164,8 @@ impl Distributor {
     /// Accepts an encoded `ExportTraceServiceRequest`. When this returns `Ok`, the accepted spans are durable.
     ///
     /// # Errors
-    /// When the tenant may not write, the request is malformed, a rate limit is exceeded,
-    /// or the journal does not accept the spans.
+    /// Fails if the tenant may not write, the request is malformed, a rate limit is exceeded, or the journal does not
+    /// accept the spans.
     #[tracing::instrument(level = "debug", skip_all, fields(%tenant, bytes = request.len()))]
     pub async fn push(&self, tenant: &TenantId, request: Bytes) -> Result<Accepted, Rejected> {
         let started = Instant::now();
@@ -176,7 +178,7 @@ impl Distributor {
     /// Checks whether a request of at least `bytes` bytes can be accepted, before any work is spent on decoding it.
     ///
     /// # Errors
-    /// When the tenant may not write, or has exceeded its rate limit.
+    /// Fails if the tenant may not write, or has exceeded its rate limit.
     pub fn check(&self, tenant: &TenantId, bytes: u64) -> Result<(), Reject> {
         let view = self.received_view()?;
         view.admit_write(tenant)?;
@@ -285,7 +287,8 @@ impl Distributor {
                 .is_some_and(|live| live.traces(tenant) as u64 >= limit)
     }
 
-    /// Returns the live store of this process's own lane. With Kafka there is none, so the limits that need it do not apply.
+    /// Returns the live store of this process's own lane. With Kafka there is none, so the limits that need it do not
+    /// apply.
     fn live(&self) -> Option<Live> {
         Some(self.placement.local_lanes().own()?.live.clone())
     }
@@ -430,7 +433,8 @@ fn examine(
     })
 }
 
-/// Internal copies of a request end with their billed size. If a client sends such an ending, this overrides it with the length.
+/// Makes sure that a client's request is billed by its length. Takt appends a billed size to internal copies of a
+/// request, so a client could forge one.
 fn billed_by_length(body: Bytes) -> Bytes {
     let length = body.len() as u64;
     if noted_size(&body) == length {
@@ -441,7 +445,8 @@ fn billed_by_length(body: Bytes) -> Bytes {
     body.into()
 }
 
-/// Returns a retryable error. Tempo instead acknowledges the spans of further traces and then drops them.
+/// Returns the retryable error for the limit on live traces. Tempo instead acknowledges the spans of further traces and
+/// then drops them.
 fn too_many_traces(tenant: &TenantId, view: &View) -> Reject {
     let limit = view.limits(tenant).max_live_traces;
     let message = format!(
@@ -450,7 +455,7 @@ fn too_many_traces(tenant: &TenantId, view: &View) -> Reject {
     Reject::new(Code::Exhausted, "LIVE_TRACES_EXCEEDED", message).retry_after(RETRY_AFTER)
 }
 
-/// Returns Tempo's messages, because clients match their prefix.
+/// Returns the message for an exceeded byte rate limit. It uses Tempo's wording, because clients match its prefix.
 fn rate_limited(refused: RateError, rate: Rate, all: u64, bytes: u64, tenant: &TenantId) -> String {
     let Rate {
         per_second,

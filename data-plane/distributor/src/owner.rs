@@ -11,7 +11,7 @@ use takt_trace::pick::{note_size, noted_size};
 
 use crate::Distributor;
 
-/// How long to wait for the bucket. Exporters give up after ten seconds.
+/// How long to wait for an append to the bucket. Exporters time out after ten seconds.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(8);
 
 #[async_trait]

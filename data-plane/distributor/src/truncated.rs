@@ -1,4 +1,4 @@
-//! Tells the sender and the operator which attributes of a request will be truncated.
+//! Finds the attributes of a request that will be truncated, to report them to the sender and the operator.
 
 use takt_trace::truncation::{MAX_REPORTED_KEY_BYTES, find_long_attributes};
 

@@ -13,7 +13,7 @@ use takt_trace::scan::ScannedSpan;
 #[derive(Debug, Default)]
 pub(crate) struct Verdict {
     faults: Vec<(Fault, Amount)>,
-    /// The first traces of the request, each with the reason if its span is rejected.
+    /// The first traces of the request, each with the rejection reason if its span was rejected.
     pub(crate) traces: Vec<(TraceId, Option<&'static str>)>,
 }
 
@@ -66,7 +66,8 @@ impl Verdict {
         }
     }
 
-    /// Returns the rejected amounts by reason. `bytes` is their total, and the bytes outside spans count for the first reason.
+    /// Returns the rejected spans and bytes for each reason. `bytes` is the total, and the part of it that is outside
+    /// any span is added to the first reason.
     pub(crate) fn rejected(&self, bytes: u64) -> impl Iterator<Item = (&'static str, Amount)> {
         let span_bytes: u64 = self.faults.iter().map(|(_, (_, bytes))| bytes).sum();
         let mut overhead = bytes.saturating_sub(span_bytes);
