@@ -1,4 +1,4 @@
-//! Unpacking of compressed requests: what a request may grow to is bounded while it grows.
+//! Decompresses requests, and enforces the size limit during decompression.
 
 use std::io::Read;
 
@@ -8,24 +8,24 @@ use takt_kit::Share;
 use crate::refusal::Refusal;
 
 takt_model::named! {
-    /// How a request is packed.
+    /// The compression of a request.
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
     pub(crate) enum Encoding {
         Identity => "identity",
         Gzip => "gzip",
         Zstd => "zstd",
         Snappy => "snappy",
-        /// Its frame format.
+        /// The LZ4 frame format.
         Lz4 => "lz4",
-        /// Called `deflate` or `zlib`; senders disagree whether a zlib header belongs there, so both are read.
+        /// Named `deflate` or `zlib`. Clients disagree on whether it has a zlib header, so both forms are accepted.
         Deflate => "deflate",
     }
 }
 
-/// What `Accept-Encoding` says when an encoding is refused.
+/// The value of `Accept-Encoding` in the response to an unsupported encoding.
 pub(crate) const SUPPORTED: &str = "gzip, zstd, snappy, lz4, deflate, zlib, identity";
 
-/// The window a zstd frame may ask for: 8 MiB, what RFC 9659 allows as a content encoding.
+/// Base-2 logarithm of the largest zstd window: 8 MiB, the limit of RFC 9659 for content encodings.
 const ZSTD_WINDOW_LOG: u32 = 23;
 const SNAPPY_FRAMED: &[u8] = b"\xff\x06\x00\x00sNaPpY";
 const FIRST_CHUNK: usize = 64 << 10;
@@ -46,7 +46,7 @@ impl Encoding {
         }
     }
 
-    /// Unpacks a request of at most `limit` bytes; `held` grows by what the result takes.
+    /// Decompresses a request to at most `limit` bytes, and reserves the memory for it in `held`.
     pub(crate) fn unpack(
         self,
         packed: Bytes,
@@ -64,14 +64,14 @@ impl Encoding {
                     .map_err(|error| self.corrupt(error))?;
                 self.read(decoder, limit, held)
             }
-            // A framed stream of nothing is nothing.
+            // An empty input compresses to an empty framed stream.
             Self::Snappy if packed.is_empty() => Ok(packed),
             Self::Snappy if packed.starts_with(SNAPPY_FRAMED) => {
                 self.read(snap::read::FrameDecoder::new(&packed[..]), limit, held)
             }
             Self::Snappy => self.unpack_snappy_block(&packed, limit, held),
             Self::Lz4 => {
-                // Its reader has two of the blocks that the frame declares, of up to 4 MiB each.
+                // The decoder buffers two blocks of the size that the frame declares, which is up to 4 MiB.
                 held.grow(2 * lz4_block_bytes(&packed))
                     .map_err(Refusal::Busy)?;
                 self.read(lz4_flex::frame::FrameDecoder::new(&packed[..]), limit, held)
@@ -86,7 +86,7 @@ impl Encoding {
     fn read(self, mut packed: impl Read, limit: usize, held: &mut Share) -> Result<Bytes, Refusal> {
         let mut out = Vec::new();
         loop {
-            // One byte past the limit is enough to know that there is more.
+            // Reading one byte past the limit is enough to detect an oversized request.
             let most = (limit + 1).saturating_sub(out.len());
             let room = out.len().max(FIRST_CHUNK).min(most);
             held.grow(room).map_err(Refusal::Busy)?;
@@ -129,7 +129,8 @@ impl Encoding {
     }
 }
 
-/// By the byte BD of the frame's descriptor; the legacy format has none, and blocks of 8 MiB.
+/// Returns the maximum block size from the BD byte of an LZ4 frame descriptor. The legacy format has no descriptor, and
+/// uses blocks of 8 MiB.
 fn lz4_block_bytes(packed: &[u8]) -> usize {
     match packed {
         [0x04, 0x22, 0x4d, 0x18, _, sizes, ..] => 1 << (8 + 2 * (sizes >> 4 & 7)),
@@ -137,7 +138,7 @@ fn lz4_block_bytes(packed: &[u8]) -> usize {
     }
 }
 
-/// RFC 1950: method 8, and the first two bytes are a multiple of 31.
+/// Detects a zlib header (RFC 1950): the method is 8, and the first two bytes form a multiple of 31.
 fn has_zlib_header(packed: &[u8]) -> bool {
     match packed {
         [first, second, ..] => {

@@ -1,7 +1,7 @@
-//! Forwarders: copies of what a tenant has sent, for other endpoints of OTLP.
+//! Forwarders send copies of a tenant's spans to other OTLP endpoints.
 //!
-//! Nobody waits for a copy. Each forwarder has a bounded room of which tenants have shares; what finds none, or is not taken within a
-//! minute, is dropped and counted.
+//! Clients never wait for a copy. Each forwarder has a queue of limited size, which the tenants share. A copy is
+//! dropped and counted if the queue is full, or if the endpoint does not accept it within a minute.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -32,37 +32,38 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::time::timeout;
 use tonic::Code;
 
-/// On each copy. What comes with it is not forwarded again, so nothing goes round in circles.
+/// The header that marks a forwarded copy. A request with it is not forwarded again, which prevents loops.
 pub(crate) const FORWARDED: &str = "takt-forwarded";
 const WAITING_BYTES: usize = 64 << 20;
-/// Each copy counts as so many bytes at least, which bounds their number.
+/// Minimum size at which a queued copy is counted. This limits the number of queued copies.
 const LEAST_BYTES: usize = 8 << 10;
-/// Requests at once: of a tenant, so that one whose answers are slow leaves turns to the others, and of all.
+/// Maximum concurrent requests for one tenant, so that slow responses do not block the other tenants. `UNDER_WAY` is
+/// the limit for all tenants together.
 const OF_A_TENANT: usize = 8;
 const UNDER_WAY: usize = 8 * OF_A_TENANT;
-/// Copies that are filtered at once; each is decoded for that.
+/// Maximum number of copies that are filtered concurrently. Filtering decodes the copy.
 const SELECTING: usize = 8;
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 const LONGEST_ANSWER: usize = 64 << 10;
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(10));
 const RETRY_FOR: Duration = Duration::from_secs(60);
-/// So long a process that stops goes on sending.
+/// How long a forwarder keeps sending during shutdown.
 const LAST_SEND: Duration = Duration::from_secs(3);
 
-/// Where copies go, and which.
+/// A forwarder's endpoint, and the spans that it receives.
 #[derive(Debug, Clone)]
 pub struct Destination {
-    /// Over HTTP, `/v1/traces` is added.
+    /// The base URL. For OTLP/HTTP, `/v1/traces` is appended.
     pub endpoint: Url,
     pub is_grpc: bool,
     pub authorization: Option<HeaderValue>,
-    /// Trusted besides those of the system.
+    /// CA certificates to trust in addition to the system's.
     pub authorities: Vec<Certificate>,
-    /// A span is sent if each of these says of it what stands beside.
+    /// Filters, each with the result that it must have for a span. A span is sent only if it passes all of them.
     pub selectors: Vec<(Arc<Selector>, bool)>,
 }
 
-/// Those of a process, by their names.
+/// The forwarders of this process, by name.
 #[derive(Debug, Default)]
 pub struct Forwarders {
     queues: BTreeMap<String, Queue>,
@@ -103,14 +104,14 @@ struct Outcome {
     outcome: &'static str,
 }
 
-/// Why a copy was not taken, and whether another attempt can help.
+/// The error message of a failed attempt, and whether a retry can succeed.
 type Failure = (String, bool);
 
 impl Forwarders {
-    /// They send until `tasks` stop.
+    /// Starts a task for each destination, which sends copies until `tasks` stop.
     ///
     /// # Errors
-    /// When the machine's certificates cannot be read.
+    /// Fails if the system's certificates cannot be read.
     pub fn start(
         destinations: BTreeMap<String, Destination>,
         view: ViewHandle,
@@ -160,7 +161,8 @@ impl Forwarders {
         })
     }
 
-    /// Hands a request that was taken in to those that its tenant's override names.
+    /// Queues an accepted request for the forwarders that the tenant's overrides name. Skips it if it is a forwarded
+    /// copy itself.
     pub(crate) fn forward(&self, tenant: &TenantId, request: &Bytes, is_copy: bool) {
         for name in &self.view.load().limits(tenant).forwarders {
             let Some(queue) = self.queues.get(name) else {
@@ -187,7 +189,7 @@ impl Forwarders {
 }
 
 impl Queue {
-    /// Whether there was room.
+    /// Queues a copy of a request. Returns false if the queue has no capacity for it.
     fn offer(&self, tenant: &TenantId, request: &Bytes) -> bool {
         let mut held = self.room.enter(tenant.clone(), None).share();
         held.grow(request.len().max(LEAST_BYTES)).is_ok() && {
@@ -246,13 +248,14 @@ impl Forwarder {
         Ok(())
     }
 
-    /// A turn is not held between attempts: a tenant who is refused there keeps nobody waiting.
+    /// Filters and sends a copy, with retries. No permit is held between attempts, so a tenant that the endpoint
+    /// rejects does not block the others.
     async fn deliver(&self, mut copy: Copy, own_turns: Arc<Semaphore>) {
         let mut why =
             "the forwarder was busy with other requests for a minute, so this request was not sent"
                 .to_owned();
         let outcome = timeout(RETRY_FOR, async {
-            // Its share is for one of the two: as it came, or as it is sent.
+            // The reserved memory covers only one version of the request, so do not keep the original.
             let request = match self.select(std::mem::take(&mut copy.request)).await {
                 Ok(request) => request?,
                 Err(malformed) => {
@@ -290,7 +293,7 @@ impl Forwarder {
         takt_kit::blocking(move || selected(request, &selectors)).await
     }
 
-    /// A message of gRPC has a flag for compression and its length before it.
+    /// Adds the gRPC message prefix (compression flag and length) if the destination uses gRPC.
     fn framed(&self, request: Bytes) -> Bytes {
         if !self.destination.is_grpc {
             return request;
@@ -364,7 +367,8 @@ impl Forwarder {
     }
 }
 
-/// The spans that are to be sent, if there are any. Those that were refused here for what they are, are not.
+/// Returns a request with the spans that pass the selectors, or `None` if there are none. Omits malformed spans and
+/// spans with invalid IDs, which Takt has rejected.
 fn selected(
     request: Bytes,
     selectors: &[(Arc<Selector>, bool)],
@@ -392,7 +396,8 @@ fn selected(
     part(request, |_| verdicts.next() == Some(true))
 }
 
-/// The spans for which `keep` says so, asked in their order. Nothing if there are none.
+/// Returns a request with the spans that `keep` accepts, or `None` if there are none. Calls `keep` for each span in
+/// order.
 fn part(
     request: Bytes,
     keep: impl FnMut(&ScannedSpan) -> bool,
@@ -406,7 +411,7 @@ fn part(
 }
 
 impl Outcomes {
-    /// How many there were before.
+    /// Increments the counter of an outcome, and returns its previous value.
     fn count(&self, forwarder: &str, outcome: &'static str) -> u64 {
         let forwarder = forwarder.to_owned();
         self.0.get_or_create(&Outcome { forwarder, outcome }).inc()

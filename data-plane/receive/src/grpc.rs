@@ -1,8 +1,9 @@
-//! OTLP and Jaeger over gRPC, by hand: one unary method each, whose message no codec sees.
+//! Serves OTLP and Jaeger over gRPC without a gRPC framework. Each protocol has one unary method, whose message stays
+//! encoded.
 //!
-//! The frame of a unary call is five bytes and a message, which is less to read than a codec that
-//! avoids decoding. Done here, the bounds on size, unpacked size, time and memory are the same ones
-//! HTTP has, and every encoding of HTTP works, snappy among them.
+//! A unary call is a five-byte prefix and a message, so parsing it takes less code than a codec that skips decoding.
+//! gRPC thereby also shares the HTTP receiver's limits on size, decompressed size, time and memory, and supports all of
+//! its encodings, including snappy.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, Version, header};
@@ -24,14 +25,14 @@ pub(crate) const EXPORT: &str = "/opentelemetry.proto.collector.trace.v1.TraceSe
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
 const PREFIX: usize = 5;
 
-/// Whether a request is a gRPC call. gRPC-Web, which has a longer content type, is not.
+/// Returns whether a request is a gRPC call. gRPC-Web, which has a longer content type, does not count.
 pub(crate) fn is_call<B>(request: &Request<B>) -> bool {
     let content_type = crate::http::content_type(request.headers());
     let suffix = content_type.strip_prefix(b"application/grpc");
     request.version() == Version::HTTP_2 && matches!(suffix, Some([] | [b'+' | b';', ..]))
 }
 
-/// Answers one call.
+/// Handles one gRPC call.
 pub(crate) async fn answer(
     receiver: &Receiver,
     transport: Transport,
@@ -43,7 +44,7 @@ pub(crate) async fn answer(
         Ok(accepted) if transport == Transport::Grpc => {
             accepted_answer(&crate::http::success(accepted).encode_to_vec())
         }
-        // Jaeger's answer has no fields.
+        // Jaeger's response message has no fields.
         Ok(_) => accepted_answer(&[]),
         Err(refusal) => {
             receiver.refused(transport, &refusal, &sent);
@@ -68,7 +69,7 @@ async fn export(
         _ => Form::Protobuf,
     };
     let sender = receiver.enter(&mut head.headers, peer, form, sent).await?;
-    // Calls do not say how long they are, and what is refused is counted: so they are read first.
+    // gRPC calls have no content length, and rejected bytes are counted, so read the body before checking the encoding.
     let (frame, held) = receiver.read(&sender, body, PREFIX, sent).await?;
     let named = named_encoding(&head.headers)?;
     let (is_packed, packed) = deframe(&frame)?;
@@ -99,7 +100,7 @@ fn named_encoding(headers: &HeaderMap) -> Result<Encoding, Refusal> {
         })
 }
 
-/// The one message of a unary call, and whether it is compressed.
+/// Parses the body of a unary call. Returns whether its message is compressed, and the message.
 fn deframe(frame: &Bytes) -> Result<(bool, Bytes), Refusal> {
     let Some((&[flag, a, b, c, d], _)) = frame.split_first_chunk::<PREFIX>() else {
         return Err(Refusal::Framing(
@@ -140,7 +141,8 @@ fn accepted_answer(message: &[u8]) -> Response<Answer> {
     response
 }
 
-/// A status alone, in the headers. What is no gRPC call at all is answered in HTTP, as gRPC asks.
+/// Builds an error response with the gRPC status in the headers. A request with a wrong HTTP method also gets an HTTP
+/// error status, as the gRPC specification asks.
 pub(crate) fn refused_answer(refusal: &Refusal) -> Response<Answer> {
     let (mut head, ()) = refusal.grpc().into_http::<()>().into_parts();
     if let Refusal::Method(_) = refusal {

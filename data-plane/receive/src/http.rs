@@ -1,5 +1,5 @@
-//! OTLP over HTTP: `POST /v1/traces`, protobuf or JSON, answered in the form it was asked in. Jaeger's and Zipkin's pages,
-//! answered in text.
+//! Serves OTLP, Jaeger and Zipkin over HTTP. An OTLP request (`POST /v1/traces`) gets a response in its own encoding,
+//! protobuf or JSON. Jaeger and Zipkin requests get plain text.
 
 use bytes::Bytes;
 use http::request::Parts;
@@ -28,7 +28,7 @@ pub(crate) const JAEGER: &str = "/api/traces";
 pub(crate) const ZIPKIN: &str = "/api/v2/spans";
 pub(crate) const ZIPKIN_V1: &str = "/api/v1/spans";
 
-/// Answers one request.
+/// Handles one HTTP request.
 pub(crate) async fn answer(
     receiver: &Receiver,
     transport: Transport,
@@ -88,7 +88,7 @@ async fn skip_body(
     if version >= Version::HTTP_2 {
         discard(body).await;
     } else if !body.is_end_stream() {
-        // The connection cannot be reused, and a client that is not told so reports its end as an error.
+        // The connection cannot be reused. Without this header, the client would report its closing as an error.
         let close = HeaderValue::from_static("close");
         answer.headers_mut().insert(header::CONNECTION, close);
     }
@@ -143,7 +143,7 @@ pub(crate) fn is_zipkin_v1(path: &str) -> bool {
     path.contains(ZIPKIN_V1)
 }
 
-/// The form that the content type names; parameters such as a charset change nothing.
+/// Returns the request format that the content type selects. Parameters such as a charset are ignored.
 fn form(transport: Transport, path: &str, headers: &HeaderMap) -> Option<Form> {
     let essence = content_type(headers).split(|byte| *byte == b';').next()?;
     let essence = essence.trim_ascii().to_ascii_lowercase();
@@ -157,8 +157,8 @@ fn form(transport: Transport, path: &str, headers: &HeaderMap) -> Option<Form> {
             b"application/x-thrift" | b"application/vnd.apache.thrift.binary"
         ),
     );
-    // Zipkin and the Collector read any other type as JSON. Requests from browsers are excluded, because any web page can post
-    // a form or plain text without a CORS check.
+    // Zipkin and the Collector read any other type as JSON. Requests from browsers are excluded, because any web page
+    // can post a form or plain text without a CORS check.
     let defaults_to_json = transport == Transport::Zipkin
         && !is_protobuf
         && !is_thrift
@@ -186,7 +186,7 @@ fn named_encoding(headers: &HeaderMap) -> Result<Encoding, Refusal> {
     }
 }
 
-/// The message of an answer to a request that was accepted, in part or whole.
+/// Builds the OTLP response for a request that was accepted fully or in part.
 pub(crate) fn success(accepted: Accepted) -> ExportTraceServiceResponse {
     ExportTraceServiceResponse {
         partial_success: accepted.reason.map(|reason| ExportTracePartialSuccess {
@@ -201,7 +201,7 @@ fn accepted_answer(accepted: Accepted, form: Option<Form>) -> Response<Answer> {
         Some(Form::Json) => match accepted.reason {
             None => json!({ "partialSuccess": {} }),
             Some(reason) => json!({ "partialSuccess": {
-                // 64-bit numbers are strings in the JSON of protobuf.
+                // Protobuf's JSON encoding writes 64-bit integers as strings.
                 "rejectedSpans": accepted.rejected_spans.to_string(),
                 "errorMessage": reason,
             } }),
@@ -220,7 +220,8 @@ fn accepted_answer(accepted: Accepted, form: Option<Form>) -> Response<Answer> {
     respond(StatusCode::OK, form, body)
 }
 
-/// A `google.rpc.Status` in the form of the request; plain text where the request had none of ours.
+/// Builds an error response. For OTLP, the body is a `google.rpc.Status` in the request's encoding. Otherwise it is
+/// plain text.
 fn refused_answer(refusal: &Refusal, form: Option<Form>) -> Response<Answer> {
     let reject = refusal.reject();
     let body = match form {

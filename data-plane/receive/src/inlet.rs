@@ -1,5 +1,5 @@
-//! Spans that come without a request: in datagrams, or from a topic of Kafka. Nobody says whose they are, so the configuration does,
-//! and nobody hears a refusal, so the log does.
+//! Receives spans from UDP datagrams and Kafka topics. These have no headers, so the configuration sets the tenant.
+//! They have no responses either, so rejections are logged.
 
 use std::convert::Infallible;
 use std::net::Ipv4Addr;
@@ -23,12 +23,13 @@ use crate::refusal::Refusal;
 use crate::{Form, Transport};
 
 const LONGEST_DATAGRAM: usize = 65_535;
-/// So many wait for the journal at once. More wait in the socket's buffer, and are lost when that is full.
+/// Maximum number of messages that are processed concurrently. Further datagrams wait in the socket's buffer, and are
+/// lost if it is full.
 const AT_ONCE: usize = 1000;
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
-/// One of those ways in. What comes by it is treated as if it had come with some headers.
+/// A receiver for one UDP port or Kafka topic. It treats each message as a request with the configured headers.
 #[derive(Debug)]
 pub struct Inlet {
     receiver: Receiver,
@@ -39,7 +40,8 @@ pub struct Inlet {
 }
 
 impl Inlet {
-    /// For one of Jaeger's two ports for UDP. `headers` have the tenant and the credentials.
+    /// Creates a receiver for one of the Jaeger agent's two UDP ports. `headers` contain the tenant and the
+    /// credentials.
     #[must_use]
     pub fn of_agent(receiver: Receiver, transport: Transport, headers: HeaderMap) -> Self {
         let format = match transport {
@@ -52,7 +54,7 @@ impl Inlet {
         }
     }
 
-    /// For messages of one form.
+    /// Creates a receiver for a Kafka topic whose messages have the format `form`.
     #[must_use]
     pub fn of_topic(receiver: Receiver, form: Form, headers: HeaderMap) -> Self {
         Self {
@@ -64,10 +66,10 @@ impl Inlet {
         }
     }
 
-    /// Takes datagrams in until `tasks` stop, each at most once.
+    /// Ingests datagrams until `tasks` stop, each at most once.
     ///
     /// # Errors
-    /// Never; the type is what [`Tasks::spawn`] takes.
+    /// Never fails. [`Tasks::spawn`] requires a `Result`.
     pub async fn listen(self, socket: UdpSocket, tasks: Tasks) -> Result<(), Infallible> {
         let (mut buffer, mut taking) = (vec![0; LONGEST_DATAGRAM], FuturesUnordered::new());
         loop {
@@ -85,10 +87,11 @@ impl Inlet {
         Ok(())
     }
 
-    /// Takes messages in until `tasks` stop, each at least once. One that is refused for now waits, and all behind it.
+    /// Ingests Kafka messages until `tasks` stop, each at least once. A message with a temporary error is retried, and
+    /// delays all later batches.
     ///
     /// # Errors
-    /// Never; the type is what [`Tasks::spawn`] takes.
+    /// Never fails. [`Tasks::spawn`] requires a `Result`.
     pub async fn consume(self, mut topic: Subscription, tasks: Tasks) -> Result<(), Infallible> {
         loop {
             let messages = tokio::select! {
@@ -109,7 +112,7 @@ impl Inlet {
         Ok(())
     }
 
-    /// True when it is taken in or refused for good; false when the process stops first.
+    /// Retries a message until it is accepted or permanently rejected. Returns false if the process stops first.
     async fn insist(&self, message: Bytes, tasks: &Tasks) -> bool {
         let peer = Peer::new(Ipv4Addr::UNSPECIFIED.into(), []);
         let mut backoff = BACKOFF;
@@ -144,13 +147,14 @@ impl Inlet {
         };
         match taken.await {
             Ok(accepted) => {
-                // Without rejected spans, the reason is a warning about truncated attributes, which have their own metric.
+                // Without rejected spans, the reason is a warning about truncated attributes, which have their own
+                // metric.
                 let reason = accepted.reason.filter(|_| accepted.rejected_spans > 0);
                 reason.inspect(|why| self.warn(why));
                 Ok(())
             }
             Err(refusal) => {
-                // Its spans are not lost, and nobody pays for that.
+                // The message will be retried, so do not count or bill its spans as rejected.
                 if transport.keeps(&refusal) {
                     sent = Sent::default();
                 }

@@ -1,13 +1,14 @@
-//! Receivers: bytes in over gRPC, HTTP, UDP and from Kafka, bounded at every step, handed to the distributor as OTLP.
+//! The receivers accept spans over gRPC, HTTP and UDP and from Kafka, and pass them to the distributor as OTLP.
 //!
-//! What is promised here:
-//! - A request of OTLP is never decoded; it is unpacked if compressed, and converted if it is JSON. Jaeger's and Zipkin's are
-//!   translated, and go the same way from there.
-//! - Every wait has an end and every buffer a bound: connections, headers, bodies, unpacked bodies,
-//!   and the bytes of all requests in flight. Full means a refusal with a hint when to retry.
-//! - A sender gets the status, body and retry hint an OpenTelemetry collector would give.
+//! The `takt` binary calls [`serve()`] for each TCP port, and runs an [`Inlet`] for each UDP port and Kafka topic.
 //!
-//! Start reading at [`serve()`] and [`Inlet`], then `receiver`, through which all go.
+//! - OTLP requests are not decoded. They are only decompressed, and converted from JSON if needed. Jaeger and Zipkin
+//!   requests are converted to OTLP, and then take the same path.
+//! - Every wait has a timeout and every buffer has a limit: connections, headers, bodies, decompressed bodies, and the
+//!   total bytes in flight. An overloaded receiver rejects requests with a retry hint.
+//! - Clients get the same status, body and retry hint as from an OpenTelemetry Collector.
+//!
+//! Start reading at [`serve()`] and [`Inlet`], then `receiver`, which handles the requests of all protocols.
 
 mod encoding;
 mod forward;

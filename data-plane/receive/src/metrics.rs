@@ -1,4 +1,4 @@
-//! What the receivers count.
+//! The receivers' metrics.
 
 use std::fmt;
 use std::sync::atomic::AtomicU64;
@@ -14,8 +14,8 @@ use takt_model::TenantId;
 
 use crate::Transport;
 
-/// Tempo exposes the receivers' span counts without the `_total` that counters end in here, and its
-/// dashboards ask for exactly that name; only a gauge can have it.
+/// A counter that is exported as a gauge, so that its name has no `_total` suffix. Tempo's dashboards query the
+/// receivers' span counts without that suffix.
 type BareCounter = Gauge<u64, AtomicU64>;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]

@@ -1,4 +1,5 @@
-//! Spans that were sent to a wrong path or port: the error that names the right URL, and the list that the console shows.
+//! Handles spans that were sent to a wrong path or port. Builds an error that names the right URL, and keeps a list for
+//! the console.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -42,7 +43,8 @@ pub(crate) struct RecentMistakes {
     warnings: Throttle,
 }
 
-/// Contains no text from the request, because the sender is not authenticated and the list is public.
+/// One recent mistake. It contains no text from the request, because the sender is not authenticated and the list is
+/// public.
 #[derive(Debug)]
 struct Entry {
     transport: Transport,
@@ -123,7 +125,8 @@ impl Receiver {
         refusal
     }
 
-    /// Keeps the host and port that the sender used, which may be those of a proxy.
+    /// Builds the error for a wrong path. The suggested URL keeps the host and port that the sender used, which may be
+    /// those of a proxy.
     fn wrong_path<B>(
         &self,
         transport: Transport,

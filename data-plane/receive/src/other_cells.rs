@@ -1,4 +1,5 @@
-//! Sends spans to other cells: to the cell that stores a tenant, and copies to its mirror (ADR 47).
+//! Sends spans to other cells (separate Takt or Tempo deployments): to the cell that stores a tenant, and as copies to
+//! the tenant's mirror (ADR 47).
 //!
 //! Each cell has its own memory limits, so an unavailable cell does not affect the others.
 
@@ -23,7 +24,8 @@ use tonic_types::pb::Status;
 
 use mirror::Mirror;
 
-/// Maximum size of the requests that wait for one cell. It is below the receivers' limit, to leave memory for other requests.
+/// Maximum size of the requests that wait for one cell. It is below the receivers' limit, to leave memory for other
+/// requests.
 const MAX_IN_FLIGHT_BYTES: usize = 64 << 20;
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
@@ -119,7 +121,7 @@ async fn export(
     Ok(response.partial_success.unwrap_or_default())
 }
 
-/// Converts a cell's error response for the client. The client can retry errors that it did not cause.
+/// Converts a cell's error response into an error for the client. Errors that the client did not cause are retryable.
 fn rejection(cell: &Cell, status: StatusCode, headers: &HeaderMap, body: &[u8]) -> Reject {
     let text = Status::decode(body).map(|status| status.message);
     let text = text.ok().filter(|text| !text.is_empty());

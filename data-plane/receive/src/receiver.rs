@@ -1,4 +1,4 @@
-//! The way every request takes, whichever transport it came by.
+//! The steps that all transports share: authenticate, read, decompress, convert to OTLP, and push the spans.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -34,16 +34,18 @@ use crate::stamps::SenderKeys;
 use crate::tenant::tenant;
 use crate::{Form, Transport};
 
-/// A caller who was let in so long before their request had arrived may no longer be welcome.
+/// If a request takes this long to arrive, its credentials are checked again, because they may have been revoked.
 const LONG_AGO: Duration = Duration::from_secs(1);
 
-/// What is read and unpacked in any case, in bytes: then a connection of HTTP/1.1 goes on, and refused spans are counted.
+/// Requests up to this many bytes skip the early rate check. Reading them keeps an HTTP/1.1 connection usable, and lets
+/// their rejected spans be counted.
 const SHORT: u64 = 16 << 10;
 
-/// JSON takes at most so many times as much as the same spans in protobuf, by which they are charged.
+/// Assumed maximum ratio between the size of a JSON, Jaeger or Zipkin request and the same spans in OTLP protobuf, by
+/// which they are charged.
 const LONGEST_JSON: u64 = 16;
 
-/// Characters of why a request cannot be read, which may quote it.
+/// Maximum number of characters in a conversion error, which may quote the request.
 const LONGEST_REASON: usize = 300;
 
 const TURNS: usize = 4;
@@ -51,7 +53,7 @@ const TURNS: usize = 4;
 /// Maximum number of bytes that a repair adds to OTLP/JSON and to its protobuf together.
 const MAX_REPAIR_GROWTH: usize = 64 << 10;
 
-/// What all receivers share: bounds, counters and the distributor. Clones are the same receiver.
+/// The state that all receivers share: limits, metrics and the distributor. Clones share it.
 #[derive(Debug, Clone)]
 pub struct Receiver(Arc<Inner>);
 
@@ -60,14 +62,15 @@ struct Inner {
     settings: Settings,
     parts: Parts,
     in_flight: Shares,
-    /// To translate datagrams and messages, of which a thousand come at once, each for a thread.
+    /// Limits the concurrent conversions of datagrams and Kafka messages. A thousand can arrive at once, and each
+    /// conversion needs a thread.
     turns: Semaphore,
     metrics: Metrics,
     tls: Vec<(Transport, Acceptor)>,
     mistakes: RecentMistakes,
 }
 
-/// What it works with.
+/// The dependencies of a receiver.
 #[derive(Debug)]
 pub struct Parts {
     pub gateway: Gateway,
@@ -78,29 +81,30 @@ pub struct Parts {
     pub clock: Arc<dyn Clock>,
 }
 
-/// Whose spans these are, and what must be on them.
+/// The authenticated sender of a request: its tenant, its permissions, and the resource attributes that its spans must
+/// have.
 #[derive(Debug)]
 pub(crate) struct Sender {
     seat: Arc<Seat>,
     admitted: Admitted,
     form: Form,
-    /// Another cell has passed the request on.
+    /// Whether another cell has passed the request on.
     is_cell: bool,
-    /// A forwarder has sent it.
+    /// Whether the request is a copy from a forwarder.
     is_copy: bool,
     entered: Instant,
 }
 
-/// A request that says that it is longer is not believed: sums of what was refused would soon have no room for more.
+/// Cap on the size that a request claims to have, so that false claims cannot overflow the counters of rejected bytes.
 const LONGEST: u64 = 1 << 30;
 
-/// What is known of a request so far, for whoever counts what is refused.
+/// The tenant and size of a request as far as they are known, for counting it if it is rejected.
 #[derive(Debug, Default)]
 pub(crate) struct Sent {
-    /// Who has it counted: nobody before it is known that the caller may send for them.
+    /// The tenant to count the rejection for. It is set only once the caller is known to be authorized for it.
     tenant: Option<TenantId>,
     spans: u64,
-    /// As it says, then as it came, then as protobuf.
+    /// The best known size: first the declared length, then the bytes received, and finally the size as OTLP protobuf.
     bytes: u64,
     pub(crate) is_read: bool,
 }
@@ -115,14 +119,14 @@ impl Sent {
     }
 }
 
-/// A request as protobuf, and what it holds.
+/// A request as OTLP protobuf, with its memory reservation.
 #[derive(Debug)]
 struct Unpacked {
     request: Bytes,
     held: Share,
 }
 
-/// A request that has arrived, still packed, with the bytes it holds of what may be in flight.
+/// A completely received request, still compressed, with its reservation of the in-flight memory budget.
 #[derive(Debug)]
 pub(crate) struct Arrived {
     pub(crate) transport: Transport,
@@ -133,15 +137,17 @@ pub(crate) struct Arrived {
 }
 
 impl Receiver {
+    /// Creates a receiver and registers its metrics.
+    ///
     /// # Errors
-    /// When the certificates or the key cannot be used.
+    /// Fails if a TLS certificate or key is unusable.
     pub fn new(
         settings: Settings,
         parts: Parts,
         registry: &mut Registry,
     ) -> Result<Self, TlsError> {
         let most = settings.max_in_flight_bytes;
-        // With several tenants, some is kept for who comes next.
+        // With several tenants, reserve part of the budget so that one sender cannot use all of it.
         let reserve = if settings.multitenancy { most / 4 } else { 0 };
         let in_flight = Shares::new(most, reserve);
         let mut tls = Vec::new();
@@ -172,7 +178,7 @@ impl Receiver {
         &self.0.settings
     }
 
-    /// Whether senders have to say who they are.
+    /// Returns whether senders must authenticate.
     #[must_use]
     pub fn asks_who(&self) -> bool {
         self.0.parts.gateway.asks_who()
@@ -186,7 +192,7 @@ impl Receiver {
         &self.0.mistakes
     }
 
-    /// Whose spans these are, if the caller may send them.
+    /// Authenticates a request, checks that it may write spans, and determines its tenant.
     pub(crate) async fn enter(
         &self,
         headers: &mut HeaderMap,
@@ -200,7 +206,8 @@ impl Receiver {
         let tenant = tenant(headers, self.settings().multitenancy)?;
         sent.tenant = Some(tenant.clone());
         let is_cell = headers.contains_key(FROM_CELL);
-        // The Takt before has said who sent it, and what a token forces stands.
+        // The first Takt installation has already recorded the original sender. A token's stamps take precedence in any
+        // case.
         let keys = match is_cell || headers.contains_key(FORWARDED) {
             true => &SenderKeys::default(),
             false => &self.settings().sender_keys,
@@ -223,8 +230,8 @@ impl Receiver {
 
     /// Returns the error for a caller that the gateway has rejected.
     ///
-    /// A process that has not reached the control plane yet knows no tokens, so it rejects valid ones too. The caller then gets the
-    /// distributor's retryable `NOT_JOINED`, which is the same for all tenants.
+    /// A process that has not reached the control plane yet knows no tokens, so it rejects valid ones too. The caller
+    /// then gets the distributor's retryable `NOT_JOINED`, which is the same for all tenants.
     fn auth_error(&self, reject: Reject) -> Refusal {
         let joined = self.0.parts.distributor.check(&TenantId::single(), 0);
         let not_joined = joined.err().filter(|error| error.code == Code::Unavailable);
@@ -236,7 +243,7 @@ impl Receiver {
         found.map(|(_, acceptor)| acceptor)
     }
 
-    /// Reads a body of at most `max_request_bytes` and `framing` bytes more.
+    /// Reads a body of at most `max_request_bytes` plus `framing` bytes.
     pub(crate) async fn read(
         &self,
         sender: &Sender,
@@ -247,7 +254,7 @@ impl Receiver {
         let settings = self.settings();
         let mut held = sender.seat.share();
         let limit = settings.max_request_bytes.saturating_add(framing);
-        // It says so itself: nothing of it is read.
+        // Reject a body whose declared length is too large without reading it.
         let says = body.size_hint().lower();
         sent.bytes = says.saturating_sub(framing as u64).min(LONGEST);
         if says > limit as u64 {
@@ -275,7 +282,8 @@ impl Receiver {
         Ok((bytes, held))
     }
 
-    /// Refuses what is over a rate by its length, before it is read or unpacked.
+    /// Rejects a request early if its length alone shows that it exceeds a rate limit, before it is read or
+    /// decompressed.
     fn check_rates(&self, sender: &Sender, length: u64) -> Result<(), Refusal> {
         let Parts {
             gateway,
@@ -288,7 +296,7 @@ impl Receiver {
         }
         let tenant = sender.seat.tenant();
         let least = match sender.form {
-            // What cannot be compressed becomes a little longer.
+            // Allow for incompressible data, which compression makes slightly longer.
             Form::Protobuf => length.saturating_sub(length / 16 + 64),
             Form::Json | Form::Other(_) => length / LONGEST_JSON,
         };
@@ -300,7 +308,8 @@ impl Receiver {
         checked.map_err(Refusal::Rejected)
     }
 
-    /// Unpacks a request and pushes it; when it returns `Ok`, the accepted spans are durable.
+    /// Decompresses and converts a request, and pushes its spans. When this returns `Ok`, the accepted spans are
+    /// durable.
     pub(crate) async fn accept(
         &self,
         mut arrived: Arrived,
@@ -312,7 +321,7 @@ impl Receiver {
             is_cell, is_copy, ..
         } = arrived.sender;
         let is_other = matches!(arrived.sender.form, Form::Other(_));
-        // A byte of those takes several times as long as one of OTLP.
+        // Jaeger and Zipkin have a lower limit, because each byte takes several times longer to process than in OTLP.
         let limit = self.settings().max_decompressed_bytes / if is_other { 4 } else { 1 };
         let options = Options {
             now: self.0.parts.clock.now(),
@@ -349,13 +358,14 @@ impl Receiver {
                 let spans = spans(&tenant);
                 spans.accepted.inc_by(accepted.accepted_spans);
                 spans.refused.inc_by(accepted.rejected_spans);
-                // OTLP alone can say that spans are refused of a request that is taken.
+                // Only OTLP can report a partial success. In other protocols, fail the request if all of its spans were
+                // rejected.
                 match accepted
                     .reason
                     .take_if(|_| accepted.accepted_spans == 0 && is_other)
                 {
                     Some(why) => {
-                        // Its spans are counted.
+                        // The rejected spans are already counted.
                         sent.tenant = None;
                         Err(Refusal::AllSpans(why))
                     }
@@ -373,12 +383,12 @@ impl Receiver {
         }
     }
 
-    /// Counts a request that was refused whole.
+    /// Counts a request that was rejected as a whole.
     pub(crate) fn refused(&self, transport: Transport, refusal: &Refusal, sent: &Sent) {
         let reason = refusal.reject().reason;
         self.metrics().refused_request(transport, reason);
         tracing::debug!(reason, %refusal, "export request rejected");
-        // What another cell refuses, it counts.
+        // Another cell counts its own rejections.
         if let Some(tenant) = &sent.tenant
             && reason != CELL_REFUSED
         {
@@ -389,7 +399,7 @@ impl Receiver {
 }
 
 impl Receiver {
-    /// Has spans taken in where those of the tenant are.
+    /// Sends spans to the local distributor or to the tenant's cell, and queues a copy for the tenant's mirror.
     async fn push(
         &self,
         tenant: &TenantId,
@@ -415,7 +425,7 @@ impl Receiver {
     }
 }
 
-/// The request as protobuf. Work that takes long leaves the thread that serves connections.
+/// Decompresses a request and converts it to OTLP protobuf. Any such work runs on a blocking thread.
 async fn unpack(arrived: Arrived, limit: usize, options: Options) -> Result<Unpacked, Refusal> {
     let Arrived {
         encoding,
@@ -442,15 +452,16 @@ async fn unpack(arrived: Arrived, limit: usize, options: Options) -> Result<Unpa
     .await
 }
 
-/// Spans that do not say what they must.
+/// Spans that were rejected because their resource lacks a required attribute value, or cannot be decoded.
 #[derive(Debug)]
 struct LeftOut {
-    /// How many, and their bytes.
+    /// The number of spans, and their size in bytes.
     amount: (u64, u64),
     why: String,
 }
 
-/// The request as the sender may send it, of at most `limit` bytes, and what is no longer in it.
+/// Applies the sender's stamps: sets or checks resource attributes, and removes the spans that fail a check. Fails if
+/// the result could exceed `limit` bytes.
 async fn stamped(
     unpacked: Unpacked,
     stamps: Vec<Stamp>,
@@ -479,13 +490,13 @@ async fn stamped(
 async fn aside<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Refusal> + Send + 'static,
 ) -> Result<T, Refusal> {
-    // The task can only be lost when the runtime is going away.
+    // The task is lost only if the runtime is shutting down.
     tokio::task::spawn_blocking(work)
         .await
         .unwrap_or(Err(Refusal::Broken))
 }
 
-/// Why spans were refused that do not say what they must.
+/// Returns the message for spans that the stamps have rejected.
 fn wanted(stamps: &[Stamp], refused: u64) -> String {
     let strict = stamps.iter().filter(|stamp| !stamp.overwrites);
     let strict =
@@ -499,10 +510,11 @@ fn wanted(stamps: &[Stamp], refused: u64) -> String {
 
 /// Converts OTLP/JSON to protobuf, within the memory budget.
 ///
-/// The converter makes a repaired copy only if the text fails to parse, so memory for that copy is reserved while it runs.
+/// The converter makes a repaired copy only if the text fails to parse, so memory for that copy is reserved while it
+/// runs.
 fn from_json(json: &[u8], held: &mut Share) -> Result<Bytes, Refusal> {
     let json = takt_formats::without_bom(json);
-    // It is never longer as protobuf.
+    // The protobuf is never longer than the JSON.
     held.grow(json.len()).map_err(Refusal::Busy)?;
     let for_repair = json.len() + MAX_REPAIR_GROWTH;
     let converted = if held.grow(for_repair).is_ok() {
@@ -524,7 +536,7 @@ fn from_json(json: &[u8], held: &mut Share) -> Result<Bytes, Refusal> {
         .map_err(|error| Refusal::Json(error.to_string()))
 }
 
-/// Into at most `limit` bytes of OTLP.
+/// Converts a Jaeger or Zipkin request to at most `limit` bytes of OTLP, and reserves memory as the result grows.
 fn translate(
     format: Format,
     plain: &[u8],
@@ -537,7 +549,7 @@ fn translate(
         written += more;
         if (granted + 1..=limit).contains(&written) {
             let wanted = limit.min(written + written / 4);
-            // It is copied once more at the end.
+            // Reserve twice the size, because the result is copied at the end.
             match held.grow(2 * (wanted - granted)) {
                 Ok(()) => granted = wanted,
                 Err(refused) => refusal = Refusal::Busy(refused),

@@ -1,4 +1,4 @@
-//! Every "no" of the receivers, and what it is called in HTTP and in gRPC.
+//! The errors of the receivers, with their HTTP and gRPC statuses.
 
 use http::StatusCode;
 use takt_cells::CELL_REFUSED;
@@ -6,7 +6,7 @@ use takt_distributor::RETRY_AFTER;
 use takt_kit::{Code, Reject, shares};
 use takt_model::IdError;
 
-/// Why a request was not taken in.
+/// Why a request was rejected.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Refusal {
     #[error("no org id")]
@@ -61,7 +61,7 @@ pub(crate) enum Refusal {
     Json(String),
     #[error("request is not {0}: {1}")]
     Untranslatable(&'static str, String),
-    /// In a protocol that cannot say it of a part.
+    /// All spans were rejected, in a protocol that cannot report a partial success.
     #[error("{0}")]
     AllSpans(String),
     #[error("request is not a single valid gRPC message: {0}")]
@@ -124,7 +124,7 @@ impl Refusal {
         }
     }
 
-    /// The refusal in the words of the whole system.
+    /// Converts the error to `Reject`, the error type that all of Takt's APIs share.
     pub(crate) fn reject(&self) -> Reject {
         let (code, reason) = match self {
             // Exporters retry every 429, but they retry `RESOURCE_EXHAUSTED` only if it has a retry hint.
@@ -146,7 +146,7 @@ impl Refusal {
             Self::Method(_) => (Code::Invalid, "METHOD_UNSUPPORTED"),
             Self::ContentType { .. } => (Code::Invalid, "CONTENT_TYPE_UNSUPPORTED"),
             Self::Encoding(_) => (Code::Invalid, "ENCODING_UNSUPPORTED"),
-            // As gRPC has it for messages over the limit. There is no retry hint, for a retry cannot help.
+            // gRPC uses this code for oversized messages. There is no retry hint, because a retry cannot succeed.
             Self::TooLarge { .. } | Self::UnpackedTooLarge { .. } => {
                 (Code::Exhausted, "REQUEST_TOO_LARGE")
             }

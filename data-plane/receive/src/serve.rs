@@ -1,4 +1,4 @@
-//! The ports of gRPC and HTTP.
+//! Serves the receivers' TCP ports, for gRPC and HTTP.
 
 use std::convert::Infallible;
 use std::net::IpAddr;
@@ -19,16 +19,17 @@ use crate::refusal::Refusal;
 use crate::route::{self, Route};
 use crate::{Receiver, Transport, grpc, http};
 
-/// The body of every answer.
+/// The body type of all responses.
 pub(crate) type Answer = BoxBody<Bytes, Infallible>;
 
-/// What a connection may send ahead of being read; this is memory outside the budget of bytes in flight.
+/// Bytes that a connection may send before they are read (the HTTP/2 window). This memory is outside the in-flight
+/// budget.
 const CONNECTION_WINDOW: u32 = 1 << 20;
 
-/// Serves a transport over TCP on a listener until `tasks` stop; connections then finish what they have begun.
+/// Serves a transport on a TCP listener until `tasks` stop. Open connections then finish their current requests.
 ///
 /// # Errors
-/// Never; the type is what [`Tasks::spawn`] takes.
+/// Never fails. [`Tasks::spawn`] requires a `Result`.
 pub async fn serve(
     listener: TcpListener,
     transport: Transport,
@@ -38,7 +39,7 @@ pub async fn serve(
     let settings = receiver.settings();
     let port = takt_http::Settings {
         max_connections: settings.max_connections,
-        // Whoever shows no credentials yet shuts out nobody at another address.
+        // The clients at one address must not use up all connections, even before they authenticate.
         max_of_one_address: settings.max_connections.div_ceil(2),
         asks_who: receiver.asks_who(),
         read_timeout: settings.read_timeout,

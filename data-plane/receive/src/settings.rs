@@ -1,4 +1,4 @@
-//! The bounds of the receivers.
+//! The settings and limits of the receivers.
 
 use std::time::Duration;
 
@@ -10,30 +10,31 @@ use crate::{SenderKeys, Transport};
 /// Settings of all receivers.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// Whether the tenant comes with the request; otherwise everybody is `single-tenant`.
+    /// Whether each request names its tenant. Otherwise all spans belong to `single-tenant`.
     pub multitenancy: bool,
-    /// Largest request as sent.
+    /// Maximum size of a request as it is sent.
     pub max_request_bytes: usize,
-    /// Largest request once unpacked.
+    /// Maximum size of a request after decompression.
     pub max_decompressed_bytes: usize,
-    /// Bytes of all requests that are being received or appended, as sent and unpacked together.
+    /// Maximum total size of the requests that are being received or appended. Both the compressed and the decompressed
+    /// bytes count.
     pub max_in_flight_bytes: usize,
-    /// Connections of one receiver that are open at once. Each may hold up to 1 MiB that its
-    /// requests have not read yet, besides what is in flight.
+    /// Maximum number of open connections to one receiver. Each may buffer up to 1 MiB of unread data, in addition to
+    /// the bytes in flight.
     pub max_connections: usize,
-    /// How long one request may take to arrive, and a TLS handshake to be made.
+    /// Timeout for receiving one request, and for a TLS handshake.
     pub read_timeout: Duration,
-    /// How long a connection may stay silent.
+    /// How long a connection may be idle.
     pub idle_timeout: Duration,
-    /// Of OTLP, Jaeger and Zipkin. Without it, connections are not encrypted.
+    /// TLS for the OTLP receivers; Jaeger and Zipkin have their own fields. If `None`, connections are not encrypted.
     pub tls: Option<Tls>,
     pub jaeger_tls: Option<Tls>,
     pub zipkin_tls: Option<Tls>,
-    /// Whether Zipkin's tags that look like numbers or truths become such.
+    /// Whether Zipkin tags that look like numbers or booleans are converted to those types.
     pub parse_string_tags: bool,
-    /// Which pages of other origins may send over HTTP; without it, browsers let none.
+    /// The CORS policy for OTLP/HTTP. If `None`, browsers block requests from other origins.
     pub cors: Option<CorsLayer>,
-    /// Where OTLP is served over HTTP.
+    /// The URL path for OTLP/HTTP.
     pub traces_path: String,
     pub sender_keys: SenderKeys,
     /// The port of each receiver of this process, for errors that name the right URL.

@@ -1,4 +1,4 @@
-//! What a request says outside of its body, written on its resources.
+//! Turns request metadata, such as the user agent and the client address, into resource attributes.
 
 use http::HeaderMap;
 use http::header::USER_AGENT;
@@ -6,21 +6,22 @@ use takt_http::Peer;
 use takt_policy::stamp::Stamp;
 use takt_trace::stamp::uncounted;
 
-/// Tempo's; its value means nothing.
+/// Tempo's header that excludes a request from generated metrics. Its value is ignored.
 const NO_METRICS: &str = "no-generate-metrics";
-/// Bytes. Every resource of a request repeats it.
+/// Maximum bytes of the user agent to record, because every resource of a request repeats it.
 const LONGEST_AGENT: usize = 256;
 
-/// The attributes that tell who has sent a span. By default none does.
+/// The keys of the resource attributes that identify the sender of a span. By default, none are set.
 #[derive(Debug, Clone, Default)]
 pub struct SenderKeys {
     pub user_agent: Option<String>,
-    /// For the address at the other end of the connection, which may be a proxy's.
+    /// The key for the address of the connection's peer, which may be a proxy.
     pub client_address: Option<String>,
 }
 
 impl SenderKeys {
-    /// What is not known is written as an empty text, so that nobody can claim it.
+    /// Returns the attributes to set on the resources of a request. An unknown value becomes an empty string, so that
+    /// the sender cannot forge it.
     pub(crate) fn stamps(&self, headers: &HeaderMap, peer: &Peer) -> impl Iterator<Item = Stamp> {
         let agent = self.user_agent.as_deref().map(|key| {
             let agent = headers.get(USER_AGENT).map_or(&[][..], |it| it.as_bytes());

@@ -1,4 +1,4 @@
-//! Whose request it is: one `X-Scope-OrgID`, as a header or as gRPC metadata.
+//! Reads the tenant of a request from the header or gRPC metadata `X-Scope-OrgID`.
 
 use http::HeaderMap;
 use takt_model::TenantId;
@@ -7,7 +7,7 @@ use crate::refusal::Refusal;
 
 pub(crate) const HEADER: &str = "x-scope-orgid";
 
-/// The tenant that the headers name, or the only one there is.
+/// Returns the one tenant that the headers name, or `single-tenant` without multi-tenancy.
 pub(crate) fn tenant(headers: &HeaderMap, multitenancy: bool) -> Result<TenantId, Refusal> {
     if !multitenancy {
         return Ok(TenantId::single());

@@ -1,4 +1,4 @@
-//! The ways that spans come by, and the forms that they come in.
+//! The transports over which spans arrive, and the formats of their requests.
 
 use takt_formats::Format;
 use takt_kit::Code;
@@ -9,7 +9,7 @@ takt_model::named! {
     /// A port with its protocol, or a topic. Its name appears in metrics and logs.
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
     pub enum Transport {
-        /// Of OTLP, like the next.
+        /// OTLP over gRPC. `Http` is OTLP over HTTP.
         Grpc => "grpc",
         Http => "http",
         JaegerGrpc => "jaeger_grpc",
@@ -22,7 +22,7 @@ takt_model::named! {
 }
 
 impl Transport {
-    /// The section of the configuration that it is in.
+    /// Returns the name of this transport's section under `receivers` in the configuration.
     pub(crate) fn receiver(self) -> &'static str {
         match self {
             Self::Grpc | Self::Http => "otlp",
@@ -33,18 +33,19 @@ impl Transport {
         }
     }
 
-    /// Then it is served by an [`Inlet`](crate::Inlet).
+    /// Returns whether this is a UDP transport, which an [`Inlet`](crate::Inlet) serves.
     #[must_use]
     pub fn is_udp(self) -> bool {
         matches!(self, Self::JaegerCompact | Self::JaegerBinary)
     }
 
-    /// Otherwise no bound on connections limits how many requests come at once.
+    /// Returns whether requests arrive on connections, so that the connection limit also limits concurrent requests.
     pub(crate) fn has_connections(self) -> bool {
         !self.is_udp() && self != Self::Kafka
     }
 
-    /// Whether a request that is refused so stays where it is, to be tried again: in a topic, unless the fault is in the message.
+    /// Returns whether a rejected message is kept and retried. That applies only to Kafka, and only if the message
+    /// itself is not at fault.
     pub(crate) fn keeps(self, refusal: &Refusal) -> bool {
         self == Self::Kafka && {
             let reject = refusal.reject();
@@ -72,10 +73,10 @@ impl Transport {
     }
 }
 
-/// How a request is written.
+/// The format of a request's body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Form {
-    /// Of OTLP, like the next.
+    /// OTLP as protobuf. `Json` is OTLP as JSON.
     Protobuf,
     Json,
     Other(Format),

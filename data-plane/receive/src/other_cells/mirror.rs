@@ -96,7 +96,8 @@ fn part(request: Bytes, fraction: f64) -> Option<Bytes> {
     (found.refused < found.spans).then(|| found.reframe(&request).into())
 }
 
-/// Selects the same traces in every process. A larger fraction includes those of a smaller one.
+/// Returns whether a trace is in the mirrored fraction. Every process selects the same traces, and a larger fraction
+/// includes those of a smaller one.
 fn is_in(trace: TraceId, fraction: f64) -> bool {
     #[expect(
         clippy::cast_precision_loss,
