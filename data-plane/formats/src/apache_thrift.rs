@@ -1,4 +1,5 @@
-//! Structs and lists of Thrift, read field by field: its compiler's code would hold a whole batch, and believe the lengths of lists.
+//! Reads Thrift structs and lists field by field. Code from the Thrift compiler would hold a whole batch in memory, and
+//! trust the declared lengths of lists.
 
 use thrift::TConfiguration;
 pub(crate) use thrift::protocol::TType;
@@ -12,7 +13,7 @@ impl From<thrift::Error> for Error {
     fn from(error: thrift::Error) -> Self {
         Self::Thrift(match error {
             thrift::Error::Protocol(error) => error.message,
-            // Bytes in memory fail in no other way.
+            // The input is in memory, so the only transport error is its end.
             thrift::Error::Transport(_) => {
                 "the Thrift data ends in the middle of a value".to_owned()
             }
@@ -29,7 +30,7 @@ pub(crate) fn compact(bytes: &[u8]) -> impl TInputProtocol {
     TCompactInputProtocol::with_config(bytes, bounds(bytes))
 }
 
-/// Nothing is longer than what it stands in.
+/// Caps string and list lengths at the size of the input.
 fn bounds(bytes: &[u8]) -> TConfiguration {
     let most = Some(bytes.len());
     let bounds = TConfiguration::builder()
@@ -42,7 +43,8 @@ fn bounds(bytes: &[u8]) -> TConfiguration {
     bounds.expect("these bounds do not contradict each other")
 }
 
-/// Reads a struct. `each` is given the number and type of each field, and says whether it has read it; others are passed over.
+/// Reads a struct. `each` receives the number and type of each field, and returns whether it has read the value. Unread
+/// values are skipped.
 pub(crate) fn fields(
     input: &mut Input<'_>,
     mut each: impl FnMut(&mut Input<'_>, (i16, TType)) -> Result<bool, Error>,
@@ -53,7 +55,8 @@ pub(crate) fn fields(
         let field = input.read_field_begin()?;
         if field.field_type == TType::Stop {
             input.read_struct_end()?;
-            // All have required fields, and one byte is too cheap for what each costs.
+            // Reject empty structs. The formats have required fields, and one byte of input must not cause that much
+            // work.
             return if is_empty {
                 Err(Error::EmptyStruct)
             } else {
@@ -68,7 +71,7 @@ pub(crate) fn fields(
     }
 }
 
-/// Reads a list of structs, each by `each`.
+/// Reads a list of structs, and calls `each` to read every element.
 fn structs(
     input: &mut Input<'_>,
     mut each: impl FnMut(&mut Input<'_>) -> Result<(), Error>,
@@ -97,7 +100,8 @@ pub(crate) fn spans<T>(
     })
 }
 
-/// Reads a list of the parts of a span. After an invalid part, or too many, it skips the rest; [`Parts::finish`] reports that.
+/// Reads a list of the parts of a span. After an invalid part, or too many, it skips the rest; [`Parts::finish`]
+/// reports that.
 pub(crate) fn list<T>(
     input: &mut Input<'_>,
     parts: &mut Parts,
@@ -122,12 +126,12 @@ pub(crate) fn string(input: &mut Input<'_>) -> Result<String, Error> {
     Ok(String::from_utf8(input.read_bytes()?).unwrap_or_else(|bytes| lossy(bytes.as_bytes())))
 }
 
-/// Ids are numbers here, and big-endian bytes in OTLP.
+/// Reads an ID, which is an integer in Thrift, as the big-endian bytes that OTLP uses.
 pub(crate) fn id(input: &mut Input<'_>) -> Result<[u8; 8], Error> {
     Ok(input.read_i64()?.to_be_bytes())
 }
 
-/// A time or a duration; none is less than 0.
+/// Reads a timestamp or a duration in microseconds. A negative value becomes 0.
 pub(crate) fn microseconds(input: &mut Input<'_>) -> Result<u64, Error> {
     Ok(input.read_i64()?.try_into().unwrap_or_default())
 }

@@ -1,8 +1,8 @@
-//! Jaeger's spans.
+//! Jaeger's span model, and its mapping to OTLP.
 //!
-//! The process is the resource, tags are attributes but for those that stand for a field of OTLP, and logs are events named by their
-//! `event` or `message`. The parent is the first `CHILD_OF` reference into the same trace, or else the first `FOLLOWS_FROM`. All
-//! references are links but the `CHILD_OF` of the parent.
+//! The process becomes the resource. Tags become attributes, except those that represent an OTLP field. Logs become
+//! events, named by their `event` or `message` field. The parent is the first `CHILD_OF` reference within the same
+//! trace, or else the first `FOLLOWS_FROM`. All references become links, except the `CHILD_OF` reference to the parent.
 
 pub(crate) mod json;
 pub(crate) mod proto;
@@ -17,22 +17,22 @@ use opentelemetry_proto::tonic::trace::v1::span::{Event, Link};
 use crate::request::{Scoped, is_service_name};
 use crate::{Error, Request, attribute, text};
 
-/// Ids are as OTLP has them, times in nanoseconds since the Unix epoch.
+/// A Jaeger span. IDs are bytes as in OTLP, and times are nanoseconds since the Unix epoch.
 #[derive(Debug, Default)]
 pub struct Span {
     pub trace: Vec<u8>,
     pub id: Vec<u8>,
-    /// Where it is said apart from the references; else empty.
+    /// The parent's ID if the encoding has a separate field for it, and otherwise empty.
     pub parent: Vec<u8>,
     pub name: String,
     pub start: u64,
     pub duration: u64,
-    /// 1: sampled, 2: for debugging.
+    /// Bit flags: 1 is sampled, and 2 is debug.
     pub flags: u64,
     pub references: Vec<Reference>,
     pub tags: Vec<Tag>,
     pub logs: Vec<Log>,
-    /// None: that of its batch.
+    /// The span's own process. If `None`, the process of its batch applies.
     pub process: Option<Process>,
 }
 
@@ -42,7 +42,7 @@ pub type Tag = (String, Any);
 pub struct Reference {
     pub trace: Vec<u8>,
     pub span: Vec<u8>,
-    /// Otherwise it is `CHILD_OF`.
+    /// True for `FOLLOWS_FROM`, and false for `CHILD_OF`.
     pub follows_from: bool,
 }
 
@@ -59,8 +59,10 @@ pub struct Process {
 }
 
 impl Span {
+    /// Converts the span to OTLP and adds it to `request`.
+    ///
     /// # Errors
-    /// When the request has no room for it.
+    /// Fails if the request cannot reserve memory for the span, or has too many spans without IDs.
     pub fn add_to(mut self, request: &mut Request<'_>) -> Result<(), Error> {
         let (mut scoped, parent) = (Scoped::default(), self.take_parent());
         let span = &mut scoped.span;
@@ -85,7 +87,8 @@ impl Span {
         request.add(self.process.map(Process::attributes), scoped)
     }
 
-    /// A `FOLLOWS_FROM` stays a reference: it says more than who the parent is, and exporters write a link to the parent so.
+    /// Returns the parent's ID, and removes the `CHILD_OF` reference to it. A `FOLLOWS_FROM` reference stays, because
+    /// it has more meaning than parenthood, and exporters use it for a link to the parent.
     fn take_parent(&mut self) -> Vec<u8> {
         let is_said = self.parent.iter().any(|byte| *byte != 0);
         let candidates = self.references.iter().enumerate();
@@ -157,7 +160,7 @@ impl Process {
     fn attributes(self) -> Vec<KeyValue> {
         let service = is_service_name(&self.service).then(|| text("service.name", self.service));
         let has_host_name = self.tags.iter().any(|(key, _)| key == "host.name");
-        // The Collector renames it, and dashboards know it by that.
+        // The Collector renames `hostname` to `host.name`, and dashboards rely on that name.
         let tag = |(key, value): Tag| {
             attribute(
                 if key == "hostname" && !has_host_name {
@@ -184,7 +187,7 @@ fn last_of_each_key(mut tags: Vec<Tag>) -> Vec<Tag> {
     tags
 }
 
-/// A tag has a field for each type, and says which counts.
+/// The value fields of a tag, one for each type. The tag's type selects the valid one.
 #[derive(Debug, Default)]
 struct Values {
     string: String,
@@ -195,7 +198,7 @@ struct Values {
 }
 
 impl Values {
-    /// By the numbers of protobuf's `ValueType`.
+    /// Returns the value of the type `number`, as numbered in the protobuf enum `ValueType`.
     fn of_type(self, number: u64) -> Any {
         match number {
             1 => Any::BoolValue(self.flag),
@@ -207,7 +210,7 @@ impl Values {
     }
 }
 
-/// One of 64 bits gets zeros on its left.
+/// Pads a 64-bit trace ID with leading zeros to 128 bits.
 fn trace_id(bytes: &[u8]) -> Vec<u8> {
     match bytes.len() {
         8 => [&[0; 8], bytes].concat(),

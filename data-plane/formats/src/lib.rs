@@ -1,9 +1,13 @@
-//! Spans of Jaeger and Zipkin, in each of their encodings, as an encoded `ExportTraceServiceRequest`. Pure.
+//! Converts Jaeger and Zipkin spans, in all of their encodings, to an encoded OTLP `ExportTraceServiceRequest`.
 //!
-//! - Each format has one model and one mapping, which is that of OpenTelemetry's specification backwards; encodings only fill the model.
-//! - One span is in memory at a time, and has a bound. What is written asks for its room as it grows.
-//! - An id that cannot be read becomes an empty one: that span alone is refused, by who takes the request in.
-//! - A span that cannot be decoded becomes a [placeholder](takt_trace::encode::Unconverted), which is rejected in the same way.
+//! `takt-receive` calls it for incoming requests, and `takt send` for files. The crate does no I/O.
+//!
+//! - Each format has one span model and one mapping to OTLP, the reverse of the mapping in the OpenTelemetry
+//!   specification. The decoder of each encoding only fills the model.
+//! - Only one decoded span is in memory at a time, and its size is limited. The output reserves memory as it grows.
+//! - An unreadable ID becomes an empty ID, so that the distributor later rejects only that span.
+//! - A span that cannot be decoded becomes a [placeholder](takt_trace::encode::Unconverted), which is rejected in the
+//!   same way.
 //!
 //! Start reading at [`translate`], then [`jaeger`] and `zipkin`.
 
@@ -21,7 +25,8 @@ pub use request::{Request, attribute, from_json, text};
 const MAX_PARTS: usize = 1 << 16;
 /// Maximum size of one JSON span in bytes. Its parts cannot be counted until it is in memory.
 const MAX_JSON_SPAN: usize = 2 << 20;
-/// Maximum number of spans in a request that are invalid or have no IDs. Such a span can be one byte long, but takes time to reject.
+/// Maximum number of spans in a request that are invalid or have no IDs. Such a span can be one byte long, but takes
+/// time to reject.
 const MAX_WITHOUT_IDS: usize = 1000;
 
 named! {
@@ -42,7 +47,7 @@ named! {
         JaegerSpanProto => "a Jaeger span in protobuf",
         /// One `jaeger.api_v2.Span` with its process, in protobuf's JSON encoding.
         JaegerSpanJson => "a Jaeger span in JSON",
-        /// Zipkin's v2: an array of spans.
+        /// A JSON array of Zipkin v2 spans.
         ZipkinJson => "a JSON array of Zipkin v2 spans",
         /// A `zipkin.proto3.ListOfSpans`.
         ZipkinProto => "a Zipkin `ListOfSpans` in protobuf",
@@ -52,16 +57,16 @@ named! {
     }
 }
 
-/// How Zipkin's spans are read.
+/// Options for converting Zipkin spans.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Options {
-    /// For a span without a time, where no span of its trace in the request has one.
+    /// The start time for a span that has none, if no other span of its trace in the request has one.
     pub now: UnixNano,
-    /// Whether tags that look like numbers or truths become such; all of Zipkin's are texts.
+    /// Whether to convert tags that look like numbers or booleans to those types. Zipkin v2 tags are always strings.
     pub parse_string_tags: bool,
 }
 
-/// Why there is no request.
+/// Why a request cannot be converted.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(transparent)]
@@ -90,10 +95,11 @@ pub enum Error {
     NoRoom,
 }
 
-/// The same spans as OTLP. `room` is asked for each number of bytes that the result grows by.
+/// Converts a request to OTLP. Whenever the result grows, `room` receives the additional bytes and returns whether they
+/// are available.
 ///
 /// # Errors
-/// When the bytes are not of that format, none of the spans can be decoded, or `room` says no.
+/// Fails if the input is not in `format`, none of its spans can be decoded, or `room` returns false.
 pub fn translate(
     format: Format,
     bytes: &[u8],
@@ -163,7 +169,7 @@ pub fn without_bom(json: &[u8]) -> &[u8] {
     json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json)
 }
 
-/// Counts the parts of one span or process as they are read.
+/// Counts the tags, logs and references of one span or process during decoding, to enforce `MAX_PARTS`.
 #[derive(Debug, Default)]
 struct Parts {
     count: usize,
@@ -186,12 +192,12 @@ impl Parts {
     }
 }
 
-/// Bytes that are no UTF-8 become U+FFFD, as in OTLP.
+/// Decodes a string, and replaces invalid UTF-8 with U+FFFD as Takt does for OTLP.
 fn lossy(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// Reads a message of protobuf.
+/// Calls `each` with the number and value of every field of a protobuf message.
 fn fields(
     message: &[u8],
     mut each: impl FnMut(u32, Field<'_>) -> Result<(), Error>,

@@ -1,4 +1,4 @@
-//! Spans that come one by one, written under their resources and scopes.
+//! Builds an OTLP request one span at a time, and groups the spans by resource and scope.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,14 +19,15 @@ use takt_trace::wire::{put_bytes, put_fixed64, put_message};
 
 use crate::{Error, MAX_JSON_SPAN, MAX_WITHOUT_IDS};
 
-/// What a resource or a scope takes here besides its bytes.
+/// The memory that is counted for each resource or scope, in addition to its encoded size.
 const GROUP_BYTES: usize = 256;
 
-/// An `ExportTraceServiceRequest` that is being written.
+/// A builder for an encoded `ExportTraceServiceRequest`.
 #[derive(derive_more::Debug)]
 #[debug("Request {{ .. }}")]
 pub struct Request<'a> {
-    /// By encoded resource, or none for that of the batch: how many came before it, and by scope the spans as fields.
+    /// For each encoded resource, its position in the output and its spans by scope. The key `None` stands for the
+    /// resource of the batch.
     groups: BTreeMap<Option<Vec<u8>>, (usize, Scopes)>,
     of_batch: Vec<u8>,
     without_ids: usize,
@@ -53,7 +54,7 @@ struct Untimed {
     end: usize,
 }
 
-/// A span, and what tags have said of its scope.
+/// A span with the instrumentation scope that its tags specify.
 #[derive(Debug, Default)]
 pub(crate) struct Scoped {
     pub(crate) span: Span,
@@ -65,7 +66,8 @@ pub(crate) struct Scoped {
 }
 
 impl<'a> Request<'a> {
-    /// `room` is asked for each number of bytes that it grows by.
+    /// Creates an empty request. Whenever it grows, `room` receives the additional bytes and returns whether they are
+    /// available.
     pub fn new(room: &'a mut dyn FnMut(usize) -> bool) -> Self {
         Self {
             groups: BTreeMap::new(),
@@ -77,13 +79,13 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// For the spans without one of their own, those before it too.
+    /// Sets the resource for all spans that have none of their own, including those that are already added.
     pub(crate) fn set_resource(&mut self, attributes: Vec<KeyValue>) -> Result<(), Error> {
         self.of_batch = encoded(attributes);
         self.reserve(self.of_batch.len())
     }
 
-    /// Asks for `bytes` more of memory.
+    /// Reserves `bytes` more bytes of memory.
     pub(crate) fn reserve(&mut self, bytes: usize) -> Result<(), Error> {
         (self.room)(bytes).then_some(()).ok_or(Error::NoRoom)
     }
@@ -146,7 +148,8 @@ impl<'a> Request<'a> {
         Ok(())
     }
 
-    /// Fails if the request has only placeholders. The first error tells the sender more than they would.
+    /// Fails with the first decoding error if the request has only placeholders. That error is more useful to the
+    /// sender.
     pub(crate) fn check_any_decoded(&mut self) -> Result<(), Error> {
         match self.first_error.take() {
             Some(error) if !self.has_decoded_span => Err(error),
@@ -182,7 +185,7 @@ impl<'a> Request<'a> {
         Ok(spans)
     }
 
-    /// Resources stand in the order of their first spans.
+    /// Returns the encoded request. Resources appear in the order of their first spans.
     #[must_use]
     pub fn finish(self) -> Vec<u8> {
         let (mut groups, mut request) = (Vec::from_iter(self.groups), Vec::new());
@@ -203,7 +206,8 @@ impl<'a> Request<'a> {
 }
 
 impl Scoped {
-    /// Takes a tag by which OpenTelemetry's exporters say what these formats have no field for. Whether it is one.
+    /// Applies a tag that OpenTelemetry exporters use for an OTLP field that Jaeger and Zipkin lack. Returns false for
+    /// any other tag.
     pub(crate) fn take(&mut self, key: &str, value: &str) -> bool {
         let Self { span, scope, .. } = self;
         match key {
@@ -243,7 +247,8 @@ impl Scoped {
         self.span.status.get_or_insert_default().code = 2;
     }
 
-    /// Derives the status from the HTTP tags, for clients that do not mark failed requests. Call it after adding all tags.
+    /// Derives the status from the HTTP tags, for clients that do not mark failed requests. Call it after adding all
+    /// tags.
     pub(crate) fn infer_status(&mut self) {
         let attributes = &self.span.attributes;
         let code = match value_of(attributes, "http.status_code") {
@@ -274,7 +279,8 @@ impl Scoped {
         }
     }
 
-    /// Its sender has flagged it for debugging. OTLP has no such flag, and samplers know the attribute from OpenTracing.
+    /// Marks a span that has the debug flag with `sampling.priority = 1`. OTLP has no debug flag, and samplers know
+    /// this attribute from OpenTracing.
     pub(crate) fn force_sampling(&mut self) {
         const PRIORITY: &str = "sampling.priority";
         let attributes = &mut self.span.attributes;
@@ -296,7 +302,8 @@ fn time_fields(start: u64, duration: u64) -> Vec<u8> {
     fields
 }
 
-/// Returns whether `name` names a service. The Collector's exporters write a placeholder if a resource has no service name.
+/// Returns whether `name` names a service. The Collector's exporters write a placeholder if a resource has no service
+/// name.
 pub(crate) fn is_service_name(name: &str) -> bool {
     !name.is_empty() && !name.eq_ignore_ascii_case("OTLPResourceNoServiceName")
 }
@@ -314,12 +321,12 @@ fn encoded(attributes: Vec<KeyValue>) -> Vec<u8> {
     .encode_to_vec()
 }
 
-/// An attribute that is a string.
+/// Creates an attribute with a string value.
 pub fn text(key: impl Into<String>, value: impl Into<String>) -> KeyValue {
     attribute(key, Any::StringValue(value.into()))
 }
 
-/// An attribute of any type.
+/// Creates an attribute with a value of any type.
 pub fn attribute(key: impl Into<String>, value: Any) -> KeyValue {
     KeyValue {
         key: key.into(),
@@ -328,7 +335,7 @@ pub fn attribute(key: impl Into<String>, value: Any) -> KeyValue {
     }
 }
 
-/// A JSON value as it is; `None` for null.
+/// Converts a JSON value to an attribute value. Returns `None` for null.
 #[must_use]
 pub fn from_json(value: &Value) -> Option<Any> {
     Some(match value {
@@ -356,7 +363,8 @@ pub fn from_json(value: &Value) -> Option<Any> {
     })
 }
 
-/// Decodes the elements of a JSON array one at a time. `each` receives an element, or the reason why it cannot be decoded.
+/// Decodes the elements of a JSON array one at a time. `each` receives an element, or the reason why it cannot be
+/// decoded.
 pub(crate) fn each_of_array<T: DeserializeOwned>(
     json: &[u8],
     mut each: impl FnMut(Result<T, Error>) -> Result<(), Error>,
@@ -380,7 +388,7 @@ pub(crate) fn each_of_array<T: DeserializeOwned>(
     }
 
     let json = crate::without_bom(json);
-    // Its error would quote a string whole.
+    // Check this first, because serde's error for a top-level string would quote all of it.
     if !json.trim_ascii_start().starts_with(b"[") {
         return Err(Error::Json(de::Error::custom(
             "the JSON does not begin with `[`",

@@ -1,8 +1,9 @@
-//! Zipkin's spans, in the model of its v2.
+//! Zipkin's v2 span model, and its mapping to OTLP.
 //!
-//! The local endpoint's service is the resource, with the tags that are a resource's by their names. Other tags are attributes but for
-//! those that stand for a field of OTLP, annotations are events, endpoints become `net.host.*`, `net.peer.*` and `peer.service`, and
-//! `error` makes the status. The server's half of a shared span keeps its id, and has the attribute `zipkin.shared`.
+//! The resource consists of the local endpoint's service name and the tags whose keys denote resource attributes. Other
+//! tags become span attributes, except those that represent an OTLP field. Annotations become events. Endpoints become
+//! `net.host.*`, `net.peer.*` and `peer.service`, and the tag `error` sets the status. The server's half of a shared
+//! span keeps its ID, and gets the attribute `zipkin.shared`.
 
 mod json;
 pub(crate) mod proto;
@@ -21,7 +22,8 @@ use serde_json::{Map, Value};
 use crate::request::{Scoped, is_service_name, trace_key};
 use crate::{Error, Options, Request, attribute, from_json, text};
 
-/// Exporters write the attributes of a resource among the tags. These are such by OpenTelemetry's conventions.
+/// Key prefixes of resource attributes in OpenTelemetry's conventions. Exporters write these attributes as ordinary
+/// tags.
 const OF_RESOURCES: [&str; 21] = [
     "service.",
     "telemetry.",
@@ -47,15 +49,15 @@ const OF_RESOURCES: [&str; 21] = [
 ];
 /// The prefix of the tags in which the Collector's exporter writes links. The link's position follows it.
 const LINK: &str = "otlp.link.";
-/// Of the attributes that an exporter has written into the annotations and links of one span: they take fifty times that in memory.
-/// More, and what is nested, stay as they are written.
+/// Maximum bytes of JSON attributes to parse from the annotations and links of one span, because parsing takes fifty
+/// times as much memory. JSON beyond this limit, or with nested values, stays text.
 const MAX_EMBEDDED_BYTES: usize = 64 << 10;
 /// The memory for one entry of [`Reader::earliest`], in a map whose nodes are half full.
 const TRACE_BYTES: usize = 48;
 /// The largest time that fits OTLP's nanoseconds.
 const MAX_MICROSECONDS: u64 = u64::MAX / 1000;
 
-/// Times are microseconds, since the Unix epoch; 0 is none.
+/// A Zipkin v2 span. Times are microseconds since the Unix epoch, and 0 means unset.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct Span {
@@ -73,7 +75,7 @@ pub(crate) struct Span {
     remote_endpoint: Option<Endpoint>,
     annotations: Option<Vec<Annotation>>,
     tags: Option<BTreeMap<String, Text>>,
-    /// Its client has a span of the same id.
+    /// Whether this server span has the same ID as its client span.
     shared: Option<bool>,
     debug: Option<bool>,
     /// Only v1 has this field. A v1 span that is read as v2 would lose its service and tags.
@@ -86,11 +88,12 @@ pub(crate) struct Span {
     typed_tags: BTreeMap<String, Any>,
 }
 
-/// Of `N` bytes, or empty where it cannot be read. In JSON it is hex, of which zeros on the left may be missing.
+/// An ID of `N` bytes, or empty if it is unreadable. In JSON it is hexadecimal, and leading zeros may be missing.
 #[derive(Debug, Clone, Default)]
 struct Id<const N: usize>(Vec<u8>);
 
-/// Some clients write numbers and truths as they are. Zipkin takes those for texts, and `null` for none.
+/// A tag value. Some clients write unquoted numbers and booleans. Like Zipkin, this reads them as strings, and `null`
+/// as absent.
 #[derive(Debug, Default)]
 struct Text(Option<String>);
 
@@ -113,14 +116,14 @@ struct Annotation {
     value: String,
 }
 
-/// Takes the spans of one request.
+/// Converts the Zipkin spans of one request.
 #[derive(Debug)]
 pub(crate) struct Reader<'r, 'a> {
     options: Options,
     request: &'r mut Request<'a>,
     /// The earliest start time of each trace, in nanoseconds.
     earliest: BTreeMap<u128, u64>,
-    /// What the present span has left of [`MAX_EMBEDDED_BYTES`].
+    /// The part of [`MAX_EMBEDDED_BYTES`] that the current span has not used yet.
     embeddable: usize,
     /// Whether any span has a field that only the expected API version has.
     has_expected_version: bool,
@@ -128,7 +131,8 @@ pub(crate) struct Reader<'r, 'a> {
     has_other_version: bool,
 }
 
-/// Converts the spans that `read` decodes. A span without any time starts with the earliest span of its trace in the request.
+/// Converts the spans that `read` decodes. A span without any time starts with the earliest span of its trace in the
+/// request.
 pub(crate) fn convert(
     options: Options,
     request: &mut Request<'_>,
@@ -309,7 +313,8 @@ impl Reader<'_, '_> {
         }
     }
 
-    /// Only what is written back the same: `007` and `1.10` stay texts.
+    /// Converts a tag to a number or boolean if `parse_string_tags` is set and the value formats back to the same text.
+    /// `007` and `1.10` stay strings.
     fn typed(&self, text: String) -> Any {
         fn same<T: std::str::FromStr + ToString>(text: &str) -> Option<T> {
             text.parse().ok().filter(|it: &T| it.to_string() == text)
@@ -326,7 +331,7 @@ impl Reader<'_, '_> {
     }
 }
 
-/// Exporters leave the kind out where it is internal.
+/// Parses a span kind. A missing or unknown kind is internal, because exporters omit the kind of internal spans.
 fn kind(name: Option<&str>) -> SpanKind {
     match name {
         Some(name) if name.eq_ignore_ascii_case("SERVER") => SpanKind::Server,
@@ -347,7 +352,8 @@ fn add_once(attributes: &mut Vec<KeyValue>, new: KeyValue) {
     }
 }
 
-/// `{attributes}|dropped`, as the Collector's exporter ends events and links.
+/// Parses `{attributes}|dropped`, which the Collector's exporter appends to events and links. `left` is the remaining
+/// byte budget.
 fn embedded(rest: &str, left: &mut usize) -> Option<(Vec<KeyValue>, u32)> {
     let (json, dropped) = rest.rsplit_once('|')?;
     *left = left.checked_sub(json.len())?;
@@ -367,7 +373,7 @@ fn embedded(rest: &str, left: &mut usize) -> Option<(Vec<KeyValue>, u32)> {
         .then(|| (attributes.collect(), dropped))
 }
 
-/// `trace|span|state|{attributes}|dropped`.
+/// Parses a link of the form `trace|span|state|{attributes}|dropped`.
 fn link(text: &str, left: &mut usize) -> Option<Link> {
     let mut parts = text.splitn(4, '|');
     let (trace, span, state) = (parts.next()?, parts.next()?, parts.next()?);
@@ -384,7 +390,7 @@ fn link(text: &str, left: &mut usize) -> Option<Link> {
 }
 
 impl Annotation {
-    /// An annotation without a time gets `span_start`.
+    /// Converts the annotation to an event. An annotation without a time gets `span_start`.
     fn event(self, span_start: u64, left: &mut usize) -> Event {
         let parts = self
             .value
@@ -405,7 +411,7 @@ impl Annotation {
 }
 
 impl Endpoint {
-    /// Of an address of 4 or 16 bytes; zeros are none.
+    /// Sets the IPv4 or IPv6 address from 4 or 16 bytes. An all-zero address is ignored.
     fn set_address(&mut self, bytes: &[u8]) {
         match (<[u8; 4]>::try_from(bytes), <[u8; 16]>::try_from(bytes)) {
             _ if bytes.iter().all(|byte| *byte == 0) => {}

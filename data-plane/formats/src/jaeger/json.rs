@@ -1,4 +1,5 @@
-//! A `jaeger.api_v2.Span` in the JSON of protobuf: ids in base64, times as RFC 3339, durations as `1.5s`.
+//! Decodes a `jaeger.api_v2.Span` from protobuf's JSON encoding: IDs in base64, times in RFC 3339, and durations such
+//! as `1.5s`.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -119,7 +120,7 @@ fn tags(tags: Vec<Tag>) -> Vec<super::Tag> {
     tags.into_iter().map(tag).collect()
 }
 
-/// It may be written as a string.
+/// Parses a number that may be quoted. A missing or invalid value becomes 0.
 fn number<T: std::str::FromStr + Default>(value: Option<Value>) -> T {
     let parsed = value.and_then(|it| it.to_string().trim_matches('"').parse().ok());
     parsed.unwrap_or_default()

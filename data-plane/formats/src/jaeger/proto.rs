@@ -1,4 +1,4 @@
-//! By the numbers of `model.proto` and `collector.proto` of `jaeger.api_v2`.
+//! Decodes Jaeger's protobuf. The field numbers are from `model.proto` and `collector.proto` in `jaeger.api_v2`.
 
 use super::{Log, Process, Reference, Span, Tag, Values, add, trace_id};
 use crate::{Error, Parts, Request, fields, lossy};
@@ -94,7 +94,7 @@ fn tag(message: &[u8]) -> Result<Tag, Error> {
     Ok((key, values.of_type(kind)))
 }
 
-/// Of a `Timestamp` or a `Duration`; none is less than 0.
+/// Decodes a `Timestamp` or a `Duration` as nanoseconds. A negative value becomes 0.
 fn nanoseconds(message: &[u8]) -> Result<u64, Error> {
     let mut sum = 0i128;
     fields(message, |number, value| {

@@ -1,4 +1,4 @@
-//! By the numbers of `jaeger.thrift` and `agent.thrift`.
+//! Decodes Jaeger's Thrift. The field numbers are from `jaeger.thrift` and `agent.thrift`.
 
 use super::{Log, Process, Reference, Span, Tag, Values, add};
 use crate::apache_thrift::TType::{Bool, Double, I32, I64, List, String as Text, Struct};
@@ -30,7 +30,7 @@ pub(crate) fn batch(input: &mut Input<'_>, request: &mut Request<'_>) -> Result<
         }
         Ok(true)
     })?;
-    // Anything that begins with a zero is an empty struct.
+    // Require the list of spans, because unrelated data can parse as a struct without it.
     has_spans
         .then_some(())
         .ok_or_else(|| Error::Thrift("the batch has no list of spans".to_owned()))
@@ -122,7 +122,7 @@ fn tag(input: &mut Input<'_>, _: &mut Parts) -> Result<Tag, Error> {
         }
         Ok(true)
     })?;
-    // Here the order is string, double, bool, long, binary.
+    // Map Thrift's type numbers (string, double, bool, long, binary) to those of protobuf.
     let kind = usize::try_from(kind)
         .ok()
         .and_then(|at| [0, 3, 1, 2, 4].get(at).copied());

@@ -1,4 +1,5 @@
-//! Lenient readers for the scalar fields of Zipkin's JSON. Zipkin accepts a quoted number for a number, and a number for a string.
+//! Lenient readers for the scalar fields of Zipkin's JSON. Zipkin accepts a quoted number for a number, and a number
+//! for a string.
 
 use serde::de::Error as _;
 use serde::{Deserialize as _, Deserializer};
@@ -6,7 +7,8 @@ use serde_json::value::RawValue;
 
 use super::Text;
 
-/// Reads a time, a duration or a port, and drops its fraction. Negative numbers, `null` and `""` become 0, which means unset.
+/// Reads a time, a duration or a port, and drops its fraction. Negative numbers, `null` and `""` become 0, which means
+/// unset.
 pub(super) fn number<'de, D: Deserializer<'de>, T: From<u64>>(json: D) -> Result<T, D::Error> {
     let text = <&RawValue>::deserialize(json)?.get().trim_matches('"');
     let number = match text {

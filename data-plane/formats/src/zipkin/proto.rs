@@ -1,4 +1,4 @@
-//! By the numbers of `zipkin.proto`.
+//! Decodes Zipkin's protobuf. The field numbers are from `zipkin.proto`.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! By the numbers of `zipkinCore.thrift`.
+//! Decodes Zipkin's v1 Thrift. The field numbers are from `zipkinCore.thrift`.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

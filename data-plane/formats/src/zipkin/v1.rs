@@ -1,6 +1,8 @@
-//! Zipkin's v1, where annotations say what a span is: `cs` and `cr` a client's, `sr` and `ss` a server's, `ms` and `mr` of messages.
+//! Converts Zipkin v1 spans to v2. In v1, annotations give the kind: `cs` and `cr` mark a client, `sr` and `ss` a
+//! server, and `ms` and `mr` a producer and a consumer.
 //!
-//! One that has both sides of a call becomes two. Any other annotation or tag goes to the side of its endpoint, or else to the first.
+//! A span with both sides of a call becomes two spans. Each other annotation or tag goes to the side with its
+//! endpoint's service, or else to the first side.
 
 use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
 use serde::Deserialize;
@@ -9,7 +11,7 @@ use serde::de::IgnoredAny;
 use super::{Endpoint, Id, Reader, Text, json};
 use crate::Error;
 
-/// The kind, the annotations that begin and end it, and the tag whose endpoint is its other side.
+/// For each span kind: its name, its start and end annotations, and the tag that has its remote endpoint.
 const SIDES: [[&str; 4]; 4] = [
     ["CLIENT", "cs", "cr", "sa"],
     ["SERVER", "sr", "ss", "ca"],
@@ -72,7 +74,7 @@ impl Span {
                 )
             };
             let begin = take(begin);
-            // A client has `ws` too, for when its bytes were on the wire.
+            // Clients also write `ws` (wire send), so it ends a producer span only if there is an `ms`.
             let end = (begin.is_some() || kind != "PRODUCER")
                 .then(|| take(end))
                 .flatten();
@@ -85,7 +87,7 @@ impl Span {
                 sides.push(super::Span {
                     kind: Some(kind.to_owned()),
                     remote_endpoint: remote,
-                    // Who has begun a span tells its time.
+                    // The side that started a span reports its timestamp, so a server span without one is shared.
                     shared: Some(
                         kind == "SERVER" && (!sides.is_empty() || self.timestamp.is_none()),
                     ),
@@ -132,7 +134,8 @@ impl Span {
         sides.into_iter().try_for_each(|side| reader.add(side))
     }
 
-    /// The span's own time and duration apply to its first side. If it has both, they take precedence over the annotations.
+    /// The span's own time and duration apply to its first side. If it has both, they take precedence over the
+    /// annotations.
     fn side(
         &self,
         begin: Option<Annotation>,
