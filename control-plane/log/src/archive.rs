@@ -1,7 +1,7 @@
-//! Decisions that outlived the history also go to an object store, if there is one, before they are forgotten here.
+//! Copies the audit trail to an object store, if one is configured, before the local copy expires.
 //!
-//! The leader writes them in objects of about a MiB or, where less is decided, of a day. An object's name says what is
-//! in it, so one list tells every node how far the archive goes.
+//! The leader writes an object when it has about 1 MiB of batches, or when the oldest batch is a day old. An object's
+//! name contains its revision range, so any node can learn the extent of the archive from one listing.
 
 use std::io;
 use std::sync::Arc;
@@ -23,23 +23,23 @@ use crate::history::Recorded;
 use crate::members::Members;
 use crate::store::{AUDIT, Store, corrupt};
 
-/// How often it looks whether there is something to write.
+/// Interval between checks for batches to archive.
 const EVERY: Duration = Duration::from_secs(5);
 /// Delays while the archive is unavailable.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_secs(300));
 const OBJECT_BYTES: usize = 1 << 20;
-/// Less than that is written when the oldest of it is so old.
+/// Age of the oldest waiting batch at which an object is written even if it is smaller than `OBJECT_BYTES`.
 const WAIT_MAX: Duration = Duration::from_hours(24);
 
-/// A directory of an object store.
+/// Location of the audit archive in an object store.
 #[derive(Debug, Clone)]
 pub struct Archive {
     pub store: Arc<dyn ObjectStore>,
-    /// Each cluster has a directory of its own in it.
+    /// Parent directory, with one subdirectory for each cluster.
     pub dir: Path,
 }
 
-/// Why the archive says nothing.
+/// Error from reading the audit archive.
 #[derive(Debug, thiserror::Error)]
 pub enum ArchiveError {
     #[error("the audit archive in the object store is unavailable")]
@@ -48,12 +48,12 @@ pub enum ArchiveError {
     Damaged(String),
 }
 
-/// What the name of an object says.
+/// The parsed name of an archive object, which covers the revisions `(after, up_to]`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Part {
     up_to: u64,
     after: u64,
-    /// The latest moment at which any of it was decided.
+    /// Latest timestamp of any batch in the object.
     at: UnixNano,
 }
 
@@ -63,7 +63,7 @@ impl Part {
         format!("{up_to:020}-{after:020}-{:020}.pb", at.0)
     }
 
-    /// `None` for what others have put there.
+    /// Parses an object name. Returns `None` for objects that the archiver did not write.
     fn parse(name: &str) -> Option<Self> {
         let mut numbers = name.strip_suffix(".pb")?.split('-').map(str::parse);
         let mut next = || numbers.next()?.ok();
@@ -73,7 +73,7 @@ impl Part {
 }
 
 impl Archive {
-    /// In order.
+    /// Lists the cluster's archive objects in revision order.
     async fn parts(&self, cluster: ClusterId) -> Result<Vec<Part>, object_store::Error> {
         let dir = self.dir.clone().join(cluster.to_string());
         let objects: Vec<_> = self.store.list(Some(&dir)).try_collect().await?;
@@ -85,7 +85,8 @@ impl Archive {
         Ok(parts)
     }
 
-    /// How far the archive goes, after it was given an object unless somebody else had written that.
+    /// Uploads the waiting batches as `part`, if given, unless the archive already extends past their start. Returns
+    /// the revision range that the archive then covers.
     async fn go_on(
         &self,
         cluster: ClusterId,
@@ -112,8 +113,8 @@ impl Archive {
         self.dir.clone().join(cluster.to_string()).join(part.name())
     }
 
-    /// Decisions after one revision and up to another, oldest first: those of the first object that has any from the
-    /// moment `from` on.
+    /// Returns the batches that end in `(after, up_to]`, oldest first, from a single object: the first one that extends
+    /// past `after` and has a batch at or after the time `from`.
     pub(crate) async fn after(
         &self,
         cluster: ClusterId,
@@ -142,8 +143,8 @@ impl Archive {
     }
 }
 
-/// The newest parts in a row between which nothing is missing. Decisions may have been forgotten while there was no archive,
-/// or none that answered.
+/// Returns the revision range of the newest contiguous sequence of objects. The archive can have gaps, because batches
+/// may have expired while it was unavailable or not configured.
 fn newest_stretch(parts: &[Part]) -> Option<Stretch> {
     let newest = parts.last()?;
     let mut after = newest.after;
@@ -159,14 +160,14 @@ fn newest_stretch(parts: &[Part]) -> Option<Stretch> {
     })
 }
 
-/// Under which name a cluster archives: that in its state, which a restored one keeps.
+/// Returns the cluster ID to archive under. Prefers the ID in the state, which survives a restore from a backup.
 pub(crate) fn cluster(members: &Members) -> ClusterId {
     let named = members.published.state.load().cluster.id;
     let own = named.or_else(|| members.identity.cluster());
     own.unwrap_or(ClusterId(uuid::Uuid::nil()))
 }
 
-/// Writes what is to be written, until told to stop.
+/// Archives new batches of the audit trail periodically, until shutdown.
 pub(crate) async fn run(
     archive: Archive,
     members: Members,
@@ -200,16 +201,16 @@ pub(crate) async fn run(
     }
 }
 
-/// What outlived the history and is not archived yet, as far as this node knows.
+/// Batches of the audit trail that are not archived yet, as far as this node knows.
 struct Waiting {
-    /// `None` until the archive was looked at.
+    /// Range that the archive covers, or `None` if this node has not listed the archive yet.
     archived: Option<Stretch>,
     after: u64,
-    /// At most about an object of them.
+    /// The oldest waiting batches, up to about the size of one object.
     batches: Vec<Batch>,
 }
 
-/// `None` while nothing was ever forgotten here, or something is missing.
+/// Reads the batches to archive next. Returns `None` if there is no audit trail yet, or if it has a gap.
 fn waiting(txn: &ReadTransaction) -> Result<Option<Waiting>, redb::Error> {
     let Some(trail) = extent(txn)?.filter(|trail| trail.gap.is_none()) else {
         return Ok(None);
@@ -234,7 +235,7 @@ fn waiting(txn: &ReadTransaction) -> Result<Option<Waiting>, redb::Error> {
 }
 
 impl Waiting {
-    /// The object that is to be written, if there is enough for one.
+    /// Returns the object to write, if the batches are large enough or old enough.
     fn part(&self, now: UnixNano) -> Option<Part> {
         let (first, last) = (self.batches.first()?, self.batches.last()?);
         let bytes: usize = self.batches.iter().map(prost::Message::encoded_len).sum();
@@ -248,7 +249,7 @@ impl Waiting {
     }
 }
 
-/// Writes the next object if this node leads; the others look what is written.
+/// Uploads the next object if one is due and this node is the leader. Every node records the extent of the archive.
 async fn put(
     archive: &Archive,
     members: &Members,

@@ -1,7 +1,7 @@
-//! What outlives the history: what people decided, and what is about money.
+//! The audit trail: changes by users and billing events, which are kept longer than the history.
 //!
-//! Nothing is written twice. When the history is shortened, what lasts moves here and keeps its place in the index;
-//! applying a decision costs no more for it. So all that is here is older than the history.
+//! When the history is trimmed, its non-routine batches move to the trail and keep their entries in the subject index.
+//! Applying a batch therefore needs no extra write, and everything in the trail is older than the history.
 
 use std::io;
 use std::ops::RangeFrom;
@@ -16,32 +16,32 @@ use takt_wire::takt::control::log::v1::AuditTrail;
 use crate::store::subjects::{SUBJECTS, unindex};
 use crate::store::{AUDIT, VALUES, corrupt, decode, put_value};
 
-/// How far back it goes, among the single values.
+/// Key of the trail's extent in the `VALUES` table.
 const TRAIL: &str = "audit";
-/// So many decisions are forgotten at once, at most: whatever is written waits meanwhile.
+/// Maximum number of batches to expire in one transaction, which blocks all other writes.
 const FORGET_MAX: usize = 50_000;
 
-/// How much of the trail is kept, whichever is less.
+/// Retention limits of the audit trail. The stricter of age and size applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct AuditKeep {
     pub(crate) age: Duration,
     pub(crate) size: ByteSize,
-    /// It goes to the archive first.
+    /// Whether batches should be archived before they expire.
     pub(crate) archived: bool,
 }
 
-/// How far back what can be shown goes. What is older than a gap is not shown: it would seem as if nothing had happened
-/// in between.
+/// Returns the revision after which the trail is readable. Batches before a gap are hidden, because a reader would
+/// assume that nothing happened during the gap.
 pub(crate) fn shown_after(trail: &AuditTrail) -> Revision {
     Revision(trail.gap.map_or(trail.after, |gap| gap.up_to))
 }
 
-/// The same in a transaction; `None` while nothing was ever forgotten.
+/// Returns [`shown_after`] for the stored trail, or `None` if there is no trail yet.
 pub(crate) fn kept_after(txn: &ReadTransaction) -> Result<Option<Revision>, redb::Error> {
     Ok(extent(txn)?.as_ref().map(shown_after))
 }
 
-/// What can be shown of the trail.
+/// Returns the range of revisions in which the trail is readable.
 pub(crate) fn shown(txn: &ReadTransaction) -> Result<RangeFrom<u64>, redb::Error> {
     let after = kept_after(txn)?.unwrap_or_default();
     Ok(after.0 + 1..)
@@ -56,7 +56,7 @@ fn read(bytes: &[u8]) -> io::Result<AuditTrail> {
     AuditTrail::decode(bytes).map_err(corrupt)
 }
 
-/// The trail in a transaction that changes it.
+/// The audit trail, open for changes in a write transaction.
 pub(crate) struct Trail<'t> {
     txn: &'t WriteTransaction,
     rows: Table<'t, u64, &'static [u8]>,
@@ -64,7 +64,7 @@ pub(crate) struct Trail<'t> {
 }
 
 impl<'t> Trail<'t> {
-    /// If there is none yet it begins after a revision.
+    /// Opens the trail. If there is none yet, starts one after the revision `after`.
     pub(crate) fn open(txn: &'t WriteTransaction, after: Revision) -> Result<Self, redb::Error> {
         let extent = match txn.open_table(VALUES)?.get(TRAIL)? {
             Some(trail) => read(trail.value())?,
@@ -92,8 +92,8 @@ impl<'t> Trail<'t> {
         Ok(())
     }
 
-    /// Forgets the oldest as long as they are older than wanted or all are together longer. What is not archived waits, until
-    /// all are twice as long: the disk is not to fill because the archive is away.
+    /// Deletes the oldest batches while they exceed the age limit or the trail exceeds the size limit. A batch that
+    /// awaits archiving stays until the trail is twice the size limit, so an archive outage cannot fill the disk.
     pub(crate) fn forget(&mut self, now: UnixNano, keep: AuditKeep) -> Result<(), redb::Error> {
         let wanted = now.minus(keep.age);
         let archived = self.extent.archived.map_or(0, |archived| archived.up_to);
@@ -137,7 +137,7 @@ impl<'t> Trail<'t> {
     }
 }
 
-/// Forgets everything; what comes is after a revision.
+/// Clears the trail and restarts it after the revision `after`.
 pub(crate) fn begin(txn: &WriteTransaction, after: Revision) -> Result<(), redb::Error> {
     txn.open_table(AUDIT)?.retain(|_, _| false)?;
     let trail = AuditTrail {

@@ -1,7 +1,7 @@
-//! The whole log as one file, and a log file from it.
+//! Backs up the control log to a single file, and restores it.
 //!
-//! A backup holds the oldest state that is kept, every decision after it, and those before it that outlive the history, so
-//! that what is restored has its past too. Restoring makes the file of a single voter, from which a cluster grows again.
+//! A backup contains the oldest checkpoint (the *base*), every batch after it, and the non-routine batches before it,
+//! which preserve the audit trail. A restore creates the log file of a single voter, which other nodes can then join.
 
 use std::cell::Cell;
 use std::io::{self, Read};
@@ -32,19 +32,20 @@ use crate::store::{
 use crate::types::{AppliedAt, LeaderId, Vote};
 
 const VERSION: u32 = 2;
-/// Parts are handed out in pieces of about this size, and the base is cut into such.
+/// Approximate size of the chunks of the backup stream. The base snapshot is also split into parts of this size.
 const PIECE_BYTES: usize = 256 * 1024;
-/// A part of a file that claims to be larger is damage.
+/// Maximum length of one part of a backup file. A larger length indicates corruption.
 const PART_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// How many pieces may wait for a slow reader.
+/// Maximum number of chunks buffered for a slow reader.
 const PIECES_WAITING: usize = 4;
-/// How many batches are written between two syncs.
+/// Number of batches that a restore writes between two syncs.
 const BATCHES_PER_SYNC: usize = 10_000;
-/// Where the Raft log of a restored voter begins.
+/// Raft term and log index at which a restored voter starts.
 const BEGINNING: u64 = 1;
 
 impl Handle {
-    /// The log as far as it is applied here. Read it to its end: a file without its last part is refused.
+    /// Streams a backup of everything that this node has applied. Read the stream to its end: a restore rejects a
+    /// file without its trailer.
     pub fn backup(&self) -> impl Stream<Item = io::Result<Bytes>> + Send + use<> {
         let (pieces, out) = mpsc::channel(PIECES_WAITING);
         let store = self.store.clone();
@@ -59,7 +60,7 @@ impl Handle {
             let unwritten = store.unwritten(Revision(0));
             let written = store.read_now(|txn| write(txn, &unwritten, level, &mut sink));
             if let Err(error) = written {
-                // Whoever read may be gone, and then there is nobody to tell.
+                // The send fails only if the reader has disconnected.
                 let _ = failed.blocking_send(Err(error));
             }
         });
@@ -67,7 +68,7 @@ impl Handle {
     }
 }
 
-/// Bytes on their way to a reader.
+/// Encodes and checksums the parts of a backup, and sends them to the reader in chunks.
 struct Sink {
     pieces: mpsc::Sender<io::Result<Bytes>>,
     waiting: Vec<u8>,
@@ -164,7 +165,7 @@ fn write(
     sink.flush()
 }
 
-/// What a restored log holds.
+/// Summary of a backup: the revision of its base, its last revision, and the number of batches between them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Restored {
     pub oldest: Revision,
@@ -172,7 +173,7 @@ pub struct Restored {
     pub batches: u64,
 }
 
-/// Why a log cannot be restored. Nothing is left behind.
+/// Error from restoring a backup. A failed restore removes its partial log file.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
     #[error("`{0}` already exists; restore into an empty directory")]
@@ -203,20 +204,20 @@ impl From<DecodeError> for RestoreError {
 }
 
 impl Settings {
-    /// Makes the log file of this node, as a single voter, from a backup. Blocks.
+    /// Creates this node's log file from a backup, with this node as the only voter. Blocks the thread.
     ///
     /// # Errors
-    /// As [`restore()`].
+    /// Fails in the same cases as [`restore()`].
     pub fn restore(&self, backup: impl Read) -> Result<Restored, RestoreError> {
         let address = self.address.as_deref().unwrap_or(IN_PROCESS);
         restore(backup, &self.dir, self.node, address)
     }
 }
 
-/// Makes the log file of a single voter from a backup. Blocks.
+/// Creates the log file of a single voter in `dir` from a backup. Blocks the thread.
 ///
 /// # Errors
-/// When the backup is damaged or too new, or the directory holds a log already.
+/// Fails if the backup is damaged or too new, if `dir` already contains a log, or on an I/O error.
 pub fn restore(
     backup: impl Read,
     dir: &Path,
@@ -233,7 +234,7 @@ pub fn restore(
     };
     std::fs::create_dir_all(dir).map_err(failed)?;
     let unfinished = path.with_extension("restoring");
-    // Of one that was killed.
+    // Remove the partial file of a restore that was killed.
     match std::fs::remove_file(&unfinished) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
         Ok(()) | Err(_) => {}
@@ -244,7 +245,7 @@ pub fn restore(
         Ok(restored)
     });
     if finished.is_err() {
-        // It may not have come to be; the reason of the failure matters more.
+        // The file may not exist, and the original error matters more.
         let _ = std::fs::remove_file(&unfinished);
     }
     finished
@@ -288,19 +289,18 @@ fn fill(
     Ok(restored)
 }
 
-/// The state a backup leads to; the whole backup is read, decoded, folded and checked. Blocks.
+/// Reads, verifies and replays a whole backup, and returns the resulting state. Blocks the thread.
 ///
 /// # Errors
-/// When the backup is damaged or too new.
+/// Fails if the backup is unreadable, damaged or too new.
 pub fn replay(backup: impl Read) -> Result<(State, Restored), RestoreError> {
     read(backup, None, |_| Ok(()), |_, _| Ok(()))
 }
 
-/// The state at the beginning of a backup, read from its parts as they come, which are also written to where they
-/// are to be kept.
+/// Reads the base snapshot from the parts of a backup, and copies each part to `keep`, if set.
 struct Base<'a, R> {
     source: &'a mut Source<R>,
-    /// The part after the last one that was read.
+    /// The next part, which is read ahead.
     next: Option<Part>,
     piece: io::Cursor<Vec<u8>>,
     keep: Option<Sealing>,
@@ -326,17 +326,17 @@ impl<R: Read> Read for Base<'_, R> {
     }
 }
 
-/// The base of a backup, written to where it is kept.
+/// The base snapshot of a backup, after its chunks were passed to the store.
 struct Begun {
     base: Sealing,
     revision: Revision,
     applied: AppliedAt,
-    /// How far back the decisions go that led to it.
+    /// Revision after which the backup's audit trail starts.
     earlier_after: Revision,
 }
 
-/// Hands out the base, which is also kept if there is where, and then every batch with the revision after it: first
-/// those that led to the base, as far as they outlived the history.
+/// Reads and verifies a backup. If `keep` is set, writes the base snapshot to it and calls `begin`. Then calls `take`
+/// with each batch and its end revision: first the audit trail, then the history.
 fn read(
     backup: impl Read,
     keep: Option<Sealing>,
@@ -409,7 +409,7 @@ fn read(
             "the backup is truncated, or its checksum is wrong",
         ));
     }
-    // It may have been raised while the backup was made.
+    // The cluster's level may have been raised after the header's level was read.
     if state.cluster.level > LEVEL {
         let (version, level) = (header.version, state.cluster.level);
         return Err(RestoreError::TooNew { version, level });
@@ -423,7 +423,7 @@ fn read(
     Ok((state, restored))
 }
 
-/// Those up to the base are the audit trail, the others the history.
+/// Writes the waiting batches: those up to `base` to the audit trail, and the rest to the history.
 fn put(store: &Store, base: Revision, waiting: &mut Vec<(Revision, Vec<u8>)>) -> io::Result<()> {
     let earlier = waiting.partition_point(|(revision, _)| *revision <= base);
     store.write_now(Durability::Immediate, |txn| {
@@ -440,7 +440,7 @@ fn put(store: &Store, base: Revision, waiting: &mut Vec<(Revision, Vec<u8>)>) ->
     })
 }
 
-/// The state stands as if it had come by a snapshot to a cluster with one voter.
+/// Stores `state` as if the only voter of a cluster had installed it from a snapshot.
 fn become_voter(store: &Store, state: &State, node: NodeId, address: &str) -> io::Result<()> {
     let node = node.0;
     let at = LogId::new(BEGINNING.into(), BEGINNING);
@@ -472,11 +472,11 @@ fn become_voter(store: &Store, state: &State, node: NodeId, address: &str) -> io
     })
 }
 
-/// Parts of a file, and the checksum of what was read.
+/// Reads the parts of a backup file and computes their checksum.
 struct Source<R> {
     file: io::BufReader<R>,
     checksum: Sha256,
-    /// Of everything before the trailer, once that was read.
+    /// Checksum of all bytes before the trailer. Empty until the trailer is read.
     checksum_before_trailer: Vec<u8>,
 }
 
@@ -489,7 +489,7 @@ impl<R: Read> Source<R> {
         }
     }
 
-    /// `None` at the end of the file, and for a part of a kind this version does not know.
+    /// Reads the next part. Returns `None` at the end of the file, or if this version does not know the kind of part.
     fn next(&mut self) -> io::Result<Option<Part>> {
         let before = self.checksum.clone();
         let Some(length) = self.length()? else {

@@ -1,4 +1,4 @@
-//! Calls between nodes that are not Raft's own: who are you, join, how far is the log.
+//! Client for the calls between nodes that openraft does not make itself, such as describe, join and read index.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,12 +17,13 @@ use crate::dial::{Dial, DialError};
 use crate::digest::Digest;
 use crate::identity::Identity;
 
-/// What a message between nodes may weigh; a command is far below.
+/// Maximum size in bytes of a message between nodes. Commands are much smaller.
 pub(crate) const MESSAGE_MAX: usize = 64 << 20;
-/// Channels that are kept; a cluster has fewer nodes.
+/// Maximum number of cached channels. A cluster has fewer nodes than this.
 const LINES_MAX: usize = 64;
 
-/// Channels by address. Clones share them; Raft has its own, so that neither waits behind the other.
+/// Cache of gRPC channels by address, shared by clones. Raft has separate channels, so that neither kind of traffic
+/// delays the other.
 #[derive(Debug, Clone)]
 pub(crate) struct Lines {
     dial: Arc<dyn Dial>,
@@ -51,7 +52,7 @@ impl Lines {
     }
 }
 
-/// Why a node has no answer for us.
+/// Error from a call to another node.
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
     #[error(transparent)]
@@ -64,22 +65,22 @@ pub enum CallError {
     Garbled(String),
 }
 
-/// What a node says of itself.
+/// The identity and Raft status that a node reports.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Description {
     pub node: NodeId,
-    /// `None` while it belongs to none.
+    /// The node's cluster, or `None` if it does not belong to one yet.
     pub cluster: Option<ClusterId>,
-    /// The highest level of events it understands.
+    /// Highest event format level that the node supports.
     pub level: u32,
     pub term: Term,
     pub leader: Option<NodeId>,
     pub revision: Revision,
-    /// The index of the newest log entry it has applied.
+    /// Index of the last Raft log entry that the node has applied.
     pub applied: u64,
 }
 
-/// What came of asking to join.
+/// Response to a join request: the leader's address, or this node's role.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Joined {
     AskAt(String),
@@ -87,7 +88,7 @@ pub(crate) enum Joined {
     Voter,
 }
 
-/// One node asking others.
+/// Client with which this node calls other nodes.
 #[derive(Debug, Clone)]
 pub(crate) struct Caller {
     pub(crate) node: NodeId,
@@ -96,7 +97,7 @@ pub(crate) struct Caller {
 }
 
 impl Caller {
-    /// `to` is `None` for whoever is at the address.
+    /// Returns the routing header of a request. If `to` is `None`, the request is addressed to any node.
     pub(crate) fn route(&self, to: Option<NodeId>) -> wire::Route {
         wire::Route {
             cluster: self.identity.cluster().to_stored(),
@@ -177,7 +178,7 @@ impl Caller {
         }
     }
 
-    /// `None` when the node has no digest of that revision, or not yet.
+    /// Requests a node's state digest for `revision`. Returns `None` if the node does not have it, or not yet.
     pub(crate) async fn digest(
         &self,
         to: NodeId,
@@ -201,7 +202,7 @@ impl Caller {
         })
     }
 
-    /// What a node keeps of what led to a revision.
+    /// Requests one page of a node's stored batches, newest first, from the revision `up_to` backwards.
     pub(crate) async fn past(
         &self,
         to: NodeId,
@@ -233,7 +234,7 @@ impl Caller {
     }
 }
 
-/// One call with a deadline, which the other end is told too.
+/// Makes a call with a timeout, which is also sent to the server.
 pub(crate) async fn within<Q, A, F>(
     deadline: Duration,
     request: Q,

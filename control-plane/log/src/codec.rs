@@ -1,7 +1,7 @@
-//! Stored form <-> current form.
+//! Converts between domain types and their stored protobuf form.
 //!
-//! The domain's types may be renamed and reshaped; what is on disk may not. This mapping is where
-//! old events become current ones.
+//! Domain types may be renamed and restructured, but the format on disk must not change. This module also converts
+//! old events to current ones.
 
 mod access;
 mod cluster;
@@ -35,10 +35,11 @@ pub(crate) use snapshot::{digest, read_snapshot, write_snapshot};
 #[cfg(test)]
 pub(crate) use snapshot::{open_snapshot, seal_snapshot};
 
-/// The set of events this version understands: 7 was the first seven, each release that adds events counts on.
+/// Highest event format level that this version supports. Each release that adds events increments it. Level 7 was
+/// the first seven events.
 pub(crate) const LEVEL: u32 = 8;
 
-/// Why stored bytes cannot be read. Always fatal: skipping a fact would fork history.
+/// Error from decoding stored data. It is always fatal, because skipping an event would make the replica diverge.
 #[derive(Debug, thiserror::Error)]
 pub enum DecodeError {
     #[error("the control plane data is not the expected protobuf message")]
@@ -74,7 +75,7 @@ pub enum DecodeError {
 }
 
 impl DecodeError {
-    /// The field of the message that is at fault, as far as one is.
+    /// Returns the name of the missing or invalid field, if the error is about one.
     #[must_use]
     pub fn field(&self) -> Option<&'static str> {
         let (Self::Missing(field) | Self::Illegal(field) | Self::Value { field, .. }) = self else {
@@ -83,7 +84,7 @@ impl DecodeError {
         Some(field)
     }
 
-    /// Names the field, if none within it is named.
+    /// Sets the error's field name, unless it already names a nested field.
     fn at(self, name: &'static str) -> Self {
         match self {
             Self::Missing("") => Self::Missing(name),
@@ -136,7 +137,7 @@ fn fingerprint_to(fingerprint: Option<Fingerprint>) -> Vec<u8> {
     fingerprint.map_or_else(Vec::new, |Fingerprint(bytes)| bytes.to_vec())
 }
 
-/// Empty is none.
+/// Decodes a fingerprint. Empty bytes mean `None`.
 fn fingerprint_from(bytes: &[u8]) -> Result<Option<Fingerprint>, DecodeError> {
     if bytes.is_empty() {
         return Ok(None);
@@ -188,7 +189,7 @@ fn event_from(event: stored::Event) -> Result<Event, DecodeError> {
     })
 }
 
-/// The level a reader must understand to read this event.
+/// Returns the format level that a reader needs to decode this event.
 pub(crate) fn level_of(event: &Event) -> u32 {
     match event {
         Event::Tenant(_)
@@ -205,13 +206,13 @@ pub(crate) fn level_of(event: &Event) -> u32 {
     }
 }
 
-/// Events as they are stored, for those who show them.
+/// Converts events to their protobuf form, for API responses.
 #[must_use]
 pub fn events_to_wire(events: &[Event]) -> Vec<stored::Event> {
     events.iter().map(|event| told(event_to(event))).collect()
 }
 
-/// People write a star where whatever is allowed is allowed of every tenant; it is stored as nothing.
+/// Shows a realm that covers all tenants as `*`, the way users write it. The stored form omits the tenant.
 fn told(mut event: stored::Event) -> stored::Event {
     use stored::access_event::Event::{PolicyCreated, PolicyUpdated};
     let Some(stored::event::Event::Access(access)) = &mut event.event else {
@@ -228,10 +229,10 @@ fn told(mut event: stored::Event) -> stored::Event {
     event
 }
 
-/// The other way round.
+/// Converts events from their protobuf form. This is the inverse of [`events_to_wire`].
 ///
 /// # Errors
-/// When one was made by a version that knows more than this one.
+/// Fails if an event is invalid, or comes from a newer version and is unknown to this one.
 pub fn events_from_wire(
     events: impl IntoIterator<Item = stored::Event>,
 ) -> Result<Vec<Event>, DecodeError> {

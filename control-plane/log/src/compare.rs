@@ -1,8 +1,8 @@
-//! Replicas that have come to different states must not go on unnoticed.
+//! Detects replicas whose states have diverged.
 //!
-//! Every replica takes digests of its states, see [`crate::digest`], and asks the other voters for theirs of the same
-//! revision. Whoever is in the minority stops, and its file is marked: started again it would vote and lead with that state
-//! until the next comparison. Nothing of this goes through the log: what is compared there is what the log came to.
+//! Each replica computes digests of its state (see [`crate::digest`]) and requests the other voters' digests for the
+//! same revision. A replica in the minority stops and marks its file. Without the mark, it could restart and then vote
+//! or lead with the wrong state until the next comparison. Comparisons bypass the log, because they check its result.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -22,23 +22,23 @@ use crate::metrics::Metrics;
 use crate::store::{DIVERGED, Store, put_value};
 
 const ASK_WITHIN: Duration = Duration::from_secs(2);
-/// Others may need a moment to get to the revision.
+/// Maximum attempts to get the digests. Other voters may need a moment to reach the revision.
 const ASK_TIMES: u32 = 5;
 const ASK_PAUSE: Duration = Duration::from_secs(1);
 
-/// What the others say about a revision.
+/// Result of comparing this replica's digest with those of the other voters.
 #[derive(Debug, PartialEq, Eq)]
 enum Comparison {
     Same,
-    /// More say something else than say the same: this replica is wrong.
+    /// A majority of the voters agrees on a different digest, so this replica has diverged.
     Minority,
-    /// Some say something else, and this replica is not the one that stops.
+    /// Some voters have a different digest, but no majority agrees on one, so this replica continues.
     Majority,
-    /// Too few have said anything.
+    /// Too few voters responded.
     Unknown,
 }
 
-/// Compares the states that the state machine left.
+/// Task that computes digests of the states that the state machine offers, and compares them with other voters.
 #[derive(Debug)]
 pub(crate) struct Comparing {
     pub(crate) digests: Digests,
@@ -48,7 +48,7 @@ pub(crate) struct Comparing {
 }
 
 impl Comparing {
-    /// Fails, and with it the group of tasks, when this replica is in the minority.
+    /// Runs until shutdown. Fails, which stops the task group, if this replica is in the minority.
     pub(crate) async fn run(
         self,
         mut due: mpsc::Receiver<Arc<State>>,
@@ -138,7 +138,7 @@ async fn compare(members: &Members, revision: Revision, own: Digest) -> Comparis
     judge(own, said.values(), members.voters().len())
 }
 
-/// A majority of all voters must agree on something else before anybody stops.
+/// Classifies the digests. This replica is in the minority only if a majority of all voters agrees on another digest.
 fn judge<'a>(own: Digest, others: impl Iterator<Item = &'a Digest>, voters: usize) -> Comparison {
     let mut counts: BTreeMap<Digest, usize> = BTreeMap::from([(own, 1)]);
     for digest in others {

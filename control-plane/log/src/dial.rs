@@ -1,25 +1,26 @@
-//! How a node reaches another: the seam at which a simulation puts its own network.
+//! Connections to other nodes. Simulations implement [`Dial`] to substitute their own network.
 
 use std::fmt::Debug;
 use std::time::Duration;
 
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
 
-/// What a connection may have on the way: many small answers share one, see h2's data frame budget.
+/// HTTP/2 flow-control window. It is large because many small responses share a connection (see h2's data frame
+/// budget).
 const WINDOW_BYTES: u32 = 16 << 20;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const KEEPALIVE: Duration = Duration::from_secs(5);
 
-/// Makes channels to other nodes.
+/// Creates gRPC channels to other nodes.
 pub trait Dial: Debug + Send + Sync + 'static {
-    /// A channel that connects when it is first used, and again when the connection was lost.
+    /// Returns a channel that connects on first use and reconnects after the connection is lost.
     ///
     /// # Errors
-    /// When the address cannot be one; whether somebody is there shows when the channel is used.
+    /// Fails if the address or the TLS settings are invalid. An unreachable node causes errors only on use.
     fn dial(&self, address: &str) -> Result<Channel, DialError>;
 }
 
-/// Why there can be no channel.
+/// Error from creating a channel to another node.
 #[derive(Debug, thiserror::Error)]
 pub enum DialError {
     #[error("`{address}` is not a valid node address; use `host:port`")]
@@ -32,24 +33,24 @@ pub enum DialError {
     Tls(#[source] tonic::transport::Error),
 }
 
-/// What a node shows to others and expects of them, as PEM.
+/// PEM-encoded certificates and key for mutual TLS between nodes.
 #[derive(Clone, derive_more::Debug)]
 #[debug("Credentials {{ .. }}")]
 pub struct Credentials {
     pub certificate: Vec<u8>,
     pub key: Vec<u8>,
-    /// Who signs the certificates of the others.
+    /// The certificate authority that signs the other nodes' certificates.
     pub authority: Vec<u8>,
 }
 
-/// Over TCP, with TLS on both sides or without any.
+/// Connects over TCP, with mutual TLS or in plaintext.
 #[derive(Debug, Clone, Default)]
 pub struct TcpDial {
     tls: Option<ClientTlsConfig>,
 }
 
 impl TcpDial {
-    /// Both ends show a certificate.
+    /// Creates a dialer that uses mutual TLS.
     #[must_use]
     pub fn with_tls(credentials: &Credentials) -> Self {
         let identity = Identity::from_pem(&credentials.certificate, &credentials.key);
@@ -75,10 +76,10 @@ impl Dial for TcpDial {
     }
 }
 
-/// The settings of every connection between nodes; for a [`Dial`] that connects otherwise.
+/// Returns an endpoint with the settings for connections between nodes, which a custom [`Dial`] can use too.
 ///
 /// # Errors
-/// When `uri` is none.
+/// Fails if `uri` is invalid.
 pub fn endpoint(uri: &str) -> Result<Endpoint, tonic::transport::Error> {
     Ok(Endpoint::from_shared(uri.to_owned())?
         .connect_timeout(CONNECT_TIMEOUT)

@@ -1,6 +1,6 @@
-//! Digests of states, which replicas compare: see [`crate::compare`].
+//! Schedules and stores the state digests that replicas compare (see [`crate::compare`]).
 //!
-//! Every so many events each replica takes one, off the apply path, from a clone that costs nothing.
+//! Each replica computes a digest at a fixed interval of events, off the apply path, from a cheap clone of the state.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,12 +10,12 @@ use takt_domain::State;
 use takt_model::Revision;
 use tokio::sync::mpsc;
 
-/// Digests that are remembered for others who ask a little later.
+/// Number of recent digests to keep for other voters that request them later.
 const KEPT: usize = 8;
 
 pub(crate) type Digest = [u8; 32];
 
-/// Where the state machine leaves states to be looked at, and where digests are found. Clones share both.
+/// The queue of states that need a digest, and the recent digests. Clones share both.
 #[derive(Debug, Clone)]
 pub(crate) struct Digests {
     every: u64,
@@ -24,15 +24,16 @@ pub(crate) struct Digests {
 }
 
 impl Digests {
-    /// `every` 0: never.
+    /// Schedules a digest after each `every` events, or never if `every` is 0. Also returns the queue's receiver.
     pub(crate) fn new(every: u64) -> (Self, mpsc::Receiver<Arc<State>>) {
-        // A replica that catches up passes many; those it has no time for are left out.
+        // A replica that is catching up offers many states. Those that do not fit in the queue are skipped.
         let (due, inbox) = mpsc::channel(1);
         let known = Arc::default();
         (Self { every, due, known }, inbox)
     }
 
-    /// Whether a state of this revision is one that all replicas look at. A batch is applied whole, and to all the same.
+    /// Returns whether the batch from `before` to `after` reaches a revision at which a digest is due. All replicas
+    /// apply the same whole batches, so they choose the same revisions.
     pub(crate) fn passes(&self, before: Revision, after: Revision) -> bool {
         self.every > 0 && before.0 / self.every < after.0 / self.every
     }

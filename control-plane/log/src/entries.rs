@@ -1,4 +1,4 @@
-//! The Raft log itself, for whoever compares nodes: what they keep, applied or not.
+//! Raw access to a node's Raft log, for comparing the logs of different nodes.
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -14,15 +14,15 @@ use crate::store::{LOG, corrupt};
 pub struct Kept {
     pub index: u64,
     pub term: Term,
-    /// As it is stored.
+    /// The entry in its stored encoding.
     pub bytes: Vec<u8>,
 }
 
 impl Handle {
-    /// The entries that this node keeps, applied or not, in order.
+    /// Returns all Raft log entries in this node's file, applied or not, in order.
     ///
     /// # Errors
-    /// When the file cannot be read.
+    /// Fails if the file cannot be read.
     pub fn entries(&self) -> BoxFuture<'_, Result<Vec<Kept>, ReadError>> {
         async move {
             let stored = self.store.read(|txn| {

@@ -1,19 +1,19 @@
-//! How this log may be broken on purpose, so that the simulation can show that it would notice.
+//! Deliberate bugs that the simulation injects to prove that it detects them.
 //!
-//! Only a build with debug assertions has it. It is no feature because features add up: one crate of the workspace that asks for
-//! one turns it on for all that are built with it.
+//! Only builds with debug assertions contain this module. It is not a Cargo feature because features are additive: a
+//! crate that enables one enables it for every crate built with it.
 
 use std::cell::Cell;
 
 use redb::Durability;
 use takt_domain::{Batch, State};
 
-/// What is wrong with the logs that run on this thread.
+/// A bug to inject into the logs that run on this thread.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Flaw {
-    /// The log is as it is shipped.
+    /// No bug is injected.
     None,
-    /// A batch counts even if something came first since it was decided.
+    /// A batch is applied even if the state has changed since the batch was decided.
     SkipStaleCheck,
     /// Entries are acknowledged before they are synced.
     AcknowledgeEntriesBeforeSync,
@@ -23,13 +23,13 @@ thread_local! {
     static FLAW: Cell<Flaw> = const { Cell::new(Flaw::None) };
 }
 
-/// From now on logs on this thread have this flaw.
+/// Injects `flaw` into the logs that run on this thread.
 pub fn set(flaw: Flaw) {
     FLAW.set(flaw);
 }
 
 impl Flaw {
-    /// Every one that is wrong, and what it is called.
+    /// Every flaw except `None`, with its name.
     pub const ALL: [(&str, Self); 2] = [
         ("skip-stale-check", Self::SkipStaleCheck),
         (

@@ -1,7 +1,7 @@
-//! A node that goes on from a snapshot has not heard what led to it, and asks the others.
+//! Backfills the history that a node skipped when it installed a snapshot, by fetching it from other nodes.
 //!
-//! It asks backwards, so that what it shows is always without a hole: first the history, as long as the others have all of it,
-//! then what outlived theirs. What it had itself before the gap is shown again when the gap is closed.
+//! The node fetches backwards, so that the batches it serves never have a gap: first the history, as far as the others
+//! have it, then their audit trail. The node's own batches from before the gap are hidden until the gap is closed.
 
 use std::io;
 use std::time::Duration;
@@ -20,13 +20,13 @@ use crate::past;
 use crate::store::subjects::{index, keys};
 use crate::store::{AUDIT, HISTORY, Store, corrupt, decode};
 
-/// How often it looks whether there is a gap.
+/// Interval between checks for a gap.
 const EVERY: Duration = Duration::from_secs(1);
 const ASK_WITHIN: Duration = Duration::from_secs(10);
-/// An answer ends with the batch that makes it longer than this.
+/// Target size of a response. The batch that exceeds it is the last one in the response.
 const PAGE_BYTES: usize = 2 << 20;
 
-/// Closes gaps, until told to stop.
+/// Backfills gaps until shutdown.
 pub(crate) async fn close(members: Members, store: Store, tasks: Tasks) -> io::Result<()> {
     loop {
         tokio::select! {
@@ -42,7 +42,7 @@ pub(crate) async fn close(members: Members, store: Store, tasks: Tasks) -> io::R
     }
 }
 
-/// Asks each of the others for as much as it has. When nobody has more, what is older than the gap is given up.
+/// Fetches as much of the gap as each other node has. If none has more, abandons the batches before the gap.
 async fn ask(members: &Members, store: &Store) -> io::Result<()> {
     if open_gap(store).await?.is_none() {
         return Ok(());
@@ -92,11 +92,11 @@ async fn open_gap(store: &Store) -> io::Result<Option<Stretch>> {
     Ok(trail.and_then(|trail| trail.gap))
 }
 
-/// Takes in what another node said about the newest part of a gap.
+/// Stores the batches that another node returned for the newest part of a gap, and shrinks the gap.
 fn fill(txn: &WriteTransaction, gap: Stretch, said: PastResponse) -> Result<(), redb::Error> {
     let mut trail = Trail::open(txn, Revision(gap.after))?;
     if trail.extent.gap != Some(gap) {
-        // Another snapshot came meanwhile.
+        // Another snapshot was installed in the meantime.
         return Ok(());
     }
     let mut history = txn.open_table(HISTORY)?;
@@ -132,7 +132,7 @@ fn fill(txn: &WriteTransaction, gap: Stretch, said: PastResponse) -> Result<(), 
     trail.close()
 }
 
-/// What stands before the gap is forgotten with the next that is.
+/// Moves the start of the trail to the end of the gap. The next trimming deletes the batches before it.
 fn give_up(txn: &WriteTransaction, gap: Stretch) -> Result<(), redb::Error> {
     let mut trail = Trail::open(txn, Revision(gap.after))?;
     if trail.extent.gap == Some(gap) {
@@ -142,7 +142,7 @@ fn give_up(txn: &WriteTransaction, gap: Stretch) -> Result<(), redb::Error> {
     trail.close()
 }
 
-/// What this node can tell another of what led to a revision.
+/// Returns one page of this node's history and audit trail for another node, from `up_to` backwards.
 pub(crate) async fn tell(store: &Store, up_to: Revision) -> io::Result<PastResponse> {
     store.settled().await?;
     store

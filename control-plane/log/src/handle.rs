@@ -1,4 +1,4 @@
-//! How everybody else talks to the control log.
+//! The public interface of a running control log.
 
 mod past;
 
@@ -30,7 +30,7 @@ use crate::store::Store;
 
 pub use past::{AuditError, AuditPage, History};
 
-/// Cheap to clone. Whoever waits for an answer holds a box: what it takes to get one is not theirs to know.
+/// Handle to a running control log. It is cheap to clone. Its futures are boxed, which hides their types from callers.
 #[derive(Debug, Clone)]
 pub struct Handle(Erased<Inner>);
 
@@ -72,7 +72,7 @@ impl std::fmt::Debug for Inner {
     }
 }
 
-/// Why there is no current answer.
+/// Error from reading the state or the history.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     #[error(transparent)]
@@ -81,7 +81,7 @@ pub enum ReadError {
     Storage(#[from] io::Error),
 }
 
-/// Who leads, as far as a node knows.
+/// The current leader, as far as this node knows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Leader {
     Here,
@@ -89,7 +89,7 @@ pub enum Leader {
     Unknown,
 }
 
-/// How this node and its cluster are.
+/// Status of this node and its cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Status {
     pub node: NodeId,
@@ -97,15 +97,15 @@ pub struct Status {
     pub term: Term,
     pub leader: Option<NodeId>,
     pub voters: Vec<NodeId>,
-    /// When the newest decision was made.
+    /// Timestamp of the last applied batch.
     pub decided_at: UnixNano,
 }
 
 impl Handle {
-    /// Carries out a command; the answer means it is decided, durable and applied here.
+    /// Executes a command. Unless it is a dry run, success means that the change is durable and applied on this node.
     ///
     /// # Errors
-    /// See [`ProposeError`].
+    /// Fails if the command is rejected, or its outcome is unknown. See [`ProposeError`].
     pub fn propose(&self, proposal: Proposal) -> BoxFuture<'_, Result<Answer, ProposeError>> {
         async move {
             let id = proposal.id;
@@ -115,7 +115,7 @@ impl Handle {
         .boxed()
     }
 
-    /// A command that had been carried out before is answered with what it came to then.
+    /// If the command was executed before, marks the result as repeated and reads its events from the history.
     async fn recall(&self, id: CommandId, mut answer: Answer) -> Answer {
         let is_new = !answer.events.is_empty() || answer.state.seen(id) != Some(answer.revision);
         if is_new {
@@ -125,7 +125,7 @@ impl Handle {
         match self.before(Revision(answer.revision.0 + 1), 1).await {
             Ok(recorded) => {
                 let mut first = recorded.into_iter().map(|recorded| recorded.batch);
-                // Another one stands there when the history does not go back so far.
+                // If the command's batch has been trimmed, this is an unrelated batch.
                 if let Some(batch) = first.find(|batch| batch.command == id) {
                     answer.events = batch.events;
                 }
@@ -152,21 +152,21 @@ impl Handle {
         answer.await.unwrap_or(Err(ProposeError::Stopped))
     }
 
-    /// The state, with everything acknowledged before this call in it.
+    /// Performs a linearizable read: returns a state that includes every change acknowledged before this call.
     ///
     /// # Errors
-    /// When nobody can make sure that it is.
+    /// Fails if this node cannot confirm in time that its state is current.
     pub fn read(&self) -> BoxFuture<'_, Result<Arc<State>, ReadError>> {
         async move { Ok(self.reader.current().await?) }.boxed()
     }
 
-    /// The state as far as it is applied here, without asking whether others know more.
+    /// Returns the state that this node has applied, which may be stale.
     #[must_use]
     pub fn state(&self) -> Arc<State> {
         self.published.state.load_full()
     }
 
-    /// The revision applied here, and every later one.
+    /// Subscribes to the revision that this node has applied.
     #[must_use]
     pub fn applied(&self) -> watch::Receiver<Revision> {
         self.published.revision.subscribe()
@@ -175,7 +175,7 @@ impl Handle {
     /// Makes this node the first voter of a new cluster.
     ///
     /// # Errors
-    /// When it belongs to one already.
+    /// Fails if the node already belongs to a cluster, or has no address. See [`MemberError`] for other causes.
     pub fn bootstrap(&self) -> BoxFuture<'_, Result<ClusterId, MemberError>> {
         async move {
             let address = self.members.address.clone();
@@ -185,10 +185,10 @@ impl Handle {
         .boxed()
     }
 
-    /// Takes in whoever answers at an address, as a learner.
+    /// Adds the node at `address` as a learner, and returns its ID.
     ///
     /// # Errors
-    /// See [`MemberError`]; here as below, on the leader only.
+    /// Fails if this node is not the leader. See [`MemberError`] for other causes.
     pub fn add_member<'a>(
         &'a self,
         address: &'a str,
@@ -196,50 +196,50 @@ impl Handle {
         async move { self.members.add(address).await }.boxed()
     }
 
-    /// A learner that has caught up gets a vote.
+    /// Promotes a learner to voter, after waiting for it to catch up.
     ///
     /// # Errors
-    /// See [`MemberError`].
+    /// Fails if this node is not the leader, or the learner does not catch up in time. See [`MemberError`].
     pub fn promote_member(&self, node: NodeId) -> BoxFuture<'_, Result<(), MemberError>> {
         async move { self.members.promote(node).await }.boxed()
     }
 
-    /// Takes the vote from a member that does not lead; it goes on receiving the log.
+    /// Demotes a voter other than the leader to learner, so that it still receives the log.
     ///
     /// # Errors
-    /// See [`MemberError`].
+    /// Fails if this node is not the leader, or `node` is not a voter. See [`MemberError`].
     pub fn demote_member(&self, node: NodeId) -> BoxFuture<'_, Result<(), MemberError>> {
         async move { self.members.demote(node).await }.boxed()
     }
 
-    /// Lets a member go. If it leads, another voter leads then.
+    /// Removes a member. If that member is the leader, another voter takes over.
     ///
     /// # Errors
-    /// See [`MemberError`].
+    /// Fails if this node is not the leader, or `node` is unknown or the last voter. See [`MemberError`].
     pub fn remove_member(&self, node: NodeId) -> BoxFuture<'_, Result<(), MemberError>> {
         async move { self.members.remove(node).await }.boxed()
     }
 
-    /// Makes another voter lead.
+    /// Transfers leadership to the voter `to`.
     ///
     /// # Errors
-    /// See [`MemberError`].
+    /// Fails if this node is not the leader, or `to` is not a voter. See [`MemberError`].
     pub fn transfer_leader(&self, to: NodeId) -> BoxFuture<'_, Result<(), MemberError>> {
         async move { self.members.transfer(to).await }.boxed()
     }
 
-    /// Who belongs to the cluster, and how each of them is.
+    /// Returns the cluster's members, after requesting the status of each.
     pub fn cluster(&self) -> BoxFuture<'_, Cluster> {
         async move { self.members.survey().await }.boxed()
     }
 
-    /// Every member but this one with its address, without asking anybody.
+    /// Returns the ID and address of every other member, without a network call.
     #[must_use]
     pub fn others(&self) -> Vec<(NodeId, String)> {
         self.members.others()
     }
 
-    /// Who leads, as far as this node knows.
+    /// Returns the current leader, as far as this node knows.
     #[must_use]
     pub fn leader(&self) -> Leader {
         match self.members.leader() {
@@ -252,13 +252,14 @@ impl Handle {
         }
     }
 
-    /// Whether this node has lately heard from the leader or, if it leads, from a majority: what it has is current then.
+    /// Returns whether this node has recently heard from the leader or, if it is the leader, from a majority. If so,
+    /// its state can be treated as current.
     #[must_use]
     pub fn is_led(&self) -> bool {
         self.members.is_led()
     }
 
-    /// Who leads, waiting for somebody to.
+    /// Waits until a leader is known, and returns it. Returns `Leader::Unknown` after the deadline.
     pub fn leader_within(&self, deadline: Instant) -> BoxFuture<'_, Leader> {
         async move {
             let mut raft = self.raft.metrics();
@@ -282,10 +283,10 @@ impl Handle {
         self.members.identity.known().is_some()
     }
 
-    /// A channel to another node of the cluster.
+    /// Returns a cached gRPC channel to another node.
     ///
     /// # Errors
-    /// When the address cannot be one.
+    /// Fails if the address or the TLS settings are invalid.
     pub fn line(&self, address: &str) -> Result<Channel, DialError> {
         self.members.caller.lines.to(address)
     }

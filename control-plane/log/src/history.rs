@@ -1,4 +1,4 @@
-//! The applied batches, one after another, and how they come to be forgotten.
+//! Reads and trims the history, which is the contiguous sequence of recently applied batches.
 
 use std::io;
 
@@ -11,10 +11,10 @@ use crate::audit::{self, AuditKeep, Trail};
 use crate::store::subjects::{SUBJECTS, unindex};
 use crate::store::{HISTORY, Store, decode};
 
-/// Batches are read in pieces of about this size, however many are wanted: one may be of some hundred KiB.
+/// Approximate maximum size of one read, regardless of the requested count. One batch can be several hundred KiB.
 pub(crate) const READ_BYTES: usize = 64 << 20;
 
-/// One decision, and the revision after it.
+/// An applied batch and the revision after it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Recorded {
     pub revision: Revision,
@@ -28,7 +28,7 @@ impl From<Batch> for Recorded {
     }
 }
 
-/// The applied batches after a revision, oldest first: at most `limit`, and fewer if they are long.
+/// Returns the applied batches after a revision, oldest first: at most `limit`, and fewer if they are large.
 pub(crate) fn since(store: &Store, after: Revision, limit: usize) -> io::Result<Vec<Batch>> {
     let unwritten = store.unwritten(after);
     let stored = store.read_now(|txn| {
@@ -52,7 +52,7 @@ pub(crate) fn since(store: &Store, after: Revision, limit: usize) -> io::Result<
     stored.iter().map(|bytes| decode(bytes)).collect()
 }
 
-/// Shortens the history by the batches up to a revision, and then what outlived it by what is older than wanted.
+/// Trims the history through the revision `up_to`, then applies the retention limits to the audit trail.
 pub(crate) fn forget(
     txn: &WriteTransaction,
     up_to: Revision,
@@ -64,8 +64,8 @@ pub(crate) fn forget(
     trail.close()
 }
 
-/// Shortens the history by the batches up to a revision, and hands out the trail with those that last. If there is
-/// neither it begins after `begins`.
+/// Trims the history through the revision `up_to`, moves the non-routine batches to the audit trail, and returns the
+/// trail. If there is neither a trail nor a history yet, the trail starts after `begins`.
 pub(crate) fn outlive(
     txn: &WriteTransaction,
     up_to: Revision,
@@ -89,14 +89,15 @@ pub(crate) fn outlive(
     Ok(trail)
 }
 
-/// Forgets all batches; what comes is after a revision.
+/// Deletes the history, the audit trail and their index. The trail restarts after the revision `after`.
 pub(crate) fn forget_all(txn: &WriteTransaction, after: Revision) -> Result<(), redb::Error> {
     txn.open_table(HISTORY)?.retain(|_, _| false)?;
     txn.delete_table(SUBJECTS)?;
     audit::begin(txn, after)
 }
 
-/// Leaves the history behind, `own` being the last revision that was applied: the next is the one of a snapshot.
+/// Trims the whole history when a snapshot is installed, and records the gap between `own`, the last revision applied
+/// here, and the snapshot's revision.
 pub(crate) fn leave(
     txn: &WriteTransaction,
     own: Revision,

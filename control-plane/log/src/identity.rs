@@ -1,4 +1,4 @@
-//! Which cluster this node belongs to. The file remembers, for ever.
+//! The cluster that this node belongs to, which the log file records permanently.
 
 use std::io;
 use std::sync::Arc;
@@ -12,13 +12,13 @@ use takt_wire::takt::control::log::v1 as stored;
 use crate::codec::Stored as _;
 use crate::store::{IDENTITY, Store, corrupt, put_value};
 
-/// How a node came to its cluster.
+/// A node's cluster, and how the node joined it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Belongs {
     pub(crate) cluster: ClusterId,
-    /// It named the cluster itself.
+    /// Whether this node created the cluster.
     pub(crate) founder: bool,
-    /// The log index at which it was admitted. Earlier entries may list it as a voter from before it lost its disk.
+    /// Log index at which the node was admitted. Earlier entries may list it as a voter from before it lost its disk.
     pub(crate) admitted_at: u64,
 }
 
@@ -32,12 +32,13 @@ impl Belongs {
     }
 }
 
-/// Clones are the same.
+/// This node's cluster identity. Clones share the same state.
 #[derive(Debug, Clone)]
 pub(crate) struct Identity {
     store: Store,
     belongs: Arc<RwLock<Option<Belongs>>>,
-    /// Who spoke to this node as to one of its own, while it belonged to none: it has lost its disk.
+    /// The cluster that sent this node a Raft message while the node had no cluster. This means that the node was a
+    /// member and lost its disk.
     claimed_by: Arc<RwLock<Option<ClusterId>>>,
 }
 
@@ -62,7 +63,7 @@ impl Identity {
         })
     }
 
-    /// `None` while it belongs to none: it then takes no part in anything.
+    /// Returns the node's cluster identity. If it is `None`, the node takes no part in Raft.
     pub(crate) fn known(&self) -> Option<Belongs> {
         *self.belongs.read()
     }
@@ -79,7 +80,7 @@ impl Identity {
         *self.claimed_by.read()
     }
 
-    /// On disk when this returns.
+    /// Sets the node's cluster identity, and syncs it to disk before returning.
     pub(crate) async fn settle(&self, belongs: Belongs) -> io::Result<()> {
         let identity = stored::Identity {
             cluster: belongs.cluster.to_stored(),

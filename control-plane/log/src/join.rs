@@ -1,6 +1,6 @@
-//! A node that wants to be a voter asks until the leader says that it is one.
+//! Sends join requests until the leader confirms that this node is a voter. In an elastic cluster, it never stops.
 //!
-//! What its own log says does not count: while it catches up it reads of members of long ago.
+//! The node cannot rely on its own log for this, because it sees outdated memberships while it catches up.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -12,12 +12,13 @@ use crate::members::Members;
 
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
-/// Where members come and go, some of the addresses are nobody's any more.
+/// Maximum retry delay in an elastic cluster, where some addresses belong to members that no longer exist.
 const PAUSE_ELASTIC: Duration = Duration::from_secs(1);
-/// A wish to join changes the members twice, each on the disks of a majority.
+/// Timeout of a join request. Joining changes the membership twice, and a majority must sync each change to disk.
 const ASK_WITHIN: Duration = Duration::from_secs(10);
 
-/// Asks the addresses in turn, and whomever they name as leader. A node that knows nobody waits to be taken in.
+/// Sends join requests to the addresses in `at` and to the known members in turn, and follows redirects to the leader.
+/// A node that knows no address waits for the leader to add it.
 pub(crate) async fn run(members: Members, at: Vec<String>, tasks: Tasks) -> Result<(), Infallible> {
     let Some(address) = members.address.clone() else {
         return Ok(());
@@ -34,7 +35,7 @@ pub(crate) async fn run(members: Members, at: Vec<String>, tasks: Tasks) -> Resu
         let known = members.others().into_iter().map(|(_, address)| address);
         let places: Vec<String> = at.iter().cloned().chain(known).collect();
         if places.is_empty() && members.elastic {
-            // It is alone so far, and may be let go one day.
+            // This node is the only member so far, but it may be removed later and need to rejoin.
             tokio::select! {
                 () = tasks.stopped() => return Ok(()),
                 () = tokio::time::sleep(PAUSE_MAX) => continue,
@@ -58,7 +59,7 @@ pub(crate) async fn run(members: Members, at: Vec<String>, tasks: Tasks) -> Resu
             backoff.reset();
         }
         let pause = match answer {
-            // Who was away may have been let go, and nobody tells it.
+            // Keep checking: a node that was unreachable may have been removed without being notified.
             Ok(Joined::Voter | Joined::Learner) if members.elastic => {
                 leader = Some(place);
                 PAUSE_MAX

@@ -1,15 +1,17 @@
-//! The control log: facts, in order, durable, the same on every replica.
+//! The control log: a durable, ordered log of control plane events, replicated with Raft.
 //!
-//! One redb file holds the Raft log, the applied batches (the audit trail, from which views are fed)
-//! and the last snapshot. [`open`] starts a voter and hands back a [`Handle`]; everything else
-//! goes through it: [`Handle::propose`] for changes, [`Handle::read`] for answers that are current,
-//! [`Handle::history`] with [`Handle::applied`] to follow.
+//! The `takt` binary calls [`open`], which starts a node and returns a [`Handle`]. The crates `server`, `views` and
+//! `reconcile` use that handle: [`Handle::propose`] makes changes, [`Handle::read`] returns the current state, and
+//! [`Handle::history`] with [`Handle::applied`] follows changes. Start reading at `handle.rs`, then `proposer.rs`.
 //!
-//! Promises:
-//! - a proposal that was answered survives `kill -9`;
-//! - a command that is sent twice with the same id is carried out once;
-//! - what is stored is the protobuf of `api/proto/takt/control/log/v1`, never a Rust layout or openraft's;
-//! - openraft appears in no signature.
+//! A *batch* contains the events of one command. One redb file stores the Raft log, the latest snapshot, the *history*
+//! (recently applied batches, which feed the views) and the *audit trail* (older batches, except routine ones).
+//!
+//! Guarantees:
+//! - An acknowledged proposal survives `kill -9`.
+//! - A command that is sent twice with the same ID is executed once.
+//! - Data is stored as the protobuf messages of `api/proto/takt/control/log/v1`, never in a Rust or openraft layout.
+//! - No public signature mentions openraft.
 
 mod archive;
 mod audit;

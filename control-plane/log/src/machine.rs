@@ -1,8 +1,8 @@
-//! The state machine as openraft asks for it: apply, snapshot, restore.
+//! The openraft state machine, which applies entries, and builds and installs snapshots.
 //!
-//! On disk the state is the last snapshot plus the batches applied since; both are in the same file
-//! as the Raft log. What is applied is written a moment later and without a sync: commits are kept in order, so a
-//! crash falls back to an earlier moment of the same history and openraft applies the rest of its (synced) log again.
+//! On disk, the state consists of the last snapshot and the batches applied since, in the same file as the Raft log.
+//! Applied batches are written shortly afterwards, without a sync. Commits stay in order, so a crash rolls back to an
+//! earlier point of the same history, and openraft then reapplies the rest of its synced log.
 
 use std::io;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ use crate::types::{AppliedAt, RaftLogId, RaftMembership, SnapshotMeta, TypeConfi
 
 pub(crate) type Raft = openraft::Raft<TypeConfig, Machine>;
 
-/// Where readers find the newest state, and hear of every change.
+/// The latest applied state, and a channel that notifies readers of each new revision.
 #[derive(Debug)]
 pub(crate) struct Published {
     pub(crate) state: ArcSwap<State>,
@@ -90,7 +90,7 @@ impl Machine {
         })
     }
 
-    /// Wakes up when a snapshot is due.
+    /// Returns the signal that is notified when a snapshot is due.
     pub(crate) fn snapshot_due(&self) -> Arc<Notify> {
         self.pace.alarm()
     }
@@ -168,7 +168,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         }
     }
 
-    /// What led to the snapshot is asked for later, see [`crate::gap`].
+    /// Replaces the state with the snapshot's. The skipped history is fetched later, by [`crate::gap`].
     async fn install_snapshot(&mut self, _: &SnapshotMeta, snapshot: Sealed) -> io::Result<()> {
         let (state, applied) = snapshot.run(Sealed::open).await?;
         let position = codec::applied_to(&applied).encode_to_vec();
@@ -198,21 +198,21 @@ impl RaftStateMachine<TypeConfig> for Machine {
     }
 }
 
-/// Builds a snapshot off the apply path, from its own hold on the state.
+/// Builds a snapshot off the apply path, from its own reference to the state.
 #[derive(Debug)]
 pub(crate) struct Builder {
     store: Store,
     state: Arc<State>,
     applied: AppliedAt,
     keep: Keep,
-    /// Where its size is put.
+    /// Receives the size of the finished snapshot.
     bytes: Arc<AtomicU64>,
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for Builder {
     type SnapshotData = Sealed;
 
-    /// Also forgets history that is older than wanted, which only a snapshot makes safe.
+    /// Writes a snapshot and trims expired history, which is safe only once a snapshot covers it.
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let (store, state, applied) = (
             self.store.clone(),

@@ -1,9 +1,8 @@
-//! Who belongs to the cluster: founding it, who leads it, and, on the leader, taking nodes in and letting
-//! them go.
+//! Raft membership: creating a cluster, transferring leadership, and adding and removing nodes.
 //!
-//! A node comes in as a learner, which receives the log and does not count, and is made a voter once
-//! it has caught up. A voter that lost its disk must not vote again under its old name, since nobody
-//! knows what it promised: it comes back as a stranger, so its old place is removed first.
+//! A node joins as a learner, which receives the log but does not vote, and is promoted once it has caught up. A voter
+//! that lost its disk has forgotten its votes and acknowledgements, so it must not resume voting. The leader removes
+//! its old membership and adds it as a new node.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -25,12 +24,12 @@ use crate::proposer::{ProposeError, confirm_within};
 mod change;
 mod look;
 
-/// How long a node that stops waits for its successor.
+/// How long a leader that steps down waits for its successor.
 const HAND_OVER_WITHIN: Duration = Duration::from_millis(500);
-/// How long a node may take to say who it is.
+/// Timeout of a describe or admit request to another node.
 const DESCRIBE_WITHIN: Duration = Duration::from_secs(1);
 
-/// Why the members stay as they are.
+/// Error from a change of membership or leadership.
 #[derive(Debug, thiserror::Error)]
 pub enum MemberError {
     #[error("this node already belongs to cluster `{0}`; a cluster can be bootstrapped only once")]
@@ -118,44 +117,44 @@ impl From<ProposeError> for MemberError {
     }
 }
 
-/// What a member is.
+/// A member's role in Raft.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     Leader,
     Voter,
-    /// It receives the log and does not count.
+    /// Receives the log but does not vote.
     Learner,
 }
 
-/// One member, as the node that was asked sees it.
+/// One member of the cluster, as this node sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
     pub node: NodeId,
     pub address: String,
     pub role: Role,
-    /// What it says of itself; `None` when it does not answer.
+    /// The status that the member reports, or `None` if it did not respond.
     pub description: Option<Description>,
 }
 
-/// The cluster, as the node that was asked sees it.
+/// The cluster's members and leader, as this node sees them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cluster {
-    /// `None` while this node belongs to none, and for a lone voter that nobody ever joined.
+    /// The cluster ID, or `None` if this node does not belong to a cluster yet.
     pub id: Option<ClusterId>,
     pub node: NodeId,
     pub term: Term,
     pub leader: Option<NodeId>,
-    /// Events above this level are not written.
+    /// The cluster's event format level. Events that need a higher level are not written.
     pub level: u32,
     pub members: Vec<Member>,
 }
 
-/// Cheap to clone.
+/// Reads and changes the Raft membership. It is cheap to clone.
 #[derive(Clone, derive_more::Debug)]
 #[debug("Members {{ node: {node:?}, .. }}")]
 pub(crate) struct Members {
     pub(crate) node: NodeId,
-    /// Where the others reach this node.
+    /// Address at which other nodes reach this node.
     pub(crate) address: Option<String>,
     pub(crate) level: u32,
     pub(crate) raft: Raft,
@@ -172,7 +171,7 @@ pub(crate) struct Members {
 }
 
 impl Members {
-    /// Makes this node the first voter of a new cluster. Cut short, it can be done again.
+    /// Makes this node the first voter of a new cluster. An interrupted call can be retried.
     pub(crate) async fn found(
         &self,
         id: ClusterId,
@@ -212,7 +211,8 @@ impl Members {
 
     /// Lets this node start elections once its log has reached the index at which it was admitted (ADR 84).
     ///
-    /// A node that lost its disk replays old entries, and some of them may make it the only voter. It would elect itself at once.
+    /// A node that lost its disk replays old entries, and some of them may make it the only voter. It would elect
+    /// itself at once.
     pub(crate) async fn allow_elections_when_caught_up(
         self,
         tasks: Tasks,
@@ -229,7 +229,7 @@ impl Members {
         Ok(())
     }
 
-    /// Asks the leader to give up for `to`, and waits until it leads.
+    /// Transfers leadership from this node to `to`, and waits until `to` is the leader.
     pub(crate) async fn transfer(&self, to: NodeId) -> Result<(), MemberError> {
         self.lead().await?;
         if !self.voters().contains(&to) {
@@ -239,7 +239,7 @@ impl Members {
                 MemberError::NotVoter(to)
             });
         }
-        // Asked to give up for itself, openraft would take no command until another election.
+        // After a transfer to itself, openraft would accept no commands until the next election.
         if to == self.node {
             return Ok(());
         }
@@ -263,7 +263,8 @@ impl Members {
         elected.await.map(drop).map_err(|_| MemberError::Timeout)
     }
 
-    /// Lets the voter that lacks least lead instead of this node, if it leads: it is about to stop, or its disk is full.
+    /// If this node is the leader, transfers leadership to the most up-to-date other voter. Called at shutdown and
+    /// when the disk is full.
     pub(crate) async fn hand_over(&self) {
         if self.leader() != Some(self.node) {
             return;
@@ -294,8 +295,8 @@ impl Members {
             return Err(MemberError::NoCluster);
         }
         confirm_within(&self.raft, self.node, self.timeout).await?;
-        // A leader that was let go leads until that is committed, and must not change members any more:
-        // taking itself in again, it would do so as one that is none.
+        // A removed leader keeps leading until its removal is committed, but must not change the membership again.
+        // Otherwise it could add itself back while it is not a member.
         if self.voters().contains(&self.node) {
             Ok(())
         } else {
@@ -316,7 +317,7 @@ impl Members {
     }
 }
 
-/// A name nobody else has.
+/// Returns a unique cluster ID, built from the time and a random seed.
 pub(crate) fn cluster_id(seed: u64, now: u64) -> ClusterId {
     let mut bytes = [0; 16];
     bytes[..8].copy_from_slice(&now.to_be_bytes());

@@ -1,4 +1,4 @@
-//! What the control log tells about itself.
+//! Prometheus metrics of the control log.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -12,7 +12,7 @@ pub(crate) struct Outcome {
     pub(crate) outcome: &'static str,
 }
 
-/// Another node of the cluster.
+/// Label that identifies another node of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub(crate) struct Peer {
     pub(crate) node: u64,

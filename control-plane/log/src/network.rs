@@ -1,4 +1,4 @@
-//! Raft's calls to other nodes. [`crate::peers`] is the other end.
+//! Client for Raft's calls to other nodes. [`crate::peers`] is the server.
 
 mod messages;
 
@@ -35,21 +35,21 @@ pub(crate) use messages::{
     appended_to, ballot_from, head_from, request_from, transfer_from, transferred_to, verdict_to,
 };
 
-/// Entries beyond this travel in the next message.
+/// Maximum bytes of entries in one append request. The remaining entries go in the next request.
 const APPEND_BYTES: usize = 8 << 20;
 
-/// Makes the callers.
+/// Creates a Raft client for each other node.
 #[derive(Debug, Clone)]
 pub(crate) struct Network {
     pub(crate) caller: Caller,
-    /// Raft has connections of its own, so that it does not wait behind anything else.
+    /// Opens separate connections for Raft, so that other traffic does not delay it.
     pub(crate) dial: Arc<dyn Dial>,
     pub(crate) metrics: Metrics,
     /// How long another node may take to write entries to its disk.
     pub(crate) append_timeout: Duration,
 }
 
-/// Calls one node.
+/// Raft client for one other node.
 #[derive(Debug)]
 pub(crate) struct Peer {
     network: Network,
@@ -87,7 +87,8 @@ impl Peer {
         Ok(self.client.insert(client).clone())
     }
 
-    /// What took its time may be tried again at once; anything else after a pause.
+    /// Counts a failed call and converts its error. openraft may retry a timeout at once, and backs off after other
+    /// errors.
     fn explain(&self, error: &CallError) -> RPCError<TypeConfig> {
         let failed = &self.network.metrics.call_errors;
         failed
@@ -106,7 +107,7 @@ impl Peer {
 impl RaftNetworkV2<TypeConfig> for Peer {
     type SnapshotData = Sealed;
 
-    /// Sends as many of the entries as one message should hold.
+    /// Sends as many entries as fit in one message, and reports partial success if some are left.
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
@@ -218,7 +219,7 @@ fn garbled(error: DecodeError) -> CallError {
 #[cfg(test)]
 mod tests;
 
-/// The head, then the pieces as they stand in the file.
+/// Returns the stream that transfers a snapshot: a header, then the chunks as they are stored.
 async fn parts(
     route: wire::Route,
     vote: &Vote,
@@ -235,7 +236,7 @@ async fn parts(
         match sealed.run(move |sealed| sealed.piece(number)).await {
             Ok(piece) => Some((Part::Bytes(piece), (sealed, number + 1))),
             Err(error) => {
-                // The stream ends early, and whoever receives it sees that it is not whole.
+                // End the stream early. The receiver detects that the snapshot is incomplete.
                 tracing::error!(%error, "cannot read a control plane snapshot");
                 None
             }

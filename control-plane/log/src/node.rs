@@ -1,4 +1,4 @@
-//! Starts a voter: opens the file, restores the state, waits until there is a leader.
+//! Starts a node of the control log: opens the file, restores the state, and starts Raft and the background tasks.
 
 use std::io;
 use std::path::PathBuf;
@@ -38,58 +38,59 @@ use crate::types::{Runtime, TypeConfig};
 use crate::{compare, join, steward};
 
 pub(crate) const FILE: &str = "control.redb";
-/// The address of a voter that nobody can reach.
+/// Placeholder address of a voter that other nodes cannot reach.
 pub(crate) const IN_PROCESS: &str = "in-process";
 /// How long a node may take to receive a snapshot and write it to its disk.
 const SNAPSHOT_TIMEOUT_MILLIS: u64 = 60_000;
 
-/// So many entries go to another node in one message, if their bytes allow it: one sync there for all of them.
+/// Maximum number of entries in one append request, if they fit its size limit. The receiver syncs them together.
 const PAYLOAD_ENTRIES: u64 = 4096;
 
-/// How a voter runs.
+/// Configuration of one node of the control log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
-    /// Where the log file is; made if absent.
+    /// Directory of the log file. It is created if necessary.
     pub dir: PathBuf,
-    /// Who this is, for ever: the file remembers.
+    /// This node's ID. The file records it, so it can never change.
     pub node: NodeId,
-    /// Commands that may wait before further ones are refused.
+    /// Maximum number of queued commands. Further commands are rejected.
     pub queue: usize,
-    /// How long a command or a current read may take.
+    /// Timeout of a command or a linearizable read.
     pub timeout: Duration,
-    /// No snapshot is taken before this many entries came after the last; of a large state, later: when they are as large.
+    /// Minimum number of entries between snapshots. For a large state, the next snapshot also waits until the new
+    /// entries are as large as the last snapshot.
     pub snapshot_every: u64,
-    /// How many events of history outlive a snapshot, for followers that were away and for looking back.
+    /// Number of events to keep in the history after a snapshot, for lagging followers and for reading past states.
     pub history_keep: u64,
-    /// How long decisions of people, and about money, are kept after that,
+    /// Maximum age of the audit trail, which keeps changes by users and billing events after they leave the history.
     pub audit_keep: Duration,
-    /// and how long they may be together; the oldest go first.
+    /// Maximum size of the audit trail. The oldest records are deleted first.
     pub audit_bytes: ByteSize,
-    /// The voters compare what they have come to after so many events; 0 is never.
+    /// Number of events between comparisons of the voters' states. 0 disables them.
     pub digest_every: u64,
-    /// The shortest time without a leader before an election; the longest is twice that.
+    /// Minimum time without a leader before an election. The maximum is twice this value.
     pub election_timeout: Duration,
-    /// Where the other nodes reach this one, `host:port`. None: nobody can join.
+    /// The `host:port` at which other nodes reach this one. If it is `None`, no node can join.
     pub address: Option<String>,
     pub start: Start,
-    /// Answer current reads on the leader while its lease lasts, without asking the others. Clocks must then run
-    /// at about the same speed.
+    /// Whether the leader serves linearizable reads during its lease without contacting the other voters. This requires
+    /// clocks that run at about the same rate.
     pub lease_reads: bool,
-    /// Whoever joins stays a learner until somebody promotes it, and whoever was removed may join again.
+    /// If set, a node that joins stays a learner until it is explicitly promoted, and a removed node may join again.
     pub elastic: bool,
 }
 
-/// What a node does that belongs to no cluster yet.
+/// How a node starts if it does not belong to a cluster yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Start {
-    /// It founds one, alone.
+    /// Creates a cluster with itself as the only voter.
     Alone,
-    /// It waits until somebody founds one here or takes it in; and asks to be taken in at these addresses.
+    /// Waits to be bootstrapped or added to a cluster, and sends join requests to these addresses.
     Wait { join: Vec<String> },
 }
 
 impl Settings {
-    /// One voter in `dir`.
+    /// Returns the default settings for a single voter that stores its log in `dir`.
     #[must_use]
     pub fn new(dir: PathBuf) -> Self {
         Self {
@@ -110,34 +111,33 @@ impl Settings {
         }
     }
 
-    /// The file that has the log, once there is one.
+    /// Returns the path of the log file, which may not exist yet.
     #[must_use]
     pub fn file(&self) -> PathBuf {
         self.dir.join(FILE)
     }
 }
 
-/// What a voter is built with.
+/// External dependencies of a node, which tests can replace.
 #[derive(Debug, Clone)]
 pub struct Parts {
     pub clock: Arc<dyn Clock>,
-    /// What the log is kept on.
+    /// Storage for the log.
     pub disk: Disk,
-    /// How it reaches the others.
+    /// Opens connections to other nodes.
     pub dial: Arc<dyn Dial>,
-    /// Everything drawn at random follows from it, so the same seed draws the same.
+    /// Seed for all random choices, which makes runs reproducible.
     pub seed: u64,
-    /// Where decisions go before they are forgotten.
+    /// Archive that receives audit records before they expire locally.
     pub archive: Option<Archive>,
-    /// The highest level of events it says it understands: [`LEVEL`], but for tests of what happens when
-    /// versions differ.
+    /// Highest event format level that the node announces. It is [`LEVEL`], except in tests with mixed versions.
     pub level: u32,
     /// Where a full disk is reported.
     pub problems: Problems,
 }
 
 impl Parts {
-    /// In a file, over TCP without TLS, with a seed of its own.
+    /// Returns the defaults: storage in a file, TCP without TLS, and a random seed.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>) -> Self {
         Self {
@@ -152,7 +152,7 @@ impl Parts {
     }
 }
 
-/// Why the control log does not start.
+/// Error from starting the control log.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     #[error("cannot use `{path}`")]
@@ -190,12 +190,13 @@ pub enum OpenError {
     Behind(#[source] ProposeError),
 }
 
-/// Starts a node. When this returns, a voter that is alone has applied everything acknowledged before; a node
-/// of a larger cluster may still have to hear of it, and [`Handle::read`] waits for that. It stops with
-/// the group `tasks`.
+/// Starts a node of the control log, which runs until `tasks` stops.
+///
+/// On return, a single voter has applied every acknowledged change. A node of a larger cluster may still be catching
+/// up, and [`Handle::read`] waits for that.
 ///
 /// # Errors
-/// When the file cannot be used, or a lone voter does not come to lead in time.
+/// Fails if the file cannot be used, or if a single voter does not become the leader in time.
 pub async fn open(
     settings: Settings,
     parts: Parts,
@@ -209,7 +210,7 @@ pub async fn open(
     let metrics = Metrics::register(registry);
     let assembled = assemble(&settings, &parts, store.clone(), machine, &metrics).await;
     if assembled.is_err() {
-        // Nothing was written; what made it impossible is the better thing to say.
+        // Nothing was written, and the original error is more useful than one from closing.
         let _ = store.close().await;
     }
     let members = assembled?;
@@ -275,7 +276,7 @@ pub async fn open(
     Ok(handle)
 }
 
-/// How the state is read with everything acknowledged before in it.
+/// Creates the reader for linearizable reads.
 fn reader(settings: &Settings, members: &Members) -> Reader {
     Reader {
         members: members.clone(),
@@ -287,7 +288,7 @@ fn reader(settings: &Settings, members: &Members) -> Reader {
     }
 }
 
-/// What a leader does for its cluster, what is compared with others and asked of them, and what is measured.
+/// Starts the tasks for the leader's housekeeping, state comparison, history backfill, archiving and metrics.
 fn tend(
     handle: &Handle,
     comparing: impl Future<Output = io::Result<()>> + Send + 'static,
@@ -324,7 +325,7 @@ fn tend_file(handle: &Handle, snapshot_due: Arc<Notify>, problems: Problems, tas
     }
 }
 
-/// Raft over this file, and what knows its members.
+/// Starts Raft on the store, and returns the handle to its membership.
 async fn assemble(
     settings: &Settings,
     parts: &Parts,
@@ -368,7 +369,8 @@ async fn assemble(
     })
 }
 
-/// Sees to it that the node knows its cluster, or waits for one; and that a lone voter leads.
+/// Establishes the node's cluster identity. With `Start::Alone`, creates the cluster if necessary and waits for a
+/// leader.
 async fn settle(
     settings: &Settings,
     members: &Members,
@@ -376,7 +378,7 @@ async fn settle(
 ) -> Result<(), OpenError> {
     let initialized = members.raft.is_initialized().await.map_err(consensus)?;
     if initialized && members.identity.known().is_none() {
-        // It was made from a backup: the first voter of a cluster of its own.
+        // The file was restored from a backup, so this node is the first voter of a new cluster.
         let settled = members
             .identity
             .settle(Belongs::as_founder(new_cluster))
@@ -396,7 +398,7 @@ async fn settle(
     let elected = members.wait_for_leader(None, settings.timeout).await;
     elected.map_err(|_| OpenError::NoLeader(settings.timeout))?;
     match confirm_within(&members.raft, settings.node, settings.timeout).await {
-        // One of several voters: the leader is there, and that is enough.
+        // If this node is one of several voters, it is enough that some leader exists.
         Ok(()) | Err(ProposeError::NotLeader { .. }) => Ok(()),
         Err(error) => Err(OpenError::Behind(error)),
     }
@@ -465,7 +467,8 @@ fn restore_now(
     Ok((store, machine))
 }
 
-/// What an older version finds first after the level was raised is a snapshot of that level.
+/// Recognizes the error for a snapshot whose level is too high. That is the first error that an older version
+/// encounters after the cluster's level was raised.
 fn too_new(source: &io::Error) -> Option<OpenError> {
     let DecodeError::Level {
         committed,
@@ -480,7 +483,7 @@ fn too_new(source: &io::Error) -> Option<OpenError> {
     })
 }
 
-/// At which revision this file's state was found to differ from that of the other voters.
+/// Returns the revision at which this file's state was found to differ from the other voters', if any.
 fn diverged(store: &Store) -> io::Result<Option<Revision>> {
     let at = store.value_now(DIVERGED)?.map(number).transpose()?;
     Ok(at.map(Revision))
@@ -491,7 +494,7 @@ fn number(bytes: Vec<u8>) -> io::Result<u64> {
     Ok(u64::from_be_bytes(bytes))
 }
 
-/// Writes who owns the file, or says who else does.
+/// Records `node` as the owner of a new file. Returns the actual owner if the file belongs to another node.
 fn claim(store: &Store, node: NodeId) -> io::Result<Option<NodeId>> {
     let Some(bytes) = store.value_now(NODE)? else {
         store.write_now(Durability::Immediate, |txn| {
@@ -524,13 +527,13 @@ async fn start(
         enable_pre_vote: Some(true),
         // See `Members::allow_elections_when_caught_up`.
         enable_elect: false,
-        // A leader that comes back does not know what it committed: its notes of that are not synced, and
-        // restored at once it would answer reads from before them.
+        // The applied position is not synced, so a restarted leader may not know what it committed. If it resumed
+        // leadership at once, it could serve stale reads.
         enable_leader_restore: Some(false),
         ..Config::default()
     };
     let config = Arc::new(config.validate().map_err(OpenError::Settings)?);
-    // Every task of openraft descends from this call, and with it what they draw at random.
+    // All openraft tasks descend from this call, so the seed determines all their random choices.
     let raft = Raft::new(node, config, network, store, machine);
     Runtime::scope(seed, raft).await.map_err(consensus)
 }
@@ -570,8 +573,8 @@ async fn take_snapshots(
     }
 }
 
-/// Openraft's own tasks let go of the file some time after it stopped; whoever waits for our task
-/// may open the file at once.
+/// Spawns the task that transfers leadership, stops Raft and closes the file at shutdown. openraft's own tasks release
+/// the file late, so closing it here lets a caller reopen it as soon as this task ends.
 fn stop_with(tasks: &Tasks, members: Members, store: Store) {
     let stopped = tasks.stopped();
     tasks.spawn("control_raft", async move {

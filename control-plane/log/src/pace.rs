@@ -1,34 +1,36 @@
-//! When a snapshot is worth its price.
+//! Decides when to take a snapshot.
 //!
-//! It costs as many bytes as it has; not taking it costs a start that folds everything since the last one. So the next one is
-//! due when the log since the last is as large as that was: over its life a log is written about twice, however
-//! large the state has become, and a start reads at most about twice the state. Two bounds: a small state is
-//! written at once when enough entries have come, and a start never has to fold more than [`ENTRIES_MAX`].
+//! A snapshot costs its size in writes, but without one a restart must replay everything since the last. The next
+//! snapshot is therefore due when the log since the last one has grown to that snapshot's size. However large the state
+//! is, the total writes are then about twice the log, and a restart reads at most about twice the state.
+//!
+//! There are two exceptions. A small state is written as soon as the minimum number of entries has arrived, and any
+//! state is written after [`ENTRIES_MAX`] entries, which limits the replay.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::sync::Notify;
 
-/// Writing this much is cheap, however often.
+/// Snapshots up to this size are cheap enough to write at any frequency.
 const CHEAP_BYTES: u64 = 1 << 20;
-/// Folding so many takes one or two seconds.
+/// Number of entries after which a snapshot is due regardless of size. Replaying them takes one or two seconds.
 const ENTRIES_MAX: u64 = 500_000;
 
-/// What was applied since the last snapshot.
+/// Entries and bytes applied since the last snapshot.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Since {
     pub(crate) entries: u64,
     pub(crate) bytes: u64,
 }
 
-/// Whether another snapshot is due, the last one having had so many bytes; never before `entries_min`.
+/// Returns whether a snapshot is due, given the size of the last one. It is never due before `entries_min` entries.
 fn due(since: Since, last_bytes: u64, entries_min: u64) -> bool {
     let grown = last_bytes <= CHEAP_BYTES || since.bytes >= last_bytes;
     since.entries >= entries_min && (grown || since.entries >= ENTRIES_MAX)
 }
 
-/// Counts, and says when a snapshot is due.
+/// Counts applied entries and signals when a snapshot is due.
 #[derive(Debug)]
 pub(crate) struct Pace {
     entries_min: u64,
@@ -47,12 +49,12 @@ impl Pace {
         }
     }
 
-    /// Wakes up when a snapshot is due.
+    /// Returns the signal that is notified when a snapshot is due.
     pub(crate) fn alarm(&self) -> Arc<Notify> {
         Arc::clone(&self.due)
     }
 
-    /// More was applied.
+    /// Adds newly applied entries, and signals if a snapshot is now due.
     pub(crate) fn count(&mut self, entries: u64, bytes: u64) {
         self.since.entries += entries;
         self.since.bytes += bytes;
@@ -62,13 +64,13 @@ impl Pace {
         }
     }
 
-    /// A snapshot of what is applied now is being made; how large it becomes is put in what this returns.
+    /// Resets the counts when a snapshot starts. The caller stores the snapshot's size in the returned counter.
     pub(crate) fn begin(&mut self) -> Arc<AtomicU64> {
         self.since = Since::default();
         Arc::clone(&self.last_bytes)
     }
 
-    /// There is one of so many bytes that covers all that is applied.
+    /// Records that a snapshot of `bytes` bytes covers everything applied so far.
     pub(crate) fn taken(&mut self, bytes: u64) {
         self.begin().store(bytes, Ordering::Relaxed);
     }

@@ -1,7 +1,7 @@
-//! The state as it was at a revision: the newest checkpoint before it, and the history from there on.
+//! Reconstructs the state at a past revision, by replaying the history from the latest checkpoint at or before it.
 //!
-//! A checkpoint is a snapshot that is kept beside the history. History is forgotten only up to a
-//! checkpoint, so every revision from the oldest one on can be brought back.
+//! A checkpoint is a snapshot that is kept with the history. The history is trimmed only up to a checkpoint, so every
+//! revision since the oldest checkpoint can be reconstructed.
 
 use std::io;
 use std::sync::Arc;
@@ -18,22 +18,22 @@ use crate::history::{self, since};
 use crate::pace::Since;
 use crate::store::{KEPT, Sealed, Store, corrupt, reader};
 
-/// There are about this many checkpoints in the history that is kept.
+/// Approximate number of checkpoints within the retained history.
 const CHECKPOINTS_KEPT: u64 = 4;
-/// How many batches are held in memory at once on the way to a revision.
+/// Maximum number of batches in memory at once during a replay.
 const REPLAY_STEP: usize = 10_000;
 
-/// How much of the past is kept.
+/// Retention limits for the history and the audit trail.
 #[derive(Debug, Clone)]
 pub(crate) struct Keep {
-    /// So many events.
+    /// Number of events to keep in the history.
     pub(crate) history: u64,
-    /// And of what outlives them.
+    /// Limits for the audit trail.
     pub(crate) audit: AuditKeep,
     pub(crate) clock: Arc<dyn Clock>,
 }
 
-/// Why a state cannot be brought back.
+/// Error from reconstructing a past state.
 #[derive(Debug, thiserror::Error)]
 pub enum PastError {
     #[error("revision `{asked}` does not exist yet; the latest revision is `{current}`")]
@@ -67,7 +67,7 @@ pub(crate) fn bring_back(store: &Store, asked: Revision) -> Result<State, PastEr
     }
 }
 
-/// Folds everything that is kept after the revision of `state`.
+/// Applies all stored batches after the revision of `state`, and returns their count and size.
 pub(crate) fn replay(store: &Store, state: &mut State) -> io::Result<Since> {
     let mut folded = Since::default();
     loop {
@@ -86,7 +86,7 @@ pub(crate) fn replay(store: &Store, state: &mut State) -> io::Result<Since> {
     }
 }
 
-/// Where replaying begins: a checkpoint, or nothing at all.
+/// Returns the state from which to replay: the latest checkpoint at or before `asked`, or else the empty state.
 fn base(store: &Store, asked: Revision) -> io::Result<State> {
     store.read_now(|txn| {
         let Some(table) = checkpoints(txn)? else {
@@ -100,13 +100,13 @@ fn base(store: &Store, asked: Revision) -> io::Result<State> {
     })
 }
 
-/// The oldest revision that can be brought back.
+/// Returns the revision of the oldest checkpoint, or 0 if there is none.
 fn oldest(store: &Store) -> io::Result<Revision> {
     let checkpoint = store.read_now(oldest_checkpoint)?;
     Ok(Revision(checkpoint.map_or(0, |(revision, _)| revision)))
 }
 
-/// A file that never saw a snapshot has no such table.
+/// Opens the table of checkpoints. Returns `None` if the file has never had a snapshot.
 fn checkpoints(
     txn: &ReadTransaction,
 ) -> Result<Option<redb::ReadOnlyTable<u64, &'static [u8]>>, redb::Error> {
@@ -117,7 +117,7 @@ fn checkpoints(
     }
 }
 
-/// Takes note of a new snapshot, and forgets checkpoints and history that are older than wanted.
+/// Keeps a new snapshot as a checkpoint if one is due, and deletes expired checkpoints, history and audit records.
 pub(crate) fn keep(
     txn: &WriteTransaction,
     state: &State,
@@ -137,12 +137,12 @@ pub(crate) fn keep(
         return Ok(());
     };
     table.retain_in(..floor, |_, _| false)?;
-    // One leader whose clock was years ahead for a moment must not make everybody forget everything.
+    // Also use the local clock, so that one leader whose clock briefly jumped years ahead cannot expire everything.
     let now = state.at.min(keep.clock.now());
     history::forget(txn, Revision(floor), now, keep.audit)
 }
 
-/// Forgets everything and begins with a snapshot.
+/// Deletes the history and the audit trail, and makes a snapshot the only checkpoint.
 pub(crate) fn begin_with(
     txn: &WriteTransaction,
     revision: Revision,
@@ -152,8 +152,8 @@ pub(crate) fn begin_with(
     only_checkpoint(txn, revision, sealed)
 }
 
-/// Goes on from a snapshot of another voter; `own` is what was applied here before it. What led from one to the other
-/// is not known yet.
+/// Continues from another voter's snapshot. Records the revisions between `own`, the last one applied here, and the
+/// snapshot as a gap to backfill.
 pub(crate) fn skip_to(
     txn: &WriteTransaction,
     own: Revision,
@@ -175,7 +175,7 @@ fn only_checkpoint(
     Ok(())
 }
 
-/// The revision of the newest checkpoint; 0 if there is none.
+/// Returns the revision of the newest checkpoint, or 0 if there is none.
 pub(crate) fn newest_checkpoint(txn: &WriteTransaction) -> Result<Revision, redb::Error> {
     let table = txn.open_table(KEPT)?;
     let newest = table.last()?.map(|(revision, _)| revision.value());
@@ -192,7 +192,7 @@ pub(crate) fn hole(after: Revision) -> io::Error {
     )
 }
 
-/// The oldest checkpoint, if there is one: its revision, and the row that names its pieces.
+/// Returns the revision of the oldest checkpoint and the encoded reference to its chunks, if there is one.
 pub(crate) fn oldest_checkpoint(
     txn: &ReadTransaction,
 ) -> Result<Option<(u64, Vec<u8>)>, redb::Error> {

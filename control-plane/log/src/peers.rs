@@ -1,4 +1,4 @@
-//! The other end of [`crate::network`]: what this node answers to the others.
+//! The gRPC server that handles requests from other nodes. [`crate::network`] and [`crate::calls`] are its clients.
 
 use std::io;
 
@@ -57,8 +57,9 @@ impl Handle {
 }
 
 impl Peers {
-    /// Returns this node's Raft instance if the message is addressed to this node and comes from its cluster. A node without a
-    /// cluster rejects all Raft messages, because it may have lost its disk, and with it its votes and acknowledged entries.
+    /// Returns this node's Raft instance if the message is addressed to this node and comes from its cluster. A node
+    /// without a cluster rejects all Raft messages, because it may have lost its disk, and with it its votes and
+    /// acknowledged entries.
     fn raft(&self, route: Option<wire::Route>) -> Result<&Raft, Status> {
         let from = self.addressed(route)?;
         match (self.members.identity.cluster(), from) {
@@ -299,7 +300,8 @@ impl PeerService for Peers {
 }
 
 impl Peers {
-    /// What a newer version wrote must not be skipped, so this node goes no further.
+    /// Converts a decoding error to a status. Also stops this node if the entry comes from a newer version, because
+    /// entries must never be skipped.
     fn unreadable(&self, error: DecodeError) -> Status {
         let status = Status::invalid_argument(error.to_string());
         if matches!(error, DecodeError::UnknownKind) {
@@ -338,7 +340,7 @@ fn refused(error: &MemberError) -> Status {
     }
 }
 
-/// Writes the pieces to the file as they come.
+/// Writes the chunks of a snapshot to the file as they arrive, then verifies the length and checksum.
 async fn receive(
     store: &Store,
     mut parts: Streaming<wire::InstallSnapshotRequest>,

@@ -1,8 +1,8 @@
-//! Takes commands, decides them, proposes what follows, answers when it is applied.
+//! Turns commands into events, proposes them to Raft, and responds once they are applied.
 //!
-//! One task on the leader. Commands that wait are decided together, each on the state the ones
-//! before it will leave, and proposed together. If anything goes wrong the whole round is repeated: a
-//! command that did get through is recognised by its id and keeps its answer.
+//! One task on the leader processes the queued commands in *rounds*. It decides each command on the state that the
+//! earlier ones will produce, and proposes all batches together. After a transient failure it retries the whole round.
+//! A command that was already applied is recognised by its ID and is not executed again.
 
 use std::io;
 use std::sync::Arc;
@@ -28,39 +28,39 @@ use crate::reserve::Space;
 use crate::store::Store;
 use crate::types::TypeConfig;
 
-/// How many commands are decided together at most.
+/// Maximum number of commands in one round.
 const ROUND_MAX: usize = 1024;
-/// How often a round is decided anew because something else came first.
+/// Maximum attempts of a round that conflicts with concurrent changes.
 const STALE_MAX: usize = 3;
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(200));
 
-/// A command on its way in.
+/// A request to execute a command.
 #[derive(Debug, Clone)]
 pub struct Proposal {
-    /// The same id again is the same command again.
+    /// Idempotency key: a proposal with the same ID is a retry of the same command.
     pub id: CommandId,
     pub actor: String,
-    /// Who asks and for what; `None` for what the control plane does by itself, under ids nobody else may take.
+    /// Hash of the caller and the request. It is `None` for the control plane's own commands, whose IDs are reserved.
     pub fingerprint: Option<Fingerprint>,
     pub command: Command,
-    /// Decide and answer, and write nothing.
+    /// If set, the command is evaluated and its result returned, but nothing is written.
     pub dry_run: bool,
 }
 
-/// It is done.
+/// Result of a successful command.
 #[derive(Debug, Clone)]
 pub struct Answer {
-    /// The revision after it.
+    /// The revision after the command. For a dry run, the revision at which it was evaluated.
     pub revision: Revision,
-    /// What it came to. Empty when it was so already, and when that was so long ago that the history does not say.
+    /// The command's events. Empty if it changed nothing, or if it is a retry whose batch is no longer stored.
     pub events: Vec<Event>,
-    /// It had been carried out before, and this is what it came to then.
+    /// Whether the command was executed before, so that this is the original result.
     pub repeated: bool,
-    /// The state then, or a newer one. On a dry run: as it would be.
+    /// The state after the command, or a newer one. For a dry run, the state that the command would produce.
     pub state: Arc<State>,
 }
 
-/// Why a command was not carried out, or nobody knows whether it was.
+/// Reason why a command was not executed, or why its outcome is unknown.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
     #[error(transparent)]
@@ -75,7 +75,7 @@ pub enum ProposeError {
     Busy,
     #[error("this node is not the control plane leader")]
     NotLeader { leader: Option<NodeId> },
-    /// It may still happen; sending it again with the same id is safe.
+    /// The command may still take effect. Retrying with the same ID is safe.
     #[error("the request timed out; the change may still take effect")]
     Timeout,
     #[error(
@@ -83,7 +83,7 @@ pub enum ProposeError {
          existing members in `control.join`"
     )]
     NoCluster,
-    /// Retrying helps when the last voter is upgraded.
+    /// A retry can succeed once every voter has been upgraded.
     #[error(
         "this change needs event format level {needed}, but at least one voter supports only level \
          {committed}; upgrade all voters first"
@@ -115,18 +115,18 @@ pub(crate) struct Proposer {
     pub(crate) metrics: Metrics,
 }
 
-/// What one command of a round comes to.
+/// The outcome of deciding one command of a round.
 enum Verdict {
     Propose(Vec<Event>),
-    /// An answer from state: nothing to propose.
+    /// The result follows from the current state, so there is nothing to propose.
     Known(Result<Decided, ProposeError>),
 }
 
-/// A yes on its way out.
+/// A successful result that has not been sent to the caller yet.
 struct Decided {
     revision: Revision,
     events: Vec<Event>,
-    /// As it would be, on a dry run.
+    /// For a dry run, the state that the command would produce.
     state: Option<Arc<State>>,
 }
 
@@ -140,7 +140,7 @@ impl Decided {
     }
 }
 
-/// Why a round has to be repeated, or cannot be.
+/// Failure of one attempt at a round or a read. `Stale` and `Later` can be retried.
 pub(crate) enum Setback {
     Stale,
     Later(&'static str),
@@ -169,7 +169,7 @@ impl Proposer {
         }
     }
 
-    /// Repeats the round until it has answers, or there is no point any more.
+    /// Retries a round until it succeeds, fails permanently or times out, then responds to every command.
     async fn serve(&self, jobs: Vec<Job>) -> io::Result<()> {
         let deadline = Instant::now() + self.timeout;
         let mut stale = 0;
@@ -209,8 +209,8 @@ impl Proposer {
         Ok(())
     }
 
-    /// An answer from state counts only if, once leadership is confirmed, that state is still the newest: a
-    /// new leader may be applying what was acknowledged before its time.
+    /// Makes one attempt at a round. A result that comes from the state alone is valid only if that state is still the
+    /// latest after leadership is confirmed, because a new leader may still be applying earlier acknowledged changes.
     async fn round(&self, jobs: &[Job]) -> Result<Vec<Result<Decided, ProposeError>>, Setback> {
         let (verdicts, batches, expected) = self.decide_all(jobs);
         let mut applied = self.write(batches).await?.into_iter();
@@ -228,7 +228,7 @@ impl Proposer {
                         events,
                         state: None,
                     }),
-                    // One of this id got through before: in an earlier round, or by another leader.
+                    // A command with this ID was already applied, in an earlier round or under another leader.
                     Some(Applied::Seen(_)) => {
                         recognise(&self.published.state.load(), proposal).ok_or(Setback::Stale)?
                     }
@@ -245,7 +245,8 @@ impl Proposer {
         Ok(answers)
     }
 
-    /// Each command on the state that the ones before it will leave; also the revision after all of them.
+    /// Decides each command on the state that the earlier ones will produce. Returns the outcomes, the batches to
+    /// propose, and the revision after them.
     fn decide_all(&self, jobs: &[Job]) -> (Vec<Verdict>, Vec<Batch>, Revision) {
         let (at, space) = (self.clock.now(), self.store.space());
         let mut state = State::clone(&self.published.state.load());
@@ -299,7 +300,7 @@ impl Proposer {
                 repeated: false,
                 state: decided.state.unwrap_or_else(|| Arc::clone(&state)),
             });
-            // Nobody listens any more: the caller gave up, and may ask again with the same id.
+            // The send fails if the caller gave up. The caller can retry with the same ID.
             let _ = job.reply.send(answer);
         }
     }
@@ -326,8 +327,8 @@ impl Proposer {
     }
 }
 
-/// The answer to a command that was carried out before. What the control plane does by itself has no fingerprint, and what a
-/// caller asks for has one, so nobody is answered for that either.
+/// Returns the result of a command whose ID was already applied, or an error if the fingerprints differ. Only external
+/// commands have a fingerprint, so a caller can never get the result of an internal command.
 fn recognise(state: &State, proposal: &Proposal) -> Option<Result<Decided, ProposeError>> {
     let revision = state.seen(proposal.id)?;
     if state.seen.fingerprint(proposal.id) != proposal.fingerprint {
@@ -336,7 +337,8 @@ fn recognise(state: &State, proposal: &Proposal) -> Option<Result<Decided, Propo
     Some(Ok(Decided::already(revision)))
 }
 
-/// A dry run leaves the scratch state as it was: the commands after it do not see it.
+/// Decides one command, and applies its batch to the scratch `state`. A dry run leaves `state` unchanged, so later
+/// commands do not see it.
 fn decide_one(
     state: &mut State,
     batches: &mut Vec<Batch>,
@@ -387,7 +389,7 @@ fn decide_one(
     Verdict::Propose(events)
 }
 
-/// Some voter would not understand an event above the level they agreed on, and would have to stop.
+/// Rejects events above the cluster's format level, because a voter that cannot decode them would have to stop.
 fn permitted(
     events: &[Event],
     committed: u32,
@@ -399,7 +401,7 @@ fn permitted(
     }
 }
 
-/// Makes sure that this node still leads and has applied everything acknowledged before now.
+/// Confirms that this node is still the leader and has applied every change acknowledged so far.
 async fn confirm(raft: &Raft, node: NodeId) -> Result<(), Setback> {
     let confirmed = raft.ensure_linearizable(ReadPolicy::ReadIndex).await;
     confirmed
@@ -421,7 +423,8 @@ pub(crate) fn read_setback(
     }
 }
 
-/// A leader whose lease just began or lapsed names nobody, or itself: that passes.
+/// Classifies a redirect from openraft. A leader whose lease has just begun or lapsed redirects to no node or to
+/// itself, which is temporary.
 fn forwarded(node: NodeId, forward: &ForwardToLeader<TypeConfig>) -> Setback {
     match forward.leader_id {
         Some(leader) if leader != node.0 => Setback::NotLeader(Some(NodeId(leader))),
@@ -429,7 +432,7 @@ fn forwarded(node: NodeId, forward: &ForwardToLeader<TypeConfig>) -> Setback {
     }
 }
 
-/// [`confirm`], with patience.
+/// Retries [`confirm`] for at most `timeout`.
 pub(crate) async fn confirm_within(
     raft: &Raft,
     node: NodeId,

@@ -1,7 +1,7 @@
-//! Answers that are current, on any replica.
+//! Linearizable reads on any replica.
 //!
-//! The leader makes sure that it leads; a follower asks the leader how far the log is, and waits until it has
-//! applied that much.
+//! The leader confirms its leadership. A follower requests the read index from the leader, and waits until it has
+//! applied the log up to that index.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,10 +13,10 @@ use takt_model::NodeId;
 use crate::members::Members;
 use crate::proposer::{ProposeError, Setback, read_setback, retry_within};
 
-/// How long the leader may take to say how far the log is.
+/// Timeout of a read index request to the leader.
 const INDEX_WITHIN: Duration = Duration::from_secs(1);
 
-/// Cheap to clone.
+/// Performs linearizable reads. It is cheap to clone.
 #[derive(Debug, Clone)]
 pub(crate) struct Reader {
     pub(crate) members: Members,
@@ -24,7 +24,7 @@ pub(crate) struct Reader {
 }
 
 impl Reader {
-    /// The state, with everything acknowledged before this call in it.
+    /// Returns a state that includes every change acknowledged before this call.
     pub(crate) async fn current(&self) -> Result<Arc<State>, ProposeError> {
         self.patiently(|| self.caught_up()).await?;
         Ok(self.members.published.state.load_full())
@@ -38,7 +38,7 @@ impl Reader {
         self.applied(index).await
     }
 
-    /// How far the log must be applied for an answer to be current. On the leader only.
+    /// Returns the log index that a replica must apply before it serves a linearizable read. Works only on the leader.
     pub(crate) async fn index(&self) -> Result<u64, ProposeError> {
         self.patiently(|| self.index_once()).await
     }

@@ -1,7 +1,7 @@
-//! Disk space that is set aside for the control log, so that a full disk does not stop it (ADR 83).
+//! Disk space reserved for the control log, so that a full disk does not stop it (ADR 83).
 //!
-//! The reserve is a file without content. A write that finds no space shortens it a little and is repeated. Giving up all
-//! of it at once would hand the space to the program that filled the disk.
+//! The reserve is a preallocated file. When a write fails for lack of space, the log shrinks that file a little and
+//! retries. Releasing all of it at once would give the space to the program that filled the disk.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -20,13 +20,13 @@ use crate::members::Members;
 
 const FILE: &str = "reserve";
 const MAX_BYTES: u64 = 32 << 20;
-/// The reserve takes at most one part in this many of its file system.
+/// Limits the reserve to the size of its file system divided by this number.
 const DISK_PARTS: u64 = 16;
-/// Released in addition to the size of a write, for the file system's own records.
+/// Bytes released in addition to the size of a write, for file system metadata.
 const OVERHEAD_BYTES: u64 = 16 << 10;
-/// How often the free space is checked, and a waiting write is repeated.
+/// Interval between checks of the free space, and between retries of a blocked write.
 pub(crate) const CHECK_EVERY: Duration = Duration::from_secs(1);
-/// Limits leader changes when the disks of all voters are full.
+/// Minimum interval between leadership transfers. It limits leader changes when the disks of all voters are full.
 const HAND_OVER_EVERY: Duration = Duration::from_secs(60);
 const PROBLEM: &str = "disk_full";
 
@@ -37,9 +37,9 @@ pub(crate) enum Space {
     Enough,
     /// The disk is full, and writes use the reserve.
     Full,
-    /// Less than half of the reserve is left. It is kept for the changes of operators.
+    /// Less than half of the reserve is left. The remainder is kept for non-routine changes, such as an operator's.
     Low,
-    /// Less than an eighth is left. It is kept for votes and restarts.
+    /// Less than an eighth of the reserve is left. The remainder is kept for votes and restarts.
     Exhausted,
 }
 
@@ -95,7 +95,7 @@ pub(crate) struct Reserve {
 #[derive(Debug, Default)]
 struct Status {
     space: Space,
-    /// Writes wait for space only while the log runs. While it starts or stops, they fail.
+    /// Whether writes wait for space, which they do only while the log runs. During startup and shutdown, they fail.
     may_wait: bool,
     is_waiting: bool,
 }
@@ -124,7 +124,8 @@ impl Reserve {
         }
     }
 
-    /// Repeats a write of `bytes` bytes for as long as it fails for lack of space. Blocks.
+    /// Retries a write of `bytes` bytes that fails for lack of space, after releasing part of the reserve or waiting.
+    /// Blocks the thread.
     pub(crate) fn write(&self, bytes: u64, write: impl Fn() -> io::Result<()>) -> io::Result<()> {
         let mut written = write();
         while written.as_ref().is_err_and(is_out_of_space) && (self.release(bytes) || self.wait()) {
@@ -134,7 +135,7 @@ impl Reserve {
         written
     }
 
-    /// Frees enough for one write. Returns false if the reserve has nothing to give.
+    /// Shrinks the reserve to make space for one write. Returns `false` if nothing could be released.
     fn release(&self, bytes: u64) -> bool {
         let file = self.file.lock();
         let before = allocated(&file).unwrap_or(0);
@@ -148,7 +149,7 @@ impl Reserve {
         left < before && file.set_len(left).is_ok()
     }
 
-    /// Pauses before the next attempt. Returns false if there must be none.
+    /// Pauses before a write is retried. Returns `false` if the write must fail instead.
     fn wait(&self) -> bool {
         let mut status = self.status.lock();
         if status.may_wait {
@@ -163,7 +164,7 @@ impl Reserve {
         self.stopping.notify_all();
     }
 
-    /// Measures the free space, and completes the reserve if that leaves some space for other files. Blocks.
+    /// Measures the free space, and refills the reserve if that leaves some space for other files. Blocks the thread.
     fn replenish(&self) -> io::Result<()> {
         let file = self.file.lock();
         let disk = fstatvfs(&*file)?;

@@ -1,5 +1,5 @@
-//! What the leader does about its cluster by itself: it records its name, its own address, and the level of
-//! events that every voter understands.
+//! Background tasks that maintain the cluster and monitor Raft. The leader records the cluster ID, its own address, and
+//! the highest event format level that all voters support.
 
 use std::convert::Infallible;
 use std::io;
@@ -43,9 +43,10 @@ pub(crate) async fn run(handle: Handle, tasks: Tasks) -> Result<(), Infallible> 
     }
 }
 
-/// Tells the metrics what Raft is doing. Fails, and with it the group of tasks, when Raft has: a node whose disk
-/// failed would answer for ever that it cannot, and nobody would start it again. Fails, too, when the cluster has come to
-/// write events that this version does not understand, which it does not wait for.
+/// Exports Raft's metrics, and stops the task group if this node cannot continue.
+///
+/// Fails if Raft has failed. Otherwise a node with a broken disk would return errors forever and never be restarted.
+/// Also fails as soon as the cluster's level exceeds this version's, without waiting for an unsupported event.
 pub(crate) async fn watch(members: Members, metrics: Metrics, tasks: Tasks) -> io::Result<()> {
     let mut raft = members.raft.metrics();
     let mut led = None;
@@ -84,7 +85,7 @@ pub(crate) async fn watch(members: Members, metrics: Metrics, tasks: Tasks) -> i
             () = tasks.stopped() => return Ok(()),
             changed = raft.changed() => if changed.is_err() { return Ok(()) },
         }
-        // Raft's numbers change with every entry; nobody looks that often.
+        // Raft's metrics change with every entry, far more often than they are scraped.
         tokio::select! {
             biased;
             () = tasks.stopped() => return Ok(()),
@@ -98,7 +99,8 @@ fn count(number: u64) -> i64 {
 }
 
 impl Handle {
-    /// Records the cluster's id in the log if it is not there yet and this node leads. A lone voter does not do so by itself.
+    /// Records the cluster's ID in the log if it is missing and this node is the leader. A single voter does not do
+    /// this automatically.
     pub fn record_cluster_id(&self) -> BoxFuture<'_, ()> {
         async move {
             let is_needed = self.state().cluster.id.is_none() && self.leader() == Leader::Here;
@@ -110,14 +112,14 @@ impl Handle {
     }
 }
 
-/// A lone voter needs no name; whoever has company does.
+/// Returns the command that records the cluster ID, if it is missing and the cluster has other members.
 fn name(members: &Members) -> Option<(ClusterId, Command)> {
     let id = members.identity.cluster()?;
     let known = members.published.state.load().cluster.id.is_some();
     (!known && !members.others().is_empty()).then_some((id, Command::Found { id }))
 }
 
-/// Only voters count, and all of them must have said what they understand.
+/// Returns the command that raises the event format level, if every voter responds and supports a higher one.
 async fn level(members: &Members) -> Option<(ClusterId, Command)> {
     let id = members.identity.cluster()?;
     let committed = members.published.state.load().cluster.level;

@@ -1,4 +1,4 @@
-//! The redb file: one table for the Raft log, one for the applied batches, one for single values.
+//! The redb file, with tables for the Raft log, the history, the audit trail, snapshots and single values.
 
 mod behind;
 mod disk;
@@ -31,15 +31,15 @@ use crate::types::TypeConfig;
 use behind::Behind;
 use pieces::{PIECES, Slots};
 
-/// Entry by index.
+/// Raft log entries, by index.
 pub(crate) const LOG: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("log");
-/// Applied batch by the revision after it.
+/// Recently applied batches, by the revision after each.
 pub(crate) const HISTORY: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("history");
-/// The same of what outlived the history.
+/// Non-routine batches that were trimmed from the history, by the revision after each.
 pub(crate) const AUDIT: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("audit");
-/// Which pieces are the snapshot of a revision.
+/// Checkpoints by revision. Each value is a reference to the chunks of a snapshot.
 pub(crate) const KEPT: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("kept");
-/// Single values by the names below.
+/// Single values, by keys such as those below.
 pub(crate) const VALUES: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("values");
 
 pub(crate) const NODE: &str = "node";
@@ -47,19 +47,19 @@ pub(crate) const IDENTITY: &str = "identity";
 pub(crate) const VOTE: &str = "vote";
 pub(crate) const PURGED: &str = "purged";
 pub(crate) const APPLIED: &str = "applied";
-/// The revision at which the other voters had come to another state.
+/// Key of the revision at which this node's state was found to differ from the other voters'.
 pub(crate) const DIVERGED: &str = "diverged";
-/// Which pieces are the snapshot.
+/// Key of the reference to the chunks of the current snapshot.
 pub(crate) const SEALED: &str = "sealed";
 
 pub(crate) type Snapshot = openraft::alias::SnapshotOf<TypeConfig, Sealed>;
 
-/// Clones share the file, until it is closed.
+/// Handle to the log file. Clones share the file until it is closed.
 #[derive(Debug, Clone)]
 pub(crate) struct Store {
     database: Arc<RwLock<Option<Database>>>,
     disk: Disk,
-    /// The highest level of events that is understood; a snapshot above it is not read.
+    /// Highest supported event format level. A snapshot with a higher level is rejected.
     pub(crate) level: u32,
     behind: Arc<Behind>,
     slots: Arc<Mutex<Slots>>,
@@ -67,7 +67,7 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    /// Opens the file or makes it. `None` when another process has it.
+    /// Opens or creates the file. Returns `None` if another process has it open.
     pub(crate) fn open(disk: Disk, file: &Path, level: u32) -> io::Result<Option<Self>> {
         Self::open_with_reserve(disk, file, level, None)
     }
@@ -105,8 +105,8 @@ impl Store {
         Ok(Some(store))
     }
 
-    /// Lets go of the file, so that another process can open it, when the work in progress is done.
-    /// Clones that are still around get an error from now on.
+    /// Finishes the pending writes and closes the file, so that another process can open it. Later operations on any
+    /// clone fail.
     pub(crate) async fn close(&self) -> io::Result<()> {
         let finished = self.finish().await;
         let store = self.clone();
@@ -126,7 +126,6 @@ impl Store {
             .map_or(Space::Enough, Reserve::space)
     }
 
-    /// What it is kept on.
     pub(crate) fn disk(&self) -> &Disk {
         &self.disk
     }
@@ -139,8 +138,8 @@ impl Store {
         self.disk.run(move || store.read_now(work)).await
     }
 
-    /// Commits all of `work` or nothing, after everything that was appended and applied before; with
-    /// [`Durability::Immediate`] it is synced when this returns.
+    /// Runs `work` in one transaction, after all earlier appends and applied batches are written. With
+    /// [`Durability::Immediate`], the transaction is synced before this returns.
     pub(crate) async fn write<T: Send + 'static>(
         &self,
         durability: Durability,
@@ -218,7 +217,7 @@ fn closed() -> io::Error {
     io::Error::new(io::ErrorKind::NotConnected, "the control log is closed")
 }
 
-/// A batch as it is stored.
+/// Decodes a stored batch.
 pub(crate) fn decode(bytes: &[u8]) -> io::Result<Batch> {
     let batch = stored::Batch::decode(bytes).map_err(corrupt)?;
     codec::batch_from(batch).map_err(corrupt)

@@ -1,4 +1,4 @@
-//! Openraft with our types filled in.
+//! Takt's type configuration for openraft.
 
 use openraft::impls::leader_id_std;
 use openraft::{BasicNode, EntryPayload, StoredMembership};
@@ -16,8 +16,7 @@ openraft::declare_raft_types!(
         AsyncRuntime = Runtime,
 );
 
-/// Tokio, but what openraft draws at random (election timeouts) follows from the seed its tasks
-/// were started under.
+/// The Tokio runtime with seeded randomness, so that openraft's election timeouts are reproducible.
 pub(crate) type Runtime = openraft::rt::deterministic_rng::DeterministicRng<TokioRuntime>;
 
 pub(crate) type LeaderId = leader_id_std::LeaderId<u64, u64>;
@@ -27,7 +26,7 @@ pub(crate) type RaftMembership = openraft::alias::StoredMembershipOf<TypeConfig>
 pub(crate) type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
 pub(crate) type Entry = openraft::alias::EntryOf<TypeConfig>;
 
-/// How far the state has come.
+/// The last applied log entry, and the membership at that point.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct AppliedAt {
     pub(crate) last: Option<RaftLogId>,
@@ -35,7 +34,7 @@ pub(crate) struct AppliedAt {
 }
 
 impl AppliedAt {
-    /// Takes note of an entry that is being applied.
+    /// Advances the position to `entry`, and records its membership if it has one.
     pub(crate) fn advance(&mut self, entry: &Entry) {
         self.last = Some(entry.log_id);
         if let EntryPayload::Membership(membership) = &entry.payload {

@@ -1,4 +1,4 @@
-//! Access policies, tokens and issuers.
+//! Stored form of access policies, tokens and issuers.
 
 mod policy;
 
@@ -56,7 +56,7 @@ impl Stored<stored::Access> for Access {
     }
 }
 
-/// One that is not known here is of a newer version.
+/// Stored by name. An unknown name is assumed to come from a newer version.
 impl Stored<String> for Algorithm {
     fn to_stored(&self) -> String {
         self.name().to_owned()

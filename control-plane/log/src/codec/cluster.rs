@@ -1,4 +1,4 @@
-//! The control plane itself.
+//! Stored form of the control plane's own events and state, such as its cluster ID and event format level.
 
 use takt_domain::cluster::{Cluster, Event, FIRST_LEVEL};
 use takt_domain::time::Ahead;

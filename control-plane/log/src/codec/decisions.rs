@@ -1,4 +1,4 @@
-//! Segments of the decision index. The API shows them as they are stored.
+//! Stored form of the segments of the decision index. The API uses the same messages.
 
 use takt_domain::decisions::{
     Counts, Decisions, Event, Filter, Index, OffsetRange, PolicyCount, RetireReason, Row as Kept,

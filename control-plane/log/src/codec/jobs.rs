@@ -1,4 +1,4 @@
-//! Work for workers. The API shows payloads and results as they are stored.
+//! Stored form of jobs. The API uses the same messages for payloads and results.
 
 use std::sync::Arc;
 

@@ -1,5 +1,4 @@
-//! Usage and money: events and state as they are stored, and the values in them, which the admin API shows and
-//! takes in the same form.
+//! Stored form of the billing ledger's events and state. The admin API uses the same messages for the values in them.
 
 mod posting;
 
@@ -80,7 +79,7 @@ variants! { invoice::Line = BillLine { line: bill_line::Line } {
     Tax = BilledTax { ppm, base, amount }
 } }
 
-// What is kept of a tenant.
+// Each tenant's book.
 row! { BTreeMap<Dimension, u64>, period: Period = PeriodUsage(quantities) }
 row! { u64, number: u64 = ReversedEntry(by) }
 
@@ -94,7 +93,7 @@ row! { Mark, source: Source, dimension: Dimension = UsageMark { epoch, from, to,
 row! { u64, period: Period, dimension: Dimension, labels: Labels = AttributedUsage(quantity) }
 row! { u64, since: Start, dimension: Dimension = RepricedUsage(quantity) }
 
-/// A balance is stored as the line that would make it.
+/// An account balance is stored as an entry line with that amount.
 impl Row<stored::EntryLine> for i64 {
     type Key = (Account, Currency);
 

@@ -1,5 +1,4 @@
-//! Licences: events and state as they are stored, and what a licence says, which the admin API shows in the
-//! same form.
+//! Stored form of licence events and state. The admin API uses the same message for a licence's claims.
 
 use std::sync::Arc;
 
@@ -34,7 +33,7 @@ impl Stored<stored::Licences> for Licences {
         }
     }
 
-    /// Without a list of revocations nothing is revoked.
+    /// Treats a missing revocation list as empty.
     fn from_stored(licences: stored::Licences) -> Result<Self, DecodeError> {
         let revocations = licences.revocations.unwrap_or_default();
         Ok(Self {

@@ -1,8 +1,9 @@
-//! How values of the domain are stored, each said once for both ways.
+//! Traits and macros that define both directions of a conversion between a domain value and its stored form.
 //!
-//! A table `message! { Tier = PriceTier { up_to, unit_price } }` says that [`Tier`](takt_domain::ledger::card::Tier) is stored
-//! as the message `PriceTier`, field by field under the same names; what follows a `;` has another name there. The fields'
-//! types say how each of them is stored. A field that either side does not have, or has too much, does not compile.
+//! For example, `message! { Tier = PriceTier { up_to, unit_price } }` stores
+//! [`Tier`](takt_domain::ledger::card::Tier) as the message `PriceTier`, with the same field names. Fields after a `;`
+//! are renamed, as `domain_name = stored_name`. Each field's type determines how it is stored. A missing or extra
+//! field on either side is a compile error.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -25,25 +26,25 @@ pub trait Stored<S>: Sized {
     fn to_stored(&self) -> S;
 
     /// # Errors
-    /// When something is missing, not legal, or only known to a newer version.
+    /// Fails if a value is missing, invalid, or known only to a newer version.
     fn from_stored(stored: S) -> Result<Self, DecodeError>;
 }
 
-/// A value that is stored in one message with the key it is kept under.
+/// A map value that is stored together with its key in one message.
 pub trait Row<S>: Sized {
     type Key;
 
     fn to_row(&self, key: &Self::Key) -> S;
 
     /// # Errors
-    /// As [`Stored::from_stored`].
+    /// Fails in the same cases as [`Stored::from_stored`].
     fn from_row(row: S) -> Result<(Self::Key, Self), DecodeError>;
 }
 
-/// Reads a field of a message.
+/// Decodes a field of a message.
 ///
 /// # Errors
-/// As [`Stored::from_stored`], under the name of the field.
+/// Fails if [`Stored::from_stored`] does, and adds the field's name to errors about a missing or invalid value.
 pub fn field<T: Stored<S>, S>(name: &'static str, stored: S) -> Result<T, DecodeError> {
     T::from_stored(stored).map_err(|error| error.at(name))
 }
@@ -55,7 +56,7 @@ pub(super) fn illegal(why: impl Display) -> DecodeError {
     }
 }
 
-/// A struct and its message. The fields of a struct within it, after a `+`, stand among those of the message.
+/// Maps a struct to a message. The fields of a nested struct, listed after `+`, are flattened into the message.
 macro_rules! message {
     (
         $value:ty = $message:ident { $($field:ident),* $(; $($own:ident = $its:ident),*)? }
@@ -86,7 +87,7 @@ macro_rules! message {
     };
 }
 
-/// A message within another is an `Option` there, also when it must be there.
+/// Maps a value to a required nested message, which prost represents as an `Option`.
 macro_rules! required {
     ($value:ty = $message:ident) => {
         impl Stored<Option<stored::$message>> for $value {
@@ -101,8 +102,8 @@ macro_rules! required {
     };
 }
 
-/// A struct, its key, and the message of both. A key of several fields is a tuple. With `(field)` the value stands in that
-/// one field as a whole. What follows a `+` is as in [`message`].
+/// Maps a value and its key to one message. A key with several fields is a tuple. The form `Message(field)` stores the
+/// whole value in that one field. `+` flattens a nested struct, as in [`message`].
 macro_rules! row {
     (
         $value:ty, $($key:ident: $keys:ty),+ = $message:ident { $($field:ident),* $(; $own:ident = $its:ident)? }
@@ -151,7 +152,7 @@ macro_rules! row {
     };
 }
 
-/// An enum, and the message whose field `oneof` holds one message for each of its variants. What follows a `+` is as in
+/// Maps an enum to a message whose `oneof` field has one message for each variant. `+` flattens a nested struct, as in
 /// [`message`].
 macro_rules! variants {
     ($value:ty = $message:ident { $oneof:ident: $module:ident::$kinds:ident } {
@@ -186,7 +187,7 @@ macro_rules! variants {
     };
 }
 
-/// An enum without fields and that of the messages, whose values are numbers; 0 is none of them.
+/// Maps an enum without fields to a protobuf enum. The value 0 (unspecified) decodes as a missing field.
 macro_rules! names {
     ($value:ty = $names:ident { $($name:ident),* }) => {
         impl Stored<i32> for $value {
@@ -319,7 +320,7 @@ macro_rules! uuids {
 
 uuids!(BlockId, ClusterId, JobId, SegmentId);
 
-/// Empty is none.
+/// Maps an optional ID to bytes. Empty bytes mean `None`.
 macro_rules! ids_or_none {
     ($($value:ty),*) => {$(
         impl Stored<Vec<u8>> for Option<$value> {
@@ -339,7 +340,7 @@ macro_rules! ids_or_none {
 
 ids_or_none!(Uuid, ClusterId);
 
-/// Protobuf has no smaller numbers.
+/// Stored as `u32`, because protobuf has no smaller integer type.
 impl Stored<u32> for u8 {
     fn to_stored(&self) -> u32 {
         (*self).into()
@@ -350,7 +351,7 @@ impl Stored<u32> for u8 {
     }
 }
 
-/// In nanoseconds.
+/// Stored in nanoseconds.
 impl Stored<u64> for Duration {
     fn to_stored(&self) -> u64 {
         u64::try_from(self.as_nanos()).unwrap_or(u64::MAX)

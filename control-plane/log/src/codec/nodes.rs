@@ -1,4 +1,4 @@
-//! Who takes part, and what each alone may do.
+//! Stored form of nodes and their leases.
 
 use takt_domain::nodes::{Event, Lease, LeaseName, Node, NodeName, Nodes, Profile, Role, Standing};
 use takt_wire::takt::control::log::v1 as stored;

@@ -1,4 +1,4 @@
-//! Overrides.
+//! Stored form of overrides.
 
 use takt_domain::Layer;
 use takt_domain::overrides::{Event, Values};
@@ -9,7 +9,8 @@ use takt_wire::takt::control::log::v1::overrides_event::Event as Later;
 use super::DecodeError;
 use super::mapping::{Row, Stored, field};
 
-/// The first events stand in the stored event itself; they are never about what tenants set for themselves.
+/// The two oldest events, set and clear, are direct variants of the stored event. The others, including all changes to
+/// a tenant's self-service layer, are nested in `OverridesEvent`.
 impl Stored<Kind> for Event {
     fn to_stored(&self) -> Kind {
         let (tenant, own) = self.layer().to_stored();
@@ -88,7 +89,7 @@ impl Row<stored::Layer> for Values {
     }
 }
 
-/// Whose it is, and whether it is what the tenant set for itself.
+/// Stored as the tenant ID (empty for the defaults) and a flag for the layer that the tenant sets itself.
 impl Stored<(String, bool)> for Layer {
     fn to_stored(&self) -> (String, bool) {
         match self {

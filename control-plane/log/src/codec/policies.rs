@@ -1,4 +1,4 @@
-//! Sampling policies. They are kept as they are written, in the message itself.
+//! Stored form of sampling policies. A policy's specification is already a protobuf message, and is stored unchanged.
 
 use takt_domain::policies::{Event, Policies, Policy, PolicyId, Set, Spec, read};
 use takt_model::TenantId;

@@ -1,4 +1,4 @@
-//! What Raft itself keeps: log entries, votes, members.
+//! Stored form of Raft's log entries, votes and membership.
 
 use std::collections::{BTreeMap, BTreeSet};
 

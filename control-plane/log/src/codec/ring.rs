@@ -1,4 +1,4 @@
-//! Partitions and their owners.
+//! Stored form of rings: partitions and their owners.
 
 use takt_domain::nodes::Zone;
 use takt_domain::ring::{
@@ -9,7 +9,7 @@ use takt_wire::takt::control::log::v1 as stored;
 use super::DecodeError;
 use super::mapping::{Row, Stored, field, message, names, required, row};
 
-/// Each message names the ring besides what the fact says.
+/// Maps each ring event to a message that has the event's fields and identifies the ring.
 macro_rules! facts {
     ($($fact:ident = $kind:ident($message:ident) { $($field:ident),* })*) => {
         impl Stored<stored::RingEvent> for Event {

@@ -1,7 +1,7 @@
-//! Snapshots: the whole state, versioned and checked, written and read row by row.
+//! Streaming encoder and decoder for snapshots, which contain the whole state, a version and a checksum.
 //!
-//! A snapshot is one protobuf message that nobody ever holds as a whole: a state is encoded as its rows, which one after
-//! another are the encoding of all of it, and read field by field.
+//! A snapshot is one protobuf message, but it is never in memory as a whole. The encoder writes the state in parts
+//! whose concatenation is the encoding of the whole state, and the decoder reads it field by field.
 
 use std::io::{self, BufRead, BufReader, Read};
 
@@ -16,13 +16,13 @@ use super::{DecodeError, applied_from, applied_to};
 use crate::types::AppliedAt;
 
 const VERSION: u32 = 1;
-/// The number of `Snapshot.state`.
+/// Field number of `Snapshot.state`.
 const STATE: u32 = 5;
 
-/// What replicas compare: the same state has the same digest.
+/// Returns the SHA-256 digest of a state, which replicas compare to detect divergence.
 ///
-/// Who asked for what is left out. A replica of an older version does not keep it and hands batches on without it, so
-/// while a cluster is upgraded some know it and some do not; what is decided comes out the same.
+/// The digest excludes command fingerprints. Older versions neither store nor forward them, so during an upgrade only
+/// some replicas have them. The rest of the state is the same either way.
 pub(crate) fn digest(state: &State) -> [u8; 32] {
     let mut digest = Sha256::new();
     for mut part in parts(state) {
@@ -34,14 +34,15 @@ pub(crate) fn digest(state: &State) -> [u8; 32] {
     digest.finalize().into()
 }
 
-/// What stands before and after the state in its snapshot.
+/// The bytes before and after the encoded state in a snapshot.
 #[derive(Debug)]
 pub(crate) struct Frame {
     pub(crate) before: Vec<u8>,
     pub(crate) after: Vec<u8>,
 }
 
-/// Hands out the encoding of a state, a row at a time; what has to stand around them is known afterwards.
+/// Encodes a state part by part, and passes each part to `take`. Returns the surrounding bytes, which depend on the
+/// length and checksum of all parts.
 pub(crate) fn write_snapshot<E>(
     state: &State,
     applied: &AppliedAt,
@@ -56,8 +57,8 @@ pub(crate) fn write_snapshot<E>(
     }
     let head = stored::Snapshot {
         version: VERSION,
-        // Not what this build understands: until every voter does, there is nothing above this in the state, and a
-        // build that is older must be able to read it.
+        // Use the cluster's level, not this build's. The state contains nothing above that level, and voters that run
+        // an older build must be able to read the snapshot.
         level: state.cluster.level,
         revision: state.revision.0,
         applied: Some(applied_to(applied)),
@@ -76,7 +77,7 @@ pub(crate) fn write_snapshot<E>(
     })
 }
 
-/// Reads a snapshot to its end, and checks it. One above the level that is `understood` is refused.
+/// Reads and verifies a whole snapshot. Fails if its event format level is above `understood`.
 pub(crate) fn read_snapshot(
     source: impl Read,
     understood: u32,
@@ -123,7 +124,8 @@ fn check_layout(head: &stored::Snapshot, understood: u32) -> Result<(), DecodeEr
     Ok(())
 }
 
-/// The checksum is that of all there is, also when it makes no sense: then it says whether that is damage.
+/// Decodes the state into `folding`, and returns its checksum and the outcome. The checksum covers all bytes even if
+/// decoding fails, so that the caller can tell whether the cause is corruption.
 fn read_state(
     source: &mut impl BufRead,
     folding: &mut Folding,
@@ -151,12 +153,12 @@ fn read_state(
     (checksum, folded)
 }
 
-/// A field of a message as it stands in the stream, key and all.
+/// One encoded protobuf field, including its key.
 #[derive(Debug)]
 struct Field {
     number: u32,
     wire_type: WireType,
-    /// How many bytes of it follow.
+    /// Number of bytes that follow the key and length prefix.
     length: u64,
     bytes: Vec<u8>,
 }
@@ -173,7 +175,7 @@ impl Default for Field {
 }
 
 impl Field {
-    /// Reads the key, and what says how long the value is; no at the end of the stream.
+    /// Reads the field's key, and its length prefix or varint value. Returns `false` at the end of the stream.
     fn begin(&mut self, source: &mut impl BufRead) -> Result<bool, DecodeError> {
         self.bytes.clear();
         self.length = 0;
@@ -197,7 +199,7 @@ impl Field {
         Ok(true)
     }
 
-    /// A number that claims to be longer than any is not read on.
+    /// Reads a varint. Stops after 10 bytes, the maximum valid length.
     fn varint(&mut self, source: &mut impl BufRead) -> Result<u64, DecodeError> {
         let begun = self.bytes.len();
         loop {
@@ -232,7 +234,7 @@ pub(crate) fn seal_snapshot(state: &State, applied: &AppliedAt) -> Vec<u8> {
     [frame.before, bytes, frame.after].concat()
 }
 
-/// As a build that understands the level to which the corpus raises a cluster.
+/// Reads a snapshot at up to `LEVEL + 1`, the level to which the test corpus raises the cluster.
 #[cfg(test)]
 pub(crate) fn open_snapshot(bytes: &[u8]) -> Result<(State, AppliedAt), DecodeError> {
     read_snapshot(bytes, super::LEVEL + 1)

@@ -1,4 +1,4 @@
-//! The state in parts, each an encodable message of its own: put together they are the whole.
+//! Splits the state into protobuf messages that can be encoded separately, and reassembles it.
 
 use prost::Message as _;
 use takt_domain::{Seen, State};
@@ -7,8 +7,8 @@ use takt_wire::takt::control::log::v1 as stored;
 
 use super::{DecodeError, Row, Stored, command_id_from, fingerprint_from, fingerprint_to};
 
-/// In the order of their numbers, so that their encodings one after another are that of one message: a row of a tenant,
-/// of a layer and of a remembered command at a time, and each other aggregate at once.
+/// Returns the state in parts, ordered by field number, so that their concatenated encodings form one message. Each
+/// tenant, override layer and remembered command is one part, and so is each of the other aggregates.
 pub(super) fn parts(state: &State) -> impl Iterator<Item = stored::State> + '_ {
     let empty = stored::State::default;
     let first = stored::State {
@@ -36,7 +36,7 @@ pub(super) fn parts(state: &State) -> impl Iterator<Item = stored::State> + '_ {
     std::iter::once(first).chain(rows).chain(others)
 }
 
-/// The aggregates that are encoded at once, one at a time.
+/// Returns the aggregate at position `number` among those that are encoded whole, or `None` after the last one.
 fn aggregate(state: &State, number: u32) -> Option<stored::State> {
     let mut part = stored::State::default();
     match number {
@@ -55,16 +55,16 @@ fn aggregate(state: &State, number: u32) -> Option<stored::State> {
     Some(part)
 }
 
-/// A state that is being put together from its parts.
+/// A state that is being reassembled from its parts.
 #[derive(Debug, Default)]
 pub(super) struct Folding {
     state: State,
-    /// What there is of the aggregates that come at once.
+    /// The fields read so far that `finish` converts all at once.
     rest: stored::State,
 }
 
 impl Folding {
-    /// An encoded part.
+    /// Merges an encoded part into the state.
     pub(super) fn add(&mut self, part: &[u8]) -> Result<(), DecodeError> {
         self.rest.merge(part)?;
         for row in self.rest.tenants.drain(..) {
@@ -84,7 +84,7 @@ impl Folding {
         Ok(())
     }
 
-    /// A part that is absent was written before there was such an aggregate: it is empty.
+    /// Returns the complete state. An aggregate that is absent, because the snapshot predates it, is empty.
     pub(super) fn finish(self) -> Result<State, DecodeError> {
         let rest = self.rest;
         Ok(State {

@@ -1,4 +1,4 @@
-//! Tenants.
+//! Stored form of tenants.
 
 use takt_domain::tenants::{BlockFormat, Event, Purge};
 use takt_domain::{Standing, Tenant};
@@ -10,7 +10,8 @@ use takt_wire::takt::control::log::v1::tenant_event::Event as Later;
 use super::DecodeError;
 use super::mapping::{Row, Stored, field, message, names, required};
 
-/// The events of the first release stand in the stored event itself.
+/// Maps tenant events. Those before the `;` are direct variants of the stored event, and the others are nested in
+/// `TenantEvent`.
 macro_rules! events {
     (
         $($first:ident = $first_message:ident { $($first_field:ident),* })*

@@ -1,4 +1,4 @@
-//! What was decided, and the state as it was.
+//! Methods that read the history, the audit trail and past states.
 
 use std::io;
 use std::sync::Arc;
@@ -17,26 +17,26 @@ use crate::history::{READ_BYTES, Recorded, since};
 use crate::past::{PastError, bring_back};
 use crate::store::{AUDIT, HISTORY, decode, subjects};
 
-/// What came after a revision.
+/// The changes after a revision.
 #[derive(Debug, Clone)]
 pub enum History {
-    /// In order and without a hole; empty when nothing came.
+    /// Consecutive batches, oldest first. Empty if there are no newer changes.
     Batches(Vec<Recorded>),
-    /// The details are forgotten (or the revision is not one of ours): start from the state as it stands.
+    /// The batches were trimmed, or the revision is ahead of this log. The caller must restart from this state.
     TooOld(Arc<State>),
 }
 
-/// Decisions in a row, oldest first.
+/// One page of audit records, oldest first.
 #[derive(Debug, Clone)]
 pub struct AuditPage {
     pub recorded: Vec<Recorded>,
-    /// There may be more after these.
+    /// Whether more records may follow.
     pub more: bool,
-    /// What lasts is kept from this revision on; see [`Handle::kept_after`] for the rest.
+    /// Revision after which non-routine batches are available. For routine ones, see [`Handle::kept_after`].
     pub kept_after: Revision,
 }
 
-/// Why there is no page.
+/// Error from reading a page of audit records.
 #[derive(Debug, thiserror::Error)]
 pub enum AuditError {
     #[error(transparent)]
@@ -45,14 +45,14 @@ pub enum AuditError {
     Archive(#[from] ArchiveError),
 }
 
-/// Leaders' clocks differ: a later decision may be of an earlier moment, by less than this.
+/// Assumed maximum clock skew between leaders. A later batch can have a timestamp that is earlier by up to this much.
 const SKEW: Duration = Duration::from_hours(1);
 
 impl Handle {
-    /// The revision from which on every decision is kept.
+    /// Returns the revision after which the history contains every batch.
     ///
     /// # Errors
-    /// When the file cannot be read.
+    /// Fails if the file cannot be read.
     pub fn kept_after(&self) -> BoxFuture<'_, Result<Revision, ReadError>> {
         async move {
             let now = self.published.state.load().revision;
@@ -65,10 +65,10 @@ impl Handle {
         .boxed()
     }
 
-    /// What came after a revision, at most `limit` batches of it.
+    /// Returns up to `limit` batches that follow the revision `after`, or the current state if they are unavailable.
     ///
     /// # Errors
-    /// When the file cannot be read.
+    /// Fails if the file cannot be read.
     pub fn history(
         &self,
         after: Revision,
@@ -94,10 +94,10 @@ impl Handle {
         .boxed()
     }
 
-    /// The newest decisions, newest first and without a hole: at most `limit`, and fewer if they are long.
+    /// Returns the latest consecutive batches, newest first: at most `limit`, and fewer if they are large.
     ///
     /// # Errors
-    /// When the file cannot be read.
+    /// Fails if the file cannot be read.
     pub fn newest(&self, limit: usize) -> BoxFuture<'_, Result<Vec<Recorded>, ReadError>> {
         self.recorded(move |txn| {
             let table = txn.open_table(HISTORY)?;
@@ -115,11 +115,11 @@ impl Handle {
         .boxed()
     }
 
-    /// The decisions that are kept and ended before a revision, newest first. Before [`Handle::kept_after`] there are
-    /// holes: only what lasts is kept.
+    /// Returns up to `limit` stored batches that end before a revision, newest first. Before [`Handle::kept_after`],
+    /// only non-routine batches remain.
     ///
     /// # Errors
-    /// When the file cannot be read.
+    /// Fails if the file cannot be read.
     pub fn before(
         &self,
         before: Revision,
@@ -135,10 +135,10 @@ impl Handle {
         .boxed()
     }
 
-    /// The same that ended after a revision, oldest first.
+    /// Returns up to `limit` batches of the audit trail and the history that end after a revision, oldest first.
     ///
     /// # Errors
-    /// When the file cannot be read.
+    /// Fails if the file cannot be read.
     pub fn after(
         &self,
         after: Revision,
@@ -154,10 +154,10 @@ impl Handle {
         .boxed()
     }
 
-    /// The same as [`Handle::before`], of those that have an event about `subject`.
+    /// Like [`Handle::before`], but returns only batches that have an event about `subject`.
     ///
     /// # Errors
-    /// When the file cannot be read.
+    /// Fails if the file cannot be read.
     pub fn about(
         &self,
         subject: &Subject,
@@ -198,11 +198,11 @@ impl Handle {
         Ok(recorded.collect::<io::Result<_>>()?)
     }
 
-    /// The decisions that ended after a revision, oldest first, from the archive too. Those before the moment `from` may be
-    /// left out.
+    /// Returns a page of batches that end after a revision, oldest first, from the local file or the archive. May omit
+    /// batches older than the time `from`.
     ///
     /// # Errors
-    /// When the file cannot be read, or the archive is needed and cannot.
+    /// Fails if the file cannot be read, or if the archive is needed and cannot be read.
     pub fn audit(
         &self,
         after: Revision,
@@ -210,7 +210,7 @@ impl Handle {
         limit: usize,
     ) -> BoxFuture<'_, Result<AuditPage, AuditError>> {
         async move {
-            // In this order: what is forgotten in between is in the archive.
+            // Read the batches before the extent, so that any batch that expires in between is found in the archive.
             let recorded = self.after(after, limit).await?;
             let trail = self.store.read(extent).await.map_err(ReadError::Storage)?;
             let here = match &trail {
@@ -243,10 +243,10 @@ impl Handle {
         .boxed()
     }
 
-    /// The state after the last decision that ended at or before `revision`.
+    /// Returns the state after the last batch that ends at or before `revision`.
     ///
     /// # Errors
-    /// When that is in the future, or was forgotten.
+    /// Fails if the revision does not exist yet or is no longer stored, or if the file cannot be read.
     pub fn state_at(&self, revision: Revision) -> BoxFuture<'_, Result<Arc<State>, PastError>> {
         async move {
             let now = self.state();

@@ -1,4 +1,4 @@
-//! Nodes that come, get a vote, move and go; on the leader.
+//! Membership changes, which run on the leader: adding, promoting, demoting and removing nodes, and changing addresses.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,12 +13,12 @@ use super::{DESCRIBE_WITHIN, MemberError, Members, Role};
 use crate::calls::Description;
 use crate::types::TypeConfig;
 
-/// A learner this close to the end of the log counts as caught up; the rest takes milliseconds.
+/// Maximum lag, in entries, at which a learner counts as caught up. Replicating that many takes milliseconds.
 const CLOSE_ENTRIES: u64 = 1000;
 const BUSY_PAUSE: Duration = Duration::from_millis(50);
 
 impl Members {
-    /// Takes in whoever answers at the address, as a learner.
+    /// Adds the node at `address` as a learner, and returns its ID.
     pub(crate) async fn add(&self, address: &str) -> Result<NodeId, MemberError> {
         self.lead().await?;
         let described = self.caller.describe(address, DESCRIBE_WITHIN).await;
@@ -34,7 +34,8 @@ impl Members {
         Ok(node)
     }
 
-    /// One step of a node that wants to be a voter; it asks again until it is one.
+    /// Handles a join request: adds the node as a learner, or promotes it if it is ready. The node repeats the request
+    /// until it is a voter. `blank` means that the node has no cluster identity.
     pub(crate) async fn join(
         &self,
         node: NodeId,
@@ -54,7 +55,7 @@ impl Members {
         Ok(Role::Learner)
     }
 
-    /// A learner that has caught up gets a vote.
+    /// Waits for a learner to catch up, then promotes it to voter.
     pub(crate) async fn promote(&self, node: NodeId) -> Result<(), MemberError> {
         self.lead().await?;
         if self.address_of(node).is_none() {
@@ -77,7 +78,7 @@ impl Members {
             .await
     }
 
-    /// A voter becomes a learner.
+    /// Demotes a voter to learner.
     pub(crate) async fn demote(&self, node: NodeId) -> Result<(), MemberError> {
         self.lead().await?;
         if !self.voters().contains(&node) {
@@ -95,7 +96,7 @@ impl Members {
         self.forget(node).await
     }
 
-    /// Puts this node's own address right; on the leader.
+    /// Updates this node's address in the membership if it has changed. Works only on the leader.
     pub(crate) async fn correct_own_address(&self) -> Result<(), MemberError> {
         let Some(address) = &self.address else {
             return Ok(());
@@ -136,7 +137,8 @@ impl Members {
         Ok(described)
     }
 
-    /// First a member, then admitted: a node that has been admitted and is no member was removed.
+    /// Adds a node to the membership, then tells it that it is admitted. Because of this order, an admitted node that
+    /// is not a member must have been removed.
     async fn take_in(
         &self,
         node: NodeId,
@@ -169,7 +171,7 @@ impl Members {
         })
     }
 
-    /// A change of voters is two entries; the first is there and the second is not.
+    /// Returns whether Raft is in joint consensus, between the two log entries of a voter change.
     fn between(&self) -> bool {
         let metrics = self.raft.metrics();
         let raft = metrics.borrow_watched();
@@ -197,8 +199,10 @@ impl Members {
         self.change_retaining(change, false).await
     }
 
-    /// One change at a time. What somebody who led before, or gave up waiting, left half done is finished
-    /// first: begun anew from between, a leader that is being let go would write on as one that is no voter.
+    /// Applies one membership change at a time. With `retain`, removed voters become learners.
+    ///
+    /// First completes any change that an earlier leader or a timed-out caller left in joint consensus. Otherwise, a
+    /// leader that is being removed would keep writing although it is no longer a voter.
     async fn change_retaining(
         &self,
         change: ChangeMembers<u64, BasicNode>,

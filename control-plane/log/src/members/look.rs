@@ -1,4 +1,4 @@
-//! Who is a member, as this node sees it.
+//! Read-only queries about the membership, as this node sees it.
 
 use std::collections::BTreeSet;
 
@@ -10,11 +10,11 @@ use takt_model::{NodeId, Term};
 use super::{Cluster, DESCRIBE_WITHIN, Member, Members, Role};
 use crate::calls::Description;
 
-/// After so many election timeouts of silence, others may well have decided something.
+/// Number of election timeouts without contact after which other nodes may have committed changes without this one.
 const SILENT_ELECTIONS: u32 = 5;
 
 impl Members {
-    /// Who is a member, and what each says of itself.
+    /// Returns the cluster's members, after requesting the status of each.
     pub(crate) async fn survey(&self) -> Cluster {
         let (leader, term, members) = {
             let metrics = self.raft.metrics();
@@ -76,7 +76,7 @@ impl Members {
         }
     }
 
-    /// What the members record as the address of a node.
+    /// Returns the address that the membership records for a node.
     pub(crate) fn address_of(&self, node: NodeId) -> Option<String> {
         let metrics = self.raft.metrics();
         let raft = metrics.borrow_watched();
@@ -92,7 +92,8 @@ impl Members {
             .map(NodeId)
     }
 
-    /// Raft alone does not tell: who is cut off keeps the leader that it had, be it itself.
+    /// Returns whether this node has recently heard from the leader or, if it is the leader, from a majority. Raft's
+    /// leader ID does not show this: a partitioned node keeps its last known leader, which may be itself.
     pub(crate) fn is_led(&self) -> bool {
         let metrics = self.raft.metrics();
         let raft = metrics.borrow_watched();
@@ -111,7 +112,7 @@ impl Members {
         raft.membership_config.voter_ids().map(NodeId).collect()
     }
 
-    /// Every other member with its address.
+    /// Returns the ID and address of every other member.
     pub(crate) fn others(&self) -> Vec<(NodeId, String)> {
         let metrics = self.raft.metrics();
         let raft = metrics.borrow_watched();
@@ -123,7 +124,7 @@ impl Members {
             .collect()
     }
 
-    /// How many entries a member still lacks; `None` when nothing has arrived there yet.
+    /// Returns how many entries a member lags behind, or `None` if this node has replicated nothing to it yet.
     pub(crate) fn behind(&self, node: NodeId) -> Option<u64> {
         let metrics = self.raft.metrics();
         let raft = metrics.borrow_watched();

@@ -1,4 +1,4 @@
-//! Messages between nodes: openraft's form and ours.
+//! Converts Raft messages between openraft's types and Takt's protobuf messages.
 
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
@@ -15,7 +15,8 @@ use crate::codec::{
 use crate::store::Sealed;
 use crate::types::{AppliedAt, RaftLogId, TypeConfig, Vote};
 
-/// At most `max` bytes of entries, but at least one; also the last one when some had to stay behind.
+/// Encodes an append request with at most `max` bytes of entries, but always includes the first entry. If some entries
+/// did not fit, also returns the ID of the last one that did.
 pub(crate) fn request_to(
     route: wire::Route,
     rpc: &AppendEntriesRequest<TypeConfig>,

@@ -1,8 +1,8 @@
-//! What is said now and written a moment later: everything that comes while the disk is busy shares the next commit.
+//! Write-behind queue with group commit: all writes that arrive while the disk is busy share the next commit.
 //!
-//! Raft hears that an entry is appended as soon as it can be read here, and that it is safe when the commit
-//! with it is synced; so the others are sent it while this disk is still at work. What was applied is never waited
-//! for: it stands in the same commits, behind the entries it came from.
+//! Raft learns that an entry is appended as soon as it is readable, and that it is durable when its commit is synced.
+//! The leader can therefore replicate the entry while its own disk is still writing. Applying a batch never waits for
+//! the disk: the batch goes through the same queue, after the entry that it came from.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
@@ -17,27 +17,27 @@ use tokio::sync::{Notify, watch};
 use super::{APPLIED, HISTORY, LOG, Store, closed, put_value, subjects};
 use crate::types::{Entry, TypeConfig};
 
-/// Entries stay in memory after they are written, so that nobody reads the file for what just came.
+/// Size of the cache of written entries, which serves reads of recent entries without the file.
 const RECENT_BYTES: usize = 4 << 20;
 
-/// An applied batch on its way to the history.
+/// An applied batch that is queued for the history table.
 #[derive(Debug)]
 pub(crate) struct Row {
-    /// After it.
+    /// The revision after the batch.
     pub(crate) revision: u64,
-    /// As it is stored.
+    /// The encoded batch.
     pub(crate) batch: Vec<u8>,
-    /// What it is about, as the index has it.
+    /// The batch's keys in the subject index.
     pub(crate) keys: BTreeSet<Vec<u8>>,
 }
 
-/// The queue before the file.
+/// The queue of pending writes to the file.
 #[derive(Debug, Default)]
 pub(super) struct Behind {
     queue: Mutex<Queue>,
-    /// There is something to write, or an end to it.
+    /// Wakes the writer when a write is queued or the queue is closed.
     wake: Notify,
-    /// How many things are in the file.
+    /// Number of queued writes that have been committed, and the error that stopped the writer, if any.
     written: watch::Sender<Written>,
 }
 
@@ -47,7 +47,7 @@ struct Written {
     failed: Option<Failure>,
 }
 
-/// Why nothing is written any more; everybody who waits gets it.
+/// A cloneable copy of the I/O error that stopped the writer. Every waiter receives it.
 #[derive(Debug, Clone)]
 struct Failure {
     kind: io::ErrorKind,
@@ -71,15 +71,15 @@ impl From<Failure> for io::Error {
 
 #[derive(Debug, Default)]
 struct Queue {
-    /// How many things were ever put in.
+    /// Total number of writes ever queued.
     count: u64,
     waiting: Lot,
-    /// Applied batches of the commit that is under way, or of one that failed.
+    /// Applied batches of the commit in progress, or of the commit that failed.
     writing: Vec<Arc<Row>>,
-    /// The newest entries, written or not, without a gap.
+    /// The latest consecutive entries, whether written or not.
     recent: VecDeque<Recent>,
     recent_bytes: usize,
-    /// Entries up to here may leave `recent`.
+    /// Index of the last written entry. Entries up to it may be evicted from `recent`.
     on_disk: Option<u64>,
     closed: bool,
 }
@@ -90,7 +90,7 @@ struct Recent {
     bytes: usize,
 }
 
-/// What goes into one commit.
+/// The writes of one commit.
 #[derive(Default, derive_more::Debug)]
 #[debug("Lot {{ entries: {}, history: {}, .. }}", entries.len(), history.len())]
 struct Lot {
@@ -105,7 +105,8 @@ impl Lot {
         self.entries.is_empty() && self.appended.is_empty() && self.applied.is_none()
     }
 
-    /// Entries must be synced; what was applied can be applied again from them.
+    /// Returns the durability that this commit needs. Log entries must be synced. Applied batches need no sync,
+    /// because they can be reapplied from the entries.
     fn durability(&self) -> Durability {
         if self.appended.is_empty() {
             Durability::None
@@ -160,7 +161,7 @@ impl Behind {
         Ok(())
     }
 
-    /// Entries, each with its stored form. `appended` is told when they are synced.
+    /// Queues log entries, each with its encoding. `appended` is notified when they are synced.
     pub(super) fn append(
         &self,
         entries: Vec<(Entry, Vec<u8>)>,
@@ -183,8 +184,8 @@ impl Behind {
         })
     }
 
-    /// The entries from `from` to before `until` that are in memory: none, or the last ones of these; at most `bytes`
-    /// of them, but one.
+    /// Returns the cached entries in `from..until`. The result starts later than `from` if the earlier entries are not
+    /// cached. Its size is limited to `bytes`, but the first entry is always included.
     pub(super) fn recent(&self, from: u64, until: u64, bytes: usize) -> Vec<Entry> {
         let queue = self.queue.lock();
         let Some(first) = queue.recent.front().map(|first| first.entry.log_id.index) else {
@@ -204,26 +205,26 @@ impl Behind {
         found
     }
 
-    /// Entries after `last` are no more.
+    /// Removes the entries after `last` from the cache.
     pub(super) fn cut(&self, last: Option<u64>) {
         let mut queue = self.queue.lock();
         queue.keep(|index| Some(index) <= last);
         queue.on_disk = queue.on_disk.min(last);
     }
 
-    /// Entries up to `last` are no more.
+    /// Removes the entries up to and including `last` from the cache.
     pub(super) fn purge(&self, last: u64) {
         self.queue.lock().keep(|index| index > last);
     }
 
-    /// Applied batches after a revision that may not be in the file yet.
+    /// Returns the applied batches after a revision that may not be in the file yet.
     fn unwritten(&self, after: Revision) -> Vec<Arc<Row>> {
         let queue = self.queue.lock();
         let rows = queue.writing.iter().chain(&queue.waiting.history);
         rows.filter(|row| row.revision > after.0).cloned().collect()
     }
 
-    /// Waits until everything that was put in before is in the file.
+    /// Waits until all writes queued before this call are committed.
     async fn settled(&self) -> io::Result<()> {
         let asked = self.queue.lock().count;
         let mut written = self.written.subscribe();
@@ -237,7 +238,8 @@ impl Behind {
         }
     }
 
-    /// All that waits, and up to which count it goes; `None` when there will be nothing more.
+    /// Waits for queued writes, and takes them together with the current write count. Returns `None` once the queue is
+    /// closed and empty.
     async fn next(&self) -> Option<(Lot, u64)> {
         loop {
             let woken = self.wake.notified();
@@ -281,7 +283,7 @@ impl Queue {
     fn remember(&mut self, entry: Entry, bytes: usize) {
         let last = self.recent.back().map(|last| last.entry.log_id.index);
         if last.is_some_and(|last| last + 1 != entry.log_id.index) {
-            // A snapshot came between them: what stood before it is asked for no more.
+            // A snapshot was installed in between, so Raft no longer needs the earlier entries.
             self.recent.clear();
             self.recent_bytes = 0;
         }
@@ -307,12 +309,13 @@ impl Queue {
 }
 
 impl Store {
-    /// Takes note of what was applied, and up to where; see [`Store::unwritten`].
+    /// Queues applied batches and the encoded applied position for writing. See [`Store::unwritten`].
     pub(crate) fn applied(&self, history: Vec<Arc<Row>>, position: Vec<u8>) -> io::Result<()> {
         self.behind.applied(history, position)
     }
 
-    /// Applied batches after a revision that may not be in the file yet. Whoever also reads the file asks here first.
+    /// Returns the applied batches after a revision that may not be in the file yet. Call this before reading the
+    /// file, so that no batch is missed.
     pub(crate) fn unwritten(&self, after: Revision) -> Vec<Arc<Row>> {
         self.behind.unwritten(after)
     }
@@ -322,7 +325,7 @@ impl Store {
         self.behind.settled().await
     }
 
-    /// Writes what is put in, until the file is closed. Nothing is written later than said without this.
+    /// Commits queued writes until the file is closed. Queued writes reach the file only while this task runs.
     pub(crate) async fn write_behind(self) -> io::Result<()> {
         while let Some((lot, count)) = self.behind.next().await {
             let (durability, last_index) = (lot.durability(), lot.last_index());
@@ -350,14 +353,14 @@ impl Store {
         Ok(())
     }
 
-    /// Nothing more is put in; waits until all that was is in the file.
+    /// Closes the queue, and waits until all queued writes are committed.
     pub(super) async fn finish(&self) -> io::Result<()> {
         self.behind.close();
         self.settled().await
     }
 }
 
-/// Entries are on disk when they are acknowledged.
+/// Returns the durability of log entries, which must be synced before they are acknowledged.
 fn entry_durability() -> Durability {
     #[cfg(debug_assertions)]
     return crate::flaws::durability_of_entries();

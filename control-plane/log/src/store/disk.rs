@@ -1,4 +1,4 @@
-//! What the file is kept on, and where work on it runs.
+//! Selects the storage for the log, a real file or a simulated disk, and where its blocking I/O runs.
 
 use std::fmt::Debug;
 use std::io;
@@ -11,25 +11,25 @@ use redb::{Database, DatabaseError, StorageBackend};
 use super::reserved_file::ReservedFile;
 use crate::reserve::Reserve;
 
-/// What the control log is kept on.
+/// Storage for the control log.
 #[derive(Debug, Clone, Default)]
 pub enum Disk {
-    /// A file in the directory of the settings. Work on it runs on the blocking pool: a sync takes
-    /// milliseconds, and data-plane tasks may share the runtime.
+    /// A file in the configured directory. Its I/O runs on the blocking pool, because a sync takes milliseconds and
+    /// data-plane tasks may share the runtime.
     #[default]
     File,
-    /// Something in memory. Work on it runs at once in the task that asks, so that nothing depends on threads.
+    /// A simulated disk in memory. Its I/O runs in the calling task, so that results do not depend on thread timing.
     Given(Arc<dyn Medium>),
 }
 
-/// A disk that is not one: what a simulation keeps the log on.
+/// A simulated disk on which tests store the log.
 pub trait Medium: StorageBackend {
-    /// How long the next sync takes; asked before each.
+    /// Returns how long the next sync takes. The store sleeps for this long before an asynchronous, synced commit.
     fn sync_takes(&self) -> Duration;
 }
 
 impl Disk {
-    /// Makes room for the file.
+    /// Creates the directory of the log file, if this is a real disk.
     pub(crate) fn prepare(&self, dir: &Path) -> io::Result<()> {
         match self {
             Self::File => std::fs::create_dir_all(dir),
@@ -45,7 +45,7 @@ impl Disk {
         }
     }
 
-    /// Opens `file`, or makes it.
+    /// Opens or creates the database.
     pub(super) fn open(
         &self,
         file: &Path,
@@ -62,7 +62,7 @@ impl Disk {
         }
     }
 
-    /// Runs work that may wait for the disk.
+    /// Runs I/O that may block: on the blocking pool for a file, or inline for a simulated disk.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> io::Result<T> + Send + 'static,
@@ -82,7 +82,7 @@ impl Disk {
     }
 }
 
-/// Redb wants a medium of its own.
+/// Wraps a shared simulated disk, because redb takes ownership of its backend.
 #[derive(Debug)]
 struct Shared(Arc<dyn Medium>);
 

@@ -1,4 +1,4 @@
-//! The Raft log as openraft asks for it.
+//! Implements openraft's log storage traits for the store.
 
 use std::fmt::Debug;
 use std::io;
@@ -14,7 +14,7 @@ use super::{LOG, PURGED, Store, VOTE, corrupt, put_value};
 use crate::codec;
 use crate::types::{Entry, RaftLogId, TypeConfig, Vote};
 
-/// Entries beyond this are read another time.
+/// Maximum bytes of entries in one limited read. openraft requests the rest separately.
 const READ_BYTES: usize = 8 << 20;
 
 impl RaftLogReader<TypeConfig> for Store {
@@ -120,8 +120,8 @@ impl RaftLogStorage<TypeConfig> for Store {
 }
 
 impl Store {
-    /// From `from` to before `until`, at most `bytes` of them, but one. What is in memory is looked at first: it
-    /// leaves memory only when it is in the file.
+    /// Returns the entries in `from..until`, up to `bytes` in size, but always including the first. Reads the cache
+    /// before the file, because an entry leaves the cache only once it is in the file.
     async fn entries(&self, from: u64, until: u64, bytes: usize) -> io::Result<Vec<Entry>> {
         let mut recent = self.behind.recent(from, until, bytes);
         let in_memory = recent.first().map_or(until, |first| first.log_id.index);

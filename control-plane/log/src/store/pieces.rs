@@ -1,8 +1,8 @@
-//! Snapshots in the file, in pieces: written, sent and read without being held as a whole.
+//! Stores snapshots in chunks, so that they can be written, sent and read without being in memory as a whole.
 //!
-//! The pieces of a snapshot share a slot. They are written while it is being made or received, without a sync, and count
-//! for nothing until a row names their slot, in the same commit as what the snapshot is for. Slots that
-//! nobody names any more are swept.
+//! The chunks of one snapshot share a *slot* number. They are written without a sync while the snapshot is built or
+//! received. The snapshot takes effect only when a row refers to its slot, in the same commit as the changes that
+//! depend on it. A sweep deletes the slots that are neither referenced nor in use.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
@@ -18,18 +18,18 @@ use super::{KEPT, SEALED, Store, VALUES, corrupt, put_value};
 use crate::codec;
 use crate::types::AppliedAt;
 
-/// Bytes of a snapshot by slot and number.
+/// Snapshot chunks, by slot and chunk number.
 pub(crate) const PIECES: TableDefinition<'_, (u64, u64), &[u8]> = TableDefinition::new("pieces");
 pub(crate) const PIECE_BYTES: usize = 1 << 20;
 
-/// The slots that somebody writes or reads, which are not to be swept.
+/// The next free slot number, and the reference counts of slots in use, which a sweep must not delete.
 #[derive(Debug, Default)]
 pub(super) struct Slots {
     next: u64,
     held: BTreeMap<u64, u32>,
 }
 
-/// Keeps a slot from being swept.
+/// Guard that protects a slot from being deleted by a sweep.
 #[derive(Debug)]
 struct Hold {
     slots: Arc<Mutex<Slots>>,
@@ -56,19 +56,19 @@ impl Drop for Hold {
     }
 }
 
-/// A whole snapshot in the file. While there is a clone of this it stays.
+/// A complete snapshot in the file. Its chunks are kept for as long as a clone of this value exists.
 #[derive(Debug, Clone)]
 pub(crate) struct Sealed {
     store: Store,
     hold: Arc<Hold>,
     pub(crate) pieces: u64,
     pub(crate) bytes: u64,
-    /// Where in the log it stands.
+    /// The Raft log position and membership at which the snapshot was taken.
     pub(crate) applied: AppliedAt,
 }
 
 impl Sealed {
-    /// What a row says that names it.
+    /// Returns the encoded reference to this snapshot, for storing in a table.
     pub(crate) fn named(&self) -> Vec<u8> {
         let named = stored::SealedSnapshot {
             slot: self.hold.slot,
@@ -79,24 +79,24 @@ impl Sealed {
         named.encode_to_vec()
     }
 
-    /// One piece of it. Blocks.
+    /// Reads one chunk. Blocks the thread.
     pub(crate) fn piece(&self, number: u64) -> io::Result<Vec<u8>> {
         let slot = self.hold.slot;
         let found = self.store.read_now(|txn| piece(txn, slot, number))?;
         found.ok_or_else(|| missing(slot, number))
     }
 
-    /// All of it, piece by piece. Blocks.
+    /// Returns a blocking reader over all chunks.
     pub(crate) fn reader(&self) -> impl Read + '_ {
         Pieces::new(self.pieces, |number| self.piece(number))
     }
 
-    /// What it holds. Blocks.
+    /// Decodes and verifies the snapshot. Blocks the thread.
     pub(crate) fn open(&self) -> io::Result<(State, AppliedAt)> {
         codec::read_snapshot(self.reader(), self.store.level).map_err(corrupt)
     }
 
-    /// The same on whatever the file is kept on.
+    /// Runs blocking work on this snapshot, on the blocking pool if the disk is real.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Self) -> io::Result<T> + Send + 'static,
@@ -106,7 +106,7 @@ impl Sealed {
     }
 }
 
-/// The bytes of a snapshot that a row names, as the transaction sees them.
+/// Returns a reader over the snapshot that the encoded reference `named` points to, within a transaction.
 pub(crate) fn reader<'a>(txn: &'a ReadTransaction, named: &[u8]) -> io::Result<impl Read + 'a> {
     let named = stored::SealedSnapshot::decode(named).map_err(corrupt)?;
     Ok(Pieces::new(named.pieces, move |number| {
@@ -115,7 +115,7 @@ pub(crate) fn reader<'a>(txn: &'a ReadTransaction, named: &[u8]) -> io::Result<i
     }))
 }
 
-/// Which slot a row names.
+/// Returns the slot that an encoded snapshot reference points to.
 fn slot_of(named: &[u8]) -> io::Result<u64> {
     let named = stored::SealedSnapshot::decode(named).map_err(corrupt)?;
     Ok(named.slot)
@@ -163,7 +163,7 @@ impl<F: FnMut(u64) -> io::Result<Vec<u8>>> Read for Pieces<F> {
     }
 }
 
-/// A snapshot that is being written. Blocks.
+/// Writes a snapshot in chunks. Its writes block the thread.
 #[derive(Debug)]
 pub(crate) struct Sealing {
     store: Store,
@@ -229,10 +229,10 @@ impl Sealing {
 }
 
 impl Store {
-    /// Writes a snapshot of a state, which nobody names yet. Blocks.
+    /// Writes a snapshot of `state`, which no row refers to yet. Blocks the thread.
     pub(crate) fn seal(&self, state: &State, applied: &AppliedAt) -> io::Result<Sealed> {
         let mut sealing = Sealing::begin(self);
-        // What stands before the state is known last, and has a place of its own.
+        // Reserve chunk 0 for the header, which contains the state's length and is therefore written last.
         sealing.pieces = 1;
         let frame = codec::write_snapshot(state, applied, |bytes| sealing.add(bytes))?;
         sealing.add(&frame.after)?;
@@ -240,7 +240,7 @@ impl Store {
         sealing.finish(applied.clone())
     }
 
-    /// The snapshot to start from, if there is one. Blocks.
+    /// Returns the current snapshot, if there is one. Blocks the thread.
     pub(crate) fn sealed(&self) -> io::Result<Option<Sealed>> {
         loop {
             let Some(named) = self.value_now(SEALED)? else {
@@ -248,7 +248,7 @@ impl Store {
             };
             let slot = slot_of(&named)?;
             let hold = Hold::of(&self.slots, &mut self.slots.lock(), slot);
-            // It may have been swept just before it was held; then another is named by now.
+            // A sweep may have deleted the slot just before the guard was taken. The row then refers to a newer one.
             if self.value_now(SEALED)?.as_deref() != Some(named.as_slice()) {
                 continue;
             }
@@ -264,7 +264,7 @@ impl Store {
         }
     }
 
-    /// Frees the slots that nobody names or holds. Blocks.
+    /// Deletes the slots that are neither referenced nor in use. Blocks the thread.
     pub(crate) fn sweep(&self) -> io::Result<()> {
         let slots = self.slots.lock();
         self.write_now(Durability::None, |txn| {
@@ -287,7 +287,7 @@ impl Store {
         })
     }
 
-    /// Slots are numbered on from the largest there is.
+    /// Sets the next slot number to one above the highest in the file.
     pub(super) fn number_slots(&self) -> io::Result<()> {
         let last = self.read_now(|txn| {
             let table = txn.open_table(PIECES)?;
@@ -306,7 +306,7 @@ fn first_slot(
     Ok(first.map(|(key, _)| key.value().0))
 }
 
-/// The row of the snapshot to start from.
+/// Records `sealed` as the current snapshot.
 pub(crate) fn name(txn: &WriteTransaction, sealed: &Sealed) -> Result<(), redb::Error> {
     put_value(txn, SEALED, &sealed.named())
 }

@@ -1,4 +1,4 @@
-//! The log's file as redb sees it: a file that never runs out of space.
+//! A redb storage backend that uses the disk reserve, or waits, when the disk is full.
 
 use std::fs::OpenOptions;
 use std::io;
@@ -37,7 +37,7 @@ impl StorageBackend for ReservedFile {
         self.reserve.write(0, || self.file.set_len(len))
     }
 
-    /// Is never repeated: after a failed sync the kernel may have dropped the data.
+    /// Syncs the file. It never retries, because the kernel may have dropped the data after a failed sync.
     fn sync_data(&self) -> io::Result<()> {
         self.file.sync_data()
     }

@@ -1,7 +1,7 @@
-//! Which batches are about what.
+//! Index of the stored batches by subject, the object that an event is about, such as one tenant or token.
 //!
-//! The index makes asking for one thing cost what is answered. It follows from the batches alone and is written and forgotten
-//! with them.
+//! The cost of a lookup is proportional to its result. The index is derived from the batches alone, and its entries
+//! are written and deleted together with them.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -14,14 +14,14 @@ use takt_domain::{Batch, Subject};
 
 use super::{AUDIT, HISTORY, Store, decode};
 
-/// What a batch is about and the revision after it.
+/// The index. Each key is a subject and the revision after a batch about that subject.
 pub(crate) const SUBJECTS: TableDefinition<'_, (&[u8], u64), ()> = TableDefinition::new("subjects");
-/// How many rows of an index that is made anew are held in memory and sorted: about 100 MB.
+/// Number of rows to sort in memory while the index is rebuilt, which takes about 100 MB.
 const RUN: usize = 1 << 20;
 
 type Rows = redb::ReadOnlyTable<(&'static [u8], u64), ()>;
 
-/// There is no such table before the first batch.
+/// Opens the index. Returns `None` if the table does not exist, as is the case before the first batch.
 pub(crate) fn open(txn: &ReadTransaction) -> Result<Option<Rows>, redb::Error> {
     match txn.open_table(SUBJECTS) {
         Ok(table) => Ok(Some(table)),
@@ -30,13 +30,13 @@ pub(crate) fn open(txn: &ReadTransaction) -> Result<Option<Rows>, redb::Error> {
     }
 }
 
-/// What the events of a batch are about, as the index has it.
+/// Returns the index keys for the subjects of a batch's events.
 pub(crate) fn keys(batch: &Batch) -> BTreeSet<Vec<u8>> {
     let subjects = batch.events.iter().map(takt_domain::Event::subject);
     subjects.map(|subject| key(&subject)).collect()
 }
 
-/// Kind, tenant and name; none of the first two contains a zero byte.
+/// Returns a subject's index key: its kind, tenant and name, joined by zero bytes, which the first two never contain.
 pub(crate) fn key(subject: &Subject) -> Vec<u8> {
     let tenant = subject.tenant.as_ref().map_or("", |tenant| tenant.as_str());
     [subject.resource.name(), tenant, &subject.name]
@@ -44,7 +44,7 @@ pub(crate) fn key(subject: &Subject) -> Vec<u8> {
         .into_bytes()
 }
 
-/// Enters a batch that goes into the history in the same transaction.
+/// Indexes batches that the same transaction stores.
 pub(crate) fn index<'a>(
     txn: &WriteTransaction,
     batches: impl IntoIterator<Item = (u64, &'a BTreeSet<Vec<u8>>)>,
@@ -58,7 +58,7 @@ pub(crate) fn index<'a>(
     Ok(())
 }
 
-/// Removes a batch that is forgotten in the same transaction.
+/// Removes the index entries of a batch that the same transaction deletes.
 pub(crate) fn unindex(
     index: &mut Table<'_, (&'static [u8], u64), ()>,
     revision: u64,
@@ -70,7 +70,7 @@ pub(crate) fn unindex(
     Ok(())
 }
 
-/// Makes the index of a file that has none.
+/// Builds the index for a file that has none.
 pub(crate) fn index_all(store: &Store) -> io::Result<()> {
     store.write_now(Durability::Immediate, |txn| {
         let (history, audit) = (txn.open_table(HISTORY)?, txn.open_table(AUDIT)?);
@@ -87,7 +87,7 @@ pub(crate) fn index_all(store: &Store) -> io::Result<()> {
     })
 }
 
-/// In order, so that each page is written once and not once for each of its rows.
+/// Inserts rows in sorted order, so that each page is written once instead of once for each row.
 fn index_run(txn: &WriteTransaction, run: &mut Vec<(Vec<u8>, u64)>) -> Result<(), redb::Error> {
     run.sort_unstable();
     let mut table = txn.open_table(SUBJECTS)?;

@@ -1,4 +1,4 @@
-//! What people say of a policy.
+//! Stored form of an access policy's specification.
 
 use takt_domain::access::{
     Comparison, Double, Matcher, Network, Otherwise, Place, PolicySpec, Realm, Redaction,
@@ -27,7 +27,7 @@ names! {
     }
 }
 
-/// One that is not known here is of a newer version.
+/// Stored by name. An unknown name is assumed to come from a newer version.
 impl Stored<String> for Scope {
     fn to_stored(&self) -> String {
         self.name().to_owned()

@@ -1,4 +1,4 @@
-//! The links of a tenant's chain.
+//! Stored form of postings, the records in the hash chain of a tenant's ledger.
 
 use takt_domain::ledger::chain::{Posting, Usage, UsageLine, What};
 use takt_domain::ledger::journal::{Account, Cause, Entry, Line};
