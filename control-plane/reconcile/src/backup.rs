@@ -1,4 +1,4 @@
-//! Copies the control log to an object store, and back.
+//! Uploads backups of the control log to an object store, and restores them.
 
 use std::io;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ pub(crate) async fn upload(
     let mut pieces = std::pin::pin!(log.backup());
     while let Some(piece) = pieces.try_next().await? {
         if let Err(error) = object.put(piece).await {
-            // What made it fail says more than a failed clean-up would.
+            // The original error is more useful than one from the cleanup.
             let _aborted = object.abort().await;
             return Err(io::Error::other(error));
         }
@@ -42,7 +42,7 @@ pub(crate) async fn restore(
     };
     let bytes = found.into_stream().map_err(io::Error::other);
     let bytes = SyncIoBridge::new(StreamReader::new(bytes));
-    // Always a thread of its own, also in a simulation: the bridge blocks on the runtime.
+    // Always use a separate thread, even in a simulation, because the bridge blocks on the runtime.
     let restored = tokio::task::spawn_blocking(move || settings.restore(bytes));
     let revision = restored.await.map_err(io::Error::other)??.newest;
     tracing::warn!(

@@ -1,6 +1,7 @@
-//! Tells somebody when a month goes beyond what a tenant was expected to use.
+//! Calls a webhook when a tenant's monthly usage, or its forecast, reaches a threshold of the tenant's budget.
 //!
-//! The leader looks every few seconds. A notice is sent until it is taken, and again by a new leader: it has the same `id` then.
+//! The leader checks every 10 seconds, and retries a notification until the webhook accepts it. A new leader sends it
+//! again, with the same `id`.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -19,12 +20,12 @@ use takt_model::{Limits, TenantId, UnixNano};
 const EVERY: Duration = Duration::from_secs(10);
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Who is told, and when.
+/// Destination and thresholds of budget notifications.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
-    /// Gets each notice as JSON.
+    /// URL that receives each notification as JSON.
     pub webhook: String,
-    /// Parts of a budget, in percent.
+    /// Thresholds, in percent of the budget.
     pub shares: Vec<u64>,
 }
 
@@ -39,7 +40,7 @@ pub struct Budgets {
     told: Told,
 }
 
-/// What is reached: by what was used, or by what is forecast.
+/// Whether actual usage or the forecast reached a threshold.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Reached {
     Usage,
@@ -48,10 +49,10 @@ enum Reached {
 
 type Place = (TenantId, Of, Reached);
 
-/// The last share that was told of, and its month.
+/// The month and threshold of the last delivered notification, for each tenant, budget and trigger.
 type Told = BTreeMap<Place, (Period, u64)>;
 
-/// Something to tell.
+/// A notification that is due.
 #[derive(Debug)]
 struct Notice {
     place: Place,
@@ -61,10 +62,10 @@ struct Notice {
 }
 
 impl Budgets {
-    /// `base` is where the limits of tenants start.
+    /// Creates the watcher. `base` contains the configured limits, to which overrides are applied.
     ///
     /// # Errors
-    /// When the machine's certificates cannot be read.
+    /// Fails if the system's TLS certificates cannot be read.
     pub fn new(
         settings: Settings,
         log: Handle,
@@ -81,10 +82,10 @@ impl Budgets {
         })
     }
 
-    /// Until the tasks are stopped.
+    /// Checks the budgets periodically until `tasks` stops.
     ///
     /// # Errors
-    /// Never: who cannot be told now is told later.
+    /// Never fails. A failed notification is retried at the next check.
     pub async fn run(mut self, tasks: Tasks) -> Result<(), Infallible> {
         let mut ticks = tokio::time::interval(EVERY);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -131,7 +132,7 @@ impl Budgets {
     }
 }
 
-/// What nobody was told yet: of each budget the highest share that is reached.
+/// Returns the undelivered notifications. For each budget and trigger, only the highest threshold reached counts.
 fn due(state: &State, base: &Limits, shares: &[u64], told: &Told, now: UnixNano) -> Vec<Notice> {
     let period = Period::of(now);
     let mut due = Vec::new();

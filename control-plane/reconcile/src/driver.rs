@@ -1,4 +1,4 @@
-//! Runs the plan where the leader is, and hands on what is heard elsewhere.
+//! The reconciler loop, which executes the plan on the leader and relays heartbeats to the leader on other replicas.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -18,14 +18,14 @@ use uuid::Uuid;
 use crate::metrics::Metrics;
 use crate::{Presence, Waiting, Waits, plan};
 
-/// How many heartbeats are handed on in one call.
+/// Maximum number of heartbeats to relay in one call.
 const RELAY_MAX: usize = 1000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Settings {
-    /// How often it looks; it looks at once when a node says something new.
+    /// Interval between runs. A new or changed heartbeat also triggers a run immediately.
     pub period: Duration,
-    /// How long the leader may take to answer what is handed on.
+    /// Timeout of a call that relays heartbeats to the leader.
     pub relay_timeout: Duration,
     pub waits: Waits,
 }
@@ -41,28 +41,29 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// How long a node may act on what it was told: it stops before anybody calls it lost.
+    /// Returns the time to live of a node's leases. It is shorter than `lost_after`, so that a node stops using its
+    /// leases before it is declared lost.
     #[must_use]
     pub fn ttl(&self) -> Duration {
         self.waits.lost_after * 2 / 3
     }
 }
 
-/// What the reconciler is at.
+/// Outcome of the reconciler's last run.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Status {
-    /// Whether the plan is carried out here, and since when.
+    /// Since when this replica has been the leader and executed plans. `None` on other replicas.
     pub leading_since: Option<Instant>,
     pub last_run: UnixNano,
-    /// How many commands the last plan had.
+    /// Number of commands in the last plan.
     pub planned: usize,
-    /// How many of them were carried out.
+    /// Number of planned commands that succeeded.
     pub done: usize,
-    /// What went wrong in the last run.
+    /// Error of the last run, if any.
     pub trouble: Option<String>,
 }
 
-/// One on every replica.
+/// The reconciliation task, which runs on every replica of the control log.
 #[derive(Debug)]
 pub struct Reconciler {
     log: Handle,
@@ -74,7 +75,7 @@ pub struct Reconciler {
     metrics: Metrics,
 }
 
-/// Why a run came to nothing.
+/// Error that ended a run.
 #[derive(Debug, thiserror::Error)]
 enum RunError {
     #[error("cannot read the control plane state")]
@@ -92,7 +93,7 @@ enum RunError {
 }
 
 impl Reconciler {
-    /// The reconciler, where nodes are heard, and what it is at.
+    /// Returns a reconciler, the tracker that receives its heartbeats, and a receiver for its status.
     #[must_use]
     pub fn new(
         settings: Settings,
@@ -114,10 +115,10 @@ impl Reconciler {
         (reconciler, presence, seen)
     }
 
-    /// Until the tasks are stopped.
+    /// Reconciles periodically until `tasks` stops.
     ///
     /// # Errors
-    /// Never: what goes wrong in a run is in the status, and the next run tries again.
+    /// Never fails. The status reports the error of a run, and the next run retries.
     pub async fn run(mut self, tasks: Tasks) -> Result<(), Infallible> {
         let stopped = tasks.stopped();
         tokio::pin!(stopped);
@@ -179,8 +180,8 @@ impl Reconciler {
         self.status.send_replace(status);
     }
 
-    /// Looks what should be done and does it, one command after the other: each is decided on what the ones
-    /// before it left, and one that no longer fits is refused.
+    /// Computes a plan, executes its commands in order, and responds to heartbeats. Each command is decided on the
+    /// state that the earlier ones produced, and is rejected if it no longer applies.
     async fn lead(
         &mut self,
         since: Instant,
@@ -258,7 +259,7 @@ fn record(
             metrics.command("refused");
             tracing::debug!(%rejection, "skipped an automatic change, because the control plane's state changed after it was planned; no action is needed");
         }
-        // Heartbeats must still be answered, or the leases of all nodes would end.
+        // Continue, so that heartbeats still get responses. Otherwise the leases of all nodes would expire.
         Err(error @ ProposeError::DiskFull) => {
             metrics.command("failed");
             status.trouble = Some(error.to_string());
@@ -271,10 +272,11 @@ fn record(
     Ok(())
 }
 
-/// Names a command by its place in the plan and the state that was planned on, so that a plan that is carried out twice is carried out once.
+/// Derives a command ID from the command's position in the plan and the state that the plan is based on, so that
+/// executing a plan twice has no further effect.
 ///
-/// The revision alone would not do. Views and backups recognise a log by its last command, and an old copy of a log reaches the same
-/// revisions with other contents.
+/// The revision alone is not enough. Views and backups recognise a log by its last command, and an old copy of a log
+/// reaches the same revisions with different contents.
 fn command_id(state: &State, place: u64) -> CommandId {
     let last = state.last_command().map_or(Uuid::nil(), |id| id.0);
     let name = [state.revision.0.to_be_bytes(), place.to_be_bytes()].concat();

@@ -1,12 +1,15 @@
-//! How processes that share nothing but a bucket come to be one control plane, and how that outlives all their disks (ADR 57).
+//! Forms one control plane from processes that share only a bucket, and restores it if all disks are lost (ADR 57).
+//!
+//! A *generation* is the control plane from its creation or restore until the next restore. The bucket contains:
 //!
 //! ```text
-//! <generation>/founder   created once: who did founds this generation
-//! <generation>/voters    where the members are; the leader writes it anew every few seconds
+//! <generation>/founder   created once; names the node that founds this generation
+//! <generation>/voters    the beacon: the members' addresses, which the leader rewrites every few seconds
 //! <generation>/backup    the control log, as `takt ctl log backup` writes it
 //! ```
-//! A process without a log joins the newest generation. If that shows no life for long and none of its voters has a log, it founds the next
-//! one from the newest backup. Whoever has the log of an earlier generation puts it aside.
+//! A process without a log joins the newest generation. If that generation's beacon stays unchanged for too long and no
+//! voter with a log responds, the process founds the next generation from the newest backup. A process that has the log
+//! of an earlier generation quarantines it.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write as _};
@@ -29,24 +32,24 @@ use crate::backup;
 const FOUNDER: &str = "founder";
 const VOTERS: &str = "voters";
 const BACKUP: &str = "backup";
-/// In the directory of the log: which generation it is of.
+/// Name of the file in the log's directory that records the log's generation.
 const FILE: &str = "generation";
 
 const TICK: Duration = Duration::from_millis(500);
-/// How often the leader shows that it lives. [`Place::restore_after`] is several times that.
+/// Interval at which the leader rewrites the beacon. [`Place::restore_after`] is several times as long.
 pub const BEACON_EVERY: Duration = Duration::from_secs(10);
 const ASK_WITHIN: Duration = Duration::from_secs(1);
 
-/// Where the generations are.
+/// Location of the generations in a bucket.
 #[derive(Debug, Clone)]
 pub struct Place {
     pub store: Arc<dyn ObjectStore>,
     pub dir: Path,
-    /// So long a generation must have shown no life before another is founded.
+    /// How long a generation must be inactive before a process founds the next one.
     pub restore_after: Duration,
 }
 
-/// Why this process is no part of the control plane.
+/// Error that prevents this process from joining the control plane or staying in it.
 #[derive(Debug, thiserror::Error)]
 pub enum GenerationError {
     #[error("cannot look up the control plane's members in the bucket: {0}")]
@@ -73,12 +76,12 @@ pub enum GenerationError {
     Superseded(u64),
 }
 
-/// The one that this process belongs to.
+/// The generation of the control plane that this process belongs to.
 #[derive(Debug)]
 pub struct Generation {
     place: Place,
     number: u64,
-    /// The revision of the backup from which this process founded it, if it did.
+    /// Revision of the backup that this process restored to found the generation, if it did so.
     pub restored: Option<Revision>,
 }
 
@@ -87,15 +90,17 @@ struct Beacon {
     voters: Vec<String>,
     #[serde(default)]
     learners: Vec<String>,
-    /// Another one each time.
+    /// Random value that changes with every write, and so shows that the leader is alive.
     nonce: u64,
 }
 
 impl Place {
-    /// Finds the control plane, founds it or restores it, and tells `settings` how to start. Waits as long as that is undecided.
+    /// Decides whether this process joins, founds or restores the control plane, and sets `settings.start` accordingly.
+    /// Waits until it can decide.
     ///
     /// # Errors
-    /// When bucket or disk cannot be used, or the disk has the log of another cluster.
+    /// Fails if the bucket, the disk or the backup is unusable, if the local log belongs to another cluster, or if
+    /// another member has this node's ID.
     pub async fn enter(
         self,
         settings: &mut Settings,
@@ -117,12 +122,13 @@ impl Place {
             if self.newest().await? > newest {
                 continue;
             }
-            // The leader would take it for that one with an empty disk, and leave that one behind on a view that never changes.
+            // The leader would mistake this process for that member with an empty disk, and would stop updating the
+            // real member.
             if let Some((address, _)) = members.iter().find(|(_, node)| *node == settings.node.0) {
                 return Err(GenerationError::Namesake((*address).clone()));
             }
             let has_voter = members.iter().any(|(address, _)| join.contains(address));
-            // Nobody joins before there is a beacon, so a founder that was killed can go on alone.
+            // No node joins before the beacon exists, so a founder that was killed before then can continue alone.
             if beacon.is_none() && self.claim(newest.max(1), settings, newest == 0).await? {
                 break (newest.max(1), Start::Alone);
             }
@@ -164,7 +170,8 @@ impl Place {
         })
     }
 
-    /// Makes the disk that of another generation. Cut short, it can be done again.
+    /// Switches the local directory to generation `to`: quarantines an earlier generation's log and, if this process is
+    /// the founder, restores the backup. An interrupted call can be retried.
     async fn change(
         &self,
         from: Option<u64>,
@@ -188,7 +195,7 @@ impl Place {
         Ok(restored)
     }
 
-    /// From the newest backup before a generation, if there is one.
+    /// Restores the log from the newest backup of a generation below `before`, if there is one.
     async fn restore(
         &self,
         before: u64,
@@ -204,7 +211,7 @@ impl Place {
         Ok(None)
     }
 
-    /// Whether this process founds a generation; it tries to be the one if it `may`.
+    /// Returns whether this process is the founder of a generation. If `may` is set, first tries to become the founder.
     async fn claim(
         &self,
         generation: u64,
@@ -222,7 +229,7 @@ impl Place {
         Ok(self.read(&path).await? == Some(own.into_bytes()))
     }
 
-    /// 0 if there is none. A directory that nobody has founded is somebody's copy.
+    /// Returns the newest generation, or 0 if there is none. Skips directories without a founder, which are copies.
     async fn newest(&self) -> Result<u64, object_store::Error> {
         for number in self.numbers().await? {
             if self.read(&self.path(number, FOUNDER)).await?.is_some() {
@@ -232,7 +239,7 @@ impl Place {
         Ok(0)
     }
 
-    /// The greatest first.
+    /// Lists the numbers of the generation directories, in descending order.
     async fn numbers(&self) -> Result<Vec<u64>, object_store::Error> {
         let listed = self.store.list_with_delimiter(Some(&self.dir)).await?;
         let names = listed.common_prefixes.iter();
@@ -267,7 +274,7 @@ fn own_generation(settings: &Settings) -> io::Result<Option<u64>> {
     }
 }
 
-/// Those others that answer, each with its number.
+/// Returns the address and node ID of each other process that responds and belongs to a cluster.
 async fn members_with_a_log<'a>(
     addresses: impl Iterator<Item = &'a String>,
     own: &Settings,
@@ -294,10 +301,11 @@ impl Generation {
         self.place.path(self.number, BACKUP)
     }
 
-    /// While this node leads, tells the bucket where the voters are. `address` is its own.
+    /// Writes the members' addresses to the bucket whenever this node is the leader, until `tasks` stops. `address` is
+    /// this node's own.
     ///
     /// # Errors
-    /// When a later generation was founded: this one must not go on beside it.
+    /// Fails if a later generation has been founded, because two generations must not run at the same time.
     pub async fn keep(
         self,
         log: Handle,
@@ -310,7 +318,7 @@ impl Generation {
         }
     }
 
-    /// Ends with a later generation.
+    /// Maintains the beacon until it finds a later generation, and returns that generation's number.
     async fn announce(&self, log: &Handle, address: &str) -> u64 {
         let (mut told, mut due) = (Beacon::default(), Instant::now());
         loop {

@@ -1,41 +1,41 @@
-//! What a node says of itself, checked.
+//! Validated heartbeats, and their conversion from and to protobuf.
 
 use takt_domain::Epoch;
 use takt_domain::nodes::{NameError, NodeName, Profile, Role, Zone};
 use takt_domain::ring::Purpose;
 use takt_wire::takt::control::v1 as wire;
 
-/// As many partitions as a heartbeat may speak of.
+/// Maximum number of partition reports in one heartbeat.
 const REPORTS_MAX: usize = 4 * takt_domain::ring::MAX_PARTITIONS;
 
-/// A node lives.
+/// A node's periodic message that it is alive, with its profile and the status of its partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Heartbeat {
     pub node: NodeName,
     pub incarnation: u64,
-    /// Counts the heartbeats of a process.
+    /// Sequence number, which increases with each heartbeat of a process.
     pub sequence: u64,
     pub profile: Profile,
-    /// The last one: it goes on purpose.
+    /// Whether the node is shutting down deliberately.
     pub leaving: bool,
-    /// It asks to be drained, or to take work again.
+    /// `Some(true)` requests that the node be drained, and `Some(false)` that it get work again.
     pub drain: Option<bool>,
     pub reports: Vec<Report>,
 }
 
-/// How a node is getting on with a partition.
+/// A node's progress on one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Report {
     pub ring: Purpose,
     pub partition: u32,
     pub epoch: Epoch,
-    /// An heir could take over.
+    /// Whether the node, as the partition's next owner, is ready to take over.
     pub ready: bool,
-    /// Everything in it is in the object store.
+    /// Whether all of the partition's data is in the object store.
     pub flushed: bool,
 }
 
-/// A heartbeat that nobody can make sense of.
+/// Reason why a heartbeat was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum HeartbeatError {
     #[error(transparent)]

@@ -1,12 +1,14 @@
-//! Ties a block store to the one installation that may delete from it, and keeps that installation's control log backed up (ADR 77).
+//! Ties a block store to the one installation that may delete from it, and backs up that installation's control log
+//! (ADR 77).
 //!
-//! An installation is a control log and everything restored from it; its id is the cluster id in the log. The store has:
+//! An installation is a control log and everything restored from it. Its ID is the cluster ID in the log. The store
+//! contains these records:
 //!
 //! ```text
 //! @owner.json       the installation that owns the store; created once, and changed only by `takt store take-over`
 //! @control.json     the owner's heartbeat, and the position of its newest backup
 //! @control.backup   the control log of a single process; a cluster keeps it under `cluster.prefix`
-//! @problems/<node>  the problems of a process that Attention could not see otherwise
+//! @problems/<node>  a process's problems, which the console's Attention page could not show otherwise
 //! ```
 //!
 //! Start reading at [`Installation`], then `verdict`, then `monitor`.
@@ -43,7 +45,7 @@ pub const CHECK_EVERY: Duration = Duration::from_secs(10);
 #[derive(Debug, Clone)]
 pub struct Settings {
     pub blocks: Location,
-    /// `None` for a single process.
+    /// Location of the cluster's own data, or `None` for a single process.
     pub cluster: Option<ClusterLocation>,
     /// The local directory of the control log and the view.
     pub dir: PathBuf,
@@ -57,14 +59,14 @@ pub struct Settings {
     pub period: Duration,
 }
 
-/// The place where a cluster keeps its journals and its control plane.
+/// The location where a cluster keeps its journals and its control plane.
 #[derive(Debug, Clone)]
 pub struct ClusterLocation {
     pub location: Location,
     pub layout: Layout,
 }
 
-/// Why a process cannot start or go on.
+/// Error from checking the store, or from backing up or restoring the control log.
 #[derive(Debug, thiserror::Error)]
 pub enum InstallationError {
     #[error("cannot reach `{0}`: {1}")]
@@ -114,10 +116,10 @@ impl InstallationError {
     }
 }
 
-/// This process's relation to its store.
+/// Checks whether this process's installation owns the block store, and limits access to the store accordingly.
 ///
-/// Call [`check_layout`](Self::check_layout) in a cluster, or [`restore_log`](Self::restore_log) in a single process, before the
-/// control log is opened. Call [`start`](Self::start) afterwards.
+/// Before opening the control log, call [`check_layout`](Self::check_layout) in a cluster, or
+/// [`restore_log`](Self::restore_log) in a single process. Call [`start`](Self::start) afterwards.
 #[derive(Debug)]
 pub struct Installation {
     settings: Settings,
@@ -152,7 +154,7 @@ impl Installation {
         }
     }
 
-    /// Returns the access level that the store must enforce. It follows every check.
+    /// Returns the access level that the store must enforce. Each ownership check updates it.
     #[must_use]
     pub fn access(&self) -> StoreAccess {
         self.access.clone()
@@ -163,7 +165,7 @@ impl Installation {
         format!("{}:{}", self.settings.node, self.settings.dir.display())
     }
 
-    /// How long a heartbeat must stand still before its writer counts as stopped.
+    /// Returns how long a heartbeat must stay unchanged before its writer is considered stopped.
     fn silence(&self) -> Duration {
         self.settings.period * 5 / 2
     }

@@ -1,4 +1,4 @@
-//! What a node may act on, read off the state.
+//! Derives a node's leases from the state.
 
 use std::time::Duration;
 
@@ -10,8 +10,8 @@ use takt_wire::takt::control::v1::lease::Lease;
 
 use crate::heartbeat::purpose_to;
 
-/// The answer to a heartbeat of this process; none while it does not take part. A process that a later one has
-/// followed has no leases.
+/// Returns the response to a heartbeat: the node's partition leases and named leases. Returns `None` if the node has
+/// not joined, has left or is lost, or if another incarnation has replaced this process.
 #[must_use]
 pub fn leases_of(
     state: &State,

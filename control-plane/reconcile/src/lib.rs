@@ -1,17 +1,20 @@
-//! Makes what is into what should be: owners for partitions, an end for leases nobody keeps, a grave for
-//! nodes that are gone.
+//! The control plane's automatic actions: it assigns partitions, expires leases and removes nodes that are gone.
 //!
-//! [`plan()`] is pure: the state, who was heard and the time in, commands out. It holds no rule of its own:
-//! a command that [`takt_domain::decide()`] would refuse now is not planned. The [`Reconciler`] runs it every
-//! second on the replica that leads and carries the commands out. [`Presence`] is where nodes are heard, on any
-//! replica; one that does not lead hands on what it hears.
+//! The `takt` binary runs a [`Reconciler`] on every replica of the control log, and the `server` crate passes node
+//! heartbeats to [`Presence`]. The leader runs [`plan()`] every second by default and executes the commands. Other
+//! replicas relay their heartbeats to the leader.
 //!
-//! Promises:
-//! - applied again and again, a plan comes to an end (with the world standing still) and moves no more than
-//!   it must;
-//! - a partition that is not flushed is never removed;
-//! - a node acts on a lease no longer than its time to live, which ends before anybody else is given it;
-//! - nobody who is heard loses anything because a wall clock was set, forward or back.
+//! Start reading at [`plan()`], a pure function from the state, the heartbeats and the time to commands. It omits any
+//! command that [`takt_domain::decide()`] would reject.
+//!
+//! The public modules are separate tasks that the binary starts: `generation` and `voters` form the control plane of a
+//! cluster, `installation` guards the block store and backs up the log, and `budgets` sends budget notifications.
+//!
+//! Guarantees:
+//! - If nothing else changes, repeated plans converge, and move no more partitions than necessary.
+//! - A partition that is not flushed is never removed.
+//! - A node uses a lease only for its time to live, which ends before another node gets the lease.
+//! - A node that sends heartbeats loses nothing when a wall clock jumps forward or back.
 
 mod backup;
 pub mod budgets;

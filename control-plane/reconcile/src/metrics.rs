@@ -1,4 +1,4 @@
-//! What the reconciler counts.
+//! Prometheus metrics of the reconciler.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;

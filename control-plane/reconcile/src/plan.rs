@@ -1,4 +1,4 @@
-//! The state, who was heard, the time: what should be done.
+//! Computes the reconciler's commands from the state, the heartbeats and the time.
 
 mod commerce;
 mod jobs;
@@ -16,23 +16,23 @@ use uuid::Uuid;
 
 use crate::{Heartbeat, Stood};
 
-/// How many commands one plan has at most; the rest follows in the next.
+/// Maximum number of commands in one plan. The rest are left for the next plan.
 pub const PLAN_MAX: usize = 512;
 
-/// How long things are waited for.
+/// Timeouts and retention periods for nodes and jobs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Waits {
-    /// A node that is not heard so long is lost.
+    /// Time without a heartbeat after which a node is declared lost.
     pub lost_after: Duration,
-    /// A node that left is forgotten so long after, if it owns nothing.
+    /// Time after which a node that left is removed, if it owns nothing.
     pub forget_left_after: Duration,
-    /// One that was lost may come back until then.
+    /// Time after which a lost node is removed. Until then, it may come back.
     pub forget_lost_after: Duration,
-    /// Finished jobs are remembered so long,
+    /// Retention of finished jobs.
     pub jobs_kept: Duration,
-    /// those that were given up so long: somebody should look at them,
+    /// Retention of jobs that failed too often, which an operator should inspect.
     pub poisoned_kept: Duration,
-    /// and those that took traces or a tenant away so long: somebody may ask for a proof.
+    /// Retention of completed redactions and tenant purges, which serve as proof of deletion.
     pub proofs_kept: Duration,
 }
 
@@ -50,18 +50,18 @@ impl Default for Waits {
     }
 }
 
-/// Who was heard, and what has stood for how long. No wall clock has a part in it.
+/// The heartbeats and elapsed times that the leader has observed. All durations come from a monotonic clock.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Observed {
-    /// How long this replica has listened. Who has not been heard has been silent for so long at most.
+    /// How long this replica has been the leader. No node counts as silent for longer than this.
     pub listening: Duration,
     pub heard: BTreeMap<NodeName, Heard>,
-    /// Jobs that are leased and nodes that are gone, by their version.
+    /// Timers for leased jobs and for nodes that left or are lost, by the version of the job or node.
     pub stood: BTreeMap<Revision, Stood>,
 }
 
 impl Observed {
-    /// Whether what a revision made has stood for so long.
+    /// Returns whether the job or node with this version has been unchanged for at least `wait`.
     fn stood(&self, version: Revision, wait: Duration) -> bool {
         let stood = self.stood.get(&version);
         stood.is_some_and(|stood| stood.long >= wait)
@@ -71,14 +71,14 @@ impl Observed {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Heard {
     pub heartbeat: Heartbeat,
-    /// How long ago.
+    /// Time since the heartbeat arrived.
     pub ago: Duration,
 }
 
-/// Something that the time of day brings about.
+/// A function that returns the commands that are due by the wall clock.
 pub type Sweep = fn(&State, &Waits, UnixNano) -> Vec<Command>;
 
-/// Everything that the time of day brings about. An aggregate with something that ends adds its function here.
+/// All sweeps that each plan runs. An aggregate whose items expire adds its function here.
 pub const SWEEPS: &[Sweep] = &[
     jobs::trim,
     sampling::policies,
@@ -87,7 +87,7 @@ pub const SWEEPS: &[Sweep] = &[
     commerce::licences,
 ];
 
-/// What should be done now, at most [`PLAN_MAX`] commands. Empty: nothing.
+/// Returns the commands to execute now, at most [`PLAN_MAX`] of them.
 #[must_use]
 pub fn plan(state: &State, observed: &Observed, waits: &Waits, now: UnixNano) -> Vec<Command> {
     let mut wishes = nodes::seen(state, observed, waits, now);
@@ -95,7 +95,7 @@ pub fn plan(state: &State, observed: &Observed, waits: &Waits, now: UnixNano) ->
     wishes.extend(nodes::forget(state, observed, waits));
     wishes.extend(jobs::expire(state, observed, waits));
     wishes.extend(cluster::due(state, now).map(Command::from));
-    // A clock that jumped ahead ends nothing, and makes up no months, until it is believed.
+    // Until a clock that jumped ahead is trusted, it must not expire anything or start new billing months.
     let time = state.now(now);
     wishes.extend(SWEEPS.iter().flat_map(|sweep| sweep(state, waits, time)));
     wishes
@@ -105,7 +105,7 @@ pub fn plan(state: &State, observed: &Observed, waits: &Waits, now: UnixNano) ->
         .collect()
 }
 
-/// Whether the rules would say yes now, and it would change anything.
+/// Returns whether the domain would accept the command now, and the command would change something.
 fn comes_to_something(state: &State, command: &Command, now: UnixNano) -> bool {
     let facts = Facts {
         at: now,

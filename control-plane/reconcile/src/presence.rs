@@ -1,4 +1,4 @@
-//! Where nodes are heard, and hear what they may act on.
+//! Receives the heartbeats of nodes, and responds with their leases.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::{Heard, Heartbeat, HeartbeatError, Observed, Settings, Stood, leases_of};
 
-/// Cheap to clone; clones are one.
+/// Tracks each node's latest heartbeat and leases. Clones are cheap and share the same state.
 #[derive(Debug, Clone)]
 pub struct Presence {
     ttl: Duration,
@@ -25,9 +25,9 @@ pub struct Presence {
 
 #[derive(Debug, Default)]
 struct Entry {
-    /// The newest heartbeat, and when it came.
+    /// The latest heartbeat and its arrival time.
     heard: Option<(Heartbeat, Instant)>,
-    /// Nobody has answered the newest heartbeat yet.
+    /// Whether the latest heartbeat still needs a response.
     unanswered: bool,
     leases: watch::Sender<wire::Leases>,
 }
@@ -42,11 +42,11 @@ impl Presence {
         }
     }
 
-    /// A node lives. Older heartbeats than the newest are passed over, unless that has been silent for long enough
-    /// to be lost: after a wrong clock, the next process can have a lower incarnation.
+    /// Records a heartbeat and returns the node's name. Ignores a heartbeat that is older than the latest one, unless
+    /// the latest arrived more than `lost_after` ago: after a clock error, a new process can have a lower incarnation.
     ///
     /// # Errors
-    /// When the heartbeat makes no sense.
+    /// Fails if the heartbeat is invalid, or if it would exceed the maximum number of nodes.
     pub fn heard(&self, heartbeat: wire::Heartbeat) -> Result<NodeName, HeartbeatError> {
         let heartbeat = Heartbeat::try_from(heartbeat)?;
         let name = heartbeat.node.clone();
@@ -78,19 +78,19 @@ impl Presence {
         Ok(name)
     }
 
-    /// The answers to a node's heartbeats: one for each, or for the newest of several. Nothing comes while
-    /// nobody leads the control plane, and while the node does not take part yet.
+    /// Subscribes to the responses to a node's heartbeats. If several heartbeats are pending, only the latest gets one.
+    /// There are no responses while the control plane has no leader, or before the node has joined.
     #[must_use]
     pub fn leases(&self, node: &NodeName) -> watch::Receiver<wire::Leases> {
         let mut nodes = self.nodes.lock();
         nodes.entry(node.clone()).or_default().leases.subscribe()
     }
 
-    /// For the leader: what these nodes may act on by this state, after it heard them.
+    /// Records heartbeats that another replica relayed to the leader, and returns the nodes' leases in `state`.
     ///
     /// # Errors
-    /// When none of the heartbeats makes sense. One that does not, as of a node that is newer than this, takes nothing
-    /// from the others.
+    /// Fails only if all heartbeats are rejected. One invalid heartbeat, for example from a newer version, does not
+    /// affect the others.
     pub fn report(
         &self,
         state: &State,
@@ -118,7 +118,7 @@ impl Presence {
         }
     }
 
-    /// Who was heard, for a plan.
+    /// Returns the observations for a plan. `since` is when this replica became the leader.
     pub(crate) fn observed(&self, since: Instant, stood: BTreeMap<Revision, Stood>) -> Observed {
         let (nodes, now) = (self.nodes.lock(), Instant::now());
         let heard = nodes.iter().filter_map(|(name, entry)| {
@@ -133,7 +133,7 @@ impl Presence {
         }
     }
 
-    /// Answers what was not answered yet from a state that is current.
+    /// Responds to the pending heartbeats with the leases in `state`, which must be current.
     pub(crate) fn answer_all(&self, state: &State) {
         let mut nodes = self.nodes.lock();
         for (name, entry) in nodes.iter_mut().filter(|(_, entry)| entry.unanswered) {
@@ -148,7 +148,7 @@ impl Presence {
         }
     }
 
-    /// What the leader has not heard yet, as far as anybody here knows.
+    /// Returns the heartbeats that have no response yet, for relaying to the leader.
     pub(crate) fn unanswered(&self) -> Vec<wire::Heartbeat> {
         let nodes = self.nodes.lock();
         nodes
@@ -158,7 +158,7 @@ impl Presence {
             .collect()
     }
 
-    /// What the leader answered.
+    /// Passes the leader's responses on to the nodes.
     pub(crate) fn answered(&self, answers: Vec<wire::Leases>) {
         let mut nodes = self.nodes.lock();
         for leases in answers {
@@ -177,7 +177,7 @@ impl Presence {
         }
     }
 
-    /// Forgets who has not been heard for so long and is not listened for.
+    /// Removes nodes that have sent no heartbeat for longer than `silent` and have no subscriber.
     pub(crate) fn forget(&self, silent: Duration) {
         self.nodes.lock().retain(|_, entry| {
             let heard = entry.heard.as_ref();
@@ -191,7 +191,7 @@ impl Presence {
         nodes.values().filter(|entry| entry.heard.is_some()).count()
     }
 
-    /// Somebody said something new.
+    /// Waits for a heartbeat that is a node's first, or differs from its previous one.
     pub(crate) async fn news(&self) {
         self.poke.notified().await;
     }

@@ -1,4 +1,4 @@
-//! Of the many processes of a cluster, three vote and the others follow. The leader sees to it as they come and go (ADR 57).
+//! Keeps three voters in a cluster as processes come and go. The other members are learners (ADR 57).
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -13,12 +13,12 @@ use tokio::time::{Instant, sleep};
 const VOTERS: usize = 3;
 const EVERY: Duration = Duration::from_millis(500);
 
-/// A member of the control plane, and the process that it is in.
+/// A Raft member, with the status of the process that runs it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Member {
     node: NodeId,
     votes: bool,
-    /// `None` before its first heartbeat, and once it is forgotten.
+    /// Status of the process. It is `None` before the first heartbeat, and after the node is removed from the state.
     standing: Option<Standing>,
     zone: Option<Zone>,
     answers: bool,
@@ -38,7 +38,7 @@ impl Member {
     }
 }
 
-/// The one thing to do next.
+/// Returns the next membership change, if one is needed.
 fn plan(members: &[Member], leader: NodeId) -> Option<Step> {
     let voters = || members.iter().filter(|member| member.votes);
     let learners = || members.iter().filter(|member| !member.votes);
@@ -51,14 +51,15 @@ fn plan(members: &[Member], leader: NodeId) -> Option<Step> {
         }
     }
     let fit = || voters().filter(|voter| voter.is_fit());
-    // Who is lost may come back, and is missed by no majority before another has its place.
+    // A lost or draining voter keeps its vote until it has a replacement. It may come back, and demoting it earlier
+    // would not make a majority easier to reach.
     let goes = |voter: &&Member| match voter.standing {
         Some(Standing::Joined) => false,
         Some(Standing::Draining | Standing::Lost) => fit().count() >= VOTERS,
         Some(Standing::Left) => true,
         None => !voter.answers,
     };
-    // When all stop at once they all keep their votes, so that any two can begin again.
+    // If all processes stop at once, they keep their votes, so that any two can restart the cluster.
     let is_majority_left = 2 * fit().count() >= voters().count();
     match voters().find(goes).filter(|_| is_majority_left) {
         Some(voter) if voter.node == leader => fit().next().map(|next| Step::HandOver(next.node)),
@@ -70,10 +71,10 @@ fn plan(members: &[Member], leader: NodeId) -> Option<Step> {
     }
 }
 
-/// Keeps three voters while this node leads, until stopped. `address` is its own.
+/// Maintains three voters whenever this node is the leader, until `tasks` stops. `address` is this node's own.
 ///
 /// # Errors
-/// Never: what cannot be done now is planned again.
+/// Never fails. A change that fails is planned again.
 pub async fn run(log: Handle, address: String, tasks: Tasks) -> Result<(), Infallible> {
     loop {
         let turn = async {
@@ -98,7 +99,7 @@ async fn step(log: &Handle, address: &str) -> Result<(), MemberError> {
     if members.iter().all(is_joined) && plan(&members, own).is_none() {
         return Ok(());
     }
-    // Heartbeats tell of a death half a minute late.
+    // Probe the members directly, because missing heartbeats reveal a failure only after about 30 seconds.
     let surveyed = log.cluster().await.members;
     for member in &mut members {
         let asked = surveyed.iter().find(|asked| asked.node == member.node);
@@ -136,7 +137,8 @@ fn members(log: &Handle, address: &str) -> Vec<Member> {
     all.into_iter().map(member).collect()
 }
 
-/// For a process that has said that it leaves: waits until its vote is no longer needed, as long as others stay and at most so long.
+/// Waits until this process, which has announced that it is leaving, is no longer a voter. Returns early if no joined
+/// node remains, or after `at_most`.
 pub async fn relieved(log: &Handle, at_most: Duration) {
     let deadline = Instant::now() + at_most;
     let others_stay = |state: &State| {

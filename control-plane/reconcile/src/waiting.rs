@@ -1,8 +1,8 @@
-//! How long things have stood as they do.
+//! Measures how long job leases and departed nodes have been unchanged.
 //!
-//! Times in the state are by the wall clock of whoever led then: it may have been set since, and this leader has another
-//! one. What would take something from a process that may live is therefore measured by the leader, from when it
-//! first saw it. A new leader begins anew.
+//! Timestamps in the state come from the wall clock of the leader at the time, which may have been adjusted since, or
+//! may differ from this leader's. The leader therefore uses its own monotonic clock for any timeout that takes work
+//! from a possibly live process, starting when it first sees the item. A new leader restarts these timers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,21 +11,21 @@ use takt_domain::State;
 use takt_model::{Revision, UnixNano};
 use tokio::time::Instant;
 
-/// Something that ends when it has stood for long enough.
+/// How long the leader has seen a leased job or a departed node unchanged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stood {
-    /// What the wall clock showed when it was first seen so.
+    /// Wall-clock time at which the leader first saw this version.
     pub first_seen: UnixNano,
-    /// How long ago that was, whatever the wall clock has shown since.
+    /// Monotonic time since then.
     pub long: Duration,
 }
 
-/// What is waited for, by the revision that made it stand so.
+/// Timers for leased jobs and departed nodes, by the version of the job or node.
 #[derive(Debug, Default)]
 pub struct Waiting(BTreeMap<Revision, (UnixNano, Instant)>);
 
 impl Waiting {
-    /// Takes note of jobs that are leased and nodes that are gone. To be called every second or so.
+    /// Updates and returns the timers for leased jobs and for nodes that left or are lost. Call it about once a second.
     pub fn look(
         &mut self,
         state: &State,

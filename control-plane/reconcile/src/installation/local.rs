@@ -1,4 +1,4 @@
-//! The record, on a process's own disk, of the store that it used last.
+//! A file on the process's own disk that records which store it used last.
 
 use std::io::{self, Write as _};
 
@@ -14,11 +14,11 @@ pub(super) struct LocalRecord {
     pub(super) location: String,
     /// The store's owner as last seen.
     pub(super) owner: Option<Owner>,
-    /// The last heartbeat that this process wrote.
+    /// Sequence number of the last heartbeat that this process wrote.
     pub(super) beat: u64,
     /// Whether every block that Takt has written to the store comes from this installation.
     pub(super) may_claim: bool,
-    /// The revision of a backup that the control log was found to lack, for commands that cannot open the log.
+    /// Revision of a backup that has changes missing from the control log. Commands that cannot open the log use it.
     #[serde(default)]
     pub(super) lacks_backup: Option<u64>,
     /// A restore that no heartbeat has reported yet.
@@ -54,7 +54,7 @@ impl LocalRecord {
 }
 
 impl Installation {
-    /// A failure is logged, because a full disk must not stop the check of the store.
+    /// Saves the local record. A failure is only logged, because a full disk must not stop the ownership check.
     pub(super) async fn save_local_record(&self) {
         let (dir, bytes) = (self.settings.dir.clone(), encode(&self.local));
         let save = move || {

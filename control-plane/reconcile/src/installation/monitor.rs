@@ -1,4 +1,4 @@
-//! The task that checks ownership, writes the heartbeat and backs up the control log, for as long as the process runs.
+//! The background task that checks store ownership, writes the heartbeat and backs up the control log.
 
 use std::fmt;
 use std::sync::Arc;
@@ -22,20 +22,21 @@ const FIRST_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Routine changes are backed up, and problems are exchanged, once in this many periods.
 const SLOW_PERIODS: u32 = 3;
-/// A retried write can overwrite a later heartbeat. While the process runs, only a longer step back means a rollback.
+/// Number of beats by which the stored heartbeat may lag while the process runs, because a retried write can overwrite
+/// a later one. A larger lag means that the store was rolled back.
 const MAX_LATE_BEATS: u64 = 6;
-/// How long Attention shows a restore.
+/// How long a restore is reported as a problem.
 const RESTORE_SHOWN: Duration = Duration::from_hours(72);
 
 /// How this process learns the state of its control plane.
 pub enum Control {
-    /// It has a replica of the control log.
+    /// The process has a replica of the control log.
     Replica {
         log: Handle,
         /// In a cluster, the backup's path in the cluster's bucket.
         cluster_backup: Option<Path>,
     },
-    /// It follows a control plane elsewhere. The function returns the installation id and the revision of the current view.
+    /// The process follows a remote control plane. The function returns the view's installation ID and revision.
     View(Box<dyn Fn() -> Option<(String, Revision)> + Send + Sync>),
 }
 
@@ -51,19 +52,20 @@ impl fmt::Debug for Control {
 struct Monitor {
     installation: Installation,
     control: Control,
-    /// `None` until the first check succeeds.
+    /// Outcome of the last ownership check, or `None` until one completes.
     verdict: Option<Verdict>,
     /// The heartbeat at the last check, if it was the owner's.
     heartbeat: Option<Heartbeat>,
-    /// The heartbeat of another process with the same control log: its first and latest beat, and since when the latest has stood.
+    /// The heartbeats seen from another process with the same control log: the first beat, the latest beat, and when
+    /// the latest was first seen.
     rival: Option<(u64, u64, Instant)>,
     /// The revision of the last backup that this process made.
     saved: Option<Revision>,
-    /// The revision up to which the log was searched for changes that need a backup at once.
+    /// Revision up to which the log has been scanned for changes that need an immediate backup.
     scanned: Revision,
     backup_due: Instant,
     reports_due: Instant,
-    /// The problems in this process's report; `None` before the first.
+    /// The problems that this process last published, or `None` before its first report.
     reported: Option<Vec<Problem>>,
 }
 
@@ -115,7 +117,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// Returns only with an error that the process cannot run with.
+    /// Repeats the check, the backup and the exchange of problems. Returns only if the storage is misconfigured.
     async fn repeat(&mut self, checked: oneshot::Sender<()>) -> InstallationError {
         let (period, mut checked) = (self.installation.settings.period, Some(checked));
         loop {
@@ -164,7 +166,7 @@ impl Monitor {
     async fn cycle(&mut self, running: bool) -> Result<(), InstallationError> {
         let before = self.installation.local.clone();
         let mut result = self.check().await;
-        // A cluster's backup is in another place, which may be reachable when the block store is not.
+        // A cluster's backup has its own location, which may be reachable when the block store is not.
         let is_in_cluster = self.installation.settings.cluster.is_some();
         if result.is_ok() || is_in_cluster {
             let may_beat = result.is_ok() && self.verdict == Some(Verdict::Owner);
@@ -265,7 +267,7 @@ impl Monitor {
         }
     }
 
-    /// Yields to another process that has a copy of this control log, until its heartbeat stops.
+    /// Returns a verdict that defers to another process with a copy of this control log, until its heartbeat stops.
     fn rival(&mut self) -> Option<Verdict> {
         let is_rival = |it: &&Heartbeat| it.running && it.holder != self.installation.holder();
         let heartbeat = self.heartbeat.as_ref().filter(is_rival);
@@ -318,9 +320,9 @@ impl Monitor {
         if backup.is_in(&log.state()) {
             return Ok(Verdict::Owner);
         }
-        // A replica may only be lagging.
+        // This replica may just be lagging, so check again with a linearizable read.
         let state = log.read().await?;
-        // A voter with a store of its own backs up only while it leads, and the log forgets old commands.
+        // A voter with its own store backs up only while it is the leader, and the state forgets old command IDs.
         let is_forgotten = state.revision.0 > backup.revision + SEEN_MAX as u64 && !self.is_alone();
         Ok(match backup.is_in(&state) || is_forgotten {
             true => Verdict::Owner,
@@ -344,7 +346,8 @@ impl Monitor {
         let in_cluster = settings.cluster.as_ref().zip(cluster_backup.clone());
         let (location, path) = match in_cluster {
             Some((cluster, path)) => {
-                // All may be stopping, and their disks going with them. The leader is about to hand over, so every voter backs up.
+                // All processes may be stopping and losing their disks. The leader is about to step down, so every
+                // voter makes a backup.
                 let is_last_chance =
                     !running && status.voters.contains(&status.node) && status.leader.is_some();
                 let is_current = !matches!(self.verdict, None | Some(Verdict::StaleLog { .. }));
@@ -364,7 +367,7 @@ impl Monitor {
             uploaded.map_err(InstallationError::Backup)?;
             (self.saved, self.scanned) = (Some(state.revision), state.revision);
             self.backup_due = began + (settings.period * SLOW_PERIODS).max(began.elapsed() * 20);
-            // Voters that stop together overwrite each other's backups, so none can say what the last one contains.
+            // Voters that stop together overwrite each other's backups, so none knows what the last one contains.
             if running || settings.cluster.is_none() {
                 heartbeat.backup = Position::of(&state);
             }
@@ -388,7 +391,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// Completes when this process becomes the leader, or when the log it leads has a change that is not routine.
+    /// Completes when this process becomes the leader, or when it leads and the log has a new non-routine change.
     async fn until_backup_is_urgent(&mut self) {
         const BATCHES: usize = 1000;
         let Some(log) = self.log().cloned() else {
@@ -435,7 +438,7 @@ impl Monitor {
 
     async fn exchange_problems(&mut self) -> Result<(), InstallationError> {
         let mut own = self.installation.problems.own();
-        // Every process reads the restore from the heartbeat.
+        // The restore needs no report, because every process reads it from the heartbeat.
         own.retain(|it| it.summary != RESTORED);
         let is_due = self.reports_due <= Instant::now();
         if self.reported.as_ref() != Some(&own) || is_due && !own.is_empty() {
@@ -466,7 +469,8 @@ impl Monitor {
         Ok(())
     }
 
-    /// In a cluster the node name is unique. Single processes may share a host.
+    /// Returns the name under which this process reports problems. Node names are unique only within a cluster,
+    /// because single processes may share a host.
     fn reporter(&self) -> String {
         match self.installation.settings.cluster {
             Some(_) => self.installation.settings.node.clone(),
@@ -474,7 +478,8 @@ impl Monitor {
         }
     }
 
-    /// Publishes this process's problems where a control plane reads them. A single process that owns its store needs no report.
+    /// Publishes this process's problems where a control plane reads them. A single process that owns its store needs
+    /// no report.
     async fn publish(&mut self, problems: Vec<Problem>) -> Result<(), InstallationError> {
         let (settings, level) = (
             &self.installation.settings,
@@ -487,7 +492,7 @@ impl Monitor {
         };
         let is_only_reader = self.is_alone() && self.verdict == Some(Verdict::Owner);
         let published = if is_only_reader { &[][..] } else { &problems };
-        // Nothing is published, and nothing is left to withdraw.
+        // Skip the request if there is nothing to publish and no earlier report to withdraw.
         let is_empty = self.reported.as_ref().is_some_and(Vec::is_empty) && published.is_empty();
         if !is_empty {
             reports::publish(location, &self.reporter(), published).await?;

@@ -15,7 +15,7 @@ use super::InstallationError;
 
 pub(super) const BACKUP: &str = "@control.backup";
 const VERSION: u32 = 1;
-/// Limit for one request, retries included.
+/// Timeout of one request, including retries.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A prefix in an object store, or a directory.
@@ -27,16 +27,16 @@ pub struct Location {
     pub name: String,
 }
 
-/// An object with a fixed name.
+/// A JSON record that is stored under a fixed object name.
 pub(super) trait Record: Serialize + DeserializeOwned {
     const NAME: &'static str;
 }
 
-/// Which installation owns the store.
+/// Record of the installation that owns the store.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Owner {
     pub(super) installation: String,
-    /// How often the store was taken over.
+    /// Number of times that the store has been taken over.
     pub(super) takeovers: u64,
 }
 
@@ -44,24 +44,24 @@ pub(super) struct Owner {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Heartbeat {
     pub(super) installation: String,
-    /// The process that wrote it.
+    /// The process that wrote the heartbeat.
     pub(super) holder: String,
-    /// Rises with every write.
+    /// Sequence number, which increases with every write.
     pub(super) beat: u64,
     /// False after a clean shutdown.
     pub(super) running: bool,
-    /// A command that the newest backup contains.
+    /// Position of a command that the newest backup contains.
     pub(super) backup: Option<Position>,
-    /// `None` for a single process.
+    /// The cluster's layout, or `None` for a single process.
     pub(super) layout: Option<Layout>,
     pub(super) restored: Option<Restore>,
 }
 
-/// Which blocks belong to the cluster under whose prefix this record is.
+/// Record under a cluster's prefix that identifies the cluster's block store.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Binding {
     pub(super) layout: Layout,
-    /// Whether the cluster is older than this record, and so has written the blocks that its store had without an owner.
+    /// Whether the cluster predates this record. If so, it is assumed to have written the blocks of its unowned store.
     pub(super) is_upgraded: bool,
 }
 
@@ -77,8 +77,8 @@ impl Record for Binding {
     const NAME: &'static str = "blocks.json";
 }
 
-/// The paths of a cluster's blocks and journals, without the leading parts that they share. It stays the same when a bucket is
-/// renamed or a directory is mounted elsewhere.
+/// The paths of a cluster's blocks and journals, without their common prefix. The layout stays the same when a bucket
+/// is renamed or a directory is mounted elsewhere.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Layout {
     pub blocks: String,
@@ -127,7 +127,7 @@ impl Position {
 /// A restore of the control log from its backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Restore {
-    /// Unix seconds.
+    /// Time of the restore, in Unix seconds.
     pub(super) at: u64,
     pub(super) revision: u64,
 }
@@ -175,7 +175,7 @@ impl Location {
         Ok(found.map(|(record, _)| record))
     }
 
-    /// Returns a record with the store's timestamp of it.
+    /// Reads the record at `path`, and returns it with the object's modification time.
     pub(super) async fn read_at<T: DeserializeOwned>(
         &self,
         path: &Path,
@@ -205,7 +205,7 @@ impl Location {
         self.request(put).await.map(drop)
     }
 
-    /// Writes a record unless there is one, and returns the one that is there afterwards.
+    /// Writes a record unless it already exists, and returns the stored record.
     pub(super) async fn create<T: Record>(&self, record: T) -> Result<T, InstallationError> {
         let (path, bytes) = (self.path(T::NAME), encode(&record));
         let create = async {
@@ -241,7 +241,8 @@ impl Location {
         Ok(self.request(list).await?.common_prefixes)
     }
 
-    /// Whether any tenant has a block that Takt wrote. Tempo's blocks are protected by `storage.adopt_tempo_blocks` instead.
+    /// Returns whether any tenant has a block that Takt wrote. Tempo's blocks are protected by
+    /// `storage.adopt_tempo_blocks` instead.
     pub(super) async fn has_takt_blocks(&self) -> Result<bool, InstallationError> {
         for tenant in self.directories(&self.prefix).await? {
             let names = self.directories(&tenant).await?;

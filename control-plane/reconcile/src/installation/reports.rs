@@ -1,4 +1,4 @@
-//! Passes problems between processes through the store, so that Attention shows them on any process.
+//! Shares problems between processes through the store, so that the console's Attention page shows them on any process.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use super::records::encode;
 use super::{InstallationError, Location};
 
 const DIR: &str = "@problems";
-/// A running process repeats its report, so an older one comes from a process that has stopped.
+/// Maximum age of a report. A running process rewrites its report, so an older one comes from a stopped process.
 const EXPIRY: Duration = Duration::from_mins(10);
 const MAX_REPORTS: usize = 100;
 

@@ -9,22 +9,22 @@ use super::records::{BACKUP, Binding, Heartbeat, Owner, Restore};
 use super::{Installation, InstallationError, reports};
 use crate::backup;
 
-/// A process with an empty disk waits for this many periods for an unreachable store.
+/// Number of check periods for which a process without a control log waits for an unreachable store.
 const STORE_WAIT_PERIODS: u32 = 3;
 
 impl Installation {
-    /// Checks that the cluster's prefix and the block store belong together, and records that they do if nothing says otherwise.
+    /// Checks that the cluster's prefix and the block store belong together, and records the pairing if none exists.
     /// `is_member` is whether this process would join or found the cluster's control plane.
     ///
     /// # Errors
-    /// When they do not belong together, or the cluster's bucket is unreachable.
+    /// Fails if they do not belong together, or if the cluster's bucket is unreachable.
     pub async fn check_layout(&mut self, is_member: bool) -> Result<(), InstallationError> {
         self.save_local_record().await;
         let checked = self.bind(is_member).await;
         if let (Err(error), Some(cluster)) = (&checked, &self.settings.cluster)
             && error.is_misconfiguration()
         {
-            // The cluster whose data is at risk reads only one of the two places.
+            // Publish the report in the one location that the cluster whose data is at risk reads.
             let place = match error {
                 InstallationError::OtherCluster { .. } => &self.settings.blocks,
                 _ => &cluster.location,
@@ -60,7 +60,7 @@ impl Installation {
             None => {
                 let is_upgraded = !root.directories(&root.path("control")).await?.is_empty();
                 let is_new = is_member && !self.settings.has_local_state;
-                // The second read is for a cluster that was founded since the first.
+                // Read the binding again, in case the cluster was founded since the first read.
                 if is_upgraded
                     && is_new
                     && blocks.directories(&blocks.prefix).await?.is_empty()
@@ -99,12 +99,13 @@ impl Installation {
         }
     }
 
-    /// Restores the control log of a single process from the store, if the process has none and the store's owner has stopped.
+    /// Restores the control log of a single process from the store, if the process has no log and the store's owner
+    /// has stopped.
     ///
     /// # Errors
-    /// When there is a backup and it cannot be restored.
+    /// Fails if a backup exists but cannot be restored.
     pub async fn restore_log(&mut self, log: &takt_log::Settings) -> Result<(), InstallationError> {
-        // Before a log exists: from then on, a missing record would be taken for an upgrade.
+        // Save the record before a log exists. A log without a record would be mistaken for an upgraded installation.
         self.save_local_record().await;
         if log.start != Start::Alone || log.file().exists() {
             return Ok(());
@@ -138,7 +139,7 @@ impl Installation {
         Ok(())
     }
 
-    /// Records that the control log was restored up to `revision`, so that Attention shows it.
+    /// Records that the control log was restored up to `revision`, so that the monitor reports it as a problem.
     pub async fn note_restore(&mut self, revision: Revision) {
         self.local.restored = Some(Restore {
             at: self.clock.now().as_secs(),

@@ -1,4 +1,4 @@
-//! Looks at a store from outside a server, and changes its owner.
+//! Inspects and changes the ownership of a store, for CLI commands that run without a server.
 
 use object_store::ObjectStoreExt as _;
 use takt_kit::Problem;
@@ -11,7 +11,7 @@ use super::{Installation, InstallationError, Location};
 /// The state of a store's ownership.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StoreStatus {
-    /// The id of the installation that owns it.
+    /// ID of the installation that owns the store.
     pub owner: Option<String>,
     /// The process that wrote the last heartbeat, and when.
     pub last_heartbeat: Option<(String, UnixNano)>,
@@ -24,10 +24,10 @@ pub struct StoreStatus {
 }
 
 impl Installation {
-    /// Reads the store's records and writes nothing. `id` is this installation's id, if it has one yet.
+    /// Returns the store's ownership status, without writing. `id` is this installation's ID, if it has one yet.
     ///
     /// # Errors
-    /// When the store is unreachable.
+    /// Fails if the store is unreachable.
     pub async fn status(&self, id: Option<&str>) -> Result<StoreStatus, InstallationError> {
         let blocks = &self.settings.blocks;
         let path = blocks.path(Heartbeat::NAME);
@@ -93,11 +93,11 @@ impl Installation {
         })
     }
 
-    /// Makes installation `id` the owner of the store. A running process notices within one period.
-    /// Returns the name under which the previous owner's backup is kept, if there was one.
+    /// Makes installation `id` the owner of the store. A running process notices within one check period.
+    /// Returns the new name of the previous owner's backup, if there was one.
     ///
     /// # Errors
-    /// When the store is unreachable. Calling it again completes the change.
+    /// Fails if the store is unreachable. Another call completes the change.
     pub async fn take_over(&self, id: &str) -> Result<Option<String>, InstallationError> {
         let blocks = &self.settings.blocks;
         let before = match blocks.read::<Owner>().await {
@@ -120,7 +120,7 @@ impl Installation {
             layout,
             ..Heartbeat::default()
         };
-        // First, so that a process which sees the new owner also sees the new heartbeat.
+        // Write the heartbeat first, so that a process that sees the new owner also sees the new heartbeat.
         blocks.write(&heartbeat).await?;
         blocks.write(&owner).await?;
         if let Some(cluster) = &self.settings.cluster {

@@ -1,4 +1,4 @@
-//! The outcomes of an ownership check: what each allows, and what it tells the operator.
+//! The outcomes of an ownership check, with the access level and the operator's message for each.
 
 use takt_kit::{AccessLevel, Problem};
 
@@ -22,7 +22,7 @@ pub(super) enum Verdict {
     InUse {
         holder: String,
     },
-    /// The store's backup has decisions that this control log lacks.
+    /// The store's backup has changes that this control log lacks.
     StaleLog {
         backup: u64,
     },
@@ -30,14 +30,14 @@ pub(super) enum Verdict {
     Moved,
     /// The store is an older copy of the one that the process used before.
     RolledBack,
-    /// This single process was a cluster that did not stop cleanly, so the cluster's journals may still hold spans.
+    /// This single process replaces a cluster that did not stop cleanly, so the cluster's journals may contain spans.
     LeftCluster,
     Damaged {
         why: String,
     },
 }
 
-/// Who else may write the store's heartbeat.
+/// Describes which other processes may write the store's heartbeat.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Deployment {
     /// No other process. The heartbeat must not be more than `late_beats` behind the local record.
@@ -49,7 +49,8 @@ pub(super) enum Deployment {
 }
 
 impl Installation {
-    /// Compares the store's records with the local one. Returns `None` if the store is this installation's, as far as they tell.
+    /// Compares the store's records with the local record. Returns `None` if they show that this installation owns the
+    /// store.
     pub(super) fn compare(
         &self,
         id: Option<&str>,

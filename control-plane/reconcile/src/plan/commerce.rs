@@ -1,4 +1,4 @@
-//! Periods to close, credits and commitments that are over, and licences whose standing has changed.
+//! Plans the closing of billing periods, the expiry of credits and commitments, and changes of licence status.
 
 use takt_domain::{Command, State, ledger, licences};
 use takt_model::UnixNano;

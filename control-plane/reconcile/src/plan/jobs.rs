@@ -1,4 +1,4 @@
-//! Leases that ended, jobs that nobody asks about any more.
+//! Plans the expiry of job leases and the deletion of old finished jobs.
 
 use takt_domain::jobs::{Command, JobKind, MAX_BATCH, MAX_TTL, Standing};
 use takt_domain::{Command as Any, State};
@@ -6,8 +6,9 @@ use takt_model::UnixNano;
 
 use super::{Observed, PLAN_MAX, Waits};
 
-/// What is left of a lease is read off the wall clock once, when this leader first sees it, and then measured. If that clock
-/// is not the one by which the lease was given, a worker that lives still has the time to report.
+/// Returns commands that expire overdue job leases. The leader reads a lease's remaining time from the wall clock once,
+/// when it first sees the lease, and then uses a monotonic clock. A minimum wait gives a live worker time to report,
+/// even if the lease was granted by a different wall clock.
 pub(super) fn expire(state: &State, observed: &Observed, waits: &Waits) -> Vec<Any> {
     state
         .jobs

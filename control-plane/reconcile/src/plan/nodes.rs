@@ -1,4 +1,4 @@
-//! Nodes that came, changed, went, fell silent; nodes nobody waits for any more.
+//! Plans node changes from heartbeats (join, update, drain, leave and loss), and the removal of nodes that are gone.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ pub(super) fn seen(state: &State, observed: &Observed, waits: &Waits, now: UnixN
         }
         let heartbeat = &heard.heartbeat;
         wishes.push(if heartbeat.leaving {
-            // A process that goes before it was ever planned with: the one before it has gone too.
+            // If this process leaves before its join was recorded, its predecessor has left too.
             let known = state.nodes.by_name.get(name);
             let known = known.map_or(heartbeat.incarnation, |node| node.incarnation);
             Command::Leave {
@@ -45,7 +45,7 @@ pub(super) fn seen(state: &State, observed: &Observed, waits: &Waits, now: UnixN
             .get(name)
             .filter(|heard| heard.heartbeat.incarnation >= node.incarnation)
             .map_or(Duration::MAX, |heard| heard.ago);
-        // Nobody is lost for what happened before anybody here listened.
+        // Silence from before this replica became the leader does not count.
         let silent = heard.min(observed.listening);
         if node.standing.present() && silent > waits.lost_after {
             wishes.push(Command::Lose {

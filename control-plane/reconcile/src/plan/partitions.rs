@@ -1,6 +1,6 @@
-//! As many partitions as there should be, each with an owner in each zone, nobody with more than his share.
+//! Plans each ring: the desired number of partitions, an owner for each in every zone, and an even load on the nodes.
 //!
-//! Of what is wrong with a partition one thing is put right in a plan; the next plan sees what came of it.
+//! A plan makes one correction to each partition. The next plan sees the result and continues.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use takt_domain::{Command as Any, State};
 
 use super::Observed;
 
-/// How many partitions of a zone move at once to even out its nodes. Each move is work for both.
+/// Maximum number of concurrent handovers in a zone during rebalancing. Each one causes work for both nodes.
 const MOVES_AT_ONCE: usize = 4;
 
 pub(super) fn plan(state: &State, observed: &Observed) -> Vec<Any> {
@@ -37,9 +37,9 @@ struct Planner<'a> {
     purpose: Purpose,
     ring: &'a Ring,
     observed: &'a Observed,
-    /// How many partitions each node that takes some owns or is about to, by zone.
+    /// Number of partitions that each eligible node owns or is about to own, by zone.
     loads: BTreeMap<Zone, BTreeMap<NodeName, usize>>,
-    /// Partitions that something is planned for already.
+    /// Partitions for which this plan already has a change.
     touched: BTreeSet<u32>,
     wishes: Vec<Any>,
 }
@@ -87,7 +87,7 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// What owners and heirs say of their partitions.
+    /// Plans the takeovers and flush records that follow from the nodes' partition reports.
     fn reports(&mut self) {
         let observed = self.observed;
         for (name, heard) in &observed.heard {
@@ -111,7 +111,7 @@ impl<'a> Planner<'a> {
                         },
                     );
                 } else if report.flushed && standing == Some(Standing::Inactive) {
-                    // Says nothing against another step for the same partition.
+                    // Recording a flush does not conflict with another change to the same partition.
                     self.wish(Wish::Flushed {
                         partition,
                         node,
@@ -130,7 +130,7 @@ impl<'a> Planner<'a> {
         })
     }
 
-    /// More partitions, or fewer.
+    /// Plans adding or removing partitions to reach the desired count.
     fn count(&mut self) {
         let live: Vec<(u32, &Partition)> = self
             .ring
@@ -149,8 +149,8 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// `None`: there is nothing to go by. A node that is lost counts: it may come back, and nothing is to move
-    /// twice.
+    /// Returns the desired number of partitions, or `None` if it depends on nodes and there are none. Lost nodes count,
+    /// because they may come back, and partitions should not move twice.
     fn wanted(&self) -> Option<usize> {
         if let Some(partitions) = self.ring.spec.partitions {
             return usize::try_from(partitions).ok();
@@ -167,7 +167,7 @@ impl<'a> Planner<'a> {
         Some((most * per_node).min(MAX_PARTITIONS))
     }
 
-    /// Inactive ones first: they have owners and what was written to them.
+    /// Plans `missing` more partitions. Prefers to reactivate inactive ones, which already have owners and data.
     fn more(&mut self, missing: usize) {
         let present = |seat: &Seat| {
             let owner = seat.owner.as_ref();
@@ -209,8 +209,8 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Those that hold nothing first, then those whose owners go anyway, then the highest numbers. One that
-    /// takes writes stays.
+    /// Plans the removal of `surplus` partitions: first pending ones, which are empty, then those whose owners are
+    /// leaving, then the highest numbers. Always keeps one writable partition.
     fn fewer(&mut self, live: &[(u32, &Partition)], surplus: usize) {
         let leaving = |partition: &Partition| {
             let owners = partition
@@ -258,7 +258,7 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// An owner for every seat.
+    /// Plans an owner for each partition in each zone.
     fn owners(&mut self) {
         let ring = self.ring;
         for (number, partition) in &ring.partitions {
@@ -280,7 +280,7 @@ impl<'a> Planner<'a> {
         let inactive = partition.standing == Standing::Inactive;
         let seat = partition.seats.get(zone);
         let Some((seat, owner)) = seat.and_then(|seat| Some((seat, seat.owner.as_ref()?))) else {
-            // Nothing new is written to an inactive one, so a new owner would have nothing.
+            // An inactive partition gets no new writes, so a new owner would have no data.
             return if inactive {
                 None
             } else {
@@ -336,7 +336,7 @@ impl<'a> Planner<'a> {
         })
     }
 
-    /// The node of a zone with the least to do, who has one more now.
+    /// Returns the least loaded node of a zone, and increments its load.
     fn least(&mut self, zone: &Zone) -> Option<NodeName> {
         let loads = self.loads.get_mut(zone)?;
         let (name, load) = loads.iter_mut().min_by_key(|(_, load)| **load)?;
@@ -344,7 +344,7 @@ impl<'a> Planner<'a> {
         Some(name.clone())
     }
 
-    /// Whether an owner of another zone is there and has it too.
+    /// Returns whether the partition has an owner in another zone that is joined or draining.
     fn elsewhere(&self, partition: &Partition, zone: &Zone) -> bool {
         partition.seats.iter().any(|(other, seat)| {
             let owner = seat.owner.as_ref();
@@ -362,14 +362,15 @@ impl<'a> Planner<'a> {
         loads.is_some_and(|loads| loads.contains_key(node))
     }
 
-    /// Lost for so long that nobody waits for it.
+    /// Returns whether a lost node has been gone long enough for its partitions to be reassigned.
     fn given_up(&self, node: &NodeName) -> bool {
         let found = self.state.nodes.by_name.get(node);
         let wait = self.ring.spec.reassign_after;
         found.is_none_or(|found| self.observed.stood(found.version, wait))
     }
 
-    /// Takes writes as soon as it may; goes as soon as nothing would be missed. The rules say when.
+    /// Proposes to activate each pending partition and to remove each inactive one. The domain rejects the commands
+    /// until it is safe to do so.
     fn standings(&mut self) {
         let ring = self.ring;
         for (number, partition) in &ring.partitions {
@@ -398,7 +399,7 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// From who has two more than another of its zone.
+    /// Plans handovers from nodes that have at least two more partitions than another node in their zone.
     fn balance(&mut self) {
         let zones: Vec<Zone> = self.loads.keys().cloned().collect();
         for zone in zones {
@@ -439,7 +440,7 @@ impl<'a> Planner<'a> {
         Some((partition, to))
     }
 
-    /// A partition that nothing is planned for and that this node owns, and nobody is taking over.
+    /// Returns a partition of `node` that can move: it is not inactive, and has no handover or planned change.
     fn movable(&self, zone: &Zone, node: &NodeName) -> Option<u32> {
         let mut partitions = self.ring.partitions.iter();
         let (number, _) = partitions.find(|(number, partition)| {

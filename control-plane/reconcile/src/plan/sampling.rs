@@ -1,4 +1,4 @@
-//! Sampling policies and segments of the decision index whose time is over.
+//! Plans the expiry of sampling policies and of segments of the decision index.
 
 use takt_domain::{Command, State, decisions, policies};
 use takt_model::UnixNano;
