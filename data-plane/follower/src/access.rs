@@ -1,4 +1,4 @@
-//! Who may do what, as the data plane asks it on every request: by the hash of what a caller shows.
+//! Tokens, access policies and OIDC issuers, indexed for the access checks that the data plane makes on every request.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -25,7 +25,7 @@ use takt_wire::takt::control::v1::{NodeRow, node_row};
 use crate::Map;
 use crate::rows::{Key, Rows};
 
-/// Tokens and the policies that they stand for. Cheap to clone.
+/// The view's tokens (by hash), access policies and OIDC issuers. It is cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub struct Access {
     tokens: Table<TokenHash, Arc<Token>>,
@@ -33,7 +33,7 @@ pub struct Access {
     issuers: Map<String, Arc<OidcIssuer>>,
 }
 
-/// Every request looks into them, and nobody asks for an order.
+/// Persistent hash map for lookups that every request makes, and that need no ordering.
 type Table<K, V> = GenericHashMap<K, V, RandomState, DefaultSharedPtr>;
 
 #[derive(Debug, Clone)]
@@ -44,12 +44,12 @@ struct Token {
     expires_at: Option<UnixNano>,
 }
 
-/// What the holders of some tokens may do, where, and from where.
+/// The permissions of a caller: its scopes, the tenants that they apply to, and the networks that it may connect from.
 #[derive(Debug, Clone, Default)]
 pub struct AccessPolicy {
     pub name: String,
     pub scopes: BTreeSet<Scope>,
-    /// What is forced on spans that are sent under it; none if that is not understood.
+    /// Attributes enforced on spans sent under this policy. `None` if this version cannot interpret one of them.
     pub stamps: Option<Vec<Stamp>>,
     pub redaction: Redaction,
     realms: Vec<Realm>,
@@ -60,36 +60,37 @@ pub struct AccessPolicy {
 
 #[derive(Debug, Clone)]
 struct Realm {
-    /// None: every one that has no realm of its own.
+    /// The realm's tenant. `None` matches every tenant that has no realm of its own.
     tenant: Option<TenantId>,
-    /// None if it is not understood: it shows nothing, and no other realm stands in for it.
+    /// Filter for the visible spans. `None` if this version cannot parse it, in which case the realm shows nothing and
+    /// no other realm applies instead.
     rule: Option<Rule>,
 }
 
 impl Access {
-    /// The policy that a secret stands for.
+    /// Returns the access policy of the token with this hash.
     ///
     /// # Errors
-    /// Why it opens nothing.
+    /// Fails if the token is unknown, revoked or expired, or if its policy is missing, inactive or expired.
     pub fn find(&self, hash: &TokenHash, now: UnixNano) -> Result<&AccessPolicy, Refused> {
         let token = self.tokens.get(hash).ok_or(Refused::Unknown)?;
         self.in_force(&token.policy, token.is_revoked, token.expires_at, now)
     }
 
-    /// The name of the token that a secret is of, whether it opens anything or not.
+    /// Returns the name of the token with this hash, even if the token is no longer valid.
     #[must_use]
     pub fn token_name(&self, hash: &TokenHash) -> Option<&str> {
         self.tokens.get(hash).map(|token| token.name.as_str())
     }
 
-    /// The only tenant that a token reaches, whether it opens anything or not.
+    /// Returns the token's tenant if its policy covers exactly one, even if the token is no longer valid.
     #[must_use]
     pub fn tenant_of_token(&self, hash: &TokenHash) -> Option<&TenantId> {
         let token = self.tokens.get(hash)?;
         self.policies.get(&token.policy)?.only_tenant()
     }
 
-    /// A policy that an issuer vouches for by its name, if it is in force.
+    /// Returns the policy with this name, such as one that an OIDC identity maps to, if it is active and not expired.
     #[must_use]
     pub fn policy(&self, name: &str, now: UnixNano) -> Option<&AccessPolicy> {
         self.in_force(name, false, None, now).ok()
@@ -113,13 +114,13 @@ impl Access {
         Ok(policy)
     }
 
-    /// The issuer of this name here.
+    /// Returns the OIDC issuer that has this resource name in Takt.
     #[must_use]
     pub fn issuer(&self, name: &str) -> Option<&OidcIssuer> {
         self.issuers.get(name).map(|issuer| &**issuer)
     }
 
-    /// Where the keys of issuers are whose tokens are taken.
+    /// Returns the JWKS URLs of the active issuers.
     #[must_use]
     pub fn key_urls(&self) -> Vec<String> {
         let specs = self
@@ -130,7 +131,7 @@ impl Access {
         active.map(|spec| spec.jwks_url.clone()).collect()
     }
 
-    /// The issuer that says this of itself, if its tokens are taken.
+    /// Returns the active issuer whose identifier (the `iss` claim) is `said`.
     #[must_use]
     pub fn issuer_that_says(&self, said: &str) -> Option<&OidcIssuer> {
         let is_it = |issuer: &&Arc<OidcIssuer>| {
@@ -140,10 +141,10 @@ impl Access {
         self.issuers.values().find(is_it).map(|issuer| &**issuer)
     }
 
-    /// Takes a row in that is about to replace what `rows` have; none takes it away.
+    /// Applies a changed row, or a deletion if `row` is `None`. `rows` must still contain the previous version.
     ///
     /// # Errors
-    /// When it cannot be read.
+    /// Fails if the new or the previous row cannot be decoded.
     pub fn tell(
         &mut self,
         rows: &Rows,
@@ -197,7 +198,7 @@ fn token(row: &Bytes) -> Result<Option<(TokenHash, Token)>, prost::DecodeError> 
     Ok(hash.map(|hash| (hash, token)))
 }
 
-/// What a row tells people.
+/// Decodes a row to its admin API form. Returns `None` for tokens, which nodes receive in a different form.
 pub(crate) fn shown(row: &Bytes) -> Result<Option<Row>, prost::DecodeError> {
     Ok(match NodeRow::decode(row.clone())?.row {
         Some(node_row::Row::Shown(shown)) => shown.row,
@@ -205,7 +206,7 @@ pub(crate) fn shown(row: &Bytes) -> Result<Option<Row>, prost::DecodeError> {
     })
 }
 
-/// What this version does not understand allows nothing: a scope of a newer one, a network, a tenant's name.
+/// Fails closed: a scope, network or tenant name that this version cannot parse grants nothing.
 impl From<admin::AccessPolicySpec> for AccessPolicy {
     fn from(spec: admin::AccessPolicySpec) -> Self {
         let networks = spec.networks.iter().map(|text| Network::parse(text));
@@ -266,7 +267,8 @@ fn redaction(told: Option<&admin::Redaction>) -> Redaction {
 }
 
 impl AccessPolicy {
-    /// Whether callers may come from there. Who is bound to networks and comes from nowhere comes from none of them.
+    /// Returns whether a caller at `address` may use this policy. If the policy lists networks, an unknown address is
+    /// rejected.
     #[must_use]
     pub fn is_open_to(&self, address: Option<IpAddr>) -> bool {
         let mut networks = self.networks.iter();
@@ -274,7 +276,7 @@ impl AccessPolicy {
             || address.is_some_and(|address| networks.any(|network| network.contains(address)))
     }
 
-    /// Which spans of the tenant may be seen, if it reaches that.
+    /// Returns the filter for the tenant's visible spans, or `None` if the policy gives no access to the tenant.
     #[must_use]
     pub fn rule(&self, tenant: &TenantId) -> Option<&Rule> {
         let realms = || self.realms_of(tenant);
@@ -282,14 +284,14 @@ impl AccessPolicy {
         own.or_else(|| realms().next())?.rule.as_ref()
     }
 
-    /// Whether there is nothing of any of its tenants that it hides.
+    /// Returns whether the policy shows all spans of all its tenants.
     #[must_use]
     pub fn sees_all(&self) -> bool {
         let is_open = |realm: &Realm| realm.rule.as_ref().is_some_and(Rule::is_open);
         self.realms.iter().all(is_open)
     }
 
-    /// The tenant, if the policy is about one alone.
+    /// Returns the policy's tenant, if it covers exactly one.
     #[must_use]
     pub fn only_tenant(&self) -> Option<&TenantId> {
         match &self.realms[..] {

@@ -1,12 +1,12 @@
-//! The last view on disk: one file, replaced whole.
+//! Saves the latest view to one file, which is replaced atomically, and loads it. Numbers are little-endian.
 //!
 //! ```text
-//! bytes  what
+//! bytes  content
 //! 8      `TAKTVIEW`
-//! 4      version of this layout, little endian, as all numbers here
-//! 4      length of a part, n            } as often as there are parts,
-//! n      `takt.control.v1.StoredView`   } then a length of zero
-//! 4      CRC-32 of everything before
+//! 4      format version
+//! 4      length of a part, n            } repeated for each part,
+//! n      `takt.control.v1.StoredView`   } followed by a length of zero
+//! 4      CRC-32 of all preceding bytes
 //! ```
 
 use std::fs::{self, File};
@@ -24,10 +24,10 @@ const MAGIC: &[u8; 8] = b"TAKTVIEW";
 const VERSION: u32 = 1;
 const FILE: &str = "view.bin";
 const DAMAGED: &str = "view.damaged";
-/// A part has some thousand rows; a longer one is damage.
+/// Maximum length of one part. A part has about a thousand rows, so a larger length indicates corruption.
 const PART_BYTES_MAX: u32 = 256 << 20;
 
-/// Why the view on disk cannot be used.
+/// Error from reading or writing the saved view.
 #[derive(Debug, thiserror::Error)]
 pub enum DiskError {
     #[error("cannot read or write `{path}`")]
@@ -38,19 +38,19 @@ pub enum DiskError {
     },
 }
 
-/// What was found on disk.
+/// Result of loading the saved view.
 #[derive(Debug)]
 pub(crate) enum Found {
     Nothing,
     View(Box<Held>, UnixNano),
-    /// It was put aside under this name.
+    /// The file was damaged, and has been renamed to `aside`.
     Damaged {
         aside: PathBuf,
         why: Damage,
     },
 }
 
-/// What is wrong with a file.
+/// Reason why a saved view is unusable.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Damage {
     #[error("the file is not a saved copy of the control plane's state")]
@@ -67,7 +67,7 @@ pub(crate) enum Damage {
     Sense(String),
 }
 
-/// Reads what [`save`] wrote into `empty`.
+/// Loads the view that [`save`] wrote, by applying it to `empty`. Quarantines a damaged file.
 pub(crate) fn load(dir: &Path, empty: Held) -> Result<Found, DiskError> {
     let path = dir.join(FILE);
     let file = match File::open(&path) {
@@ -114,7 +114,7 @@ fn read(file: impl Read, mut held: Held) -> Result<(Held, UnixNano), Damage> {
     Ok((held, confirmed_at))
 }
 
-/// Replaces the file: a crash leaves the old or the new view.
+/// Saves the view atomically: a crash leaves either the old or the new file.
 pub(crate) fn save(dir: &Path, held: &Held, confirmed_at: UnixNano) -> Result<(), DiskError> {
     let path = dir.join(FILE);
     let replaced = fs::create_dir_all(dir).and_then(|()| {
@@ -145,7 +145,7 @@ fn write(file: &mut Summing<impl Write>, held: &Held, confirmed_at: UnixNano) ->
     file.put(&sum.to_le_bytes())
 }
 
-/// Sums what goes through.
+/// A reader or writer that computes the CRC-32 of the bytes that pass through it.
 struct Summing<F> {
     inner: F,
     sum: Hasher,
@@ -182,7 +182,7 @@ impl<F: Read> Summing<F> {
             return Err(io::ErrorKind::InvalidData.into());
         }
         let mut bytes = Vec::new();
-        // Not all at once: the length may be damaged too.
+        // Do not allocate the full length up front, because it may be corrupt.
         (&mut self.inner)
             .take(length.into())
             .read_to_end(&mut bytes)?;

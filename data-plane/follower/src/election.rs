@@ -1,7 +1,7 @@
-//! Elects the one process of a cluster that performs a duty, such as evaluating rules (ADR 81).
+//! Elects the one process of a cluster that runs a singleton task (a *duty*), such as evaluating rules (ADR 81).
 //!
-//! A named lease decides. While there is none, because the control plane is unreachable or grants it to no process,
-//! the candidates compare their [`Claim`]s instead, so that the duty does not depend on the control plane.
+//! The holder of a named lease is elected. If the control plane is unreachable or grants the lease to no process, the
+//! candidates compare their [`Claim`]s instead, so that the duty does not depend on the control plane.
 
 use std::cmp::Reverse;
 use std::convert::Infallible;
@@ -25,7 +25,7 @@ const ASK_EVERY: Duration = Duration::from_secs(2);
 const RESPONSE_WITHIN: Duration = Duration::from_secs(2);
 /// How long a candidate waits for the lease before it starts without one, and for its predecessor to stop.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// The work stops unless its election is confirmed within this time, so a paused process checks before it continues.
+/// How long an election result is valid without confirmation. A process that was paused checks again before it resumes.
 const ELECTED_FOR: Duration = Duration::from_secs(10);
 
 /// A candidate's status, as it reports it to the other candidates.
@@ -33,7 +33,7 @@ const ELECTED_FOR: Duration = Duration::from_secs(10);
 pub struct Claim {
     pub node: String,
     pub has_lease: bool,
-    /// Whether it is performing the duty.
+    /// Whether the candidate is performing the duty.
     pub is_active: bool,
 }
 
@@ -71,12 +71,13 @@ enum Holder {
 }
 
 impl Election {
-    /// Runs `work` whenever this process is elected, and drops it when that ends. Releases the lease when `tasks` stop.
+    /// Runs `work` whenever this process is elected, and drops it when the process no longer is. Releases the lease
+    /// when `tasks` stops.
     ///
     /// `rivals` returns the claims of the other candidates that respond.
     ///
     /// # Errors
-    /// Never; the type is what [`Tasks::spawn`] takes.
+    /// Never fails. It returns a `Result` because [`Tasks::spawn`] requires one.
     pub async fn run<S: Source>(
         self,
         replicas: Replicas<S>,
@@ -148,7 +149,7 @@ impl Election {
         self.claim.borrow().clone()
     }
 
-    /// Decides again and again until when this process is elected.
+    /// Repeatedly decides whether this process is elected, and publishes the time until which the result is valid.
     async fn campaign(
         &self,
         rivals: &Action<Vec<Claim>>,
@@ -227,7 +228,7 @@ impl Election {
         }
     }
 
-    /// If this fails, the lease ends when the control plane notices that the process is gone.
+    /// Releases the lease. If this fails, the lease ends when the control plane notices that the process is gone.
     async fn release<S: Source>(&self, replicas: &Replicas<S>) {
         let view = self.following.view().load();
         let held = view

@@ -1,4 +1,4 @@
-//! Turns the subscription to the control plane into a published view.
+//! Subscribes to the control plane, sends heartbeats, and publishes the view that results from the updates.
 
 use std::path::PathBuf;
 use std::pin::pin;
@@ -25,36 +25,36 @@ use crate::leases::{Beats, LeaseHandle};
 use crate::metrics::Metrics;
 use crate::{UnknownTenants, ViewHandle};
 
-/// The control plane says something every two seconds; who is silent for this long is gone.
+/// Time without a message after which the subscription is considered lost. The control plane sends one every 2 seconds.
 const SILENCE_MAX: Duration = Duration::from_secs(6);
-/// How long a replica may take to begin.
+/// Timeout for a replica to accept a subscription and send its first message.
 const BEGIN_WITHIN: Duration = Duration::from_secs(3);
 const BEAT_EVERY: Duration = Duration::from_secs(2);
 /// Delay before trying the next replica.
 const NEXT_REPLICA_DELAY: Duration = Duration::from_millis(50);
-/// Delays after all replicas have failed. They are short, so that updates resume within a second of the end of an outage.
+/// Delays after all replicas have failed. They are short, so that updates resume within a second after an outage.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(150), Duration::from_millis(600));
-/// What a replica that hears from no leader says is old; others may know better.
+/// How long to follow a replica that has no leader before trying another, which may have newer state.
 const LEADERLESS_MAX: Duration = Duration::from_secs(10);
 const UPDATE_BYTES_MAX: usize = 64 << 20;
-/// While the control plane is away, the log says so about this often.
+/// Minimum interval between warnings while the control plane is unreachable.
 const SAY_AWAY_EVERY: Duration = Duration::from_secs(60);
 
-/// How the data plane follows.
+/// Configuration of the follower.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// Where the last view is kept.
+    /// Directory in which the latest view is saved.
     pub dir: PathBuf,
-    /// Where the defaults layer starts: what the process was configured with.
+    /// Default limits from the process's configuration, to which overrides are applied.
     pub base: Limits,
     pub unknown: UnknownTenants,
     /// Block format of the tenants that have not been created.
     pub default_block_format: BlockFormat,
-    /// What this node says of itself.
+    /// Initial content of this node's heartbeats.
     pub heartbeat: wire::Heartbeat,
 }
 
-/// How the control plane is reached: a channel to another process, or its service itself in this one.
+/// A gRPC transport to the control plane: a channel to another process, or the service itself in this process.
 pub trait Source:
     GrpcService<
         Body,
@@ -85,24 +85,24 @@ impl<T> Source for T where
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// How fresh the view is.
+/// Connection status and freshness of the view.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Status {
     pub connected: bool,
     pub revision: Revision,
-    /// When the control plane last confirmed the view; `None` if it never did and there was none on disk.
+    /// When the control plane last confirmed the view. `None` if it never has and no view was saved on disk.
     pub confirmed_at: Option<UnixNano>,
 }
 
 impl Status {
-    /// How long ago the control plane confirmed the view.
+    /// Returns the time since the control plane last confirmed the view.
     #[must_use]
     pub fn age(&self, now: UnixNano) -> Option<Duration> {
         Some(now.since(self.confirmed_at?))
     }
 }
 
-/// What [`follow`] hands back. Cheap to clone.
+/// Handle to a running follower, returned by [`follow`]. It is cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Following {
     view: ViewHandle,
@@ -117,13 +117,13 @@ impl Following {
         &self.view
     }
 
-    /// What this node may act on.
+    /// Returns the handle to this node's leases.
     #[must_use]
     pub fn leases(&self) -> &LeaseHandle {
         &self.leases
     }
 
-    /// Changes what this node says of itself, and says it at once.
+    /// Changes the content of this node's heartbeats, and triggers a heartbeat immediately.
     pub fn say(&self, change: impl FnOnce(&mut wire::Heartbeat)) {
         self.heartbeat.send_modify(change);
     }
@@ -133,15 +133,15 @@ impl Following {
         *self.status.borrow()
     }
 
-    /// Waits until the view has this revision; `false` if following stops first.
+    /// Waits until the view reaches `revision`. Returns `false` if the follower stops first.
     pub async fn reached(&self, revision: Revision) -> bool {
         let mut status = self.status.clone();
         let reached = status.wait_for(|status| status.revision >= revision);
         reached.await.is_ok()
     }
 
-    /// Waits until the control plane confirmed the view since this process began, at most this long.
-    /// Says whether it did; if not, the view on disk (or the defaults) stands.
+    /// Waits up to `at_most` until the follower is connected and has received a complete update. Returns `false`
+    /// otherwise, and the process then keeps using the saved view or the defaults.
     pub async fn confirmed_within(&self, at_most: Duration) -> bool {
         let mut status = self.status.clone();
         let confirmed = status.wait_for(|status| status.connected);
@@ -149,11 +149,11 @@ impl Following {
     }
 }
 
-/// Begins with the view on disk and follows the control plane from there until the group `tasks` stops. When
-/// one of the `sources` does not answer, the next one is asked. A damaged view on disk is put aside and fetched anew.
+/// Loads the saved view, and starts a task that follows the control plane until `tasks` stops. If one of the `sources`
+/// fails, the task tries the next. A damaged saved view is quarantined and fetched again.
 ///
 /// # Errors
-/// When the disk cannot be read.
+/// Fails if the saved view cannot be opened or quarantined.
 pub fn follow<S: Source>(
     settings: Settings,
     sources: Vec<S>,
@@ -212,21 +212,21 @@ pub fn follow<S: Source>(
 }
 
 struct Follower<S> {
-    /// One for each address, in the order they are tried.
+    /// One client for each replica, in the order in which they are tried.
     clients: Vec<ControlServiceClient<S>>,
     clock: Arc<dyn Clock>,
     metrics: Metrics,
     view: ViewHandle,
     status: watch::Sender<Status>,
     held: Held,
-    /// What is held with the parts of an update that came so far.
+    /// The unpublished state while a multi-part update is being received.
     staged: Option<Held>,
     keeper: Keeper,
     said: watch::Receiver<wire::Heartbeat>,
     beats: Beats,
 }
 
-/// Why a subscription ended.
+/// Reason why a subscription ended.
 #[derive(Debug, thiserror::Error)]
 enum Lost {
     #[error("the call to the control plane failed: {0}")]
@@ -243,7 +243,7 @@ enum Lost {
     Panicked(#[from] tokio::task::JoinError),
 }
 
-/// A subscription under way.
+/// An open subscription and its timers.
 struct Stream {
     updates: tonic::Streaming<wire::SubscribeResponse>,
     say: mpsc::Sender<wire::SubscribeRequest>,
@@ -252,7 +252,7 @@ struct Stream {
     led_at: Instant,
 }
 
-/// What there is to do next.
+/// The next action of the subscription loop.
 enum Next {
     Stop,
     Heard(wire::SubscribeResponse),
@@ -294,7 +294,7 @@ impl<S: Source> Follower<S> {
         self.keeper.finish(&self.held, confirmed_at).await
     }
 
-    /// One subscription, until it is lost. It is left in good order only when we stop.
+    /// Runs one subscription until it fails. Returns `Ok` only at shutdown.
     async fn subscribe(
         &mut self,
         turn: usize,
@@ -364,7 +364,7 @@ impl<S: Source> Follower<S> {
         })
     }
 
-    /// When the last one was not even taken yet, the control plane will notice by itself.
+    /// Sends a heartbeat. Skips it if earlier ones still fill the queue, because the control plane notices that itself.
     fn beat(&mut self, stream: &mut Stream) {
         stream.beat_at = Instant::now() + BEAT_EVERY;
         let mut heartbeat = self.said.borrow_and_update().clone();
@@ -374,7 +374,7 @@ impl<S: Source> Follower<S> {
         }
     }
 
-    /// Takes a part in, and publishes when it was the last.
+    /// Applies one part of an update, and publishes the view if it is the last part.
     async fn take(
         &mut self,
         mut update: wire::SubscribeResponse,
@@ -413,7 +413,7 @@ impl<S: Source> Follower<S> {
         Ok(())
     }
 
-    /// Much may be in it, so it is not for this thread.
+    /// Applies an update to the staged state. It runs on the blocking pool, because an update can be large.
     async fn staged_with(&mut self, update: wire::SubscribeResponse) -> Result<Held, Lost> {
         let mut held = self.staged.take().unwrap_or_else(|| self.held.clone());
         let taken = tokio::task::spawn_blocking(move || held.apply(update).map(|()| held));
@@ -425,7 +425,7 @@ impl<S: Source> Follower<S> {
         self.status.send_replace(Status {
             connected: true,
             revision: self.held.view.revision,
-            // Who hears from no leader cannot say that nothing else was decided.
+            // A replica without a leader cannot confirm that the view is current.
             confirmed_at: if led {
                 Some(self.clock.now())
             } else {

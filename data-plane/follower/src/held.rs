@@ -1,4 +1,4 @@
-//! What was received so far, and the view that follows from it.
+//! Applies the control plane's updates to the received rows, and derives the view from them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,10 +13,10 @@ use crate::access::shown;
 use crate::rows::Key;
 use crate::{Member, Partition, Role, Tenant, TenantState, UnknownTenants, View};
 
-/// How many rows are in one part of the copy on disk.
+/// Maximum number of rows in one part of the saved view.
 const PART_ROWS: usize = 1000;
 
-/// Why an update makes no sense.
+/// Reason why an update is invalid.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum UpdateError {
     #[error("the update contains an invalid tenant id")]
@@ -35,17 +35,17 @@ pub(crate) enum UpdateError {
     Row(#[from] prost::DecodeError),
 }
 
-/// Cheap to clone.
+/// The view, together with what is needed to apply further updates to it. It is cheap to clone.
 #[derive(Debug, Clone)]
 pub(crate) struct Held {
     pub(crate) view: View,
-    /// The command that led to the revision of the view.
+    /// ID of the command that produced the view's revision.
     command: Vec<u8>,
     base: Arc<Limits>,
 }
 
 impl Held {
-    /// Nothing yet; `base` is where the defaults layer starts.
+    /// Creates an empty state. `base` contains the configured limits, to which overrides are applied.
     pub(crate) fn new(base: Limits, unknown: UnknownTenants) -> Self {
         let base = Arc::new(base);
         let defaults = Arc::clone(&base);
@@ -67,7 +67,7 @@ impl Held {
         }
     }
 
-    /// Takes an update in. After an error, what is left is of no use.
+    /// Applies an update. After an error, the state may be partly updated and must be discarded.
     pub(crate) fn apply(&mut self, update: wire::SubscribeResponse) -> Result<(), UpdateError> {
         let position = update.position.ok_or(UpdateError::Incomplete)?;
         if update.reset {
@@ -93,7 +93,7 @@ impl Held {
             }
             moved |= key.resource == i32::from(Resource::Node);
             seated |= key.resource == i32::from(Resource::Partition);
-            // Of those, none is forgotten by the tenant.
+            // These two indexes can ignore `change.all`, because their rows are never deleted in bulk by tenant.
             self.view
                 .access
                 .tell(&self.view.rows, &key, change.row.as_ref())?;
@@ -110,7 +110,7 @@ impl Held {
         if seated {
             self.view.partitions = Partition::all(&self.view.rows)?;
         }
-        // Those of nobody are the defaults.
+        // Overrides with an empty tenant ID are the defaults, which affect every tenant.
         if touched.remove("") {
             let defaults = self.layer("")?.unwrap_or_default();
             self.view.defaults = Arc::new(defaults.over(&self.base));
@@ -120,7 +120,7 @@ impl Held {
         touched.iter().try_for_each(|tenant| self.settle(tenant))
     }
 
-    /// Everything held, as updates.
+    /// Returns a sequence of updates that recreates this state.
     pub(crate) fn parts(&self) -> impl Iterator<Item = wire::SubscribeResponse> {
         let mut rows = self.view.rows.0.iter().peekable();
         let mut first = true;
@@ -145,7 +145,7 @@ impl Held {
         })
     }
 
-    /// Makes a tenant of the view what its rows say.
+    /// Rebuilds or removes a tenant's entry in the view, according to its rows.
     fn settle(&mut self, tenant: &str) -> Result<(), UpdateError> {
         let id = TenantId::new(tenant)?;
         let Some(Row::Tenant(told)) = self.row(Resource::Tenant, tenant)? else {
@@ -166,7 +166,7 @@ impl Held {
         Ok(())
     }
 
-    /// What is set for a tenant, if anything. Of its layers the later ones, by name, win field by field.
+    /// Returns a tenant's merged overrides, if it has any. For each field, the layer whose name sorts last wins.
     fn layer(&self, tenant: &str) -> Result<Option<OverridesPatch>, UpdateError> {
         let mut values = BTreeMap::new();
         let from = Key::new(Resource::Overrides, tenant, "");
@@ -231,8 +231,7 @@ fn block_format(told: &admin::Tenant) -> BlockFormat {
     }
 }
 
-/// A field this version cannot read was set by a newer control plane; it has no effect here, and the
-/// log says so.
+/// Parses overrides. Logs and ignores any field that this version cannot parse, because a newer control plane set it.
 fn readable(tenant: &str, values: &BTreeMap<String, String>) -> OverridesPatch {
     let mut patch = OverridesPatch::default();
     for (name, value) in values {

@@ -1,4 +1,4 @@
-//! The installation that a view belongs to, and the view on disk for commands that run without a server.
+//! Reads a view's installation ID and redaction jobs, and loads the saved view for commands that run without a server.
 
 use std::path::Path;
 
@@ -12,7 +12,7 @@ use crate::held::Held;
 use crate::{UnknownTenants, View};
 
 impl View {
-    /// Returns the id of the control plane that this view comes from, once that has one.
+    /// Returns the cluster ID of the control plane that this view comes from, if it has one yet.
     #[must_use]
     pub fn installation(&self) -> Option<String> {
         match shown(self.rows.get(Resource::Cluster, "", "")?) {
@@ -35,10 +35,11 @@ impl View {
     }
 }
 
-/// Reads the view that a server last saved in `dir`. `base` holds the default limits of its configuration.
+/// Reads the view that a server last saved in `dir`, or returns `None` if it is missing or damaged. `base` contains
+/// the default limits from the server's configuration.
 ///
 /// # Errors
-/// When the file cannot be read.
+/// Fails if the file cannot be opened, or is damaged and cannot be quarantined.
 pub fn saved_view(dir: &Path, base: Limits) -> Result<Option<View>, DiskError> {
     Ok(
         match disk::load(dir, Held::new(base, UnknownTenants::Accept))? {

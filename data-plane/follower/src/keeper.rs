@@ -1,4 +1,4 @@
-//! Brings the view to disk, one at a time and not too often.
+//! Saves the view to disk in the background, with one write at a time and a limit on their rate.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -11,10 +11,10 @@ use tokio::time::{Instant, sleep_until};
 use crate::disk::{self, DiskError};
 use crate::held::Held;
 
-/// How often the moment of the last confirmation is brought to disk while nothing changes.
+/// Interval at which the time of the last confirmation is saved while the view does not change.
 const KEEP_EVERY: Duration = Duration::from_secs(60);
-/// After a view was written, the next one waits this many times as long as that took: a small view is kept at
-/// once, a large one does not keep the disk busy.
+/// The pause after a write, as a multiple of that write's duration. A small view is therefore saved almost at once,
+/// and a large one does not keep the disk busy.
 const REST: u32 = 10;
 /// Delays before retrying a failed write.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), KEEP_EVERY);
@@ -22,23 +22,23 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), KEEP_EVERY);
 #[derive(Debug)]
 pub(crate) struct Keeper {
     dir: PathBuf,
-    /// What is under way.
+    /// The write in progress.
     keeping: Option<Keeping>,
-    /// When the next one is due.
+    /// When the next write is due.
     due_at: Instant,
     rest_until: Instant,
     backoff: Backoff,
-    /// What is on disk, if that is known.
+    /// Revision and confirmation time of the view on disk.
     kept: (Revision, Option<UnixNano>),
 }
 
-/// What the keeper wants next.
+/// The action that the keeper needs from its caller.
 #[derive(Debug)]
 pub(crate) enum Wanted {
     Nothing,
-    /// The view as it is now: call [`Keeper::keep`].
+    /// A write is due: call [`Keeper::keep`] with the current view.
     View,
-    /// It could not be written.
+    /// A write failed, and the caller should report the error.
     Attention(DiskError),
 }
 
@@ -62,12 +62,12 @@ impl Keeper {
         }
     }
 
-    /// There is something new to keep.
+    /// Schedules a write, because the view has changed.
     pub(crate) fn changed(&mut self) {
         self.due_at = self.due_at.min(self.rest_until);
     }
 
-    /// Waits until something is to be done. Dropping the future loses nothing.
+    /// Waits until a write is due or finishes. This method is cancel safe.
     pub(crate) async fn next(&mut self) -> Wanted {
         if self.keeping.is_none() {
             sleep_until(self.due_at).await;
@@ -94,7 +94,7 @@ impl Keeper {
         });
     }
 
-    /// Waits for what is under way, if anything is.
+    /// Waits for the write in progress, if there is one.
     async fn kept(&mut self) -> Result<(), DiskError> {
         let Some(keeping) = self.keeping.as_mut() else {
             return Ok(());
@@ -115,7 +115,7 @@ impl Keeper {
                 self.kept = what;
                 self.backoff.reset();
             }
-            // A decision holds even while the disk is full; it is tried again.
+            // Retry later. The view in memory stays in effect even while the disk is full.
             Err(_) => {
                 self.rest_until += self.backoff.delay();
                 self.due_at = self.rest_until;
@@ -124,7 +124,7 @@ impl Keeper {
         written
     }
 
-    /// Brings the last view to disk before everything ends.
+    /// Saves the final view at shutdown.
     pub(crate) async fn finish(
         &mut self,
         held: &Held,

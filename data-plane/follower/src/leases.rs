@@ -1,4 +1,4 @@
-//! What this node may act on, and until when.
+//! Tracks this node's leases and their expiry.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -8,10 +8,10 @@ use arc_swap::ArcSwapOption;
 use takt_wire::takt::control::v1 as wire;
 use tokio::time::Instant;
 
-/// More heartbeats than this are never under way: the stream counts as lost before.
+/// Maximum number of tracked heartbeats that await a response. The subscription times out before there are more.
 const UNDER_WAY_MAX: usize = 16;
 
-/// The leases as they were last granted. Clones share them.
+/// The most recently granted leases of this node. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub struct LeaseHandle(Arc<ArcSwapOption<Granted>>);
 
@@ -22,7 +22,7 @@ struct Granted {
 }
 
 impl LeaseHandle {
-    /// What this node may act on now; `None` once it heard of nobody for as long as they were granted.
+    /// Returns this node's leases, or `None` if none were granted or their time to live passed without renewal.
     #[must_use]
     pub fn current(&self) -> Option<Arc<wire::Leases>> {
         let granted = self.0.load();
@@ -31,7 +31,7 @@ impl LeaseHandle {
     }
 }
 
-/// Heartbeats that were sent and not answered yet, and what the answers grant.
+/// Numbers the heartbeats, and matches responses to them to compute when the leases expire.
 #[derive(Debug)]
 pub(crate) struct Beats {
     handle: LeaseHandle,
@@ -48,7 +48,7 @@ impl Beats {
         }
     }
 
-    /// Takes note that this is sent now.
+    /// Gives a heartbeat the next sequence number, and records its send time.
     pub(crate) fn send(&mut self, mut heartbeat: wire::Heartbeat) -> wire::Heartbeat {
         self.sequence += 1;
         if self.sent.len() == UNDER_WAY_MAX {
@@ -59,8 +59,8 @@ impl Beats {
         heartbeat
     }
 
-    /// Takes what a heartbeat was answered with. Time counts from when that heartbeat was sent, so a slow
-    /// answer makes a lease shorter and never longer than the control plane thinks.
+    /// Stores the leases from a heartbeat response. Their time to live counts from when the heartbeat was sent, so a
+    /// slow response shortens a lease and never extends it beyond what the control plane assumes.
     pub(crate) fn hear(&mut self, leases: wire::Leases) {
         let answered = leases.sequence;
         while self.sent.front().is_some_and(|(sent, _)| *sent < answered) {

@@ -1,10 +1,12 @@
-//! Follows the control log and publishes one immutable view.
+//! Subscribes to the control plane and publishes its settings as an immutable [`View`].
 //!
-//! Everything the data plane asks of the control plane is answered from [`View`], which is read
-//! without a lock and without a call. [`follow`] keeps it current and keeps the last one on disk, so
-//! that the data plane serves while the control plane is away, over its own restarts too;
-//! [`Following::status`] says how old the view is. What a node may only do as long as it is heard of is a
-//! lease ([`LeaseHandle`]), and ends by itself.
+//! The `takt` binary calls [`follow`] at startup. Data-plane crates such as `gateway`, `distributor` and `query` then
+//! read tenants, limits and access policies from the view, without a lock or a network call. Start reading at
+//! `view.rs`, then `follower.rs`.
+//!
+//! The follower saves the latest view to disk, so the data plane keeps working while the control plane is unavailable,
+//! even across restarts. [`Following::status`] reports the view's age. Work that needs contact with the control plane
+//! uses a lease ([`LeaseHandle`]), which expires unless heartbeats renew it.
 
 mod access;
 mod disk;

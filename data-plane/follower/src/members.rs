@@ -8,23 +8,23 @@ use takt_wire::takt::admin::v1::{Lease, Node, NodeState, Resource, row::Row};
 use crate::View;
 use crate::access::shown;
 
-/// What a process does for the others.
+/// A role that a process runs, such as distributor or querier.
 pub type Role = takt_wire::takt::control::v1::NodeRole;
 
-/// A process of the cluster that is there, as far as the control plane knows.
+/// A process of the cluster that the control plane lists as joined or draining.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
     pub node: String,
-    /// What traces, blocks and tenants are weighed against; it follows from the name.
+    /// Number derived from the node's name, which is used to assign traces, blocks and tenants to nodes by hashing.
     pub number: u32,
     pub zone: String,
-    /// Its port for other nodes, as `host:port`.
+    /// The `host:port` at which other nodes reach this one.
     pub address: String,
-    /// It takes nothing new.
+    /// Whether the node is draining, and so accepts no new work.
     pub is_draining: bool,
-    /// When it came to stand so.
+    /// When the node entered its current state.
     pub since: UnixNano,
-    /// Those that this version knows.
+    /// The node's roles, except those that this version does not know.
     pub roles: Vec<Role>,
 }
 
@@ -51,7 +51,8 @@ impl Member {
 }
 
 impl View {
-    /// The numbers of the members that a tenant's traces are spread over, of those that `may` have them.
+    /// Returns the numbers of the members over which a tenant's traces are sharded. Considers only members that are not
+    /// draining and that satisfy `may`.
     #[must_use]
     pub fn homes(&self, tenant: &TenantId, may: impl Fn(&Member) -> bool) -> Vec<u32> {
         let members = self.members.iter().filter(|it| !it.is_draining && may(it));
@@ -65,7 +66,7 @@ impl View {
         shards::shard_of_tenant(partitions, tenant, size)
     }
 
-    /// The named leases whose names begin so.
+    /// Returns the named leases whose names start with `prefix`.
     pub fn leases<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = Lease> + 'a {
         let rows = self.rows.of(Resource::Lease);
         let rows = rows.filter(move |(key, _)| key.name.starts_with(prefix));

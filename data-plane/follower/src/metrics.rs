@@ -1,4 +1,4 @@
-//! How the follower is doing.
+//! Prometheus metrics of the follower.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -59,7 +59,7 @@ impl Metrics {
     }
 }
 
-/// Counted when it is asked for; not shown while there was never a view.
+/// Collector that computes the view's age at scrape time. It reports nothing until a view has been confirmed.
 #[derive(Debug)]
 struct Age {
     confirmed_at: Arc<AtomicU64>,

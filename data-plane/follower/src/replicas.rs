@@ -1,4 +1,4 @@
-//! Asking one of several nodes of the control plane.
+//! Failover between the replicas of the control plane.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -7,7 +7,7 @@ use tonic::{Code, Response, Status};
 
 use crate::Source;
 
-/// One of them is asked until it is not there, then the next. Clones share which.
+/// Selects one control plane replica until it is unavailable, then the next. Clones share the selection.
 #[derive(Debug, Clone)]
 pub struct Replicas<S> {
     sources: Arc<[S]>,
@@ -16,7 +16,7 @@ pub struct Replicas<S> {
 
 impl<S: Source> Replicas<S> {
     /// # Panics
-    /// Without a source.
+    /// Panics if `sources` is empty.
     #[must_use]
     pub fn new(sources: Vec<S>) -> Self {
         assert!(!sources.is_empty(), "there is a control plane somewhere");
@@ -26,17 +26,17 @@ impl<S: Source> Replicas<S> {
         }
     }
 
-    /// The one to ask now.
+    /// Returns the replica to use for the next request.
     #[must_use]
     pub fn source(&self) -> S {
         let at = self.next.load(Ordering::Relaxed) % self.sources.len();
         self.sources[at].clone()
     }
 
-    /// What it answered; the next one is asked from now on if it is not there.
+    /// Returns the message of a response, and switches to the next replica if the status is `Unavailable`.
     ///
     /// # Errors
-    /// Those of the answer.
+    /// Returns the request's error unchanged.
     pub fn heard<T>(&self, answer: Result<Response<T>, Status>) -> Result<T, Status> {
         if let Err(status) = &answer
             && status.code() == Code::Unavailable

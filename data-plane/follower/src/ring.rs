@@ -1,4 +1,4 @@
-//! The partitions of the ring `ingest`, which are those of Kafka's topic (ADR 59).
+//! The partitions of the `ingest` ring, which correspond to the partitions of the Kafka topic (ADR 59).
 
 use std::sync::Arc;
 
@@ -10,14 +10,14 @@ use takt_wire::takt::admin::v1::{self as admin, PartitionState, Resource, RingPu
 use crate::access::shown;
 use crate::{Rows, View};
 
-/// One of them.
+/// A partition of the `ingest` ring.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Partition {
     pub number: u32,
     pub standing: Standing,
-    /// When it came to stand so.
+    /// When the partition entered its current state.
     pub since: UnixNano,
-    /// The live stores that read it: an owner in each zone, and those who are about to be.
+    /// The live stores that read the partition: the owner in each zone, and any node that is about to take over.
     pub holders: Vec<Holder>,
 }
 
@@ -26,9 +26,9 @@ pub struct Partition {
 pub struct Holder {
     pub node: String,
     pub zone: String,
-    /// What it reports under.
+    /// Epoch of this assignment, which the node includes in its partition reports.
     pub epoch: u64,
-    /// It takes over when it has read everything.
+    /// Whether the node is the next owner, which takes over once it has caught up.
     pub is_heir: bool,
 }
 
@@ -63,7 +63,7 @@ impl Partition {
             standing: match told.state() {
                 PartitionState::Pending => Standing::Pending,
                 PartitionState::Active => Standing::Active,
-                // What a newer control plane may mean is read, and not written to.
+                // Treat an unknown state from a newer control plane as inactive: readable, but not writable.
                 PartitionState::Inactive | PartitionState::Unspecified => Standing::Inactive,
             },
             since: UnixNano(told.since),
@@ -78,7 +78,7 @@ impl Partition {
 }
 
 impl View {
-    /// The partitions that a tenant's traces are spread over, of those with numbers below `there_are`.
+    /// Returns the partitions over which a tenant's traces are sharded, among those numbered below `there_are`.
     #[must_use]
     pub fn partitions_of(&self, tenant: &TenantId, there_are: u32) -> Vec<u32> {
         let partitions = self.partitions.iter().filter(|it| it.number < there_are);

@@ -1,16 +1,16 @@
-//! Things of any kind as they were told, for the components that know what is in them.
+//! Control plane resources of all kinds in encoded form, for components that decode them on demand.
 
 use bytes::Bytes;
 use takt_wire::takt::admin::v1::{Resource, Subject};
 
 use crate::Map;
 
-/// What a row is about.
+/// Identifies a row by resource kind, tenant and name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Key {
-    /// A number, since a newer control plane may tell of kinds that are not known here.
+    /// Resource kind. It is a raw number because a newer control plane may send kinds that this version does not know.
     pub resource: i32,
-    /// Empty when it is nobody's.
+    /// Tenant ID, or empty if the resource belongs to no tenant.
     pub tenant: String,
     pub name: String,
 }
@@ -46,7 +46,7 @@ impl From<Key> for Subject {
     }
 }
 
-/// Encoded `takt.control.v1.NodeRow`s by what they are about. Cheap to clone.
+/// Encoded `takt.control.v1.NodeRow` messages, by key. It is cheap to clone.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Rows(pub(crate) Map<Key, Bytes>);
 
@@ -56,7 +56,7 @@ impl Rows {
         self.0.get(&Key::new(resource, tenant, name))
     }
 
-    /// All of one kind, by tenant and name.
+    /// Returns all rows of one kind, ordered by tenant and name.
     pub fn of(&self, resource: Resource) -> impl Iterator<Item = (&Key, &Bytes)> {
         let from = Key::new(resource, "", "");
         let number = from.resource;
@@ -65,7 +65,7 @@ impl Rows {
             .take_while(move |(key, _)| key.resource == number)
     }
 
-    /// All of a kind and tenant, whatever their names.
+    /// Removes all rows that have the same kind and tenant as `of`.
     pub(crate) fn forget(&mut self, of: &Key) {
         let from = Key {
             name: String::new(),

@@ -1,4 +1,4 @@
-//! Which tenants' traces are sampled, and by what policies.
+//! The sampling policies of each tenant.
 
 use std::sync::Arc;
 
@@ -14,52 +14,53 @@ use crate::access::shown;
 use crate::held::UpdateError;
 use crate::rows::Key;
 
-/// Cheap to clone.
+/// Compiled tail and head sampling policies, by tenant. It is cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub struct Sampling {
     tail: Map<TenantId, Arc<Policies>>,
     head: Map<TenantId, Arc<Head>>,
-    /// Who has a set in which no policy decides here: what SDKs or earlier policies have sampled is still there.
+    /// Tenants that have a policy set but no effective tail policies. They may still have traces that SDKs or earlier
+    /// policies sampled.
     former: Map<TenantId, ()>,
 }
 
 impl Sampling {
-    /// The policies by which a tenant's traces are sampled; none if all of them are kept.
+    /// Returns a tenant's tail sampling policies, or `None` if all of its traces are kept.
     #[must_use]
     pub fn of(&self, tenant: &TenantId) -> Option<&Arc<Policies>> {
         self.tail.get(tenant)
     }
 
-    /// Those whose traces are sampled, or were.
+    /// Returns the tenants whose traces are sampled, or may have been.
     pub fn tenants(&self) -> impl Iterator<Item = &TenantId> {
         self.tail.keys().chain(self.former.keys())
     }
 
-    /// Whether any tenant has such policies.
+    /// Returns whether any tenant has tail sampling policies.
     #[must_use]
     pub fn is_used(&self) -> bool {
         !self.tail.is_empty()
     }
 
-    /// Whether any has, or may have had.
+    /// Returns whether any tenant's traces are sampled, or may have been.
     #[must_use]
     pub fn was_used(&self) -> bool {
         !(self.tail.is_empty() && self.former.is_empty())
     }
 
-    /// What its SDKs are told; none if they are to sample everything.
+    /// Returns the head sampling settings for a tenant's SDKs, or `None` if they should keep every trace.
     #[must_use]
     pub fn head(&self, tenant: &TenantId) -> Option<&Arc<Head>> {
         self.head.get(tenant)
     }
 
-    /// Whether a tenant's spans stand for others, because it samples or did.
+    /// Returns whether a tenant's spans may carry weights, because the tenant samples or has sampled.
     #[must_use]
     pub fn weighs(&self, tenant: &TenantId) -> bool {
         self.tail.contains_key(tenant) || self.former.contains_key(tenant)
     }
 
-    /// Takes a row in; none takes it away.
+    /// Applies a changed policy set, or a deletion if `row` is `None`. Ignores rows of other kinds.
     pub(crate) fn tell(&mut self, key: &Key, row: Option<&Bytes>) -> Result<(), UpdateError> {
         if key.resource != i32::from(Resource::PolicySet) {
             return Ok(());

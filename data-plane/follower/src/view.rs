@@ -1,4 +1,4 @@
-//! The view: what the control plane has decided, as the data plane needs it.
+//! The view: this process's copy of the control plane's settings, in the form that the data plane uses.
 
 use std::sync::Arc;
 
@@ -9,15 +9,15 @@ use takt_model::{BlockFormat, Limits, Revision, TenantId, UnixNano};
 
 use crate::{Access, Member, Partition, Rows, Sampling};
 
-/// An ordered map whose clones share what they have in common, so that a new view costs what changed.
+/// A persistent ordered map. Clones share their structure, so the cost of a new view depends only on what changed.
 pub type Map<K, V> = imbl::OrdMap<K, V>;
 
-/// May a tenant take part.
+/// Lifecycle state of a tenant, which determines whether it may read and write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TenantState {
     Active,
     Suspended,
-    /// Everything of it is being deleted.
+    /// All of the tenant's data is being deleted.
     Deleting,
     Deleted,
 }
@@ -26,41 +26,41 @@ pub enum TenantState {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Tenant {
     pub state: TenantState,
-    /// Effective: the tenant's overrides laid over the defaults.
+    /// Effective limits: the defaults with the tenant's overrides applied.
     pub limits: Arc<Limits>,
-    /// Which cell has its spans; empty is this one.
+    /// Name of the cell that stores the tenant's spans, or empty for the local cell.
     pub cell: String,
     pub block_format: BlockFormat,
 }
 
-/// What happens to a tenant the control plane has never heard of.
+/// How to treat a tenant that has not been created in the control plane.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum UnknownTenants {
-    /// It is served with the default limits, as Tempo does.
+    /// Serves the tenant with the default limits, as Tempo does.
     #[default]
     Accept,
     Refuse,
 }
 
-/// Everything the data plane knows of the control plane's decisions at one revision.
+/// An immutable copy of the control plane's settings at one revision.
 #[derive(Debug, Clone, Default)]
 pub struct View {
     pub revision: Revision,
-    /// When the newest event in this view was decided.
+    /// Timestamp of the newest event in this view.
     pub decided_at: UnixNano,
     pub defaults: Arc<Limits>,
     pub tenants: Map<TenantId, Tenant>,
     pub access: Access,
     pub sampling: Sampling,
-    /// Processes that take spans in and are alive, as far as the control plane knows.
+    /// Number of joined distributors that are not draining.
     pub distributors: u64,
-    /// The processes that share their recent spans, by name; none outside a cluster.
+    /// Joined or draining processes that run a live store, sorted by name. Empty outside a cluster.
     pub members: Arc<[Member]>,
-    /// Those and all others that are there, by name.
+    /// All joined or draining processes, sorted by name.
     pub nodes: Arc<[Member]>,
-    /// Of the ring `ingest`, by number.
+    /// Partitions of the `ingest` ring, sorted by number.
     pub partitions: Arc<[Partition]>,
-    /// Everything as it was told, tenants and limits too.
+    /// All rows as received from the control plane, including those for tenants and limits.
     pub rows: Rows,
     pub unknown: UnknownTenants,
     /// Block format of the tenants that have not been created.
@@ -76,28 +76,28 @@ impl View {
             .map_or(&self.defaults, |known| &known.limits)
     }
 
-    /// Whether metrics are made from the spans of any tenant.
+    /// Returns whether the metrics generator is enabled by default or for any tenant.
     #[must_use]
     pub fn generates(&self) -> bool {
         let mut tenants = self.tenants.values();
         self.defaults.generator.is_on() || tenants.any(|it| it.limits.generator.is_on())
     }
 
-    /// The name of the cell that has a tenant's spans; empty for this one.
+    /// Returns the name of the cell that stores a tenant's spans, or an empty string for the local cell.
     #[must_use]
     pub fn cell(&self, tenant: &TenantId) -> &str {
         let known = self.tenants.get(tenant);
         known.map_or("", |known| &known.cell)
     }
 
-    /// In which format a tenant's blocks are written.
+    /// Returns the format in which a tenant's blocks are written.
     #[must_use]
     pub fn block_format(&self, tenant: &TenantId) -> BlockFormat {
         let known = self.tenants.get(tenant);
         known.map_or(self.default_block_format, |known| known.block_format)
     }
 
-    /// What of a tenant's rate is for this process, where all that take spans in share it.
+    /// Returns this process's part of a tenant's rate limit. A shared limit is divided among all distributors.
     #[must_use]
     pub fn part(&self, limits: &Limits, rate: Rate) -> Rate {
         match limits.ingestion_rate_is_shared {
@@ -106,10 +106,10 @@ impl View {
         }
     }
 
-    /// Whether the tenant may write now.
+    /// Checks that the tenant may write.
     ///
     /// # Errors
-    /// When it is suspended, being deleted, or unknown where unknown tenants are refused.
+    /// Fails if the tenant is suspended, deleted or being deleted, or is unknown while unknown tenants are rejected.
     pub fn admit_write(&self, tenant: &TenantId) -> Result<(), Reject> {
         self.admit(tenant)?;
         match self.tenants.get(tenant).map(|known| known.state) {
@@ -124,10 +124,10 @@ impl View {
         }
     }
 
-    /// Whether the tenant may read now; a suspended tenant may.
+    /// Checks that the tenant may read. A suspended tenant may still read.
     ///
     /// # Errors
-    /// When it is being deleted, or unknown where unknown tenants are refused.
+    /// Fails if the tenant is deleted or being deleted, or is unknown while unknown tenants are rejected.
     pub fn admit(&self, tenant: &TenantId) -> Result<(), Reject> {
         if self.unknown == UnknownTenants::Refuse && !self.tenants.contains_key(tenant) {
             return Err(Reject::new(
@@ -149,7 +149,7 @@ impl View {
     }
 }
 
-/// The one place where the current view is found. Clones share it; loading takes no lock.
+/// Shared handle to the current view. Loading the view takes no lock.
 #[derive(Debug, Clone, Default)]
 pub struct ViewHandle(Arc<ArcSwap<View>>);
 
