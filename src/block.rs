@@ -1,4 +1,6 @@
-//! `takt block`: the blocks of a bucket, without a server. One may run meanwhile: changes go through the catalogue, as its own do.
+//! `takt block`: commands that work directly on the blocks in a store, without a server.
+//!
+//! A server may run at the same time, because these commands make changes through the catalogue, as the server does.
 
 mod convert;
 mod export;
@@ -20,7 +22,7 @@ use takt_store::{Backend, Catalogue, Store, Unreadable, catalogue};
 use crate::place::Place;
 use crate::{config, serve};
 
-/// Enough for the block that is being read.
+/// Size of the store's cache, which is enough for the block that is being read.
 const CACHE_BYTES: u64 = 64 << 20;
 
 #[derive(Debug, clap::Args)]
@@ -81,10 +83,10 @@ struct Selected {
 }
 
 /// # Errors
-/// When the store cannot be asked, or a block cannot be read; the others are done first.
+/// Fails if the store is unavailable or a block cannot be read. The other blocks are processed first.
 pub(crate) async fn run(args: Args) -> Result<()> {
     let mut store = open(args.config, args.store)?;
-    // Only blocks that were adopted can have expired.
+    // A block written by Tempo can have expired only if Takt had adopted it.
     let is_restore = matches!(args.command, Command::Restore(_));
     if is_restore || matches!(&args.command, Command::Convert(convert) if convert.adopt) {
         store = store.adopting(true);
@@ -193,7 +195,7 @@ impl Selection {
     }
 }
 
-/// How many blocks.
+/// Number of blocks for which a command succeeded and failed.
 #[derive(Debug, Clone, Copy)]
 struct Outcome {
     done: usize,
@@ -206,7 +208,7 @@ impl Selected {
         sizes.fold(0, u64::saturating_add)
     }
 
-    /// Does something to each block, with a bar of their bytes on a terminal. One that fails is named, and stops no other.
+    /// Runs `work` on each block, with a progress bar in bytes on a terminal. Reports each failure and continues.
     async fn each(
         &self,
         mut work: impl AsyncFnMut(&Arc<Meta>, &ProgressBar) -> Result<()>,
@@ -232,7 +234,7 @@ impl Selected {
         outcome
     }
 
-    /// Names the blocks of which not even the meta can be used.
+    /// Reports the blocks whose metadata is unreadable, and counts them as failed.
     fn unread(&self) -> Outcome {
         for (tenant, known) in &self.unreadable {
             complain(tenant, known.block, &known.reason);

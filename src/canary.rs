@@ -1,4 +1,5 @@
-//! `takt canary`: one round with an exit code, or one after the other with metrics; and the same as a role of `takt serve`.
+//! `takt canary`: runs one round of checks and sets the exit code, or runs rounds continuously and serves metrics.
+//! This module also runs the canary as a role of `takt serve`.
 
 use std::convert::Infallible;
 use std::io::Write as _;
@@ -52,7 +53,7 @@ pub(crate) struct Args {
 }
 
 /// # Errors
-/// When a check of the only round fails, or metrics cannot be served.
+/// Fails if metrics cannot be served or, when running a single round, if a check fails.
 pub(crate) async fn run(args: Args) -> Result<()> {
     let canary = Canary {
         clients: clients(&args.server, &args.otlp)?,
@@ -73,7 +74,7 @@ pub(crate) async fn run(args: Args) -> Result<()> {
     Ok(())
 }
 
-/// Only failures are printed.
+/// Runs rounds continuously and serves their metrics at `address`. Prints only the failed checks.
 async fn watch(canary: &Canary, address: SocketAddr, pause: Duration) -> Result<()> {
     let mut registry = Registry::default();
     let metrics = Metrics::register(&mut registry);
@@ -110,10 +111,10 @@ async fn watch(canary: &Canary, address: SocketAddr, pause: Duration) -> Result<
     }
 }
 
-/// Returns the action that runs the canary inside a server. A failed check stops nothing.
+/// Returns the action that runs the canary inside a server. The action logs failed checks and continues.
 ///
 /// # Errors
-/// When its token or its authority cannot be used.
+/// Fails if the canary's token or CA file is unusable.
 pub(crate) fn as_role(
     settings: &config::Canary,
     registry: &mut Registry,
@@ -149,7 +150,7 @@ pub(crate) fn as_role(
 
 async fn log_failures(canary: &Canary, metrics: &Metrics, pause: Duration) -> Infallible {
     loop {
-        // First, so that a server that is still reading its journal does not count as failing.
+        // Pause first, so that a server that is still replaying its journal does not count as failing.
         tokio::time::sleep(pause).await;
         for finding in failures(canary, metrics).await {
             let (kind, check) = (finding.kind.name(), finding.check.name());
@@ -159,7 +160,7 @@ async fn log_failures(canary: &Canary, metrics: &Metrics, pause: Duration) -> In
     }
 }
 
-/// Two, so that each has a connection of its own.
+/// Creates two clients, each with its own connection.
 fn clients(server: &Server, otlp: &str) -> Result<[Client; 2]> {
     let client = || -> Result<Client> {
         let query::client::Client { http, base } = query::client::Client::new(server)?;
@@ -169,7 +170,7 @@ fn clients(server: &Server, otlp: &str) -> Result<[Client; 2]> {
     Ok([client()?, client()?])
 }
 
-/// One round, counted; the checks that did not pass.
+/// Runs one round, records it in `metrics` and returns the failed checks.
 async fn failures(canary: &Canary, metrics: &Metrics) -> Vec<Finding> {
     let mut findings = canary.round(ids::seed(), SystemClock.now()).await;
     for finding in &findings {

@@ -1,9 +1,8 @@
-//! One YAML file in, one [`Settings`] out, or every problem of the file at once.
+//! Reads the YAML configuration file into [`Settings`], or reports all of its problems at once.
 //!
-//! The file becomes a tree that knows where each word stands ([`yaml`]); one walk over the
-//! definition ([`sections`]) reads the tree into settings and notes what was asked for
-//! ([`fields`]). The same notes print the effective settings and the reference page ([`mod@print`]),
-//! so a field cannot exist without its default, its unit and its reason.
+//! [`yaml`] parses the file into a tree with source positions. The definitions in [`sections`] then read the tree
+//! through [`fields`], which records every field that they request. [`mod@print`] generates the effective configuration
+//! and the reference page from those records, so every field has a default, a unit and a description.
 
 mod certificates;
 mod expand;
@@ -30,29 +29,29 @@ pub(crate) use value::Secret;
 use crate::input::{encoding, yaml};
 use fields::{Entry, Fields, Notes};
 
-/// A configuration that stands.
+/// A validated configuration.
 #[derive(Debug)]
 pub(crate) struct Config {
     pub(crate) settings: Settings,
     entries: Vec<Entry>,
 }
 
-/// What the outside may add to a file: variables it names, and the size of the machine.
+/// Inputs from outside the configuration file: environment variables, machine properties and the command line.
 pub(crate) struct Surroundings<'a> {
     pub(crate) variable: &'a dyn Fn(&str) -> Option<String>,
     /// Bytes of memory this process may use; `None` if the system does not say.
     pub(crate) memory_bytes: Option<u64>,
     pub(crate) processors: usize,
-    /// What the machine is called; `None` if the system does not say.
+    /// Host name, or `None` if the system does not report one.
     pub(crate) host: Option<String>,
-    /// Of the command line.
+    /// Value of `--target`, which overrides the file.
     pub(crate) target: Option<Target>,
 }
 
-/// Reads `path`, or takes every default when there is none.
+/// Loads the configuration file at `path`, or the defaults if `path` is `None`.
 ///
 /// # Errors
-/// When the file cannot be read, or has problems; then all of them.
+/// Fails if the file cannot be read or is invalid. The error lists all problems in the file.
 pub(crate) fn load(path: Option<&Path>, target: Option<Target>) -> anyhow::Result<Config> {
     let surroundings = Surroundings {
         variable: &machine::variable,
@@ -69,7 +68,7 @@ pub(crate) fn load(path: Option<&Path>, target: Option<Target>) -> anyhow::Resul
     Ok(parse(&path.display().to_string(), &text, &surroundings)?)
 }
 
-/// What is wrong with a text on any machine: for each problem the dotted path of its field, and the message.
+/// Validates a configuration independently of this machine. Returns each problem's dotted field path and message.
 pub(crate) fn problems(
     text: &str,
     variable: &dyn Fn(&str) -> Option<String>,
@@ -97,10 +96,10 @@ fn parse(name: &str, text: &str, surroundings: &Surroundings<'_>) -> Result<Conf
     }
 }
 
-/// Says that a file is in order, or fails with every problem it has.
+/// Runs `takt check-config`: validates the configuration and prints the result.
 ///
 /// # Errors
-/// As [`load`].
+/// Fails if [`load`] fails.
 pub(crate) fn check(path: Option<&Path>, target: Option<Target>) -> anyhow::Result<ExitCode> {
     if let Some(warning) = load(path, target)?.settings.storage.unused_section {
         println!("warning: {}; {}", warning.summary, warning.detail);
@@ -113,7 +112,7 @@ pub(crate) fn check(path: Option<&Path>, target: Option<Target>) -> anyhow::Resu
 }
 
 impl Config {
-    /// Every setting in force, as a file that would bring it about; secrets are not shown.
+    /// Returns the effective settings as a YAML configuration file, with secrets masked.
     pub(crate) fn to_yaml(&self) -> String {
         print::effective(&self.entries)
     }

@@ -1,7 +1,7 @@
-//! `takt ctl`: the admin API of a running server, as commands.
+//! `takt ctl`: a command-line client for the admin API.
 //!
-//! The commands are read off the contract, see [`schema`]. `rules` is written by hand, because it compiles queries before it
-//! sends them, and `focus`, because it puts together many answers.
+//! Most commands are generated from the API's protobuf descriptors; see [`schema`]. The hand-written ones include
+//! `rules`, which compiles queries before it sends them, and `focus`, which combines many responses.
 
 mod agreed;
 mod apply;
@@ -44,19 +44,19 @@ pub(crate) use table::{csv_cell, harmless};
 use schema::{Noun, Schema, Verb};
 use show::Output;
 
-/// What the program exits with when the arguments make no request, as clap does.
+/// Exit code for invalid arguments, the same as clap's.
 const WRONG_ARGUMENTS: u8 = 2;
-/// What the program exits with when a rule of the server says no.
+/// Exit code for a request that the server rejects.
 const REFUSED: u8 = 3;
-/// What the program exits with when the server cannot be reached or cannot answer now; a retry may help.
+/// Exit code for a server that is unreachable or temporarily unavailable. A retry may help.
 const UNAVAILABLE: u8 = 4;
-/// What the program exits with when the server does not know the caller, or the caller may not do this.
+/// Exit code for a caller that is not authenticated or not authorized.
 const NOT_ALLOWED: u8 = 5;
 
 const EXIT_CODES: &str = "Exit codes: 0 success, 1 other error, 2 invalid arguments, 3 request rejected, \
     4 server unavailable (a retry may help), 5 not authenticated or not authorized";
 
-/// The arguments, matched against the contract.
+/// The parsed arguments of `takt ctl`, whose subcommands are built at runtime from the API schema.
 #[derive(Debug, Clone)]
 pub(crate) struct Args(ArgMatches);
 
@@ -127,7 +127,7 @@ impl FromArgMatches for Args {
     }
 }
 
-/// The server answered with a no, or did not answer.
+/// An error that has its own exit code.
 #[derive(Debug, thiserror::Error)]
 enum Failure {
     #[error("{0:#}")]
@@ -140,16 +140,17 @@ enum Failure {
     Unavailable { endpoint: String, message: String },
 }
 
-/// Carries out a command and prints what came of it.
+/// Runs a command and prints its result.
 ///
 /// # Errors
-/// When the server refuses or cannot answer; [`exit_code`] tells these apart.
+/// Fails if the arguments are invalid, or if the server rejects the request or is unavailable. [`exit_code`]
+/// distinguishes these cases.
 pub(crate) async fn run(args: Args) -> Result<()> {
     let mut out = std::io::stdout().lock();
     answer(args, &mut |text| Ok(out.write_all(text.as_bytes())?)).await
 }
 
-/// Hands out the answer in parts, as they come.
+/// Runs a command and passes each part of its output to `tell` as soon as it is ready.
 async fn answer(args: Args, tell: &mut dyn FnMut(&str) -> Result<()>) -> Result<()> {
     let matches = args.0;
     let schema = Schema::built_in()?;
@@ -255,7 +256,7 @@ async fn ask(
     }
 }
 
-/// All pages as one answer.
+/// Fetches all pages of a list and merges them into one response.
 async fn every_page(
     client: &Client,
     verb: &Verb,
@@ -286,7 +287,7 @@ fn word<'a>(matches: &'a ArgMatches, name: &str) -> &'a str {
     matches.get_one::<String>(name).map_or("", String::as_str)
 }
 
-/// As the help says.
+/// Returns the exit code for an error, as listed in `EXIT_CODES`.
 pub(crate) fn exit_code(error: &anyhow::Error) -> u8 {
     match error.downcast_ref::<Failure>() {
         Some(Failure::Arguments(_)) => WRONG_ARGUMENTS,
@@ -297,7 +298,8 @@ pub(crate) fn exit_code(error: &anyhow::Error) -> u8 {
     }
 }
 
-/// The server's own words and reason where it gave them.
+/// Converts a gRPC status to a `Failure` with the server's message and reason, where possible. Other
+/// errors pass through.
 fn explain_status(error: anyhow::Error, endpoint: &str) -> anyhow::Error {
     let status = match error.downcast::<tonic::Status>() {
         Ok(status) => status,

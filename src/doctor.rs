@@ -1,4 +1,4 @@
-//! `takt doctor`: looks at a machine and at the server on it, and says what to do.
+//! `takt doctor`: checks a machine and the server on it, and suggests fixes.
 
 mod bucket;
 mod machine;
@@ -16,7 +16,8 @@ use crate::FileArgs;
 use crate::config::{self, Settings, reachable};
 use crate::ctl::{Connection, harmless};
 
-/// Clocks that differ by more make tokens end early and spans seem to come from another time. Times of HTTP are whole seconds.
+/// Maximum tolerated clock skew. More makes tokens expire early and shifts the times of spans. HTTP dates have a
+/// resolution of one second.
 const CLOCKS_AGREE_WITHIN: Duration = Duration::from_secs(5);
 
 #[derive(Debug, clap::Args)]
@@ -34,12 +35,12 @@ enum Verdict {
     Problem,
 }
 
-/// What was seen of one thing.
+/// Result of one check.
 #[derive(Debug)]
 struct Finding {
     verdict: Verdict,
     seen: String,
-    /// What to do; empty where all is well.
+    /// Suggested fix. Empty if the check passed.
     advice: String,
 }
 
@@ -75,7 +76,7 @@ impl From<Problem> for Finding {
     }
 }
 
-/// Prints findings as they come, since some take seconds.
+/// Counts findings and prints them immediately, because some checks take seconds.
 #[derive(Default)]
 struct Report {
     problems: usize,
@@ -104,10 +105,11 @@ impl Report {
     }
 }
 
-/// Fails if there is a problem; warnings are no failure. With an endpoint and no file, this machine is not looked at.
+/// Runs the checks. The exit code is 1 if there is a problem, but 0 if there are only warnings. With an endpoint and no
+/// configuration file, it checks only the server and not this machine.
 ///
 /// # Errors
-/// When the files of the connection are not usable.
+/// Fails if the connection's token file or TLS files are unusable.
 pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     let (Args { file, connection }, mut report) = (args, Report::default());
     if connection.endpoint.is_some() && file.config.is_none() {
@@ -135,7 +137,7 @@ async fn here(settings: &Settings, mut connection: Connection, report: &mut Repo
     let address = reachable(settings.server.http_listen_address);
     let scheme = settings.server.tls.as_ref().map_or("http", |_| "https");
     let own = format!("{scheme}://{address}");
-    // Whoever has the port may be a Tempo. Behind TLS that shows only once the certificate is trusted.
+    // The port may belong to Tempo. With TLS, telling the two apart would require trusting the certificate.
     let runs = match settings.server.tls {
         Some(_) => tokio::net::TcpStream::connect(address).await.is_ok(),
         None => {
@@ -145,7 +147,7 @@ async fn here(settings: &Settings, mut connection: Connection, report: &mut Repo
     };
     connection.endpoint.get_or_insert(own);
     let admin_token = &settings.control.auth.admin_token_file;
-    // It is for this machine only.
+    // Send the admin token only to this machine's own server.
     if !is_named && connection.token_file.is_none() && std::fs::File::open(admin_token).is_ok() {
         connection.token_file = Some(admin_token.display().to_string());
     }
@@ -174,7 +176,8 @@ async fn here(settings: &Settings, mut connection: Connection, report: &mut Repo
     )
 }
 
-/// Holds this machine's clock against what `whose` clock said, in Unix seconds, at some moment since `asked`.
+/// Compares this machine's clock with the time `said`, in Unix seconds, that `whose` reported at some
+/// point since `asked`.
 fn clock(whose: &str, said: i64, asked: tokio::time::Instant) -> Finding {
     let now = (SystemClock.now().0 / 1_000_000_000).cast_signed();
     let apart = said.abs_diff(now);

@@ -1,4 +1,4 @@
-//! What the command line says of itself: colours, examples, man pages and completions.
+//! Help for the command line: colours, examples, man pages and shell completions.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -14,7 +14,7 @@ const STYLES: Styles = Styles::styled()
     .literal(AnsiColor::Cyan.on_default().bold())
     .placeholder(AnsiColor::Cyan.on_default());
 
-/// The help of a command shows the first [`SHOWN`] that begin with it.
+/// Example command lines. A command's help shows the first [`SHOWN`] examples that start with that command.
 const EXAMPLES: &[&str] = &[
     "serve",
     "send traces.json --now",
@@ -68,12 +68,12 @@ const EXAMPLES: &[&str] = &[
 ];
 const SHOWN: usize = 4;
 
-/// The whole command line.
+/// Builds the definition of the whole command line, with styles and examples.
 pub(crate) fn command() -> Command {
     with_examples(crate::Cli::command().styles(STYLES), "")
 }
 
-/// `path` has the words that lead to the command, each with a space behind it.
+/// Adds examples to the help of `command` and its subcommands. `path` is the command's words, each followed by a space.
 fn with_examples(command: Command, path: &str) -> Command {
     let own = EXAMPLES.iter().map(|it| format!("{it} "));
     let own = own.filter(|it| it.starts_with(path)).take(SHOWN);
@@ -93,7 +93,7 @@ fn with_examples(command: Command, path: &str) -> Command {
     })
 }
 
-/// Prints the script by which `shell` completes commands.
+/// Prints the completion script for `shell`.
 pub(crate) fn completion(shell: Shell) -> Result<()> {
     Ok(std::io::stdout().write_all(completion_script(shell).as_bytes())?)
 }

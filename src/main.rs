@@ -1,4 +1,8 @@
-//! `takt`: one binary, every role. Reads arguments, the configuration file and signals; the rest is wiring.
+//! The `takt` binary, which contains the server with all its roles and the command-line tools.
+//!
+//! Users and service managers run it, and no other crate depends on it. It reads the arguments and the configuration
+//! file, handles signals, and wires the other crates together. Start at `run`, which dispatches the subcommands, and
+//! then read `serve.rs` for the server's startup or `config.rs` for its settings.
 #![expect(
     clippy::print_stdout,
     reason = "a command line program answers on standard output"
@@ -98,7 +102,7 @@ fn main() -> ExitCode {
     let cli = cli.unwrap_or_else(|error| error.exit());
     match run(cli.command) {
         Ok(code) => code,
-        // Whoever read the answer has seen enough, as `head`.
+        // A reader such as `head` closed the pipe early, which is not an error.
         Err(error) if is_closed(&error) => ExitCode::SUCCESS,
         Err(error) => {
             telemetry::complain(&error);
@@ -146,7 +150,7 @@ fn is_closed(error: &anyhow::Error) -> bool {
 }
 
 fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
-    // One crypto provider for everything that speaks TLS; a second one would panic at first use.
+    // Install one crypto provider for all TLS users. With two available and no default, rustls panics on first use.
     let _already_installed = rustls::crypto::aws_lc_rs::default_provider().install_default();
     Ok(tokio::runtime::Builder::new_multi_thread()
         .enable_all()

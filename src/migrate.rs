@@ -1,7 +1,8 @@
-//! `takt migrate`: what was written for Tempo or a sampler, said for Takt; and a Tempo watched beside a Takt.
+//! `takt migrate`: translates the configuration of Tempo or of a sampler for Takt, and compares Tempo's query results
+//! with Takt's.
 //!
-//! What is made goes to standard output, remarks go to standard error. No line is dropped in silence: what no rule has
-//! taken out of a file ([`source`]) gets a remark ([`remarks`]).
+//! The translation goes to standard output, and remarks go to standard error. No setting is dropped silently:
+//! [`source`] tracks which ones were translated, and [`remarks`] reports the rest.
 
 mod compare;
 mod config;
@@ -61,7 +62,7 @@ enum Command {
 }
 
 /// # Errors
-/// When a file cannot be read or is not of its kind, or a server does not answer at all.
+/// Fails if a file cannot be read or has the wrong format, or if a comparison cannot run.
 pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     let (text, is_in_order) = match args.command {
         Command::Config { file, open } => {

@@ -16,7 +16,7 @@ pub(crate) struct Place {
 
 impl Place {
     /// # Errors
-    /// When the URL is not supported, or the identity is incomplete or unsupported.
+    /// Fails if the URL is not supported, or the identity is incomplete or unsupported.
     pub(crate) fn parse(text: &str) -> Result<Self> {
         if !text.contains("://") {
             return Self::file(Path::new(text));

@@ -1,4 +1,4 @@
-//! `takt query`: ask a running server from the terminal.
+//! `takt query`: queries a running server and shows the result in the terminal.
 
 mod chart;
 pub(crate) mod client;
@@ -131,14 +131,14 @@ enum Command {
     },
 }
 
-/// One question, ready to be asked.
+/// A prepared request to the query API.
 struct Question {
     path: Vec<String>,
     params: Vec<(&'static str, String)>,
     kind: Kind,
 }
 
-/// What kind of answer is coming.
+/// The kind of response to expect, which determines how it is rendered.
 enum Kind {
     Search,
     Range(MetricsExpr),
@@ -153,16 +153,16 @@ enum Kind {
     Services(services::View),
 }
 
-/// Asks, and prints the answer to standard output; what is to be said about it goes to standard error.
+/// Runs the query. Prints the result to standard output, and warnings to standard error.
 ///
 /// # Errors
-/// When the query is not TraceQL, when the server cannot be reached, refuses, or answers with something
-/// else than Tempo's JSON.
+/// Fails if the query is not valid TraceQL, if the server is unreachable or rejects the request, or if the response is
+/// not Tempo's JSON.
 pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let question = question(&args)?;
     let client = Client::new(&args.server)?;
     let answer = client.get(&question.path, &question.params).await?;
-    // First: what is missing may be the reason why nothing is found.
+    // Print warnings first, because missing data may explain an empty result.
     let mut stderr = std::io::stderr().lock();
     for remark in answer.remarks {
         writeln!(stderr, "{remark}")?;
@@ -241,7 +241,7 @@ fn question(args: &Args) -> anyhow::Result<Question> {
     Ok(Question { path, params, kind })
 }
 
-/// Reads the query here, so that a mistake is shown with its place before anybody is asked.
+/// Parses the query locally, so that a syntax error is shown with its position before any request is sent.
 fn body(query: &str) -> anyhow::Result<Body> {
     match takt_traceql::parse(query) {
         Ok(query) => Ok(query.body),

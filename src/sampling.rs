@@ -1,4 +1,4 @@
-//! `takt sampling`: what became of a trace and why, dropped traces brought back, other policies tried on yesterday's.
+//! `takt sampling`: explains sampling decisions, restores dropped traces, and imports, exports and backtests policies.
 
 mod import;
 mod show;
@@ -19,7 +19,7 @@ use crate::query::json::{items, number, text, without_control_characters};
 use crate::query::{Output, Server};
 use show::{anomalies, explained, in_one_line, simulated};
 
-/// So many ids fit into the address of a request.
+/// Maximum number of trace IDs per request, so that they fit in the URL.
 const IDS_AT_ONCE: usize = 200;
 
 /// Options of the sampling commands.
@@ -98,10 +98,10 @@ enum Dialect {
     Refinery,
 }
 
-/// Asks, and prints the answer to standard output.
+/// Runs a sampling command and prints its result to standard output.
 ///
 /// # Errors
-/// When the server cannot be reached or refuses.
+/// Fails if an input is invalid, or if the server is unreachable or rejects the request.
 pub(crate) async fn run(args: Args) -> Result<()> {
     let client = Client::new(&args.server)?;
     let text = match args.command {
@@ -154,7 +154,7 @@ pub(crate) async fn run(args: Args) -> Result<()> {
     Ok(())
 }
 
-/// The ids that are given, or for `-` those on standard input, with white space between them.
+/// Returns the given trace IDs or, for `-`, the whitespace-separated IDs on standard input.
 fn listed(traces: Vec<String>) -> Result<Vec<String>> {
     if traces != ["-"] {
         return Ok(traces);
@@ -163,7 +163,7 @@ fn listed(traces: Vec<String>) -> Result<Vec<String>> {
     Ok(text.split_whitespace().map(str::to_owned).collect())
 }
 
-/// What became of each trace, by a route below `/api/sampling`.
+/// Fetches the sampling decision for each trace from `route` under `/api/sampling`.
 async fn fates(client: &Client, route: &str, traces: &[String]) -> Result<Vec<Value>> {
     let (path, mut all) = (["api", "sampling", route], Vec::new());
     for ids in traces.chunks(IDS_AT_ONCE) {
@@ -173,7 +173,7 @@ async fn fates(client: &Client, route: &str, traces: &[String]) -> Result<Vec<Va
     Ok(all)
 }
 
-/// Fails if one of the traces is not among the kept ones afterwards.
+/// Restores dropped traces and prints a summary. Fails if any of the traces is still not kept afterwards.
 async fn restore(client: &Client, traces: &[String]) -> Result<()> {
     let path = ["api", "sampling", "restore"];
     let (mut restored, mut spans, mut lacking) = (0, 0, Vec::new());
@@ -234,7 +234,7 @@ fn exported(file: &str, to: Dialect) -> Result<String> {
     Ok(serde_saphyr::to_string(&remarked(translated?)?)?)
 }
 
-/// What differs from the original goes to standard error.
+/// Prints the remarks on how a translation differs from its original to standard error, and returns the translation.
 fn remarked<T>(translated: Translated<T>) -> Result<T> {
     for remark in translated.remarks {
         writeln!(
@@ -246,7 +246,7 @@ fn remarked<T>(translated: Translated<T>) -> Result<T> {
     Ok(translated.value)
 }
 
-/// The dropped traces that a query finds.
+/// Returns the IDs of up to `limit` dropped traces that match `query`.
 async fn found(client: &Client, query: &str, since: String, limit: usize) -> Result<Vec<String>> {
     let mut asked =
         takt_traceql::parse(query).map_err(|error| anyhow::anyhow!(error.explain(query)))?;

@@ -1,8 +1,8 @@
 //! `takt send`: replays trace files to an OTLP endpoint.
 //!
-//! Files of any known format become OTLP requests of `--batch` spans, at `--rate` spans a second,
-//! over `--concurrency` connections. Refusals with a retry hint are tried again; what is refused for
-//! good is counted, explained, and makes the command fail.
+//! The command converts files of any supported format to OTLP requests of `--batch` spans. It sends `--rate` spans per
+//! second, with `--concurrency` requests in flight, and retries temporary errors. Permanently rejected spans are
+//! counted and reported, and make the command fail.
 
 mod batch;
 mod client;
@@ -74,7 +74,7 @@ pub(crate) struct Args {
 /// Runs the command.
 ///
 /// # Errors
-/// When a file cannot be read, the endpoint makes no sense, or any span was not delivered.
+/// Fails if a file cannot be read, the endpoint is invalid, or any span was not delivered.
 pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let bar = progress();
     let summary = replay(args, {
@@ -100,7 +100,7 @@ impl Args {
     }
 }
 
-/// A counter on standard error; hidden when that is no terminal.
+/// Creates a progress counter on standard error, which is hidden unless that is a terminal.
 fn progress() -> ProgressBar {
     let style = ProgressStyle::with_template("{spinner} {human_pos} spans, {per_sec}, {elapsed}")
         .unwrap_or_else(|_| ProgressStyle::default_spinner());
@@ -117,7 +117,7 @@ fn positive(text: &str) -> anyhow::Result<usize> {
     Ok(number)
 }
 
-/// Reads `name: value`.
+/// Parses a header given as `name: value` or `name=value`.
 pub(crate) fn header(text: &str) -> anyhow::Result<(String, String)> {
     let (name, value) = text
         .split_once([':', '='])
@@ -128,7 +128,7 @@ pub(crate) fn header(text: &str) -> anyhow::Result<(String, String)> {
 /// Adds the token in `file` as the `authorization` header, unless that header is given.
 ///
 /// # Errors
-/// When the file cannot be read or does not contain a token.
+/// Fails if the file cannot be read or does not contain a token.
 pub(crate) fn with_token(
     mut headers: Vec<(String, String)>,
     file: Option<&Path>,

@@ -1,4 +1,6 @@
-//! `takt serve`: settings -> roles wired straight-line -> run -> drain. No logic.
+//! `takt serve`: builds the components of each role from the settings, runs them, and shuts them down in order.
+//!
+//! This module only wires components together. Their logic is in the other crates.
 
 mod allocator;
 mod auth;
@@ -64,18 +66,18 @@ use crate::config::{Config, LogFormat, Role, Settings};
 use crate::telemetry;
 use shutdown::{Signals, Stages};
 
-/// Runs until a signal or a failure that cannot be served through.
+/// Runs the server until it receives a signal or a component fails.
 ///
 /// # Errors
-/// When the process cannot start, or a role it cannot do without has failed.
+/// Fails if the process cannot start, or if an essential component stops unexpectedly.
 pub(crate) async fn serve(config: Config) -> Result<()> {
     let (settings, mut signals) = (&config.settings, Signals::hear()?);
     let telemetry = telemetry::start(&settings.telemetry)?;
-    // Listeners first: a port that is taken should be said before anything is opened.
+    // Bind first, so that a port conflict is reported before any storage is opened.
     let mut ports = edge::Ports::bind(settings).await?;
     let tls = tls::acceptor(&settings.server)?;
     let mut server = Server::new(settings)?;
-    // It may wait for long, and nothing has been taken in yet.
+    // This can wait for a long time. No spans have been accepted yet, so a signal can exit without draining.
     let entered = tokio::select! {
         entered = server.prepare() => entered?,
         () = signals.heard() => return Ok(()),
@@ -144,13 +146,13 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
     outcome
 }
 
-/// What every role is built with.
+/// Shared state from which the components of all roles are built.
 struct Server<'a> {
     settings: &'a Settings,
     clock: Arc<dyn Clock>,
-    /// Names this process among those that ran on the same disk.
+    /// Start time, which distinguishes this run from earlier runs on the same disk.
     started: UnixNano,
-    /// What it shows to other nodes, and how it reaches them.
+    /// TLS certificates for connections between nodes.
     credentials: Option<Credentials>,
     dial: Arc<dyn Dial>,
     stages: Stages,
@@ -160,21 +162,22 @@ struct Server<'a> {
     stores: store::Stores,
 }
 
-/// The control plane of this process, unless it is elsewhere, and the data plane's eye on it.
+/// Handles to the control plane, and the follower that keeps the view current. `admin` is `None` if the control plane
+/// is remote.
 struct Control {
     admin: Option<Admin>,
     following: takt_follower::Following,
     replicas: Nodes,
 }
 
-/// Where the control plane is asked.
+/// Transport for calls to the control plane: a router in this process, or channels to remote nodes.
 #[derive(Clone)]
 enum Nodes {
     Here(Router),
     Elsewhere(Vec<Channel>),
 }
 
-/// The control plane, who stands before it, and who follows it here.
+/// The local control plane: its API services, their access guard, and this process's follower.
 #[derive(Clone)]
 struct Admin {
     services: takt_server::Services,
@@ -208,7 +211,7 @@ impl Storage {
 impl<'a> Server<'a> {
     fn new(settings: &'a Settings) -> Result<Self> {
         let (clock, mut registry) = (Arc::new(SystemClock), Registry::default());
-        // The dashboards of Tempo's mixin find clusters and namespaces by it.
+        // The dashboards of Tempo's mixin use this metric to find clusters and namespaces.
         let build = Family::<_, Gauge>::default();
         build
             .get_or_create(&[("version", env!("CARGO_PKG_VERSION"))])
@@ -389,7 +392,8 @@ impl<'a> Server<'a> {
         }
     }
 
-    /// Serves the port for other nodes, if there is one: the control plane, and in a cluster spans and questions, too.
+    /// Serves the port for other nodes, if there is one. It carries control plane calls and, in a
+    /// cluster, spans and queries.
     fn serve_nodes(
         &self,
         port: Option<TcpListener>,
@@ -515,7 +519,7 @@ impl<'a> Server<'a> {
     }
 }
 
-/// Lets the world in.
+/// Starts serving the receiver and API ports.
 fn open(
     stages: &Stages,
     (ports, settings): (edge::Ports, &Settings),

@@ -1,4 +1,4 @@
-//! `takt store`: which installation owns the store, and how to change that. It needs no server, and works while one runs.
+//! `takt store`: shows and changes which installation owns the store. It works with or without a running server.
 
 use std::sync::Arc;
 
@@ -42,7 +42,7 @@ enum Command {
 }
 
 /// # Errors
-/// When the store is unreachable, or cannot be taken over.
+/// Fails if the store is unreachable or cannot be taken over.
 pub(crate) async fn run(args: Args) -> Result<()> {
     let (Command::Status(file) | Command::TakeOver { file, .. }) = &args.command;
     let settings = config::load(file.config.as_deref(), file.target.clone())?.settings;
@@ -62,7 +62,8 @@ pub(crate) async fn run(args: Args) -> Result<()> {
         !settings.storage.read_only,
         "cannot take over the store, because `storage.read_only` is set"
     );
-    // A process of a cluster that was not allowed to start has no view. It changes only where the cluster's data is.
+    // A cluster member that was refused at startup has no view. It keeps the owner and changes only the
+    // cluster's location.
     let keeps_owner = status.owner.clone().filter(|_| settings.cluster.is_some());
     let id = id.or(keeps_owner).with_context(|| {
         format!(
@@ -101,7 +102,7 @@ pub(crate) async fn run(args: Args) -> Result<()> {
 /// Returns the state of the store's ownership, and the view that the server last saved.
 ///
 /// # Errors
-/// When the store or the view cannot be read.
+/// Fails if the store or the view cannot be read.
 pub(crate) async fn status(
     installation: &Installation,
     settings: &Settings,
@@ -113,7 +114,7 @@ pub(crate) async fn status(
 }
 
 /// # Errors
-/// When the settings do not make a client of the store.
+/// Fails if no store client can be created from the settings.
 pub(crate) fn installation(settings: &Settings) -> Result<Installation> {
     let (settings, clock) = (installation_settings(settings)?, Arc::new(SystemClock));
     Ok(Installation::new(settings, Problems::default(), clock))

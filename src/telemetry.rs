@@ -1,8 +1,7 @@
-//! What Takt says about itself: lines on standard error, and the traces of its own work.
+//! Takt's own telemetry: logs on standard error, and traces of its work.
 //!
-//! Its own traces go by OTLP to any endpoint, this process included. Spans of library crates and
-//! the spans that name tasks stay out: a task lives as long as the process, so a request inside
-//! one would never be a trace of its own.
+//! The traces are exported with OTLP to any endpoint, including this process. They omit the spans of third-party crates
+//! and the spans that name tasks. A task lives as long as the process, so its requests would never be separate traces.
 
 use std::time::Duration;
 
@@ -21,10 +20,10 @@ use tracing_subscriber::{Layer, Registry, fmt};
 
 use crate::config::{LogFormat, SelfTracing, Telemetry};
 
-/// How long the last own spans may take to leave at the end.
+/// Timeout for exporting the remaining spans at shutdown.
 const FLUSH_BUDGET: Duration = Duration::from_secs(3);
 
-/// Telemetry that runs; [`Running::flush`] it last.
+/// Handle to the running telemetry. Call [`Running::flush`] as the last step of shutdown.
 #[derive(Debug)]
 #[must_use = "own spans are lost unless it is flushed at the end"]
 pub(crate) struct Running(Option<SdkTracerProvider>);
@@ -32,7 +31,7 @@ pub(crate) struct Running(Option<SdkTracerProvider>);
 /// Starts logging and, where configured, self-tracing. Call it inside the runtime.
 ///
 /// # Errors
-/// When the exporter cannot be made, or a logger is installed already.
+/// Fails if the exporter cannot be created, or if a logger is already installed.
 pub(crate) fn start(settings: &Telemetry) -> Result<Running> {
     let provider = settings.self_tracing.as_ref().map(provider).transpose()?;
     let traces = provider.as_ref().map(|provider| {
@@ -53,7 +52,7 @@ pub(crate) fn start(settings: &Telemetry) -> Result<Running> {
 }
 
 impl Running {
-    /// Sends the own spans that still wait, for a bounded time.
+    /// Exports the remaining spans, waiting at most `FLUSH_BUDGET`.
     pub(crate) async fn flush(self) {
         let Some(provider) = self.0 else { return };
         let shutdown =
@@ -64,13 +63,13 @@ impl Running {
     }
 }
 
-/// Prints why the program ends, with all that caused it.
+/// Prints a fatal error with its chain of causes.
 #[expect(
     clippy::print_stderr,
     reason = "the last word of a command goes to standard error"
 )]
 pub(crate) fn complain(error: &anyhow::Error) {
-    // What others have written may be in it.
+    // Escape the message, because it may contain untrusted text.
     eprintln!(
         "takt: {}",
         crate::ctl::harmless(&format!("{error:#}"), "\n")
@@ -138,7 +137,7 @@ fn any_layer_wants<S: tracing::Subscriber>(
     })
 }
 
-/// Whether a span describes work of ours that begins and ends.
+/// Whether a span should be exported: it is Takt's own, at level debug or above, and not that of a long-lived task.
 fn is_own_work(metadata: &Metadata<'_>) -> bool {
     metadata.is_span()
         && metadata.name() != "task"

@@ -1,4 +1,4 @@
-//! `takt top`: what running processes do now, read off their `/metrics` and `/status/queries`.
+//! `takt top`: shows the live activity of running processes, from their `/metrics` and `/status/queries`.
 
 mod exposition;
 mod frame;
@@ -32,7 +32,7 @@ pub(crate) struct Args {
     connection: Connection,
 }
 
-/// One process at one moment.
+/// A snapshot of one process's metrics and slowest queries.
 struct Look {
     at: Instant,
     samples: Samples,
@@ -40,7 +40,7 @@ struct Look {
 }
 
 /// # Errors
-/// When no process can be read at first. Later, who does not answer is named on the screen.
+/// Fails if no process can be read at the start. Later, a process that does not respond is only named on the screen.
 pub(crate) async fn run(mut args: Args) -> Result<()> {
     let pages = args.connection.pages()?;
     if args.processes.is_empty() {

@@ -1,4 +1,4 @@
-//! `takt block convert`.
+//! `takt block convert`: rewrites blocks in another format.
 
 use std::sync::Arc;
 
@@ -41,7 +41,10 @@ fn format() -> impl TypedValueParser<Value = BlockFormat> {
     })
 }
 
-/// What is converted is Takt's, and a server deletes it with its tenant's retention. That is not known here, but its default is.
+/// Fails if a block written by Tempo is older than the default retention.
+///
+/// A converted block belongs to Takt, so a server deletes it when the tenant's retention ends. This command knows only
+/// the default retention, not the tenant's.
 fn ensure_within_retention(metas: &[Arc<Meta>]) -> Result<()> {
     let retention = Limits::default().block_retention;
     let oldest = SystemClock.now().minus(retention);

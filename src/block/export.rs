@@ -1,4 +1,4 @@
-//! `takt block export`.
+//! `takt block export`: writes the spans of blocks as OTLP, JSON or CSV.
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
@@ -21,7 +21,7 @@ use takt_trace::{Kind, SpanColumns, Status};
 use super::{Selection, counted};
 use crate::ctl::csv_cell;
 
-/// A request has so many spans: receivers commonly take 4 MB.
+/// Maximum number of spans in one exported request. Receivers commonly accept requests of up to 4 MB.
 const BATCH: usize = 1000;
 
 const HEADINGS: [&str; 13] = [
@@ -73,7 +73,7 @@ pub(super) async fn run(catalogue: &Catalogue, args: Args) -> Result<()> {
         );
         let mut out = BufWriter::new(std::io::stdout());
         format.begin(&mut out)?;
-        // Not as the other commands: what follows a block that broke off would look as if nothing were missing.
+        // Unlike the other commands, stop at the first failure. More output after a truncated block would hide the gap.
         for meta in &selected.metas {
             write(store, meta, format, &mut out, &ProgressBar::hidden()).await?;
         }
@@ -97,7 +97,7 @@ pub(super) async fn run(catalogue: &Catalogue, args: Args) -> Result<()> {
             out.into_inner()?.sync_all()?;
             Ok(std::fs::rename(&partial, path)?)
         };
-        // What is told is why it was not written, also if it cannot be removed.
+        // Report the write error even if the partial file cannot be removed.
         written
             .await
             .inspect_err(|_| drop(std::fs::remove_file(&partial)))

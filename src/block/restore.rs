@@ -1,4 +1,4 @@
-//! `takt block restore`.
+//! `takt block restore`: restores blocks that retention has removed and that are still in their grace period.
 
 use anyhow::{Result, bail};
 use indicatif::BinaryBytes;

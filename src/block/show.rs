@@ -69,7 +69,7 @@ pub(super) async fn list(catalogue: &Catalogue, args: List) -> Result<()> {
                     None,
                 );
             }
-            // Ids are for copying, so nothing is cut to fit.
+            // Users copy the IDs, so do not truncate them to fit the terminal.
             table.draw(&Screen::plain())
         }
     };

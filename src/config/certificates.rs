@@ -1,14 +1,14 @@
-//! What names stand for, as `NAME=…, NAME=…`: those of client certificates, and of keys.
+//! Settings of the form `NAME=VALUE, NAME=VALUE`, which map client certificates, licence keys or issuers to values.
 
 use takt_http::CertificateRule;
 
 use super::value::Value;
 
-/// Rules between commas, in the order they are tried.
+/// A comma-separated list of `NAME=VALUE` rules, in order of precedence.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Certificates<T>(pub(super) Vec<CertificateRule<T>>);
 
-/// What a rule can give.
+/// A type that can be the value of a `NAME=VALUE` rule.
 pub(super) trait Given: Sized {
     const UNIT: &'static str;
     const EXAMPLE: &'static str;
@@ -16,7 +16,7 @@ pub(super) trait Given: Sized {
     fn print(&self) -> &str;
 }
 
-/// An access policy, by its name. It may come later than the configuration.
+/// The name of an access policy. The policy does not have to exist yet.
 impl Given for String {
     const UNIT: &'static str = "NAME=POLICY, …";
     const EXAMPLE: &'static str = "spiffe://shop/collector/*=shop-collector";
@@ -39,7 +39,7 @@ impl<T: Given> Value for Certificates<T> {
             .map(str::trim)
             .filter(|rule| !rule.is_empty());
         let rule = |rule: &str| {
-            // Names have equals signs, too: `CN=ada`.
+            // Split at the last `=`, because a name such as `CN=ada` contains one too.
             let parts = rule.rsplit_once('=');
             let is_whole =
                 |(name, gives): &(&str, &str)| !["", "CN"].contains(name) && !gives.is_empty();

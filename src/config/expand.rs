@@ -1,12 +1,11 @@
-//! `${VAR}` and `${VAR:-default}`: the only way the environment gets into the configuration.
+//! Expands `${VAR}` and `${VAR:-default}`, the only way for environment variables to enter the configuration.
 //!
-//! Values are expanded after the file was read as YAML, so what a variable holds is always one
-//! value and never structure.
+//! Expansion happens after YAML parsing, so a variable always yields a single value and cannot add structure.
 
-/// Puts variables in. `$${` stands for a literal `${`; a lone `$` is itself.
+/// Substitutes the variables in `text`. `$${` produces a literal `${`, and any other `$` is left as it is.
 ///
 /// # Errors
-/// When a variable is neither set nor given a default, or a `${` is not closed.
+/// Fails if a variable is unset or empty and has no default, if its name is invalid, or if a `${` is not closed.
 pub(super) fn expand(
     text: &str,
     variable: &dyn Fn(&str) -> Option<String>,

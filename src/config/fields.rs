@@ -1,4 +1,4 @@
-//! The walk over the definition: each field is asked for once, with its default and its reason.
+//! The reader with which each section requests its fields. It records each field's default and description.
 
 use std::collections::BTreeMap;
 
@@ -8,23 +8,23 @@ use super::problem::Problem;
 use super::value::{Json, Text, Value};
 use crate::input::yaml::{Kind, Node, Pair, Place};
 
-/// What a name that the file gives is called in the reference.
+/// Placeholder in the reference page for a section name that the user chooses.
 const EXAMPLE: &str = "NAME";
 
-/// What the walk has seen: every field that exists, and everything that is wrong.
+/// Everything recorded while reading a file: all defined sections and fields, and all problems.
 #[derive(Default)]
 pub(super) struct Notes {
     pub(super) entries: Vec<Entry>,
     pub(super) problems: Vec<Problem>,
 }
 
-/// One section or field of the definition, in its order.
+/// A section or field of the configuration. Entries are recorded in the order of their definition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Entry {
     pub(super) path: Vec<String>,
     pub(super) doc: &'static str,
     pub(super) field: Option<Field>,
-    /// Stands for names that the file may give, and is no setting.
+    /// Whether this entry only documents a user-named section for the reference page, and is not an actual setting.
     pub(super) is_example: bool,
 }
 
@@ -33,22 +33,22 @@ pub(super) struct Entry {
 pub(super) struct Field {
     pub(super) unit: &'static str,
     pub(super) default: FieldDefault,
-    /// The value in force, `<secret>` for a secret; `None` when an optional field was left out.
+    /// The effective value, or `<secret>` for a secret. `None` if an optional field is omitted.
     pub(super) value: Option<String>,
 }
 
-/// What holds when a field is left out.
+/// The default of a field, as the reference page shows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum FieldDefault {
     Value(String),
-    /// Depends on something else, or is the absence of a value.
+    /// A description of a default that is computed, or of what it means to have no value.
     Words(&'static str),
 }
 
-/// One section while it is read. Every field not asked for by its end is unknown.
+/// Reader for one section. Any field that has not been requested by the end of the section is reported as unknown.
 pub(super) struct Fields<'a> {
     surroundings: &'a Surroundings<'a>,
-    /// Notes on the whole file. They move to a nested section while that is read.
+    /// Records for the whole file. The reader of a nested section takes them over until it is done.
     notes: Notes,
     path: Vec<&'a str>,
     place: Place,
@@ -58,7 +58,7 @@ pub(super) struct Fields<'a> {
 }
 
 impl<'a> Fields<'a> {
-    /// Reads the whole file by `read`.
+    /// Reads the top level of the file with `read`.
     pub(super) fn root<T>(
         node: &'a Node,
         surroundings: &'a Surroundings<'a>,
@@ -76,7 +76,7 @@ impl<'a> Fields<'a> {
         root.walk(Some(node), read)
     }
 
-    /// Reads the section `name` by `read`; a missing section is an empty one.
+    /// Reads the section `name` with `read`. A missing section is treated as empty.
     pub(super) fn section<T>(
         &mut self,
         name: &'a str,
@@ -99,7 +99,7 @@ impl<'a> Fields<'a> {
         value
     }
 
-    /// The section `name`, which holds sections of one kind under names of the file's choice; `doc` is of one of them.
+    /// Reads the section `name`, whose subsections have user-chosen names. `read` and `doc` apply to each subsection.
     pub(super) fn named_sections<T>(
         &mut self,
         name: &'static str,
@@ -123,7 +123,7 @@ impl<'a> Fields<'a> {
         })
     }
 
-    /// The field `name`, or what `default` means.
+    /// Reads the field `name`, or parses `default` if the field is omitted.
     pub(super) fn value<T: Value>(
         &mut self,
         name: &'static str,
@@ -147,7 +147,7 @@ impl<'a> Fields<'a> {
         value
     }
 
-    /// Like [`Self::value`], unless the command line has `given` another value.
+    /// Reads a field as [`Self::value`] does, but prefers the command-line value `given` if there is one.
     pub(super) fn overruled<T: Value>(
         &mut self,
         name: &'static str,
@@ -163,7 +163,7 @@ impl<'a> Fields<'a> {
         value
     }
 
-    /// The field `name`, or `fallback`, which is described in `words`.
+    /// Reads the field `name`, or returns `fallback`. `words` describes the fallback in the reference page.
     pub(super) fn value_or<T: Value>(
         &mut self,
         name: &'static str,
@@ -176,7 +176,7 @@ impl<'a> Fields<'a> {
         value
     }
 
-    /// The field `name`, or nothing; `absent` says what nothing means.
+    /// Reads the optional field `name`. `absent` tells the reference page what omitting the field means.
     pub(super) fn optional<T: Value>(
         &mut self,
         name: &'static str,
@@ -188,7 +188,7 @@ impl<'a> Fields<'a> {
         value
     }
 
-    /// The field `name` as written, or `default`; what the text means is for the caller to judge.
+    /// Returns the text of the field `name`, or `default`. The caller parses and validates it.
     pub(super) fn text(
         &mut self,
         name: &'static str,
@@ -212,7 +212,7 @@ impl<'a> Fields<'a> {
         text
     }
 
-    /// A value that is legal for its type, but not here: `message` says why and what to do.
+    /// Reports the field `name` as invalid. `message` should say why, and how to fix it.
     pub(super) fn refuse(&mut self, name: &'static str, message: impl Into<String>) {
         let place = self
             .pairs
@@ -222,7 +222,7 @@ impl<'a> Fields<'a> {
         self.complain(place, self.path_of(name).join("."), message);
     }
 
-    /// Whether the file gives a value at a path below this section.
+    /// Whether the file has a scalar value at the dotted `path`, relative to this section.
     pub(super) fn has(&self, path: &str) -> bool {
         let (mut pairs, mut found) = (self.pairs, None);
         for name in path.split('.') {
@@ -242,7 +242,7 @@ impl<'a> Fields<'a> {
         pairs.any(|pair| pair.key == name && pair.value.kind == Kind::Empty)
     }
 
-    /// Whether the file has this section, and nothing in it.
+    /// Whether this section is present in the file but empty.
     pub(super) fn is_bare(&self) -> bool {
         self.is_written && self.pairs.is_empty()
     }
@@ -251,7 +251,7 @@ impl<'a> Fields<'a> {
         self.surroundings
     }
 
-    /// Reads this section from its `node`, and returns the value with the notes.
+    /// Reads this section from `node`, and returns the value with the recorded entries and problems.
     fn walk<T>(mut self, node: Option<&'a Node>, read: impl FnOnce(&mut Self) -> T) -> (T, Notes) {
         match node.map(|node| (&node.kind, node.place)) {
             None | Some((Kind::Empty, _)) => {}
@@ -324,7 +324,7 @@ impl<'a> Fields<'a> {
         self.pairs.iter().find(|pair| pair.key == name)
     }
 
-    /// Names the fields nobody asked for and those written twice.
+    /// Reports unknown and duplicate fields.
     fn unknown(&mut self) {
         let pairs = self.pairs;
         for (index, pair) in pairs.iter().enumerate() {
@@ -344,7 +344,7 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// Notes a problem, unless the same place has one already: one mistake, one line.
+    /// Records a problem, unless the same field already has one at this position, so that a mistake is reported once.
     fn complain(&mut self, place: Place, path: String, message: impl Into<String>) {
         let problem = Problem {
             place,
@@ -364,7 +364,7 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// A list of texts as one text; `None` when an item is something else.
+/// Joins a list of scalars with commas. Returns `None` if an item is not a scalar.
 fn between_commas(items: &[Node]) -> Option<String> {
     let text = |item: &Node| match &item.kind {
         Kind::Text(text) => Some(text.clone()),

@@ -1,4 +1,4 @@
-//! What the machine says: variables of the environment, and how much memory there is.
+//! Reads environment variables and properties of the machine: memory, processors and host name.
 
 mod cgroup;
 
@@ -12,7 +12,7 @@ pub(super) fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok()
 }
 
-/// The memory this process may use: the machine's, or less where a control group bounds it.
+/// Returns the memory that this process may use: the machine's total, or the cgroup limit if that is lower.
 pub(super) fn memory_bytes() -> Option<u64> {
     let machine = fs::read_to_string("/proc/meminfo")
         .ok()
@@ -25,7 +25,7 @@ pub(super) fn memory_bytes() -> Option<u64> {
     [machine, group].into_iter().flatten().min()
 }
 
-/// The processors this process may use at once.
+/// Returns the number of processors available to this process.
 pub(super) fn processors() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }

@@ -1,4 +1,4 @@
-//! The notes of a walk as YAML and as the reference page.
+//! Prints the recorded configuration entries as YAML or as the reference page.
 
 use std::fmt::Write as _;
 
@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use super::fields::FieldDefault;
 use super::fields::{Entry, Field};
 
-/// A file that would bring the settings about. A secret is named but not shown.
+/// Returns the effective settings as a YAML configuration file, with secrets masked.
 pub(super) fn effective(entries: &[Entry]) -> String {
     let mut out = String::new();
     for entry in entries.iter().filter(|entry| !entry.is_example) {
@@ -26,7 +26,7 @@ pub(super) fn effective(entries: &[Entry]) -> String {
     out
 }
 
-/// Plain where YAML reads the same text back, quoted otherwise.
+/// Formats a YAML scalar, with quotes unless the plain form is certain to parse back to the same text.
 fn scalar(text: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "._/:-".contains(c);
     let starts_plain = text.starts_with(|c: char| c.is_ascii_alphanumeric() || "./".contains(c));
@@ -38,7 +38,7 @@ fn scalar(text: &str) -> String {
     }
 }
 
-/// The reference page: a table for every section.
+/// Generates the reference page in Markdown, with one table per section.
 #[cfg(test)]
 pub(super) fn reference(entries: &[Entry]) -> String {
     let mut out = String::from(

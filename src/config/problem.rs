@@ -1,14 +1,14 @@
-//! What is wrong with a configuration file, and where.
+//! Validation errors of a configuration file, with their positions.
 
 use std::fmt;
 
 use crate::input::yaml::{self, Place};
 
-/// One thing that is wrong.
+/// One validation error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Problem {
     pub(super) place: Place,
-    /// Dotted, such as `receivers.otlp.grpc.endpoint`; empty for the file as a whole.
+    /// Dotted path of the field, such as `receivers.otlp.grpc.endpoint`. Empty if the error concerns the whole file.
     pub(super) path: String,
     pub(super) message: String,
 }
@@ -23,7 +23,7 @@ impl From<yaml::Error> for Problem {
     }
 }
 
-/// Everything that is wrong with one file, in its order.
+/// All validation errors of one file, sorted by position.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Problems {
     file: String,
@@ -78,7 +78,7 @@ impl fmt::Display for Problems {
 
 impl std::error::Error for Problems {}
 
-/// Whether a piece of somebody's file had better not be quoted: messages end in logs and in tickets.
+/// Whether a line may contain a secret. Errors do not quote such lines, because they end up in logs and tickets.
 fn may_have_secret(text: &str) -> bool {
     let words = [
         "secret",

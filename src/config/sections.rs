@@ -1,6 +1,6 @@
-//! The definition of the configuration: one file per section, each field once.
+//! Defines the configuration, with one module per section and one definition per field.
 //!
-//! Within a section, fields stand before sections.
+//! Each section must read its own fields before its subsections.
 
 mod auth;
 mod cache;
@@ -45,8 +45,8 @@ pub(crate) use telemetry::{LogFormat, SelfTracing, Telemetry};
 
 use super::fields::Fields;
 
-/// Everything that can be set at start-up, validated. What changes while running is
-/// [`Limits`](takt_model::Limits), in the control log; here are only their defaults.
+/// The validated startup settings. The [`Limits`](takt_model::Limits) that can change at runtime are in the control
+/// log, and only their defaults are here.
 #[derive(Debug, Clone)]
 pub(crate) struct Settings {
     pub(crate) target: Target,
@@ -58,19 +58,19 @@ pub(crate) struct Settings {
     pub(crate) receivers: Receivers,
     pub(crate) forwarders: inlets::Forwarders,
     pub(crate) journal: takt_journal::Settings,
-    /// `None` for a process that is alone.
+    /// `None` for a standalone process.
     pub(crate) cluster: Option<Cluster>,
     pub(crate) ingest: Ingest,
     pub(crate) storage: Storage,
     pub(crate) caches: Vec<takt_store::shared::Settings>,
     pub(crate) compaction: Option<takt_compact::Settings>,
-    /// How often the ledger is told what was used.
+    /// Interval between usage reports to the control plane.
     pub(crate) report_every: Duration,
     pub(crate) query: takt_query::Settings,
-    /// `None` when rules are not evaluated here.
+    /// `None` if this process does not evaluate rules.
     pub(crate) ruler: Option<takt_rules::Settings>,
     pub(crate) generator: generator::Generator,
-    /// `None` when this process runs none.
+    /// `None` if this process does not run the canary.
     pub(crate) canary: Option<Canary>,
     pub(crate) control: Control,
     pub(crate) overrides: takt_model::Limits,

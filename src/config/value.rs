@@ -1,4 +1,4 @@
-//! What a text in the file can mean.
+//! The types of configuration values, and how to parse and print them.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -10,20 +10,22 @@ use takt_model::{ByteSize, TenantId, format_duration, parse_duration};
 
 use crate::input::scalar;
 
-/// A type a field can have: read from the text of a scalar, printed so that it reads back (but for secrets).
+/// The type of a configuration field. Except for secrets, a printed value parses back to the same value.
 pub(super) trait Value: Sized {
-    /// What to write, for the reference page.
+    /// Name of the type in the reference page and in error messages.
     const UNIT: &'static str;
-    /// Whether it may also be written as a list of YAML.
+    /// Whether the value can also be written as a YAML list.
     const IS_LIST: bool = false;
 
+    /// Parses the text of a YAML scalar.
+    ///
     /// # Errors
-    /// What was expected instead.
+    /// Fails if the text is invalid, with a message that says what was expected.
     fn parse(text: &str) -> Result<Self, String>;
     fn print(&self) -> String;
 }
 
-/// A text that is used and never shown.
+/// A string that is masked in debug output and in the printed configuration.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Secret(String);
 
@@ -66,7 +68,7 @@ impl Value for String {
     }
 }
 
-/// One that may be empty.
+/// A string that may be empty.
 pub(super) struct Text(pub(super) String);
 
 impl Value for Text {
@@ -79,7 +81,7 @@ impl Value for Text {
     }
 }
 
-/// Written as YAML, or as JSON in a text. Who asks for it checks it.
+/// A structured value, written as YAML or as a string of JSON. The caller validates it.
 pub(super) struct Json(pub(super) String);
 
 impl Value for Json {
@@ -92,7 +94,7 @@ impl Value for Json {
     }
 }
 
-/// What stands between commas.
+/// A comma-separated list. Items are trimmed, and empty items are dropped.
 impl Value for Vec<String> {
     const UNIT: &'static str = "list of strings";
     const IS_LIST: bool = true;
@@ -131,7 +133,7 @@ impl Value for bool {
     }
 }
 
-/// Whole numbers: the bounds of a narrower type are the bounds of the field.
+/// Implements `Value` for unsigned integer types. The range of the type is the valid range of the field.
 macro_rules! counts {
     ($($type:ty),+) => {$(
         impl Value for $type {

@@ -1,6 +1,7 @@
-//! Prices and terms: what a command does not name stays as it was before.
+//! Partial updates of prices and billing terms: fields that a command omits keep their previous values.
 //!
-//! The contract replaces them as a whole. On a command line, whoever changes the tax would take the minimum away.
+//! The API replaces prices and terms as a whole. Without this module, a command that changes only the tax rate would
+//! also remove the minimum charge.
 
 use anyhow::Result;
 use prost::Message;
@@ -15,10 +16,11 @@ use super::call::Client;
 use super::schema::Verb;
 use super::update::{count_for, keep, part};
 
-/// Puts what `said` names of prices or terms into those that held before. Other requests stay as they are.
+/// Completes a request for prices or terms with the previous values of all fields that are not in `said`. Leaves other
+/// requests unchanged.
 ///
 /// # Errors
-/// When what holds now cannot be read.
+/// Fails if the current prices or terms cannot be read.
 pub(super) async fn fill(
     client: &Client,
     verb: &Verb,
@@ -51,14 +53,14 @@ async fn terms(
     let Some(mut terms) = before.terms else {
         return Ok(());
     };
-    // What was negotiated for one card means nothing on another, which may have another currency.
+    // The minimum and custom prices do not carry over to another rate card, which may use another currency.
     let wish: wire::SetTermsRequest = request.transcode_to()?;
     let card = wish.terms.map(|terms| terms.card).unwrap_or_default();
     if !card.is_empty() && card != terms.card {
         terms.minimum = None;
         terms.overrides.clear();
     }
-    // When service began concerns the first month alone, and an end that has passed is none of what is agreed from now on.
+    // `since` applies only to the first month of service, and an `until` before the new terms start is obsolete.
     terms.since = terms.since.filter(|_| before.from == from);
     let begin = from.parse::<Start>().map(|start| start.period().start().0);
     terms.until = terms
@@ -93,7 +95,7 @@ async fn prices(
     Ok(())
 }
 
-/// What is not there yet is made by the command, or refused.
+/// Maps `NotFound` to `None`. The command itself then either creates the resource or is rejected.
 fn there<T>(answer: Result<tonic::Response<T>, tonic::Status>) -> Result<Option<T>> {
     match answer {
         Ok(answer) => Ok(Some(answer.into_inner())),
@@ -102,7 +104,7 @@ fn there<T>(answer: Result<tonic::Response<T>, tonic::Status>) -> Result<Option<
     }
 }
 
-/// What held before, in a field of the request, but for what was said.
+/// Sets the request's field `name` to `before`, except for the nested fields in `said`.
 fn put(
     request: &mut DynamicMessage,
     name: &str,

@@ -1,7 +1,7 @@
-//! `takt ctl apply`: documents say what should be there; the server says what that takes, and then does it.
+//! `takt ctl apply`: makes the server's resources match the YAML documents in a file.
 //!
-//! A document is `kind:` (a noun of `takt ctl`) and the fields of that thing. What would change is not guessed
-//! here: the request is tried first (`dry_run`), and the events of the answer are the difference.
+//! A document has a `kind` (a noun of `takt ctl`) and the fields of that resource. The client does not compute the
+//! changes. It first sends each request with `dry_run`, and shows the events in the response as the difference.
 
 mod documents;
 mod prune;
@@ -20,10 +20,10 @@ use super::call::Client;
 use super::schema::{CHANGE, Noun, Schema, Verb};
 use super::{flags, show, update, warnings};
 
-/// A request that is ready to be made.
+/// A prepared request that creates, changes or deletes one resource.
 struct Step<'a> {
     verb: &'a Verb,
-    /// What it is about, for people.
+    /// Kind and name of the resource, for display.
     title: String,
     /// The document that the step comes from. A deletion has none.
     place: Option<&'a str>,
@@ -59,7 +59,7 @@ pub(super) fn command() -> Command {
 }
 
 /// # Errors
-/// When a document is not legal, or the server refuses what it asks for.
+/// Fails if a document is invalid, the user does not confirm, or a request fails.
 pub(super) async fn run(
     schema: &Schema,
     client: &Client,
@@ -144,7 +144,7 @@ impl Step<'_> {
     }
 }
 
-/// Adds `place` to an error. A status gets it in its message, because `takt ctl` prints a status without any context.
+/// Adds `place` to an error. For a gRPC status it goes into the message, because `takt ctl` prints no context for one.
 fn located(error: anyhow::Error, place: &str) -> anyhow::Error {
     match error.downcast_ref::<tonic::Status>() {
         Some(status) if status.code() != tonic::Code::Unavailable => {
@@ -165,7 +165,7 @@ fn agreed() -> Result<bool> {
     Ok(matches!(answer.trim(), "y" | "yes"))
 }
 
-/// The method that makes a thing so: `replace` whatever there is, else `create` or `update`.
+/// Returns the method that writes a resource: `replace` if the noun has it, and otherwise `update` or `create`.
 fn writer(noun: &Noun, exists: bool) -> Option<&Verb> {
     noun.verb("replace")
         .or_else(|| noun.verb(if exists { "update" } else { "create" }))
@@ -180,7 +180,7 @@ fn step<'a>(
         bail!("a `{}` cannot be changed after it is created", noun.name);
     };
     let mut json = request(verb, &document.fields, current);
-    // What was never written has version 0, which answers leave out; it is not to be overwritten unseen either.
+    // Overrides that were never set have version 0, which responses omit. Guard against concurrent changes here too.
     if noun.name == "overrides" && current.is_some() && !json.contains_key("change") {
         json.insert("change".to_owned(), serde_json::json!({ "if_match": 0 }));
     }
@@ -195,7 +195,7 @@ fn step<'a>(
         json: Value::Object(json),
         events: Vec::new(),
     };
-    // What is wrong with it is said before anything is tried.
+    // Validate the request before any dry run is sent.
     flags::message(verb.method.input(), step.json.clone())?;
     warnings::print(&verb.method.input(), &step.json);
     Ok((step, left_out))
@@ -235,7 +235,7 @@ async fn look_up(client: &Client, noun: &Noun, fields: &Map<String, Value>) -> R
     Ok(Resource { key, current })
 }
 
-/// The first message of an answer is the thing asked for.
+/// Returns the resource in a response, which is its first message field, as JSON.
 fn first_thing(answer: &DynamicMessage) -> Option<Map<String, Value>> {
     let thing = answer
         .fields()
@@ -246,8 +246,10 @@ fn first_thing(answer: &DynamicMessage) -> Option<Map<String, Value>> {
     }
 }
 
-/// Fields of the request by the name they have in the document. `set_x` and `clear_x` are the map or list `x`
-/// against what is there; a field that is the thing itself gets the whole document.
+/// Builds the JSON request for `verb` from a document's `fields`, matching them by name.
+///
+/// `set_x` receives the document's `x`, and `clear_x` the keys of `x` that only the `current` resource has. A message
+/// field that has all of the document's fields receives the whole document.
 fn request(
     verb: &Verb,
     fields: &Map<String, Value>,
@@ -283,7 +285,7 @@ fn holds_all(message: &MessageDescriptor, fields: &Map<String, Value>) -> bool {
         .all(|name| message.get_field_by_name(name).is_some())
 }
 
-/// The keys that are there and are not wanted.
+/// Returns the keys that exist on the server (`there`) but not in the document's map (`wanted`).
 fn gone(wanted: Option<&Value>, there: Option<&Value>) -> Value {
     let Some(Value::Object(wanted)) = wanted else {
         return Value::Array(Vec::new());
@@ -294,7 +296,7 @@ fn gone(wanted: Option<&Value>, there: Option<&Value>) -> Value {
     Value::Array(keys.cloned().map(Value::String).collect())
 }
 
-/// Only if it still is as it was when the difference was made.
+/// Returns a precondition that makes a change fail if the resource has changed since it was read.
 fn version(current: Option<&Map<String, Value>>) -> Option<Value> {
     let version = current?.get("version")?;
     Some(serde_json::json!({ "if_match": version }))
@@ -317,7 +319,8 @@ fn identity(noun: &Noun) -> Vec<String> {
     fields.iter().map(|field| field.name().to_owned()).collect()
 }
 
-/// What the server would write. A thing that is gone already (a tombstone in a list) is nothing to delete.
+/// Sends a step as a dry run and returns its changes. Deleting an already deleted resource (a tombstone in a list)
+/// yields no changes.
 async fn try_out(client: &Client, step: &Step<'_>) -> Result<Vec<String>> {
     let mut request = flags::message(step.verb.method.input(), step.json.clone())?;
     let change = request.get_field_by_name_mut("change");
@@ -344,7 +347,8 @@ pub(super) fn changes(answer: &DynamicMessage) -> Result<Vec<String>> {
     Ok(events.chain(warnings).collect())
 }
 
-/// A dry run knows nothing of those before it, so what needs one of the things to be `made` is refused. Says so, if that is why.
+/// Returns an explanation if a dry run failed because it needs a resource in `made`, which an earlier step will create.
+/// Such failures are expected, because a dry run does not see the effects of earlier dry runs.
 fn waits_for(made: &[String], error: &anyhow::Error) -> Option<String> {
     let status = error.downcast_ref::<tonic::Status>()?;
     let is_missed = |title: &&String| {

@@ -1,4 +1,4 @@
-//! Attention's items in full. A table would truncate the advice.
+//! Prints the problems that need an operator's attention in full, because a table would truncate the advice.
 
 use prost_reflect::Value;
 use takt_wire::takt::admin::v1::Need;

@@ -1,4 +1,4 @@
-//! The control log into a file or a bucket, and out of it again.
+//! `takt ctl log backup` and `restore`: copy the control log to and from a file or a bucket.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ pub(super) const RESTORE: &str = "restore";
 const PLACES: &str = "A path, or a URL such as s3://bucket/key, gs://bucket/key or az://container/key; \
     credentials are read from environment variables such as AWS_ACCESS_KEY_ID";
 
-/// What the contract cannot say of the commands of the log.
+/// Adds what the API schema does not define to the `log` command: the `--to` flag and the `restore` subcommand.
 pub(super) fn commands(log: Command) -> Command {
     let place = |name: &'static str| {
         Arg::new(name)
@@ -47,10 +47,10 @@ pub(super) fn commands(log: Command) -> Command {
         .subcommand(restore)
 }
 
-/// Fetches the log of a running server.
+/// Downloads the control log of a running server to `--to`.
 ///
 /// # Errors
-/// When the server breaks off, or the place cannot be written; then nothing is left there.
+/// Fails if the destination exists or cannot be written, or if the stream breaks off. No partial backup remains.
 pub(super) async fn backup(client: &Client, verb: &Verb, matches: &ArgMatches) -> Result<String> {
     let to = word(matches, "to");
     let place = Place::parse(to)?;
@@ -77,7 +77,7 @@ pub(super) async fn backup(client: &Client, verb: &Verb, matches: &ArgMatches) -
     }
     .await;
     if let Err(error) = written {
-        // The reason of the failure matters more than what a failed clean-up would say.
+        // Report the original error, even if the cleanup fails too.
         let _aborted = file.abort().await;
         return Err(error);
     }
@@ -86,10 +86,10 @@ pub(super) async fn backup(client: &Client, verb: &Verb, matches: &ArgMatches) -
     Ok(format!("wrote {bytes} bytes to {to}\n"))
 }
 
-/// Makes a log on the disk of this machine.
+/// Creates the control log on this machine's disk from the backup at `--from`.
 ///
 /// # Errors
-/// When there is one already, or the backup is damaged or too new; then nothing is left behind.
+/// Fails if a control log already exists, or if the backup is unreadable, corrupt or too new. No partial log remains.
 pub(super) async fn restore(matches: &ArgMatches) -> Result<String> {
     let from = word(matches, "from");
     let place = Place::parse(from)?;

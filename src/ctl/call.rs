@@ -1,4 +1,4 @@
-//! Calls of methods that are known only by their description.
+//! A gRPC client that calls admin API methods dynamically, from their descriptors.
 
 use std::io::Write as _;
 use std::time::Duration;
@@ -19,28 +19,28 @@ use super::schema::Verb;
 use crate::codec::BytesCodec;
 
 const CALL_WITHIN: Duration = Duration::from_secs(10);
-/// How long the server may go on saying that a retry helps.
+/// Maximum time for retrying a request while the server responds with a retry hint.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// A server and how to speak to it.
+/// A channel to the admin API, with the caller's credentials.
 #[derive(Debug, Clone)]
 pub(crate) struct Client {
     channel: Channel,
     authorization: Option<MetadataValue<Ascii>>,
 }
 
-/// PEM files for a server that speaks TLS.
+/// Contents of the PEM files for a TLS connection.
 #[derive(Debug, Default, Clone)]
 pub(super) struct Tls {
-    /// Whom to trust; without it, whom the machine trusts.
+    /// CA certificate to trust in addition to the system's.
     pub(super) ca: Option<String>,
-    /// Who we are: certificate and key.
+    /// Client certificate and private key.
     pub(super) identity: Option<(String, String)>,
 }
 
 impl Client {
     /// # Errors
-    /// When the address, the token or the certificates are not usable.
+    /// Fails if the address, the token or a certificate is invalid.
     pub(super) fn new(endpoint: &str, token: Option<&str>, tls: Tls) -> Result<Self> {
         let mut channel = Endpoint::from_shared(endpoint.to_owned())
             .with_context(|| format!("`{endpoint}` is not a URL such as `http://127.0.0.1:3200`"))?
@@ -71,11 +71,11 @@ impl Client {
         self.channel.clone()
     }
 
-    /// Asks again for some seconds while the server says that a retry helps, as when its leader has just died. A
-    /// change has the same id each time, so it is carried out once.
+    /// Calls a unary method. Retries for a few seconds while the server responds with a retry hint, for example after
+    /// its leader has failed. A change keeps its command ID across retries, so the server applies it only once.
     ///
     /// # Errors
-    /// What the server answered in the end, or that it did not.
+    /// Fails with the status of the last attempt.
     pub(super) async fn unary(
         &self,
         verb: &Verb,
@@ -105,14 +105,14 @@ impl Client {
         let answer = grpc.unary(request, path, BytesCodec).await?;
         if let Some(trouble) = answer.metadata().get("x-takt-licence") {
             let trouble = trouble.to_str().unwrap_or_default();
-            // Beside the answer, which may be read by a program.
+            // Use standard error, because a program may be parsing standard output.
             let _ = writeln!(std::io::stderr(), "licences: {trouble}");
         }
         decode_response(verb, answer.into_inner())
     }
 
     /// # Errors
-    /// What the server answered, or that it did not.
+    /// Fails if the server is unreachable or rejects the request.
     pub(super) async fn stream(
         &self,
         verb: &Verb,
@@ -147,7 +147,7 @@ impl Client {
     }
 }
 
-/// Gives a change an id, unless it has one. Whether it is a change.
+/// Gives a change request a command ID unless it has one. Returns whether the message is a change request.
 fn name_command(message: &mut DynamicMessage) -> bool {
     let Some(field) = message.descriptor().get_field_by_name("change") else {
         return false;
@@ -165,7 +165,7 @@ fn name_command(message: &mut DynamicMessage) -> bool {
     true
 }
 
-/// When to ask again; `None` where that does not help.
+/// Returns the server's retry delay, or `None` if the request should not be retried.
 fn retry_in(status: &Status) -> Option<Duration> {
     if status.code() != Code::Unavailable {
         return None;

@@ -1,4 +1,4 @@
-//! Where a server is and who calls it, for the commands of operators.
+//! Connection options of the operator commands: the server's address and the caller's credentials.
 
 use std::time::Duration;
 
@@ -9,11 +9,11 @@ use super::call::{Client, Tls};
 use crate::input::encoding::read_file_or_stdin;
 
 const ENDPOINT: &str = "http://127.0.0.1:3200";
-/// Where a server keeps its admin token unless it is told otherwise.
+/// Default path of the server's admin token.
 const ADMIN_TOKEN: &str = "takt-data/control/admin.token";
 const PAGE_WITHIN: Duration = Duration::from_secs(5);
 
-// No documentation here: it would become the help of the commands.
+// No doc comment here, because clap would use it as the help text of the commands.
 #[derive(Debug, Clone, clap::Args)]
 #[group(skip)]
 pub(crate) struct Connection {
@@ -36,7 +36,7 @@ pub(crate) struct Connection {
     key: Option<String>,
 }
 
-/// The pages of a process for operators: `/ready`, `/metrics`, `/status`.
+/// An HTTP client for a process's operational endpoints: `/ready`, `/metrics` and `/status`.
 pub(crate) struct Pages(reqwest::Client);
 
 impl Connection {
@@ -44,10 +44,10 @@ impl Connection {
         self.endpoint.as_deref().unwrap_or(ENDPOINT)
     }
 
-    /// A client of the admin API.
+    /// Creates a client for the admin API.
     ///
     /// # Errors
-    /// When the address or a file is not usable.
+    /// Fails if the address, the token file or a TLS file is unusable.
     pub(crate) fn admin(&self) -> Result<Client> {
         without_password(self.endpoint())?;
         let tls = self.tls()?;
@@ -59,10 +59,10 @@ impl Connection {
         Client::new(self.endpoint(), token.as_deref(), tls)
     }
 
-    /// The admin token is not looked for: it opens no page.
+    /// Creates a client for the operational endpoints. It does not look for the admin token, which cannot access them.
     ///
     /// # Errors
-    /// When a file is not usable.
+    /// Fails if the token file or a TLS file is unusable.
     pub(crate) fn pages(&self) -> Result<Pages> {
         let mut client = crate::send::trusting(self.ca.as_ref().map(AsRef::as_ref))?;
         if let Some((certificate, key)) = self.tls()?.identity {
@@ -88,7 +88,7 @@ impl Connection {
 
 impl Pages {
     /// # Errors
-    /// When there is no answer.
+    /// Fails if the URL contains credentials or the server does not respond.
     pub(crate) async fn ask(&self, endpoint: &str, path: &str) -> Result<reqwest::Response> {
         without_password(endpoint)?;
         let url = format!("{}{path}", endpoint.trim_end_matches('/'));
@@ -99,7 +99,7 @@ impl Pages {
     }
 
     /// # Errors
-    /// When there is no answer, or one that says no.
+    /// Fails if the request fails or the response has an error status.
     pub(crate) async fn text(&self, endpoint: &str, path: &str) -> Result<String> {
         let answer = self.ask(endpoint, path).await?;
         let (status, text) = (answer.status(), answer.text().await?);
@@ -118,10 +118,10 @@ impl Pages {
     }
 }
 
-/// Addresses are printed.
+/// Rejects a URL with credentials, because URLs appear in output.
 ///
 /// # Errors
-/// When it has a user or a password.
+/// Fails if the URL contains `@`, which marks a user name or password.
 pub(crate) fn without_password(url: &str) -> Result<()> {
     ensure!(
         !url.contains('@'),
@@ -134,14 +134,14 @@ fn read(file: &Option<String>) -> Result<Option<String>> {
     file.as_deref().map(read_file_or_stdin).transpose()
 }
 
-/// A token that is found is for this machine only.
+/// Whether the endpoint is on this machine. An automatically found admin token is sent only to such endpoints.
 fn is_here(endpoint: &str) -> bool {
     let uri: Option<http::Uri> = endpoint.parse().ok();
     let host = uri.as_ref().and_then(http::Uri::host).unwrap_or_default();
     ["127.0.0.1", "[::1]", "localhost"].contains(&host)
 }
 
-/// The admin token of a server that was started in this directory with its defaults.
+/// Reads the admin token of a server that was started in this directory with default settings, if there is one.
 fn found_token() -> Result<Option<String>> {
     match std::fs::read_to_string(ADMIN_TOKEN) {
         Ok(token) => Ok(Some(token)),

@@ -1,4 +1,4 @@
-//! `takt ctl explain`: what a thing and its fields mean, from the contract.
+//! `takt ctl explain`: describes a resource and its fields, using the comments in the API schema.
 
 use std::fmt::Write as _;
 
@@ -10,10 +10,10 @@ use super::text;
 
 const PACKAGE: &str = "takt.admin.v1";
 
-/// `words` are a kind of thing and the fields on the way down, as in `policy.expires_at`.
+/// Describes the resource or field at the dotted path `words`, such as `policy.expires_at`.
 ///
 /// # Errors
-/// When there is no such thing or field; the message lists what there is.
+/// Fails if there is no such resource or field. The error lists the valid names.
 pub(super) fn explain(schema: &Schema, words: &str) -> Result<String> {
     let mut names = words.split('.');
     let first = names.next().unwrap_or_default();
@@ -46,7 +46,7 @@ pub(super) fn explain(schema: &Schema, words: &str) -> Result<String> {
     let mut text = String::new();
     if let Some(field) = &field {
         let _infallible = writeln!(text, "{} <{}>\n", field.full_name(), kind(field));
-        // A field without words of its own has those of its type, which follow.
+        // A field without its own comment inherits that of its type, which is printed below.
         if fields_of(field)
             .is_none_or(|inner| schema.doc(inner.full_name()) != schema.doc_of(field))
         {
@@ -91,7 +91,7 @@ fn find(schema: &Schema, name: &str) -> Result<MessageDescriptor> {
     })
 }
 
-/// What a field consists of, or each value of a map.
+/// Returns the message type of a field or of a map's values, or `None` if that type is not a message.
 fn fields_of(field: &FieldDescriptor) -> Option<MessageDescriptor> {
     text::value_kind(field).as_message().cloned()
 }

@@ -1,4 +1,4 @@
-//! The fields of a request as arguments, and arguments as a request.
+//! Generates command-line arguments from the fields of a request, and builds the request from those arguments.
 
 use anyhow::{Context as _, Result, bail};
 use clap::{Arg, ArgAction, ArgMatches, Command};
@@ -8,14 +8,14 @@ use serde_json::{Map, Value};
 use super::schema::{Noun, Schema, Verb, is_recursive};
 use super::{from_yaml, money, policies, renamed, text, warnings};
 
-/// How deep fields of fields become flags of their own.
+/// Maximum nesting depth at which the fields of a message become separate flags.
 const DEPTH_MAX: usize = 2;
 
 /// One argument and the field it fills.
 struct Flag {
     /// Unique among the flags of its request.
     name: String,
-    /// From the request down to the field.
+    /// Path from the request message to the field.
     path: Vec<FieldDescriptor>,
 }
 
@@ -25,7 +25,7 @@ impl Flag {
     }
 }
 
-/// The command of a noun with a subcommand for every verb.
+/// Builds the command for a noun, with one subcommand per verb.
 pub(super) fn command_of(schema: &Schema, noun: &Noun) -> Command {
     let command = Command::new(noun.name.clone())
         .subcommand_required(true)
@@ -102,7 +102,7 @@ fn arg(schema: &Schema, verb: &Verb, flag: &Flag) -> Arg {
     let arg = Arg::new(flag.name.clone()).help(help);
     if is_positional(verb, flag) {
         let arg = arg.value_name(field.name().to_uppercase());
-        // The contract says so of what may be left out.
+        // In the API schema, the comment of an optional field starts with `Empty: `.
         if doc.starts_with("Empty: ") {
             return arg;
         }
@@ -136,7 +136,7 @@ fn is_positional(verb: &Verb, flag: &Flag) -> bool {
     flag.path.len() == 1 && verb.is_positional(flag.field())
 }
 
-/// What is named without a flag may be given with one too: elsewhere it is one.
+/// Builds a hidden flag as an alternative to a positional argument, because other commands take that field as a flag.
 fn by_flag(flag: &Flag) -> Arg {
     Arg::new(by_flag_id(flag))
         .long(flag.name.clone())
@@ -149,8 +149,8 @@ fn by_flag_id(flag: &Flag) -> String {
     format!("{} by flag", flag.name)
 }
 
-/// Fields of `Change`, and of other messages within, stand beside those of the request; where two
-/// would have one name, the deeper one says where it belongs.
+/// Returns the flags of a request, including the fields of nested messages such as `Change`. If two flags would have
+/// the same name, a nested one is prefixed with its path.
 fn flags(verb: &Verb) -> Vec<Flag> {
     let mut found = Vec::new();
     collect(&verb.method.input(), &[], &mut found);
@@ -204,7 +204,7 @@ fn dashed(name: &str) -> String {
     name.replace('_', "-")
 }
 
-/// The fields that are named one by one; `None` where a file says all there is.
+/// Returns the paths of the fields that are set by flags, or `None` if a file provides the whole request.
 pub(super) fn said(verb: &Verb, matches: &ArgMatches) -> Option<Vec<Vec<FieldDescriptor>>> {
     let file = matches.try_get_one::<String>(FILE).ok().flatten();
     let said = flags(verb).into_iter();
@@ -212,10 +212,10 @@ pub(super) fn said(verb: &Verb, matches: &ArgMatches) -> Option<Vec<Vec<FieldDes
     file.is_none().then(|| said.map(|flag| flag.path).collect())
 }
 
-/// The request that the arguments spell.
+/// Builds the request from the arguments.
 ///
 /// # Errors
-/// When a value is not what its field takes, or the file is not a request.
+/// Fails if a value is invalid for its field, or if the file is not a valid request.
 pub(super) fn request(verb: &Verb, matches: &ArgMatches) -> Result<DynamicMessage> {
     let mut json = match matches.try_get_one::<String>(FILE).ok().flatten() {
         Some(file) => from_yaml::file(&verb.method.input(), file)?,
@@ -243,7 +243,7 @@ pub(super) fn request(verb: &Verb, matches: &ArgMatches) -> Result<DynamicMessag
 }
 
 /// # Errors
-/// When the document has other fields or values than the message.
+/// Fails if `json` has a field or a value that is invalid for the message.
 pub(super) fn message(descriptor: MessageDescriptor, mut json: Value) -> Result<DynamicMessage> {
     let name = descriptor.name().to_owned();
     renamed::upgrade(&descriptor, &mut json);
@@ -280,7 +280,7 @@ fn value(field: &FieldDescriptor, values: &[&str]) -> Result<Value> {
     }
 }
 
-/// What is wrong with a message is said here, where its flag is known.
+/// Parses one value. Validates a message here, so that the error can name the flag.
 fn one(kind: &Kind, text: &str) -> Result<Value> {
     let value = text::parse(kind, text)?;
     if let Kind::Message(of) = kind {

@@ -1,6 +1,7 @@
-//! `takt ctl focus`: what a month costs, in the columns that FinOps tools read.
+//! `takt ctl focus`: exports a month's charges for FinOps tools.
 //!
-//! After the FinOps Open Cost and Usage Specification 1.2 (focus.finops.org). What is billed to a tenant sums to its invoice.
+//! The format is the FinOps Open Cost and Usage Specification (FOCUS) 1.2, from `focus.finops.org`. A tenant's billed
+//! costs add up to the total of its invoice.
 
 mod charge;
 mod write;
@@ -62,14 +63,14 @@ impl Command {
             let told = format!(
                 "these tenants have no prices for {month}: {tenants}; see `takt ctl billing set-terms`\n"
             );
-            // Beside the charges, which may be read by a program.
+            // Use standard error, because a program may be parsing the charges on standard output.
             std::io::stderr().write_all(told.as_bytes())?;
         }
         let written = write(&table, self.file.as_deref())?;
         if missing.is_empty() {
             return Ok(written);
         }
-        // Whoever adds charges up has to know that some are not there.
+        // Print the charges but still fail, so that the user does not sum an incomplete export unknowingly.
         std::io::stdout().write_all(written.as_bytes())?;
         bail!(
             "the export is incomplete; it omits the charges of {}",
@@ -78,7 +79,7 @@ impl Command {
     }
 }
 
-/// Writes the charges into a file, or hands them out. What there is to print.
+/// Writes the charges to `file` and returns a summary to print. Without a file, returns the charges as CSV.
 fn write(table: &Table, file: Option<&Path>) -> Result<String> {
     let Some(file) = file else {
         return Ok(String::from_utf8(table.csv()?)?);
@@ -97,7 +98,7 @@ fn write(table: &Table, file: Option<&Path>) -> Result<String> {
     ))
 }
 
-/// Everybody who has an account, or the one who is meant.
+/// Returns `only` if it is set, and otherwise all tenants that have an account.
 async fn tenants(client: &Client, only: Option<String>) -> Result<Vec<String>> {
     if let Some(only) = only {
         return Ok(vec![only]);
@@ -121,19 +122,19 @@ async fn tenants(client: &Client, only: Option<String>) -> Result<Vec<String>> {
 
 const EMPTY: &str = "the server's response contains no invoice";
 
-/// What there is of a tenant's month.
+/// Result of looking up a tenant's invoice for a month.
 enum Found {
     Invoice(wire::Invoice),
-    /// Nothing is agreed, or the card has no prices yet.
+    /// The tenant has no terms, or its rate card has no prices yet.
     NoPrices,
-    /// It cannot be worked out, which is no reason to keep everybody else's charges back.
+    /// The server cannot compute the invoice, for the given reason. The other tenants' charges are still exported.
     Refused(String),
 }
 
-/// The invoice of a month, or what it would be.
+/// Fetches a tenant's invoice for a month, or a preview if it has none that is not void.
 async fn invoice(client: &Client, tenant: &str, month: &str) -> Result<Found> {
     let mut billing = BillingServiceClient::new(client.channel());
-    // A month has fewer than a page holds.
+    // A month's invoices fit on one page.
     let request = wire::ListInvoicesRequest {
         tenant: tenant.to_owned(),
         period: month.to_owned(),
@@ -143,7 +144,7 @@ async fn invoice(client: &Client, tenant: &str, month: &str) -> Result<Found> {
     let mut invoices = answer.into_inner().invoices.into_iter();
     let found = invoices.find(|invoice| invoice.standing() != InvoiceStanding::Void);
     if let Some(found) = found {
-        // A list does not say whose the lines are.
+        // The list omits the cost attribution of each line, so fetch the full invoice.
         let request = wire::GetInvoiceRequest {
             tenant: found.tenant,
             invoice: found.invoice,
@@ -173,7 +174,7 @@ async fn invoice(client: &Client, tenant: &str, month: &str) -> Result<Found> {
 
 async fn commitments(client: &Client, tenant: &str) -> Result<Vec<wire::Commitment>> {
     let mut billing = BillingServiceClient::new(client.channel());
-    // A tenant has fewer than a page holds.
+    // A tenant's commitments fit on one page.
     let request = wire::ListCommitmentsRequest {
         tenant: tenant.to_owned(),
         ..wire::ListCommitmentsRequest::default()

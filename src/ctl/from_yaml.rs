@@ -12,7 +12,7 @@ use crate::input::yaml::{self, Error, Kind, Node, Pair};
 /// Reads a message from a YAML or JSON file, or from standard input for `-`.
 ///
 /// # Errors
-/// When the file cannot be read or is not such a message. The error names the file and the line.
+/// Fails if the file cannot be read or is not such a message. The error names the file and the line.
 pub(super) fn file(descriptor: &MessageDescriptor, file: &str) -> anyhow::Result<Value> {
     let root = yaml::parse(&read_file_or_stdin(file)?);
     root.and_then(|root| message(descriptor, &root))
@@ -22,7 +22,7 @@ pub(super) fn file(descriptor: &MessageDescriptor, file: &str) -> anyhow::Result
 /// Converts a mapping to a message.
 ///
 /// # Errors
-/// When a field is unknown or has an invalid value.
+/// Fails if a field is unknown or has an invalid value.
 pub(super) fn message(descriptor: &MessageDescriptor, node: &Node) -> Result<Value, Error> {
     if node.kind == Kind::Empty {
         return Ok(Value::Null);
@@ -65,7 +65,7 @@ pub(super) fn unknown_field<'a>(pair: &Pair, known: impl Iterator<Item = &'a str
 /// Converts the value of a field. Units and short names stay as written, but are checked.
 ///
 /// # Errors
-/// When the value is invalid for the field.
+/// Fails if the value is invalid for the field.
 pub(super) fn field(field: &FieldDescriptor, node: &Node) -> Result<Value, Error> {
     let name = field.name();
     let value = match &node.kind {

@@ -1,4 +1,4 @@
-//! `takt ctl licence make-key` and `issue`: for whoever distributes Takt under keys of their own. No server is asked.
+//! `takt ctl licence make-key` and `issue`: offline commands for distributors that sign licences with their own keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::OpenOptions;
@@ -17,7 +17,7 @@ use takt_domain::licences::{Limit, Trust};
 use takt_kit::{Clock as _, SystemClock};
 use uuid::Uuid;
 
-/// The noun of the contract that these belong to.
+/// The generated `takt ctl` command to which these subcommands are added.
 pub(super) const NOUN: &str = "licence";
 const DAY: u64 = 86_400;
 
@@ -135,7 +135,7 @@ fn make_key(name: &str, file: &Path) -> Result<String> {
     Ok(format!("licence_keys: \"{name}={public}\"\n"))
 }
 
-/// Refuses what no server would take.
+/// Signs a licence and then verifies it, so that it fails here if a server could not read it.
 fn issue(name: &str, file: &Path, payload: &serde_json::Value) -> Result<String> {
     let secret = crate::input::encoding::read_file_or_stdin(&file.to_string_lossy())?;
     let pair = URL_SAFE_NO_PAD.decode(secret.trim()).ok();

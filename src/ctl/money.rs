@@ -8,7 +8,7 @@ use takt_domain::ledger::Currency;
 use super::text::{self, Leaf};
 use super::update::part;
 
-/// Its quantities are money if `of` is a currency, and bytes otherwise.
+/// The budget message. Its quantities are money if its field `of` is a currency, and bytes otherwise.
 const BUDGET: &str = "takt.admin.v1.Budget";
 /// The one override that is an amount of money.
 const BUDGET_OVERRIDE: &str = "budget.amount";
@@ -20,7 +20,7 @@ pub(super) enum Unit {
 }
 
 impl Unit {
-    /// Every signed 64-bit field of the billing API is an amount of money.
+    /// Returns the unit of a field, if it has one. Every signed 64-bit field of the billing API is an amount of money.
     pub(super) fn of(field: &FieldDescriptor) -> Option<Self> {
         let file = field.parent_file();
         let is_billing = ["/ledger.proto", "/costs.proto"].map(|end| file.name().ends_with(end));
@@ -61,7 +61,7 @@ impl Unit {
     /// Returns the millionths that a text stands for. A whole number is already in millionths.
     ///
     /// # Errors
-    /// When the text is not such a value, or is more precise than a millionth.
+    /// Fails if the text is not such a value, or is more precise than a millionth.
     pub(super) fn parse(self, text: &str) -> Result<i64> {
         if let Ok(millionths) = text.parse() {
             return Ok(millionths);
@@ -112,7 +112,7 @@ pub(super) fn decimal(number: i128, places: usize, min_places: usize) -> String 
     text.trim_end_matches('.').to_owned()
 }
 
-/// Always with a decimal point, so that it means the same when it is pasted into a command.
+/// Formats an amount, always with a decimal point, so that a command does not read it back as millionths.
 fn amount(millionths: i128) -> String {
     decimal(millionths, 6, 2)
 }
@@ -134,7 +134,7 @@ fn written(value: &Value) -> Option<String> {
 /// Replaces an amount or a percentage in a request by its millionths. Other values stay as they are.
 ///
 /// # Errors
-/// When the value is invalid or ambiguous.
+/// Fails if the value is invalid or ambiguous.
 pub(super) fn convert(leaf: &Leaf<'_>, value: &mut Value) -> Result<()> {
     let (Some(unit), Some(text)) = (Unit::of_leaf(leaf), written(value)) else {
         return Ok(());

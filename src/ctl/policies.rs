@@ -1,4 +1,4 @@
-//! A file of sampling policies: what `get-policy-set` prints is taken wherever a set is.
+//! Files of sampling policies. Every command that takes a policy set also accepts the output of `get-policy-set`.
 
 use anyhow::{Context as _, Result, ensure};
 use prost::Message as _;
@@ -13,10 +13,10 @@ const POLICY_SET: &str = "takt.admin.v1.PolicySet";
 const LINT_REQUEST: &str = "takt.admin.v1.LintPolicySetRequest";
 const REPLACE_REQUEST: &str = "takt.admin.v1.ReplacePolicySetRequest";
 
-/// The `PolicySet` in a file, encoded.
+/// Reads a `PolicySet` from a file and returns it encoded as protobuf.
 ///
 /// # Errors
-/// When the file cannot be read, or is something else.
+/// Fails if the file cannot be read or is not a policy set.
 pub(crate) fn policy_set(file: &str) -> Result<Vec<u8>> {
     let descriptor = descriptor()?;
     let mut document = from_yaml::file(&descriptor, file)?;
@@ -27,7 +27,7 @@ pub(crate) fn policy_set(file: &str) -> Result<Vec<u8>> {
     Ok(flags::message(descriptor, document)?.encode_to_vec())
 }
 
-/// The other way round.
+/// Converts a protobuf-encoded `PolicySet` to YAML.
 pub(crate) fn policy_set_as_yaml(set: &[u8]) -> Result<String> {
     show::show(
         &DynamicMessage::decode(descriptor()?, set)?,
@@ -52,10 +52,11 @@ pub(super) fn spec_to_lint<'a>(field: &FieldDescriptor, value: &'a Node) -> &'a 
     value.get("spec").filter(|_| is_linted).unwrap_or(value)
 }
 
-/// Makes such a file part of a request that is about a whole set. Policies are known by their names there, so it serves any tenant.
+/// Converts a policy file in a replace or lint request to the form that the method expects. Only the `spec` of each
+/// policy in a `set` is used, so the file works for any tenant.
 ///
 /// # Errors
-/// When a set would be replaced by nothing because nothing was said.
+/// Fails if a replace request has no `policies` field, because it would delete all policies by accident.
 pub(super) fn fit(method: &str, request: &mut Value) -> Result<()> {
     let is_replaced = method == "ReplacePolicySet";
     let Some(request) = request

@@ -1,4 +1,4 @@
-//! `takt ctl rules`: rule files in Prometheus' shape, checked here before they are sent.
+//! `takt ctl rules`: manages rule files in Prometheus's format, and validates them before it sends them.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -17,7 +17,7 @@ use super::call::Client;
 use crate::input::encoding;
 use crate::input::yaml::{self, Kind, Node};
 
-/// The override that carries them.
+/// Name of the override that stores the rules.
 const FIELD: &str = "rules.groups";
 
 #[derive(Debug, Subcommand)]
@@ -54,7 +54,7 @@ pub(super) struct Layer {
     user_configurable: bool,
 }
 
-/// What stands in a rule file.
+/// Contents of a rule file.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RuleFile {
@@ -127,7 +127,7 @@ impl Command {
     }
 }
 
-/// The rules of a file, and what there is to say about them.
+/// Reads and validates a rule file. Returns its rules, and the warnings and summary to print.
 fn read(file: &Path) -> Result<(RuleGroups, String)> {
     let text = encoding::read(file)
         .with_context(|| format!("cannot read the rule file `{}`", file.display()))?;
@@ -138,7 +138,7 @@ fn check(text: &str) -> Result<(RuleGroups, String)> {
     // Syntax errors get the same messages as in all other files.
     let root = yaml::parse(text)?;
     let RuleFile { groups } = serde_saphyr::from_str(&with_plain_limits(text, &root))?;
-    // The limit on the whole text is one of the server's; say it before anything is sent.
+    // Parse the serialized rules, to apply the server's limit on their total size before sending them.
     let groups: RuleGroups = groups.to_string().parse()?;
     let mut wrong = String::new();
     let mut said = String::new();
@@ -191,7 +191,7 @@ fn with_plain_limits(text: &str, root: &Node) -> String {
     lines.join("\n")
 }
 
-/// What is legal in a rule and may yet be meant otherwise; or why its query cannot be asked.
+/// Parses a rule's query. Returns warnings about likely mistakes, or an error if it is not a valid metrics query.
 fn compile(rule: &Rule) -> Result<Vec<String>, String> {
     let query = takt_traceql::parse(&rule.expr).map_err(|error| error.explain(&rule.expr))?;
     let Body::Metrics(metrics) = &query.body else {

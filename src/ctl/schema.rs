@@ -1,6 +1,7 @@
-//! The admin API as the contract says it: services are nouns, methods are verbs, comments are help.
+//! Derives the commands of `takt ctl` from the admin API's protobuf descriptors. Services become nouns, methods become
+//! verbs, and comments become help text.
 //!
-//! Nothing here knows a service by name, so a new method is a new command without a line of code.
+//! This module names no service, so a new API method becomes a command without new code.
 
 use std::collections::BTreeMap;
 
@@ -10,9 +11,9 @@ use prost_reflect::{
 };
 
 const PACKAGE: &str = "takt.admin.v1";
-/// What every request that changes something begins with, see common.proto.
+/// Type of the first field in every request that makes a change. See `common.proto`.
 pub(super) const CHANGE: &str = "takt.admin.v1.Change";
-/// What every answer to a request that changes something begins with, see common.proto.
+/// Type of the first field in every response to a change. See `common.proto`.
 pub(super) const OUTCOME: &str = "takt.admin.v1.Outcome";
 
 #[derive(Debug)]
@@ -22,29 +23,29 @@ pub(super) struct Schema {
     comments: BTreeMap<String, String>,
 }
 
-/// A service.
+/// An API service, as a command of `takt ctl`.
 #[derive(Debug)]
 pub(super) struct Noun {
-    /// `access-policy` of `AccessPolicyService`.
+    /// Command name, such as `access-policy` for `AccessPolicyService`.
     pub(super) name: String,
     pub(super) doc: String,
     pub(super) verbs: Vec<Verb>,
 }
 
-/// A method.
+/// An API method, as a subcommand of its [`Noun`].
 #[derive(Debug, Clone)]
 pub(super) struct Verb {
-    /// `create` of `CreateTenant` in `TenantService`.
+    /// Subcommand name, such as `create` for `CreateTenant` in `TenantService`.
     pub(super) name: String,
     pub(super) doc: String,
     pub(super) method: MethodDescriptor,
-    /// The names of the fields that say which one: those of the service's `Get…` methods.
+    /// Names of the fields that identify a resource: the string fields of the service's `Get…` requests.
     identity: Vec<String>,
 }
 
 impl Schema {
     /// # Errors
-    /// When the descriptors that were built in cannot be read.
+    /// Fails if the embedded descriptors cannot be decoded.
     pub(super) fn built_in() -> Result<Self> {
         let pool = DescriptorPool::decode(takt_wire::DESCRIPTORS)
             .context("cannot decode the built-in API schema")?;
@@ -93,8 +94,10 @@ impl Schema {
         self.comments.get(full_name).map_or("", String::as_str)
     }
 
-    /// What a field means: its own comment; else what its type begins with; else what a field of this name means in a thing of
-    /// the same file, then of the whole API. So `tenant` or `version` is said once and not in every request.
+    /// Returns the description of a field: its own comment, or else the first sentence of its type's comment.
+    ///
+    /// Failing both, it uses the comment of a resource's field with the same name, looking in the same file first.
+    /// Fields such as `tenant` or `version` thus need no comment in every request.
     pub(super) fn doc_of(&self, field: &FieldDescriptor) -> &str {
         let own = self.doc(field.full_name());
         let of_type = || match field.kind() {
@@ -115,7 +118,7 @@ impl Schema {
         said.unwrap_or_else(elsewhere)
     }
 
-    /// What a field of this name and kind means in a thing that stands in `file`.
+    /// Returns the comment of a field with the same name and type in one of the resource messages of `file`.
     fn said_in(&self, file: &FileDescriptor, field: &FieldDescriptor) -> Option<&str> {
         let things = file.messages().filter(is_thing);
         things
@@ -140,13 +143,13 @@ impl Verb {
             .is_some()
     }
 
-    /// It answers with what there is, all at once.
+    /// Whether this is a non-streaming `Get…` or `List…` method.
     pub(super) fn reads(&self) -> bool {
         let name = self.method.name();
         !self.method.is_server_streaming() && (name.starts_with("Get") || name.starts_with("List"))
     }
 
-    /// A field that is given by its place and not by a flag.
+    /// Whether `field` is a positional argument rather than a flag.
     pub(super) fn is_positional(&self, field: &FieldDescriptor) -> bool {
         !self.is_list()
             && matches!(field.kind(), Kind::String)
@@ -161,7 +164,7 @@ impl Verb {
     }
 }
 
-/// A message that can hold itself, which flags cannot spell.
+/// Whether a message can contain itself. Such a message cannot be flattened into flags.
 pub(super) fn is_recursive(message: &MessageDescriptor) -> bool {
     fn reaches(from: &MessageDescriptor, to: &MessageDescriptor, seen: &mut Vec<String>) -> bool {
         from.fields().any(|field| match field.kind() {
@@ -176,7 +179,8 @@ pub(super) fn is_recursive(message: &MessageDescriptor) -> bool {
     reaches(message, message, &mut Vec::new())
 }
 
-/// `CreateToken` in `AccessService` is `create-token`; in `TokenService` it is `create`.
+/// Derives a subcommand's name. `CreateToken` becomes `create-token` in `AccessService`, but `create`
+/// in `TokenService`.
 fn verb_name(stem: &str, method: &str) -> String {
     let shorter = ["ies", "s", ""].into_iter().find_map(|plural| {
         let stem = if plural == "ies" {
@@ -189,7 +193,7 @@ fn verb_name(stem: &str, method: &str) -> String {
     kebab(shorter.filter(|verb| !verb.is_empty()).unwrap_or(method))
 }
 
-/// `AccessPolicy` is `access-policy`.
+/// Converts a name to kebab case, such as `AccessPolicy` to `access-policy`.
 pub(super) fn kebab(camel: &str) -> String {
     let mut text = String::with_capacity(camel.len() + 4);
     for (at, letter) in camel.char_indices() {
@@ -201,7 +205,7 @@ pub(super) fn kebab(camel: &str) -> String {
     text.replace('_', "-")
 }
 
-/// Not what is only said in calls.
+/// Whether a message is a resource or other data type, rather than a request or a response.
 pub(super) fn is_thing(message: &MessageDescriptor) -> bool {
     !message.name().ends_with("Request") && !message.name().ends_with("Response")
 }
@@ -215,7 +219,7 @@ fn doc_of(comments: &BTreeMap<String, String>, full_name: &str) -> String {
     comments.get(full_name).cloned().unwrap_or_default()
 }
 
-/// The comments of every description, by full name: those above it, else those behind it.
+/// Collects the comments in the descriptors by full name. A leading comment takes precedence over a trailing one.
 fn comments(pool: &DescriptorPool) -> BTreeMap<String, String> {
     let mut found = BTreeMap::new();
     for file in pool.files() {

@@ -1,4 +1,4 @@
-//! Answers as tables, JSON or YAML.
+//! Formats API responses as tables, JSON or YAML.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -17,11 +17,11 @@ use super::schema::OUTCOME;
 use super::table::{Columns, harmless, json_escaped, table};
 use super::{attention, money, text, usage};
 
-/// What names a thing, see resources.proto.
+/// The message that identifies a resource. See `resources.proto`.
 const SUBJECT: &str = "takt.admin.v1.Subject";
-/// A number that people know by its name.
+/// A field that holds a numeric gRPC status code, which tables show by name.
 const STATUS_CODE: &str = "takt.admin.v1.Refusal.code";
-/// A cell that would be wider is cut in tables, and says so.
+/// Maximum width of a table cell in characters. Longer text is truncated with an ellipsis, except in the last column.
 const CELL_MAX: usize = 60;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -32,17 +32,17 @@ pub(super) enum Output {
 }
 
 /// # Errors
-/// When the answer cannot be written in this form.
+/// Fails if the response cannot be serialized in this format.
 pub(super) fn show(message: &DynamicMessage, output: Output) -> Result<String> {
     Ok(match output {
-        // JSON allows some characters that terminals obey.
+        // JSON leaves some characters unescaped that terminals interpret.
         Output::Json => json_escaped(&serde_json::to_string_pretty(&json(message)?)?, "\n") + "\n",
         Output::Yaml => serde_saphyr::to_string(&json(message)?)?,
         Output::Table => people(message)?,
     })
 }
 
-/// With the names of the contract, numbers as numbers, and nothing that is not set.
+/// Converts a message to JSON with the protobuf field names and unquoted 64-bit integers, omitting unset fields.
 pub(super) fn json(message: &DynamicMessage) -> Result<serde_json::Value> {
     let options = SerializeOptions::new()
         .use_proto_field_name(true)
@@ -50,7 +50,7 @@ pub(super) fn json(message: &DynamicMessage) -> Result<serde_json::Value> {
     Ok(message.serialize_with_options(serde_json::value::Serializer, &options)?)
 }
 
-/// The outcome of a change in a line, lists of things as tables, single things line by line.
+/// Formats a response for people: a summary for a change, a table for a list, and one line per field for a resource.
 fn people(message: &DynamicMessage) -> Result<String> {
     if let Some(text) = difference(message) {
         return Ok(text);
@@ -73,7 +73,7 @@ fn people(message: &DynamicMessage) -> Result<String> {
                     text.push_str(&one(inner));
                 }
             }
-            // Behind something else, nobody could tell of what there is none.
+            // After other output, `none` would not show which list is empty.
             (Value::List(items), _) if items.is_empty() && !text.is_empty() => {}
             (Value::Message(_), _) => {}
             (Value::List(items), Kind::Message(of)) if of.full_name() == usage::USAGE => {
@@ -91,7 +91,7 @@ fn people(message: &DynamicMessage) -> Result<String> {
     Ok(text)
 }
 
-/// What differs between what stood `before` and `after`, field by field; `None` where a message is about something else.
+/// Formats the differences between the fields `before` and `after`. Returns `None` if the message type lacks them.
 fn difference(message: &DynamicMessage) -> Option<String> {
     let field = |name| message.descriptor().get_field_by_name(name);
     let (before, after) = (field("before")?, field("after")?);
@@ -130,7 +130,7 @@ fn difference(message: &DynamicMessage) -> Option<String> {
     ))
 }
 
-/// The fields that hold no others, by their dotted names.
+/// Collects the formatted leaf fields of a message by their dotted names.
 fn gather(prefix: &str, message: &DynamicMessage, leaves: &mut BTreeMap<String, String>) {
     for (field, value) in message.fields() {
         let name = if prefix.is_empty() {
@@ -151,7 +151,7 @@ fn gather(prefix: &str, message: &DynamicMessage, leaves: &mut BTreeMap<String, 
     }
 }
 
-/// What a change came to.
+/// Formats the outcome of a change: its revision or dry-run events, and its warnings.
 fn outcome(outcome: &Outcome) -> String {
     let revision = outcome.revision;
     if outcome.repeated {
@@ -184,7 +184,7 @@ pub(super) fn warnings(outcome: &Outcome) -> Vec<String> {
         .collect()
 }
 
-/// Its fields line by line, then the tables that it has.
+/// Formats one resource: a line for each field, then a table for each list of messages.
 fn one(message: &DynamicMessage) -> String {
     let (tables, lines): (Vec<_>, Vec<_>) = message
         .descriptor()
@@ -209,7 +209,7 @@ fn one(message: &DynamicMessage) -> String {
     text
 }
 
-/// Things with the same fields; what is one of several kinds has a column for none of them.
+/// Whether a field is shown as a table. It must be a list of messages without a `oneof`, whose variants fit no columns.
 fn is_table(field: &FieldDescriptor) -> bool {
     match field.kind() {
         Kind::Message(of) => field.is_list() && of.oneofs().all(|oneof| oneof.is_synthetic()),
@@ -217,7 +217,7 @@ fn is_table(field: &FieldDescriptor) -> bool {
     }
 }
 
-/// The answers of a stream, each of which is one thing: rows of a table whose end nobody knows.
+/// Formats a stream of responses as table rows, one at a time, without knowing the later rows.
 #[derive(Debug, Default)]
 pub(super) struct Rows {
     columns: Columns,
@@ -226,7 +226,7 @@ pub(super) struct Rows {
 
 impl Rows {
     /// # Errors
-    /// When the answer cannot be written in this form.
+    /// Fails if the response cannot be serialized in this format.
     pub(super) fn show(&mut self, message: &DynamicMessage, output: Output) -> Result<String> {
         let fields: Vec<_> = message.descriptor().fields().collect();
         let thing = match fields.as_slice() {
@@ -255,13 +255,14 @@ impl Rows {
     }
 }
 
-/// A column for every field that any of them has. `currency` applies to items that name none.
+/// Formats messages as a table, with a column for each field that is set in any of them. `currency` applies to items
+/// that name none.
 fn many(of: &MessageDescriptor, items: &[Value], currency: Option<Currency>) -> String {
     let items: Vec<&DynamicMessage> = items.iter().filter_map(Value::as_message).collect();
     let mut columns: Vec<FieldDescriptor> = for_people(of)
         .filter(|field| items.iter().any(|item| item.has_field(field)))
         .collect();
-    // Sentences stand where they are not cut.
+    // Put `message` in the last column, which is not truncated.
     columns.sort_by_key(|field| field.name() == "message");
     if columns.is_empty() {
         return "none\n".to_owned();
@@ -272,12 +273,12 @@ fn many(of: &MessageDescriptor, items: &[Value], currency: Option<Currency>) -> 
         let currency = money::currency(item).or(currency);
         let cells = columns.iter().enumerate().map(|(place, field)| {
             let value = item.get_field(field);
-            // A table within a table is no reading; other forms have it.
+            // A nested table would be unreadable, so show its length. JSON and YAML have its contents.
             let text = match value.as_list().filter(|_| is_table(field)) {
                 Some(items) => items.len().to_string(),
                 None => cell(item, field, currency),
             };
-            // Nothing stands behind the last one.
+            // No column follows the last one, so it can be any width.
             if place == last { text } else { cut(text) }
         });
         rows.push(cells.collect());
@@ -285,7 +286,7 @@ fn many(of: &MessageDescriptor, items: &[Value], currency: Option<Currency>) -> 
     table(&rows)
 }
 
-/// All fields; events only where no sentences say the same.
+/// Returns the fields to show in a table. Omits `events` if the message has `sentences`, which describe them.
 fn for_people(of: &MessageDescriptor) -> impl Iterator<Item = FieldDescriptor> {
     let is_said = of.get_field_by_name("sentences").is_some();
     of.fields()
@@ -302,7 +303,7 @@ fn cell(message: &DynamicMessage, field: &FieldDescriptor, currency: Option<Curr
         .unwrap_or_else(|| whole(field, &message.get_field(field)))
 }
 
-/// A value in a line.
+/// Formats a value without truncating it.
 fn whole(field: &FieldDescriptor, value: &Value) -> String {
     match (field.kind(), value) {
         (Kind::Fixed64, Value::U64(nanos)) => text::show_time(*nanos),
@@ -329,7 +330,7 @@ fn cut(text: String) -> String {
     format!("{kept}…")
 }
 
-/// Lists with commas, maps and messages as `a=b`.
+/// Formats a value on one line: lists with commas, and maps and messages as `a=b`.
 fn compact(field: &FieldDescriptor, value: &Value) -> String {
     if let Some(text) = money::show(field, value) {
         return text;
@@ -356,7 +357,7 @@ fn compact(field: &FieldDescriptor, value: &Value) -> String {
         Value::F32(value) => value.to_string(),
         Value::F64(value) => value.to_string(),
         Value::String(value) => value.clone(),
-        // As ids are written everywhere else.
+        // Show 16 bytes as a UUID, the form that IDs have everywhere else.
         Value::Bytes(value) if value.len() == 16 => {
             Uuid::from_slice(value).unwrap_or_default().to_string()
         }
@@ -364,7 +365,8 @@ fn compact(field: &FieldDescriptor, value: &Value) -> String {
     }
 }
 
-/// The fields that are set, and what is but a name for one other in front of it. A subject is what people call it.
+/// Formats the set fields of a message as `a=b`. A message with only a `oneof` variant is shown as `variant: …`, and a
+/// `Subject` as its bare values.
 fn pairs(message: &DynamicMessage) -> String {
     let descriptor = message.descriptor();
     let set: Vec<(FieldDescriptor, &Value)> = message.fields().collect();

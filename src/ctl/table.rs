@@ -1,9 +1,9 @@
-//! Columns for people.
+//! Aligns text in columns, and escapes untrusted text for terminals and CSV files.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
-/// Lines up the columns; the first row may be a heading. Two spaces between, none at the end of a line.
+/// Formats rows as aligned columns, two spaces apart and without trailing spaces. The first row may be a heading.
 pub(super) fn table<Row: AsRef<[String]>>(rows: &[Row]) -> String {
     let mut columns = Columns::default();
     for row in rows {
@@ -12,7 +12,7 @@ pub(super) fn table<Row: AsRef<[String]>>(rows: &[Row]) -> String {
     rows.iter().map(|row| columns.line(row.as_ref())).collect()
 }
 
-/// How wide the columns are; for rows that come one after the other, as wide as those before needed.
+/// Column widths, which grow to fit the rows seen so far.
 #[derive(Debug, Default)]
 pub(super) struct Columns(Vec<usize>);
 
@@ -36,16 +36,16 @@ impl Columns {
     }
 }
 
-/// What a terminal may obey: control characters, and those that turn the direction of text.
+/// Whether a terminal may interpret a character: control characters, and those that change the direction of text.
 fn obeyed(c: char) -> bool {
     let turns_text =
         matches!(c, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     c.is_control() || turns_text
 }
 
-/// Names and labels may hold what a terminal would obey, or what would make other rows of them.
+/// Escapes the characters that a terminal would interpret or that would break a table row, except those in `but`.
 ///
-/// What is in `but` stays.
+/// Names and labels can contain such characters.
 pub(crate) fn harmless<'a>(cell: &'a str, but: &str) -> Cow<'a, str> {
     let is_harmful = |c: char| obeyed(c) && !but.contains(c);
     if !cell.contains(is_harmful) {
@@ -70,7 +70,7 @@ pub(crate) fn csv_cell(text: &str) -> String {
     cell
 }
 
-/// Escapes the characters that a terminal may obey as JSON does, except those in `but`.
+/// Escapes the characters that a terminal may interpret with JSON's `\u` syntax, except those in `but`.
 pub(super) fn json_escaped(text: &str, but: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {

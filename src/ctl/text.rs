@@ -1,4 +1,4 @@
-//! Single values as people write and read them.
+//! Converts single values between their command-line form and their API form.
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use chrono::{DateTime, SecondsFormat, Utc};
@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::{from_yaml, money};
 use crate::input::{scalar, yaml};
 
-/// What stands for a value in help.
+/// Returns the placeholder for a value of this type in help text.
 pub(super) fn hint(kind: &Kind) -> String {
     match kind {
         Kind::Bool => "true or false".to_owned(),
@@ -24,11 +24,11 @@ pub(super) fn hint(kind: &Kind) -> String {
     }
 }
 
-/// A value in its proto3 JSON form. Times (`fixed64`) may be RFC 3339 or Unix nanoseconds, enums go by their
-/// short names, messages are JSON, or a file as `@FILE`.
+/// Parses an argument into its proto3 JSON form. A time (`fixed64`) is RFC 3339 or Unix nanoseconds, an enum can use
+/// its short name, and a message is JSON, YAML or `@FILE`.
 ///
 /// # Errors
-/// When the text is not such a value.
+/// Fails if the text is not a valid value of this type.
 pub(super) fn parse(kind: &Kind, text: &str) -> Result<Value> {
     Ok(match kind {
         Kind::Bool => match text {
@@ -62,7 +62,7 @@ pub(super) fn parse(kind: &Kind, text: &str) -> Result<Value> {
     })
 }
 
-/// The place of one value in a document.
+/// Describes the field to which a scalar value in a document belongs.
 pub(super) struct Leaf<'a> {
     pub(super) field: &'a FieldDescriptor,
     /// The kind of the value; in a map, of the map's values.
@@ -74,7 +74,7 @@ pub(super) struct Leaf<'a> {
 /// Calls `visit` for every value of a known field that is not a message, at any depth.
 ///
 /// # Errors
-/// The first error of `visit`.
+/// Fails with the first error of `visit`.
 pub(super) fn each_leaf(
     message: &MessageDescriptor,
     document: &mut Value,
@@ -127,7 +127,7 @@ pub(super) fn value_kind(field: &FieldDescriptor) -> Kind {
 /// Converts the short names of enums, times, sizes, amounts and percentages in a document to their proto3 JSON form.
 ///
 /// # Errors
-/// When a value of such a field is invalid.
+/// Fails if a value of such a field is invalid.
 pub(super) fn spell_out(message: &MessageDescriptor, document: &mut Value) -> Result<()> {
     each_leaf(message, document, &mut |leaf, value| {
         let Leaf { field, kind, name } = *leaf;
@@ -144,7 +144,7 @@ pub(super) fn spell_out(message: &MessageDescriptor, document: &mut Value) -> Re
                     .with_context(|| format!("`{name}`"))?
                     .into();
             }
-            // Who writes 0.3 or 30 does not mean billionths, and would keep nothing.
+            // A user who writes 0.3 or 30 does not mean billionths, which would keep almost nothing.
             (Kind::Uint32, Value::Number(_) | Value::String(_)) if is_share(field.name()) => {
                 let billionths = value.as_u64().or_else(|| value.as_str()?.parse().ok());
                 ensure!(
@@ -182,7 +182,7 @@ fn with_unit(field: &str, text: &str) -> Result<u64> {
         .strip_suffix('%')
         .and_then(|percent| percent.trim().parse::<f64>().ok())
     {
-        // What is not 0 must not become it: that may mean no bound.
+        // Never round a positive percentage to 0, which can mean unlimited.
         Some(percent) if is_share(field) && percent >= 0.0 => {
             Ok(((percent * 1e7).round() as u64).max(u64::from(percent > 0.0)))
         }
@@ -214,7 +214,7 @@ fn time(text: &str) -> Result<Value> {
     ))
 }
 
-/// A time as it is stored, for people, who compare it with their clock; zero is no time.
+/// Formats Unix nanoseconds as an RFC 3339 time in UTC. Zero means unset, and gives an empty string.
 pub(super) fn show_time(nanos: u64) -> String {
     let time = i64::try_from(nanos).map(DateTime::<Utc>::from_timestamp_nanos);
     match time {
@@ -224,7 +224,8 @@ pub(super) fn show_time(nanos: u64) -> String {
     }
 }
 
-/// The values of an enum: without the prefix that all share, and in full. Not the unspecified one.
+/// Returns the short and the full name of each enum value except `UNSPECIFIED`. The short name is in lower case and
+/// lacks the common prefix.
 pub(super) fn choices(
     one: &prost_reflect::EnumDescriptor,
 ) -> impl Iterator<Item = (String, String)> {

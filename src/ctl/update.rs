@@ -1,7 +1,7 @@
-//! What an update does not name stays.
+//! Partial updates: fields that an `update` command omits keep their current values.
 //!
-//! The contract replaces the description (`spec`) of a thing as a whole, which suits files and forms. On a command line,
-//! whoever adds a scope would take away the networks, and open a door.
+//! The API replaces a resource's `spec` as a whole, which suits files and forms. On the command line, adding a scope to
+//! an access policy would otherwise remove its network restrictions.
 
 use std::borrow::Cow;
 
@@ -13,10 +13,11 @@ use super::schema::Noun;
 
 const SPEC: &str = "spec";
 
-/// Puts what `said` names of an update into what the thing says now, and lets it count for that version alone.
+/// Completes an update with the resource's current values for all fields that are not in `said`, and makes it
+/// conditional on the version that was read.
 ///
 /// # Errors
-/// When the thing cannot be read.
+/// Fails if the resource cannot be read.
 pub(super) async fn fill(
     client: &Client,
     noun: &Noun,
@@ -48,7 +49,7 @@ pub(super) async fn fill(
     Ok(())
 }
 
-/// Puts what there is into a field of the request, but for what was `said` of it.
+/// Sets the request's field `name` to the current value `there`, except for the nested fields in `said`.
 pub(super) fn keep(
     request: &mut DynamicMessage,
     name: &str,
@@ -68,7 +69,7 @@ pub(super) fn keep(
     request.set_field_by_name(name, Value::Message(there));
 }
 
-/// Lets a change count for one version alone, unless another was named.
+/// Makes a change conditional on `version`, unless the request already sets `if_match`.
 pub(super) fn count_for(request: &mut DynamicMessage, version: Value) {
     if let Some(mut change) = part(request, "change")
         && !change.has_field_by_name("if_match")
@@ -78,7 +79,7 @@ pub(super) fn count_for(request: &mut DynamicMessage, version: Value) {
     }
 }
 
-/// One field, however deep; also where it says no.
+/// Copies the nested field at `path`, even if it has its default value, such as `false`.
 fn copy(to: &mut DynamicMessage, from: &DynamicMessage, path: &[FieldDescriptor]) {
     let [field, rest @ ..] = path else {
         return;

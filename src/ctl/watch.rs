@@ -1,4 +1,4 @@
-//! Asking again whenever something changed.
+//! `--watch`: repeats a read request after every change.
 
 use anyhow::{Context as _, Result};
 use futures::TryStreamExt as _;
@@ -7,11 +7,11 @@ use prost_reflect::{DynamicMessage, ReflectMessage as _, Value};
 use super::call::Client;
 use super::schema::Schema;
 
-/// Asks at once and after every change of what the request is about, and hands out each new answer, until
-/// the server ends it.
+/// Calls `ask` immediately and after every change, and passes each result that differs from the last to `tell`. If the
+/// request names a tenant, it watches only that tenant. Returns when the server ends the stream.
 ///
 /// # Errors
-/// When the server breaks off, or the answer cannot be had or handed out.
+/// Fails if the stream breaks off, or if `ask` or `tell` fails.
 pub(super) async fn watch(
     schema: &Schema,
     client: &Client,
@@ -31,7 +31,7 @@ pub(super) async fn watch(
     loop {
         let answer = ask().await?;
         if last.as_ref() != Some(&answer) {
-            // Like pages of one listing.
+            // Separate successive results with a blank line.
             if last.is_some() {
                 tell("\n")?;
             }
@@ -51,7 +51,7 @@ pub(super) async fn watch(
     }
 }
 
-/// Whose things are asked for: `tenant`, or `tenant` within a scope.
+/// Returns the tenant that a request names, directly or in a nested message such as a scope.
 fn tenant(request: &DynamicMessage) -> Option<String> {
     let text = |message: &DynamicMessage| {
         let tenant = message.get_field_by_name("tenant")?;

@@ -1,4 +1,4 @@
-//! Whether the object store lets Takt do all that it will.
+//! Checks that the object store supports and permits all operations that Takt needs.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,7 +22,7 @@ const LIFECYCLE: &str =
     "let deleted objects expire soon; see \"Versioning and soft delete\" in docs/object-storage.md";
 const SEE_MANUAL: &str = "see docs/object-storage.md";
 
-/// A directory is a matter of the disk.
+/// Checks the bucket. Skips a local directory, which the disk checks cover.
 pub(super) async fn examine(settings: &Settings) -> Vec<Finding> {
     if matches!(settings.storage.backend, Backend::Local { .. }) {
         return Vec::new();
@@ -187,7 +187,7 @@ fn conditional_writes(found: &ConditionalWrites) -> Finding {
     }
 }
 
-/// When the store says that `probe` was written, in Unix seconds.
+/// Reads and lists the object `probe`. Returns its modification time according to the store, in Unix seconds.
 async fn read(store: &dyn ObjectStore, dir: &Path, probe: &Path) -> Result<i64> {
     let got = store.get(probe).await.context("cannot get an object")?;
     let written = got.meta.last_modified.timestamp();
@@ -204,7 +204,8 @@ async fn read(store: &dyn ObjectStore, dir: &Path, probe: &Path) -> Result<i64> 
     Ok(written)
 }
 
-/// As a process of a cluster does when it starts.
+/// Checks conditional writes in the journal bucket, as a cluster member does at startup. Returns `None`
+/// without a cluster.
 async fn conditions(settings: &Settings) -> Result<Option<Finding>> {
     let Some(cluster) = &settings.cluster else {
         return Ok(None);

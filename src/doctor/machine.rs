@@ -1,4 +1,5 @@
-//! What a server needs of its machine. Nothing stays behind, so that root may ask on behalf of the service's user.
+//! Checks what a server needs from its machine. The checks leave no files behind, so root can run them on behalf of the
+//! service's user.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -17,14 +18,14 @@ use super::Finding;
 use crate::config::{Backend, Role, Settings};
 
 const BROKER_WITHIN: Duration = Duration::from_secs(5);
-/// Every acknowledgement waits for a sync.
+/// Sync duration above which a disk counts as slow. Every acknowledgement waits for a sync.
 const SLOW_SYNC: Duration = Duration::from_millis(100);
-/// Room for the journal while the object store is away for a few minutes.
+/// Free space in bytes that the journal needs while the object store is unavailable for a few minutes.
 const LITTLE_ROOM: u64 = 2 << 30;
-/// `statfs(2)`.
+/// File system type of tmpfs, from `statfs(2)`.
 const TMPFS_MAGIC: rustix::fs::FsWord = 0x0102_1994;
 
-/// What is valid and may yet be unwise.
+/// Checks a valid configuration for unusable files and risky settings.
 pub(super) fn configuration(settings: &Settings) -> Vec<Finding> {
     let mut findings = vec![Finding::ok("all fields are valid")];
     let server = &settings.server;
@@ -52,7 +53,7 @@ pub(super) fn configuration(settings: &Settings) -> Vec<Finding> {
     findings
 }
 
-/// Those that a server would not start with.
+/// Reports TLS and token files that would prevent the server from starting.
 fn files(settings: &Settings) -> Vec<Finding> {
     let mut findings = Vec::new();
     let advice = "put the certificate or key at that path in PEM format, and make it readable by the server's user";
@@ -84,7 +85,7 @@ fn files(settings: &Settings) -> Vec<Finding> {
     findings
 }
 
-/// Where a server `runs`, they are taken by right.
+/// Checks that the configured ports are free. Skips the check if the server `runs`, because it then uses them itself.
 pub(super) fn ports(settings: &Settings, runs: bool) -> Vec<Finding> {
     if runs {
         return vec![Finding::ok("not checked, because the server is running")];
@@ -108,7 +109,7 @@ pub(super) fn ports(settings: &Settings, runs: bool) -> Vec<Finding> {
         let receivers = settings.receivers.ports();
         ports.extend(receivers.map(|(transport, field, at)| (transport.is_udp(), field, at)));
     }
-    // Held together, since two fields may name one port.
+    // Keep all sockets open until the end, to detect two fields that name the same port.
     let mut held = Vec::new();
     let refused = ports.iter().filter_map(|&(is_udp, field, address)| {
         let socket = match is_udp {
@@ -155,11 +156,11 @@ pub(super) fn disks(settings: &Settings) -> Vec<Finding> {
     dirs.into_iter().map(examine).collect()
 }
 
-/// The process that has the journal and the one that `runs` on the port are to be one.
+/// Checks that the journal is locked exactly when a server `runs` on the port, as they should be the same process.
 pub(super) fn owner(settings: &Settings, runs: bool) -> Option<Finding> {
     let (dir, address) = (&settings.journal.dir, settings.server.http_listen_address);
     let is_alone = settings.cluster.is_none() && settings.ingest.kafka.is_none();
-    // What may not be read there has been said by `disks`.
+    // Ignore errors here, because `disks` has already reported an inaccessible directory.
     match (Local::is_in_use(dir).ok()?, runs) {
         (true, false) => Some(Finding::problem(
             format!(
@@ -181,7 +182,8 @@ pub(super) fn owner(settings: &Settings, runs: bool) -> Option<Finding> {
     }
 }
 
-/// Writes where `dir` is, or would be made. With `reserve` bytes free, or fewer, spans are refused.
+/// Tests a write in `dir` or its nearest existing ancestor, and checks free space and sync time. The server rejects
+/// spans when at most `reserve` bytes are free.
 fn disk(dir: &Path, reserve: u64) -> io::Result<Finding> {
     let dir = absolute(dir)?;
     let there = dir.ancestors().find(|dir| dir.exists()).unwrap_or(&dir);
@@ -220,7 +222,7 @@ fn disk(dir: &Path, reserve: u64) -> io::Result<Finding> {
     })
 }
 
-/// Whether they take connections; passwords and topics are for the server to try.
+/// Checks that the Kafka brokers accept TCP connections. It does not test credentials or topics.
 pub(super) async fn brokers(settings: &Settings) -> Vec<Finding> {
     let brokers = settings.ingest.kafka.iter();
     let brokers = brokers.flat_map(|kafka| &kafka.connection.brokers);

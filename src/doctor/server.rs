@@ -1,4 +1,4 @@
-//! What a running server says of itself and of its cluster.
+//! Checks the status that a running server reports for itself and its cluster.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,7 +22,7 @@ use crate::ctl::{Client, Connection};
 const ANSWERS_WITHIN: Duration = Duration::from_secs(15);
 
 /// # Errors
-/// When the files of the connection are not usable.
+/// Fails if the connection's token file or TLS files are unusable.
 pub(super) async fn examine(connection: &Connection) -> Result<Vec<Finding>> {
     let (endpoint, asked) = (connection.endpoint(), Instant::now());
     let mut answer = match connection.pages()?.ask(endpoint, "/ready").await {
@@ -36,7 +36,7 @@ pub(super) async fn examine(connection: &Connection) -> Result<Vec<Finding>> {
     let date = date.and_then(|date| DateTime::parse_from_rfc2822(date.to_str().ok()?).ok());
     let mut findings = Vec::from_iter(date.map(|it| clock(endpoint, it.timestamp(), asked)));
     let status = answer.status();
-    // Whatever listens there may never end.
+    // Read only the first chunk, because an unknown server's response might never end.
     let said = answer.chunk().await.ok().flatten().unwrap_or_default();
     let said: String = String::from_utf8_lossy(&said).chars().take(1000).collect();
     let problems: Vec<Finding> = said.lines().filter_map(problem).collect();
@@ -52,7 +52,7 @@ pub(super) async fn examine(connection: &Connection) -> Result<Vec<Finding>> {
     let asked = timeout(ANSWERS_WITHIN, control_plane(&connection.admin()?)).await;
     match asked.unwrap_or_else(|_| Err(Status::deadline_exceeded("the request timed out"))) {
         Ok(more) => findings.extend(more),
-        // Attention has the same problems, with their details.
+        // Report the problems from `/ready` only here. Otherwise `GetAttention` lists them, with more detail.
         Err(status) => findings.extend(problems.into_iter().chain([unanswered(&status)])),
     }
     Ok(findings)
@@ -148,7 +148,7 @@ fn members(cluster: &Cluster) -> Finding {
     }
 }
 
-/// A process that is alone is no node.
+/// Checks that all nodes run the same build. Returns `None` if there are no nodes, as with a standalone process.
 fn versions(nodes: &[Node]) -> Option<Finding> {
     let mut builds = BTreeMap::<&str, Vec<&str>>::new();
     for node in nodes {

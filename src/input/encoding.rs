@@ -8,7 +8,7 @@ use anyhow::Context as _;
 /// Reads a text file.
 ///
 /// # Errors
-/// When the file cannot be read or decoded.
+/// Fails if the file cannot be read or decoded.
 pub(crate) fn read(path: impl AsRef<Path>) -> io::Result<String> {
     decode(std::fs::read(path)?)
 }
@@ -16,7 +16,7 @@ pub(crate) fn read(path: impl AsRef<Path>) -> io::Result<String> {
 /// Reads a text file, or standard input if `file` is `-`.
 ///
 /// # Errors
-/// When the input cannot be read or decoded. The error names the file.
+/// Fails if the input cannot be read or decoded. The error names the file.
 pub(crate) fn read_file_or_stdin(file: &str) -> anyhow::Result<String> {
     if file != "-" {
         return read(file).with_context(|| format!("cannot read `{file}`"));
@@ -29,7 +29,7 @@ pub(crate) fn read_file_or_stdin(file: &str) -> anyhow::Result<String> {
 /// Decodes the content of a text file, and removes its byte order mark.
 ///
 /// # Errors
-/// When the bytes are neither UTF-8 nor UTF-16. The error names the line.
+/// Fails if the bytes are neither UTF-8 nor UTF-16. The error names the line.
 pub(crate) fn decode(bytes: Vec<u8>) -> io::Result<String> {
     let mut text = match utf16_byte_order(&bytes) {
         Some(order) => from_utf16(&bytes, order)?,

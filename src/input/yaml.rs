@@ -98,7 +98,7 @@ impl Node {
 /// Parses a file with one document. An empty file gives [`Kind::Empty`].
 ///
 /// # Errors
-/// When the text is not valid YAML, or has several documents.
+/// Fails if the text is not valid YAML, or has several documents.
 pub(crate) fn parse(text: &str) -> Result<Node, Error> {
     only(Builder::new(text, Mode::OneDocument).documents()?)
 }
@@ -107,7 +107,7 @@ pub(crate) fn parse(text: &str) -> Result<Node, Error> {
 /// keys, so that the caller can report them together with all other problems.
 ///
 /// # Errors
-/// When the text is not valid YAML, or has several documents or a custom tag.
+/// Fails if the text is not valid YAML, or has several documents or a custom tag.
 pub(crate) fn parse_configuration(text: &str) -> Result<Node, Error> {
     only(Builder::new(text, Mode::Configuration).documents()?)
 }
@@ -115,7 +115,7 @@ pub(crate) fn parse_configuration(text: &str) -> Result<Node, Error> {
 /// Parses a file with any number of documents, and returns those that are not empty.
 ///
 /// # Errors
-/// When the text is not valid YAML.
+/// Fails if the text is not valid YAML.
 pub(crate) fn parse_documents(text: &str) -> Result<Vec<Node>, Error> {
     Builder::new(text, Mode::SeveralDocuments).documents()
 }

@@ -1,4 +1,5 @@
-//! A Tempo and a Takt that get the same spans are asked the same, about a time that both have had time to take in.
+//! `takt migrate compare`: sends the same queries to a Tempo and a Takt that receive the same spans, and compares the
+//! results. The queries cover a time range that both servers have finished ingesting.
 
 mod facts;
 mod report;
@@ -21,7 +22,7 @@ use crate::query::json::items;
 use facts::Facts;
 use report::{Finding, Report};
 
-/// Asked unless somebody brings their own.
+/// Default queries, used unless `--query` is given.
 const QUERIES: [&str; 8] = [
     "{ }",
     "{ status = error }",
@@ -33,13 +34,13 @@ const QUERIES: [&str; 8] = [
     "{ kind = server } | quantile_over_time(duration, .5, .99)",
 ];
 
-/// Whose values are compared.
+/// Tags whose values are compared.
 const TAGS: [&str; 2] = ["resource.service.name", "name"];
 
-/// Spans of a spanset that a search shows; Tempo allows 100.
+/// Number of spans per spanset that a search requests. Tempo allows up to 100.
 const SPANS_SHOWN: &str = "20";
 
-/// Of the names or values that only one side lists, so many are looked for.
+/// Maximum number of searches that verify tag names or values that only one server lists.
 const PROBES_MAX: usize = 50;
 
 /// Who is asked what.
@@ -102,23 +103,23 @@ enum Kind {
     Tags,
 }
 
-/// Unix seconds.
+/// A time range in Unix seconds.
 #[derive(Debug, Clone, Copy)]
 struct Window {
     start: u64,
     end: u64,
 }
 
-/// The two servers, Tempo first, as in every pair here.
+/// Clients for the two servers. Tempo comes first, as in every pair in this module.
 struct Both<'a> {
     clients: [Client; 2],
     args: &'a Args,
 }
 
-/// Whether all answers agree; with `--watch`, those of all rounds.
+/// Runs the comparison and returns whether all results agree. With `--watch`, every round must agree.
 ///
 /// # Errors
-/// When an address or a query is none.
+/// Fails if an address, a query or another argument is invalid.
 pub(super) async fn run(args: &Args) -> Result<bool> {
     for url in [&args.tempo, &args.takt] {
         crate::ctl::without_password(url)?;
@@ -189,10 +190,10 @@ impl<'a> Both<'a> {
         Ok(Self { clients, args })
     }
 
-    /// Asks everything once, and prints the report.
+    /// Runs all comparisons once, prints the report, and returns whether the servers agree.
     async fn round(&self, queries: &[(Kind, &str)]) -> Result<bool> {
         let settled = SystemClock.now().minus(self.args.settle).as_secs();
-        // A whole minute, for the last sample of a metric is about all of its minute.
+        // End on a whole minute, because the last sample of a metric covers its entire minute.
         let end = self.args.end.unwrap_or(settled - settled % 60);
         let start = end.saturating_sub(self.args.window.as_secs());
         let window = Window { start, end };
@@ -219,7 +220,7 @@ impl<'a> Both<'a> {
                 report.add(&format!("values of {tag}"), "values", self.judge(values));
             }
         }
-        // Half of them where searches disagree, to show why.
+        // Up to half of the fetched traces are those on which the searches disagree, to show why.
         let suspects = disputed.iter().take(self.args.traces.div_ceil(2));
         let ids: Vec<_> = suspects
             .chain(found.difference(&disputed))
@@ -237,7 +238,8 @@ impl<'a> Both<'a> {
         answers.map(|[tempo, takt]| Finding::of(&tempo, &takt, self.args.tolerance))
     }
 
-    /// Which traces a search shows of more than its limit is free, so the time shrinks until it shows all.
+    /// Runs a search on both servers. A search that reaches its limit may return any of the matching traces, so this
+    /// narrows the time range until both results are complete.
     async fn search(&self, query: &str, mut window: Window) -> Result<[Facts; 2]> {
         let limit = self.args.limit.to_string();
         let params = [("q", query), ("limit", &limit), ("spss", SPANS_SHOWN)];
@@ -269,8 +271,9 @@ impl<'a> Both<'a> {
         Ok(answers.each_ref().map(facts::series))
     }
 
-    /// Lists are of whole blocks, so they may have more than the window has, and Tempo's lack its dedicated columns.
-    /// What only one side lists is therefore searched for.
+    /// Lists tag names or values on both servers, and verifies by a search those that only one server lists.
+    ///
+    /// The lists cover whole blocks, so they can exceed the time range. Tempo's lists also omit its dedicated columns.
     async fn tags(
         &self,
         path: &str,
@@ -312,7 +315,7 @@ impl<'a> Both<'a> {
         Ok(spans)
     }
 
-    /// Both answers, if both are whole.
+    /// Sends a request to both servers and returns both responses. Fails if `whole` fails for either.
     async fn ask(
         &self,
         path: &str,
@@ -332,7 +335,8 @@ impl<'a> Both<'a> {
     }
 }
 
-/// A search that has reached its limit is not whole either, but who asked can see that.
+/// Sends a request, and fails on a partial result. Accepts a search that reached its limit, which the
+/// caller can detect.
 async fn whole(client: &Client, path: &[&str], params: &[(&str, String)]) -> Result<Value> {
     let answer = client.get(path, params).await?;
     let found = items(&answer.body, "traces").len().to_string();

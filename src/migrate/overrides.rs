@@ -1,4 +1,5 @@
-//! Tempo's overrides, scoped or flat, as fields of Takt's. These have the same names; what is legal is the model's to say.
+//! Translates Tempo's overrides, in the scoped or the flat format. Takt's have the same names, and `takt_model`
+//! validates their values.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -11,7 +12,7 @@ use super::remarks::{Remarks, Why};
 use super::source::Node;
 use crate::input::scalar::override_value;
 
-/// Where 0 means "as configured" to Tempo. To Takt it would mean no bound, or be refused.
+/// Overrides for which Tempo treats 0 as unset. Takt would treat it as unlimited or reject it.
 const ZERO_IS_UNSET: [&str; 9] = [
     "ingestion.max_attribute_bytes",
     "read.max_search_duration",
@@ -40,17 +41,18 @@ enum Scope {
     UserConfigurable(TenantId),
 }
 
-/// One override that can be set.
+/// An override in Tempo's file that Takt supports.
 pub(super) struct Found<'a> {
     pub(super) name: &'static str,
     pub(super) value: String,
     pub(super) node: &'a Node,
 }
 
-/// A file with `overrides` is that of the operator; another is a tenant's own, and lies in a directory of its name.
+/// Reads the override layers of a file. A file with an `overrides` section is the operator's. Any other file has one
+/// tenant's user-configurable overrides, and must be at `TENANT/overrides.json`.
 ///
 /// # Errors
-/// When it is neither, or a tenant's name is not legal.
+/// Fails if the file is of neither kind, or if a tenant name is invalid.
 pub(super) fn layers(root: &Node, file: &Path, remarks: &mut Remarks) -> Result<Vec<Layer>> {
     let layers = match root.get("overrides") {
         Some(all) if all.get("defaults").is_some() || root.get("storage").is_some() => {
@@ -121,7 +123,7 @@ fn of_a_tenant(root: &Node, file: &Path, remarks: &mut Remarks) -> Result<Layer>
             let text = "these processors replace those set by the operator; some Tempo versions run both lists, so add the operator's processors here to keep them";
             remarks.on(it.node, Why::ToDo, text);
         }
-        // None would turn the operator's off.
+        // Omit an empty list, which would disable the operator's processors.
         !is_processors || !it.value.is_empty()
     });
     let scope = Scope::UserConfigurable(tenant.to_string_lossy().parse()?);
@@ -139,7 +141,7 @@ impl Layer {
     }
 }
 
-/// The documents of the layers, after those of their tenants.
+/// Returns the documents for `takt ctl apply`: first the tenants, then the layers of overrides.
 pub(super) fn documents(layers: &[Layer]) -> String {
     let (mut tenants, mut documents) = (BTreeSet::new(), Vec::new());
     for layer in layers {
@@ -149,7 +151,7 @@ pub(super) fn documents(layers: &[Layer]) -> String {
             Scope::UserConfigurable(of) => (json!({"user_configurable": of.to_string()}), Some(of)),
         };
         tenants.extend(tenant.map(ToString::to_string));
-        // In quotes, so that each is still a text when a variable has become a number.
+        // Quote each value, so that it stays a string if a variable expands to a number.
         let field = |(name, value): (&&str, &String)| format!("\n  {name}: {}", json!(value));
         let fields = match layer.fields.iter().map(field).collect::<String>() {
             none if none.is_empty() => " {}".to_owned(),
@@ -164,7 +166,7 @@ pub(super) fn documents(layers: &[Layer]) -> String {
     all.join("---\n")
 }
 
-/// Takes the overrides out of a section whose names begin with `prefix`, and leaves what is none.
+/// Finds the overrides in `section` and marks them as handled. `prefix` is prepended to each key to form its name.
 pub(super) fn find<'a>(section: &'a Node, prefix: &str, remarks: &mut Remarks) -> Vec<Found<'a>> {
     let mut found = Vec::new();
     for node in section.children.iter().filter(|node| !node.is_taken()) {
@@ -180,7 +182,8 @@ pub(super) fn find<'a>(section: &'a Node, prefix: &str, remarks: &mut Remarks) -
     found
 }
 
-/// The flat form has underscores for dots, and lacks the first word of some names.
+/// Whether the key `written` names the override `scoped`. Tempo's flat format uses underscores instead of dots, and
+/// omits the first word of some names.
 fn is_called(scoped: &str, written: &str) -> bool {
     let short = ["ingestion.", "global.", "read.", "compaction.", "storage."];
     let mut short = short.iter().filter_map(|first| scoped.strip_prefix(*first));

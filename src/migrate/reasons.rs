@@ -1,11 +1,11 @@
-//! Why a setting of Tempo has no counterpart.
+//! Explanations for the Tempo settings that have no equivalent in Takt.
 
 use super::remarks::Why::{self, Differs, NotBuilt, NotNeeded, ToDo};
 
-/// Which kind of reason, for which keys, and the reason. Keys have spaces between, and `*` stands for anything.
+/// A category, the keys to which it applies, and the explanation. Keys are separated by spaces, and `*` is a wildcard.
 pub(super) type Reason = (Why, &'static str, &'static str);
 
-/// The first that fits counts, also for all within the key that has no reason of its own.
+/// The first matching entry applies. It also covers nested keys that have no entry of their own.
 #[rustfmt::skip]
 const REASONS: &[Reason] = &[
     // The process.
@@ -31,14 +31,14 @@ const REASONS: &[Reason] = &[
     (NotNeeded, "server.grpc_collect_* server.report_grpc_* server.http_log_* server.trace_request_* server.create_new_traces ingest.kafka.disable_kafka_telemetry", "this setting tunes Tempo's own telemetry"),
     (NotNeeded, "server.*_listen_network server.register_instrumentation", "Takt listens on TCP, and always serves `/metrics`"),
 
-    // Rings, and the ways between components.
+    // Rings, and communication between components.
     (NotNeeded, "memberlist", "processes discover each other through the bucket and communicate on `control.listen_address`"),
     (NotNeeded, "ingester.lifecycler.ring.replication_factor", "Takt does not replicate spans between processes; it writes them to the journal (in a cluster, the bucket or Kafka) before acknowledging them"),
     (NotNeeded, "*.ring *.lifecycler *.partition_ring *.override_ring_key metrics_generator.ring_mode distributor.extend_writes block_builder.assigned_partitions block_builder.partitions_per_instance querier.shuffle_sharding_* querier.query_relevant_ingesters", "there are no rings to configure: the control plane assigns the work"),
     (NotNeeded, "*_client querier.frontend_worker backend_worker.backend_scheduler_addr", "processes discover each other through the control plane, and `control.tls` encrypts their traffic"),
     (NotNeeded, "partition_ring_live_store distributor.*_write_path_enabled querier.query_live_store query_frontend.rf1_after", "this setting only selects between the Tempo 2 and Tempo 3 architectures"),
 
-    // Spans on their way in.
+    // Ingestion.
     (NotBuilt, "distributor.receivers.opencensus", "Takt has no OpenCensus receiver; send OTLP, or convert with an OpenTelemetry Collector"),
     (NotNeeded, "distributor.receivers.*.include_metadata", "Takt always reads request headers"),
     (NotBuilt, "distributor.receivers.jaeger.remote_sampling", "use head sampling policies instead; see docs/sampling.md"),
@@ -81,7 +81,7 @@ const REASONS: &[Reason] = &[
     (NotNeeded, "*.memcached.consistent_hash *.memcached.max_idle_conns *.memcached.update_interval *.memcached.circuit_breaker_* *.redis.pool_size *.redis.idle_timeout *.redis.max_connection_age", "Takt has no settings for cache connection pools or hashing"),
     (NotBuilt, "*.redis.tls_* *.memcached.tls_*", "Takt supports only `tls_enabled` and `tls_ca_path` for Redis, and no TLS for memcached"),
 
-    // Questions.
+    // Queries.
     (ToDo, "query_frontend.url_deny_list", "Takt has no URL deny list and will serve these requests; block them in a proxy, or with the `routing.off` override"),
     (NotBuilt, "query_frontend.*_slo query_frontend.*_slo.*", "Takt has no settings for query SLOs"),
     (NotBuilt, "query_frontend.trace_by_id.external_enabled querier.trace_by_id.external querier.search.external_*", "to query another Tempo or Takt, configure it as a cell; see docs/tenants.md"),
@@ -111,7 +111,7 @@ const REASONS: &[Reason] = &[
     (NotNeeded, "*max_search_bytes_per_trace", "this setting has no effect in Tempo 2 either"),
 ];
 
-/// Sections that say nothing by being there.
+/// Tempo sections whose presence alone has no effect.
 const SECTIONS: &str = "server distributor ingester compactor querier query_frontend query_frontend.* metrics_generator \
     metrics_generator.* storage storage.* overrides overrides.* memberlist cache cache.* ingest ingest.* live_store \
     block_builder backend_scheduler backend_worker distributor.receivers distributor.forwarders *.protocols *.tls *.cors";
@@ -120,7 +120,7 @@ pub(super) fn of(path: &str) -> Option<&'static Reason> {
     REASONS.iter().find(|(_, keys, _)| any_fits(keys, path))
 }
 
-/// Whether it is the same as if it were not there, when it has no value.
+/// Whether an empty section at `path` is equivalent to omitting it.
 pub(super) fn may_be_blank(path: &str) -> bool {
     any_fits(SECTIONS, path)
 }

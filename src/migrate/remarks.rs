@@ -1,4 +1,4 @@
-//! What is to be said about the lines of a file.
+//! Remarks that tell the user how the settings in a file were migrated.
 
 use std::fmt::Write as _;
 
@@ -8,13 +8,13 @@ use crate::ctl::harmless;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Why {
-    /// Somebody has to act or decide.
+    /// The user has to act or decide.
     ToDo,
-    /// Takt cannot do that.
+    /// Takt does not support the feature.
     NotBuilt,
-    /// There is a counterpart, with another meaning.
+    /// Takt has an equivalent that behaves differently.
     Differs,
-    /// Takt does that by itself, or has no such part.
+    /// Takt does this automatically, or has no such component.
     NotNeeded,
     Unknown,
 }
@@ -24,7 +24,7 @@ pub(super) struct Remarks(Vec<Remark>);
 
 #[derive(Debug, PartialEq, Eq)]
 struct Remark {
-    /// First and last; `None` for the file as a whole.
+    /// First and last line. `None` if the remark concerns the whole file.
     lines: Option<(usize, usize)>,
     key: String,
     why: Why,
@@ -32,31 +32,31 @@ struct Remark {
 }
 
 impl Remarks {
-    /// About one key.
+    /// Adds a remark about one key.
     pub(super) fn on(&mut self, node: &Node, why: Why, text: impl Into<String>) {
         self.push(Some((node.line, node.line)), &node.path, why, text.into());
     }
 
-    /// About a key and all within it, of which nothing more is said.
+    /// Adds a remark about a key and everything under it, and marks the key as handled.
     pub(super) fn on_all_of(&mut self, node: &Node, why: Why, text: impl Into<String>) {
         node.mark();
         let lines = (node.line, node.last_line());
         self.push(Some(lines), &node.path, why, text.into());
     }
 
-    /// About something that no line says.
+    /// Adds a remark about the whole file.
     pub(super) fn on_file(&mut self, why: Why, text: impl Into<String>) {
         self.push(None, "", why, text.into());
     }
 
-    /// About all that has not been taken.
+    /// Adds remarks for all settings that have not been handled.
     pub(super) fn on_the_rest(&mut self, root: &Node) {
         for node in &root.children {
             self.on_what_is_left(node, None);
         }
     }
 
-    /// A line each, in the order of the file.
+    /// Formats the remarks, one per line, in the order of the file.
     pub(super) fn text(&self, file: &str) -> String {
         let mut remarks: Vec<&Remark> = self.0.iter().collect();
         remarks.sort_by_key(|remark| remark.lines.map(|(first, _)| first));
@@ -116,7 +116,7 @@ impl Remarks {
     }
 }
 
-/// Whether something within has been taken, or has a reason of its own.
+/// Whether any key under `node` has been handled, or has a reason other than `reason`.
 fn has_exception(node: &Node, reason: Option<&'static Reason>) -> bool {
     node.children.iter().any(|child| {
         let own = reasons::of(&child.path);

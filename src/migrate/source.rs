@@ -1,4 +1,4 @@
-//! A YAML or JSON file as a tree that knows its lines, and what has been taken out of it.
+//! Parses a YAML or JSON file into a tree that records line numbers, and which settings have been handled.
 //!
 //! Scalars stay text, so that a key like `0123` does not become a number.
 
@@ -13,11 +13,11 @@ use crate::input::yaml::{self, Kind};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Node {
-    /// Of an item of a list, its index.
+    /// The mapping key, or the index of a list item.
     pub(super) key: String,
-    /// All keys from the root, with dots between.
+    /// Dotted path from the root.
     pub(super) path: String,
-    /// Of the key, from 1.
+    /// Line of the key, starting at 1.
     pub(super) line: usize,
     /// Empty for a section, a list and `null`.
     pub(super) text: String,
@@ -28,7 +28,7 @@ pub(super) struct Node {
 }
 
 /// # Errors
-/// When the text is not one document of YAML with fields, or has a key twice.
+/// Fails if the text is not a single YAML document with a mapping at the top, or if it has a duplicate key.
 pub(super) fn parse(text: &str) -> Result<Node> {
     let root = yaml::parse(text)?;
     match root.kind {
@@ -72,14 +72,14 @@ impl Node {
         }
     }
 
-    /// By keys with dots between.
+    /// Returns the node at a dotted path.
     pub(super) fn get(&self, path: &str) -> Option<&Self> {
         path.split('.').try_fold(self, |node, key| {
             node.children.iter().find(|child| child.key == key)
         })
     }
 
-    /// The text there; empty if there is none.
+    /// Returns the text at a dotted path, or an empty string if there is none.
     pub(super) fn text_at(&self, path: &str) -> &str {
         self.get(path).map_or("", |node| &node.text)
     }
@@ -88,7 +88,8 @@ impl Node {
         self.get(path).map_or(&[], |node| &node.children)
     }
 
-    /// What is there, if it says anything. It needs no remark then, nor does anything within it.
+    /// Returns the node at `path` unless it is blank. Marks it as handled, so that it and its contents
+    /// get no default remark.
     pub(super) fn take(&self, path: &str) -> Option<&Self> {
         let node = self.get(path)?;
         node.mark();
@@ -112,25 +113,25 @@ impl Node {
         lines.fold(self.line, usize::max)
     }
 
-    /// A switch, in any of the spellings of YAML 1.1.
+    /// Normalizes any YAML 1.1 boolean to `true` or `false`. Other text is unchanged.
     pub(super) fn flag(&self) -> String {
         scalar::boolean(&self.text).map_or_else(|| self.text.clone(), |flag| flag.to_string())
     }
 
-    /// A whole number as digits: Go also reads `1_000` and `1.5e+07`.
+    /// Normalizes a whole number to plain digits. Go also accepts forms such as `1_000` and `1.5e+07`.
     pub(super) fn number(&self) -> String {
         takt_model::parse_whole(&self.text)
             .map_or_else(|| self.text.clone(), |number| number.to_string())
     }
 
-    /// Go takes a bare number for nanoseconds.
+    /// Normalizes a duration. As in Go, a number without a unit means nanoseconds.
     pub(super) fn duration(&self) -> String {
         let read = parse_duration(&self.text);
         let read = read.or_else(|_| parse_duration(&format!("{}ns", self.number())));
         read.map_or_else(|_| self.text.clone(), format_duration)
     }
 
-    /// The items of a list, or what stands between commas.
+    /// Returns the items of a list or of a comma-separated string.
     pub(super) fn texts(&self) -> Vec<&str> {
         let items = self.children.iter().map(|item| item.text.as_str());
         let all = items.chain(self.text.split(',').map(str::trim));
@@ -155,7 +156,7 @@ impl Node {
     }
 }
 
-/// `${NAME:=default}` is `${NAME:-default}` here.
+/// Rewrites `${NAME:=default}` to Takt's syntax, `${NAME:-default}`.
 fn with_takts_defaults(text: &str) -> String {
     let mut parts = text.split("${");
     let first = parts.next().unwrap_or_default().to_owned();

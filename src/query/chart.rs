@@ -1,21 +1,21 @@
-//! A line over time, in braille: two dots wide and four high to a character.
+//! Draws line charts with braille characters, each of which is two dots wide and four dots high.
 
 use super::metrics::Series;
 use super::screen::{Ink, Screen};
 use super::units::{Unit, clock};
 
-/// The time all drawings of one answer share.
+/// The time axis that all charts of one result share.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Axis {
     /// Milliseconds since the Unix epoch.
     pub(super) from: i64,
     pub(super) to: i64,
-    /// Between two samples; more between two of a series is a gap.
+    /// Milliseconds between two samples. A longer interval within a series is drawn as a gap.
     pub(super) step: i64,
 }
 
 impl Axis {
-    /// Around all points; none if there are none.
+    /// Returns the axis that covers all points, or `None` if there are no points.
     pub(super) fn of(series: &[Series]) -> Option<Self> {
         let times = || {
             series
@@ -31,14 +31,14 @@ impl Axis {
         })
     }
 
-    /// Where a moment is among `cells`.
+    /// Maps the time `at` to one of `cells` positions along the axis.
     pub(super) fn cell(&self, at: i64, cells: usize) -> usize {
         #[expect(clippy::cast_precision_loss, reason = "drawn to the dot")]
         let part = (at - self.from) as f64 / (self.to - self.from).max(1) as f64;
         nearest(part, cells)
     }
 
-    /// The line below a drawing `width` wide that starts after `margin`, and the times at its ends.
+    /// Draws the axis line, `width` characters long and indented by `margin`, with the start and end times below it.
     pub(super) fn draw(&self, margin: usize, width: usize, screen: &Screen) -> String {
         let span = self.to - self.from;
         let [from, to] = [self.from, self.to].map(|at| clock(at, span));
@@ -102,7 +102,7 @@ pub(super) fn draw(
     out + axis.draw(margin, width, screen).as_str()
 }
 
-/// The one of `count` places a part of the whole is nearest to.
+/// Maps a fraction from 0 to 1 to the nearest index in `0..count`.
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
@@ -116,7 +116,7 @@ fn nearest(part: f64, count: usize) -> usize {
 
 struct Canvas {
     width: usize,
-    /// The dots of each character, by row.
+    /// Bit mask of the dots in each character, row by row.
     cells: Vec<u8>,
 }
 

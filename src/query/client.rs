@@ -1,4 +1,4 @@
-//! The HTTP side: one request, its JSON, and what the server says is missing.
+//! HTTP client for the query API. It returns the JSON of a response, with the server's warnings.
 
 use std::time::Duration;
 
@@ -9,10 +9,10 @@ use serde_json::Value;
 
 use super::Server;
 
-/// Longer than any server's own limit should be; a query that takes this long will not come back.
+/// Request timeout. It should exceed any server's own query timeout, so a request that reaches it will not complete.
 const TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Longer parameters are posted as a form: a URL has no room for them. Tempo knows no forms.
+/// Maximum total length of parameter values in a URL. Longer ones are posted as a form, which Tempo does not support.
 const LONGEST_IN_URL: usize = 20_000;
 
 pub(crate) struct Client {
@@ -22,7 +22,7 @@ pub(crate) struct Client {
 
 pub(crate) struct Answer {
     pub(crate) body: Value,
-    /// What is to be said about the answer beside it, a line each.
+    /// Warnings and hints about the response, one line each.
     pub(crate) remarks: Vec<String>,
     pub(crate) next_page: Option<String>,
 }
@@ -66,7 +66,8 @@ impl Client {
         Ok(Self { http, base })
     }
 
-    /// Asks for the path made of `segments`, each escaped where needed.
+    /// Requests the path made of `segments`, which are escaped as needed. Uses POST if the parameters
+    /// are too long for a URL.
     pub(crate) async fn get(
         &self,
         segments: &[impl AsRef<str>],
@@ -106,7 +107,7 @@ impl Client {
         }
         let body: Value =
             serde_json::from_str(&body).context("the server's response is not JSON")?;
-        // A trace by its id says it in both places.
+        // A response for a trace ID has the same message in a header and in the body.
         remarks.extend(message(&body).filter(|said| !remarks.contains(said)));
         Ok(Answer {
             body,
@@ -116,7 +117,7 @@ impl Client {
     }
 }
 
-/// What the headers of an answer say, for people.
+/// Returns a line for each partial result, warning and next page in the response headers.
 fn remarks(headers: &HeaderMap) -> Vec<String> {
     let said = [
         ("x-takt-partial", "partial result: "),
@@ -132,7 +133,7 @@ fn remarks(headers: &HeaderMap) -> Vec<String> {
         .collect()
 }
 
-/// What the body of an answer says, where it has a place for that.
+/// Returns the warning or partial result message in a response body, if it has one.
 fn message(body: &Value) -> Option<String> {
     let message = body["message"].as_str().filter(|text| !text.is_empty())?;
     let prefix = match body["status"].as_str() {

@@ -1,4 +1,4 @@
-//! The answer to `compare()`: how often a value stands in the selection and elsewhere.
+//! Renders the result of `compare()`: how frequent each attribute value is in the selection and in the baseline.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ impl Counts {
         }
     }
 
-    /// Percent of the whole.
+    /// Converts the counts to percentages of `total`.
     fn of(self, total: Self) -> Self {
         let percent = |part: f64, whole: f64| {
             if whole > 0.0 {

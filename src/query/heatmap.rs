@@ -1,4 +1,4 @@
-//! Histograms over time: a row for each bucket, time from left to right, darker where there is more.
+//! Draws histograms over time as heat maps, with a row per bucket. A denser shade means a higher count.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -74,7 +74,7 @@ fn map(series: &[&Series], axis: Axis, unit: Unit, screen: &Screen, ink: Ink) ->
     out + screen.paint(&legend, Ink::Faint).as_str()
 }
 
-/// As many columns as fit, each the same number of characters for a sample where there is room.
+/// Returns the width of the map, at most `room`. If all samples fit, each gets the same number of columns.
 fn columns(axis: Axis, room: usize) -> usize {
     let samples = (axis.to - axis.from)
         .checked_div(axis.step)
@@ -86,7 +86,7 @@ fn columns(axis: Axis, room: usize) -> usize {
     }
 }
 
-/// What falls into each column; a sample that covers several counts in each.
+/// Returns the count for each column. A sample that spans several columns counts in each of them.
 fn row(series: &Series, axis: Axis, width: usize) -> Vec<f64> {
     let mut row = vec![0.0; width];
     for (at, count) in &series.points {
@@ -105,7 +105,7 @@ fn row(series: &Series, axis: Axis, width: usize) -> Vec<f64> {
     reason = "one of four shades"
 )]
 fn shade(count: f64, most: f64) -> char {
-    // By the root, so that a few beside many still show.
+    // Use the square root, so that small counts stay visible next to large ones.
     let darkness = (count / most.max(f64::MIN_POSITIVE)).sqrt() * 4.0;
     SHADES[darkness.ceil().clamp(0.0, 4.0) as usize]
 }

@@ -1,8 +1,8 @@
-//! Values out of Tempo's JSON: zeros are left out, 64-bit integers and odd floats come as text.
+//! Reads values from Tempo's JSON, which omits zeros and encodes 64-bit integers and non-finite floats as strings.
 
 use serde_json::Value;
 
-/// Text of spans may hold what a terminal would obey.
+/// Replaces control characters in all string values, because span data could otherwise control the terminal.
 pub(crate) fn without_control_characters(mut body: Value) -> Value {
     clean(&mut body);
     body
@@ -27,7 +27,7 @@ pub(crate) fn text<'a>(value: &'a Value, key: &str) -> &'a str {
     value[key].as_str().unwrap_or_default()
 }
 
-/// A number that may come as text, as 64-bit integers do.
+/// Reads an unsigned integer, which may be encoded as a string. Returns 0 if it is missing or invalid.
 pub(crate) fn number(value: &Value, key: &str) -> u64 {
     match &value[key] {
         Value::String(digits) => digits.parse().unwrap_or(0),
@@ -35,7 +35,7 @@ pub(crate) fn number(value: &Value, key: &str) -> u64 {
     }
 }
 
-/// A floating-point number; `"NaN"` and the infinities come as text.
+/// Reads a floating-point number. NaN and the infinities are encoded as strings.
 pub(crate) fn float(value: &Value, key: &str) -> f64 {
     match &value[key] {
         Value::String(name) => name.parse().unwrap_or(f64::NAN),
@@ -43,7 +43,7 @@ pub(crate) fn float(value: &Value, key: &str) -> f64 {
     }
 }
 
-/// Keys and values of a list of attributes.
+/// Returns the keys and formatted values of the attribute list under `key`.
 pub(super) fn attributes<'a>(
     value: &'a Value,
     key: &str,

@@ -1,4 +1,4 @@
-//! Answers to metrics queries: charts over time, a table for one point in time.
+//! Renders the results of metrics queries: charts for a range query, and a table for an instant query.
 
 use console::Alignment;
 use serde_json::Value;
@@ -11,12 +11,12 @@ use super::table::Table;
 use super::units::Unit;
 use super::{compare, heatmap};
 
-/// So many series are drawn; the others are listed.
+/// Maximum number of series that get a chart. The rest are listed in a table.
 const DRAWN: usize = 8;
 
 pub(super) struct Series {
     pub(super) labels: Vec<(String, String)>,
-    /// Milliseconds since the Unix epoch, and the value; in order, finite.
+    /// Pairs of Unix milliseconds and value, sorted by time. Range queries keep only finite values.
     pub(super) points: Vec<(i64, f64)>,
 }
 
@@ -67,7 +67,8 @@ impl Series {
         found.map(|(_, value)| value.as_str())
     }
 
-    /// The labels without `except`; the name of the function where there are no others.
+    /// Formats the labels other than `except`. The label `__name__`, which names the function, is shown
+    /// as its bare value.
     pub(super) fn name_without(&self, except: &str) -> String {
         let shown: Vec<String> = self
             .labels
@@ -122,7 +123,7 @@ fn labels(series: &Value) -> Vec<(String, String)> {
         .collect()
 }
 
-/// A chart for each of the highest series, the highest first; a table of the others.
+/// Draws charts for the series with the highest peaks, in descending order, and lists the rest in a table.
 fn charts(mut series: Vec<Series>, axis: Axis, unit: Unit, screen: &Screen) -> String {
     series.sort_by(|a, b| b.peak().total_cmp(&a.peak()));
     let rest = series.split_off(series.len().min(DRAWN));
@@ -175,7 +176,7 @@ fn spread(series: &Series) -> Option<[f64; 3]> {
     Some([values.fold(f64::INFINITY, f64::min), series.peak(), last])
 }
 
-/// What the values are, as far as the query tells.
+/// Infers the unit of a query's values.
 fn unit(query: &MetricsExpr) -> Unit {
     match query {
         MetricsExpr::Query(query) => match &query.function {
@@ -201,7 +202,7 @@ fn unit(query: &MetricsExpr) -> Unit {
     }
 }
 
-/// What the bounds of the buckets are.
+/// Infers the unit of a histogram's bucket boundaries.
 fn histogram_unit(query: &MetricsExpr) -> Unit {
     let mut unit = Unit::Number;
     query.for_each_query(&mut |query| {

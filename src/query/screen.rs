@@ -1,13 +1,13 @@
-//! What is known about where the answer is shown.
+//! Width and colour support of the output device.
 
 use console::{Style, Term};
 
-/// Charts need some width even where nobody says one.
+/// Width of charts if the output is not a terminal.
 const WIDTH: usize = 100;
 const NARROWEST: usize = 40;
 
 pub(crate) struct Screen {
-    /// Of a terminal; a file or a pipe has none.
+    /// Width of the terminal. `None` for a file or a pipe.
     columns: Option<usize>,
     colours: bool,
 }
@@ -29,7 +29,7 @@ impl Screen {
         }
     }
 
-    /// Where the output goes to a program.
+    /// Returns a screen without colours or a width limit, for output that programs read.
     pub(crate) fn plain() -> Self {
         Self {
             columns: None,
@@ -45,12 +45,12 @@ impl Screen {
         }
     }
 
-    /// How wide a line may be at most, if there is a limit.
+    /// Returns the maximum line width, if there is one.
     pub(super) fn limit(&self) -> Option<usize> {
         self.columns
     }
 
-    /// How wide a drawing should be.
+    /// Returns the width for charts.
     pub(super) fn width(&self) -> usize {
         self.columns.unwrap_or(WIDTH)
     }

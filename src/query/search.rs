@@ -1,4 +1,4 @@
-//! Found traces as a table: a row for each spanset, below it the spans shown of it.
+//! Renders search results as a table, with a row for each spanset followed by rows for its returned spans.
 
 use std::collections::BTreeMap;
 
@@ -97,7 +97,7 @@ fn spans(trace: &Value) -> impl Iterator<Item = &Value> {
     sets.flat_map(|set| items(set, "spans"))
 }
 
-/// Keys of the attributes of all, in the order they are met.
+/// Returns the distinct attribute keys of all items, in order of first appearance.
 fn keys<'a>(all: impl Iterator<Item = &'a Value>) -> Vec<&'a str> {
     let mut keys = Vec::new();
     for (key, _) in all.flat_map(|one| attributes(one, "attributes")) {

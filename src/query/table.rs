@@ -1,10 +1,10 @@
-//! Columns that fit the terminal.
+//! Tables whose columns are truncated to fit the terminal.
 
 use console::{Alignment, measure_text_width, pad_str, truncate_str};
 
 use super::screen::{Ink, Screen};
 
-/// No column is cut shorter.
+/// Minimum width to which a column is truncated.
 const NARROWEST: usize = 8;
 const GAP: &str = "  ";
 
@@ -36,7 +36,8 @@ impl Table {
         out
     }
 
-    /// What each column needs; while that is too much, the widest one gives.
+    /// Returns the column widths. Shrinks the widest column until the table fits `limit` or no column
+    /// can shrink further.
     fn widths(&self, limit: Option<usize>) -> Vec<usize> {
         let mut widths: Vec<usize> = self
             .headings

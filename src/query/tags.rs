@@ -1,10 +1,10 @@
-//! Names and values, one a line.
+//! Renders tag names and values, one per line.
 
 use serde_json::Value;
 
 use super::json::{items, text};
 
-/// Names, with the scope in front where there is one.
+/// Lists the tag names, each prefixed with its scope unless it is an intrinsic.
 pub(super) fn names(body: &Value) -> String {
     let mut names: Vec<String> = Vec::new();
     for scope in items(body, "scopes") {
@@ -23,7 +23,7 @@ pub(super) fn names(body: &Value) -> String {
     names.join("\n")
 }
 
-/// One value a line, with its type.
+/// Lists the tag values with their types.
 pub(super) fn values(body: &Value) -> String {
     let mut lines: Vec<String> = items(body, "tagValues")
         .iter()

@@ -25,7 +25,7 @@ pub(super) struct Span {
     error: Option<String>,
 }
 
-/// The spans of a version 2 answer, in the order of their start.
+/// Returns the spans in a response of `/api/v2/traces`, sorted by start time.
 pub(super) fn spans(body: &Value) -> anyhow::Result<Vec<Span>> {
     let mut spans = Vec::new();
     for resource in items(&body["trace"], "resourceSpans") {
@@ -62,7 +62,7 @@ fn id(span: &Value, key: &str) -> anyhow::Result<Vec<u8>> {
         .with_context(|| format!("`{key}` is not base64"))
 }
 
-/// One line a span.
+/// Draws a summary of the trace, followed by one line per span.
 pub(super) fn draw(spans: &[Span]) -> String {
     let order = order(spans);
     let start = spans.iter().map(|span| span.start).min().unwrap_or(0);
@@ -121,8 +121,8 @@ pub(super) fn draw(spans: &[Span]) -> String {
     out
 }
 
-/// Every span once, parents before children, with its depth. Spans whose parent is not there (or that
-/// are their own ancestors) stand at the top.
+/// Returns the index and depth of every span, parents before children. A span whose parent is missing becomes a root,
+/// and so does a span in a cycle.
 fn order(spans: &[Span]) -> Vec<(usize, usize)> {
     let known: BTreeSet<&[u8]> = spans.iter().map(|span| span.id.as_slice()).collect();
     let mut children = BTreeMap::<&[u8], Vec<usize>>::new();
@@ -136,7 +136,7 @@ fn order(spans: &[Span]) -> Vec<(usize, usize)> {
     }
     let mut out = Vec::with_capacity(spans.len());
     let mut seen = vec![false; spans.len()];
-    // After the tops come those in circles, which no top leads to.
+    // After the roots, visit the spans in cycles, which no root reaches.
     for top in tops.into_iter().chain(0..spans.len()) {
         let mut stack = vec![(top, 0)];
         while let Some((at, depth)) = stack.pop() {
@@ -152,7 +152,7 @@ fn order(spans: &[Span]) -> Vec<(usize, usize)> {
     out
 }
 
-/// When a span ran within the trace.
+/// Draws a bar that shows when a span ran within the trace.
 fn bar(span: &Span, start: u64, end: u64) -> String {
     let cell = |moment: u64| {
         let part =

@@ -1,12 +1,12 @@
-//! Moments, durations and numbers as people read them.
+//! Formats times, durations and numbers for display.
 
 use chrono::{DateTime, SecondsFormat, Utc};
 
-/// What the values of a metrics query are.
+/// Unit of the values of a metrics query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Unit {
     Number,
-    /// Seconds, as metrics of durations come.
+    /// Seconds, the unit of all duration metrics.
     Seconds,
 }
 
@@ -23,7 +23,7 @@ pub(crate) fn moment(nanos: u64) -> String {
     DateTime::from_timestamp_nanos(nanos.cast_signed()).to_rfc3339_opts(SecondsFormat::Millis, true)
 }
 
-/// The time of day, and the date before it where `span_ms` holds more than one day.
+/// Formats the time of day, with the date if `span_ms` is longer than one day.
 pub(super) fn clock(at_ms: i64, span_ms: i64) -> String {
     const DAY_MS: i64 = 24 * 60 * 60 * 1000;
     let format = if span_ms > DAY_MS {
@@ -35,7 +35,7 @@ pub(super) fn clock(at_ms: i64, span_ms: i64) -> String {
     at.map_or_else(|| at_ms.to_string(), |at| at.format(format).to_string())
 }
 
-/// Three digits and a unit: `950ns`, `12.3ms`, `1.50s`.
+/// Formats a duration with three significant digits, such as `950ns`, `12.3ms` or `1.50s`.
 pub(super) fn duration(nanos: u64) -> String {
     #[expect(clippy::cast_precision_loss, reason = "three digits are shown")]
     let exact = nanos as f64;
@@ -56,7 +56,7 @@ fn seconds(value: f64) -> String {
     format!("{}{unit}", three_digits(scaled))
 }
 
-/// Three digits and a suffix for thousands: `0.0312`, `4`, `12.5`, `1.20k`.
+/// Formats a number with about three significant digits, such as `0.0312`, `4`, `12.5` or `12.0k`.
 fn amount(value: f64) -> String {
     match value.abs() {
         _ if value.fract() == 0.0 && value.abs() < 10_000.0 => format!("{value}"),

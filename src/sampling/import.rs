@@ -37,7 +37,7 @@ const BOOLEAN_FIELDS: [&str; 7] = [
 /// Converts the text of a configuration file to policies.
 ///
 /// # Errors
-/// When the text is not valid YAML, or its sampler cannot be imported.
+/// Fails if the text is not valid YAML, or its sampler cannot be imported.
 pub(super) fn policies(text: &str) -> Result<Translated<Vec<PolicySpec>>> {
     let root = yaml::parse(text)?;
     takt_dialects::import(&to_json("", &root)).map_err(|error| {

@@ -1,4 +1,4 @@
-//! Answers about sampling, for people.
+//! Formats the responses of the sampling API for the terminal.
 
 use std::fmt::Write as _;
 
@@ -9,7 +9,7 @@ use crate::query::json::{items, number, text};
 
 const TOO_LATE: &str = "late spans usually do not change the sampling decision. The exception is a policy that matches single spans and has no sample rate or budget. To wait longer for late spans, increase `ingest.decision_wait`";
 
-/// Seconds since the Unix epoch, for people.
+/// Formats Unix seconds as an RFC 3339 time.
 fn moment(seconds: &Value) -> Option<String> {
     Some(DateTime::from_timestamp(seconds.as_i64()?, 0)?.to_rfc3339_opts(SecondsFormat::Secs, true))
 }
@@ -41,7 +41,7 @@ fn percent(of: &Value) -> Option<String> {
     ))
 }
 
-/// What became of a trace, when, and by whom.
+/// Describes the sampling decision for a trace: its outcome, time and policy.
 fn fate(body: &Value) -> String {
     let at = moment(&body["decidedAt"])
         .map(|at| format!(" at {at}"))
@@ -68,7 +68,7 @@ fn fate(body: &Value) -> String {
     }
 }
 
-/// What else is worth a line.
+/// Returns notes about a trace, such as rejected, late or missing spans.
 fn remarks(body: &Value) -> Vec<String> {
     let (trace, refused) = (&body["trace"], &body["refused"]);
     let spans = |field, what| {
@@ -146,7 +146,7 @@ pub(super) fn explained(body: &Value) -> String {
     out
 }
 
-/// A warning, unless all spans were looked at.
+/// Returns a warning that the results are estimates, or an empty string if the backtest evaluated all spans.
 fn sampled(body: &Value) -> String {
     let share = percent(body).filter(|share| share != "100 %");
     share.map_or_else(String::new, |share| {

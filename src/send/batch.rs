@@ -1,4 +1,4 @@
-//! Cuts spans into requests of a given size, keeping resource and scope.
+//! Splits spans into requests of a given size, preserving their resources and scopes.
 
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans};
@@ -20,7 +20,7 @@ impl Batcher {
         }
     }
 
-    /// Adds spans; gives every full request to `full`.
+    /// Adds the spans of a resource, and passes each completed request to `full`.
     pub(super) fn add<E>(
         &mut self,
         resource: ResourceSpans,
@@ -40,7 +40,7 @@ impl Batcher {
         Ok(())
     }
 
-    /// What is left at the end.
+    /// Returns the final, partly filled request, if there is one.
     pub(super) fn rest(&mut self) -> Option<ExportTraceServiceRequest> {
         (self.held > 0).then(|| self.take())
     }

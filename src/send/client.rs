@@ -1,4 +1,4 @@
-//! Sends one request until it is answered for good.
+//! Sends OTLP requests over HTTP or gRPC, and retries temporary failures.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -24,16 +24,16 @@ use tonic_types::StatusExt as _;
 use crate::codec::BytesCodec;
 
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
-/// How long one attempt may take.
+/// Timeout for one attempt.
 const PATIENCE: Duration = Duration::from_secs(30);
 const EXPORT: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
 
-/// A way to the endpoint. Clones share its connections.
+/// An OTLP client for one endpoint. Clones share its connections.
 #[derive(Debug, Clone)]
 pub(super) struct Client {
     way: Way,
     retry_for: Duration,
-    /// Whether it was said that something is tried again.
+    /// Whether the retry notice has been printed. It is printed only once.
     is_told: Arc<AtomicBool>,
     /// Number of requests that the endpoint has accepted.
     successes: Arc<AtomicU64>,
@@ -53,7 +53,7 @@ enum Way {
     },
 }
 
-/// What became of a request.
+/// Final result of a request, after any retries.
 #[derive(Debug, Default)]
 pub(super) struct Outcome {
     /// Spans that the endpoint has rejected permanently.
@@ -61,11 +61,11 @@ pub(super) struct Outcome {
     /// Spans whose request still had a temporary error when the retries ended.
     pub(super) unsent: u64,
     pub(super) reason: Option<String>,
-    /// How often it was sent again.
+    /// Number of times that the request was retried.
     pub(super) retries: u64,
 }
 
-/// One attempt that brought no success.
+/// A failed attempt.
 #[derive(Debug)]
 struct Failure {
     message: String,
@@ -75,13 +75,13 @@ struct Failure {
 #[derive(Debug, Clone, Copy)]
 enum Retry {
     Never,
-    /// The other side said how long to wait, or left it to us.
+    /// Retry after the delay that the server requested or, if it gave none, with the client's own backoff.
     After(Option<Duration>),
 }
 
 impl Client {
     /// # Errors
-    /// When the endpoint or a header makes no sense. Nothing is connected yet.
+    /// Fails if the endpoint, a header or the CA file is invalid. It does not connect yet.
     pub(super) fn new(
         endpoint: &str,
         headers: &BTreeMap<String, String>,
@@ -111,7 +111,7 @@ impl Client {
         self.given_up.is_cancelled()
     }
 
-    /// Sends a request of `spans` spans, again and again while that can help.
+    /// Sends a request with `spans` spans, and retries temporary failures for up to `retry_for`.
     pub(super) async fn send(&self, request: Bytes, spans: u64) -> Outcome {
         let deadline = Instant::now() + self.retry_for;
         let successes_before = self.successes.load(Ordering::Relaxed);
@@ -195,10 +195,10 @@ fn header_map(headers: &BTreeMap<String, String>) -> anyhow::Result<HeaderMap> {
         .collect()
 }
 
-/// What speaks HTTP, and trusts the authority of a PEM file beside those that the machine trusts.
+/// Returns an HTTP client builder that trusts the CAs in the PEM file `authority`, in addition to the system's.
 ///
 /// # Errors
-/// When there is no such file, or no certificate in it.
+/// Fails if the file cannot be read or contains no certificate.
 pub(crate) fn trusting(authority: Option<&Path>) -> anyhow::Result<reqwest::ClientBuilder> {
     let client = reqwest::Client::builder();
     let Some(file) = authority else {
@@ -262,7 +262,7 @@ async fn attempt_http(
     })
 }
 
-/// The message of a `google.rpc.Status`, or the text that came instead.
+/// Returns the message of a `google.rpc.Status` body, or else the body as text.
 fn explanation(body: &[u8]) -> String {
     match tonic_types::pb::Status::decode(body) {
         Ok(status) if !status.message.is_empty() => status.message,
@@ -305,7 +305,7 @@ async fn attempt_grpc(
         .map_err(|error| failure(&tonic::Status::internal(error.to_string())))
 }
 
-/// Which statuses can be tried again is what the OTLP specification says.
+/// Classifies a gRPC status as retryable or not, following the OTLP specification. Transport errors are retryable too.
 fn failure(status: &tonic::Status) -> Failure {
     use tonic::Code::{
         Aborted, Cancelled, DataLoss, DeadlineExceeded, OutOfRange, ResourceExhausted, Unavailable,
@@ -325,7 +325,8 @@ fn failure(status: &tonic::Status) -> Failure {
     }
 }
 
-/// The connection broke, or a balancer has nobody to ask. Where that says so in a page, tonic takes the page for a broken message.
+/// Whether a status comes from a broken connection or from a load balancer without a backend. tonic reports a load
+/// balancer's error page as a malformed message, so this looks for the HTTP status in the text.
 fn is_of_the_way(status: &tonic::Status) -> bool {
     let said = |http: &u16| status.message().contains(&format!("with status: {http}"));
     std::error::Error::source(status).is_some() || [429, 502, 503, 504].iter().any(said)

@@ -1,19 +1,19 @@
-//! New ids and new times for old spans.
+//! Gives replayed spans new trace IDs and timestamps.
 
 use std::hash::{BuildHasher as _, RandomState};
 
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, Span};
 
-/// What changes in every span of one pass over a file.
+/// The change that is applied to every span in one pass over a file.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Change {
-    /// Mixed into every trace id, links included, so that what belonged together still does. Zero keeps ids.
+    /// Combined by XOR with every trace ID, including those in links, so that relations survive. Zero keeps the IDs.
     pub(super) salt: u128,
     /// Added to every time, in nanoseconds.
     pub(super) shift: i64,
 }
 
-/// A number that no other pass has.
+/// Returns a random, non-zero salt for one pass.
 pub(super) fn salt() -> u128 {
     let half = |number: u8| u128::from(RandomState::new().hash_one(number));
     (half(0) << 64 | half(1)).max(1)

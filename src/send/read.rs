@@ -1,4 +1,4 @@
-//! Trace files of every format we know, as OTLP.
+//! Reads trace files in all supported formats, and converts them to OTLP.
 
 mod attributes;
 mod flat;
@@ -64,14 +64,14 @@ impl From<Vec<ResourceSpans>> for Piece {
     }
 }
 
-/// Pieces of a file, in its order.
+/// An iterator over the parts of a file, in order.
 pub(super) type Pieces = Box<dyn Iterator<Item = anyhow::Result<Piece>> + Send>;
 
-/// Opens a file, unpacks it if it is compressed, and reads it as `format` or as what it looks like. A Zipkin trace without
-/// any timestamp starts at `now`.
+/// Opens a file, decompresses it if necessary, and reads it as `format` or as the detected format. A Zipkin trace
+/// without any timestamp starts at `now`.
 ///
 /// # Errors
-/// When it cannot be read or looks like nothing we know.
+/// Fails if the file cannot be read or parsed, or if its format is not recognized.
 pub(super) fn open(path: &Path, format: Option<Format>, now: UnixNano) -> anyhow::Result<Pieces> {
     open_unnamed(path, format, now).with_context(|| format!("cannot read `{}`", path.display()))
 }
@@ -127,7 +127,7 @@ fn decoded(mut file: Source) -> std::io::Result<String> {
 
 type Source = Box<dyn BufRead + Send>;
 
-/// Looks at the first bytes, not at the name.
+/// Decompresses gzip or zstd, which it detects from the first bytes rather than the file name.
 fn unpacked(mut file: BufReader<File>) -> anyhow::Result<Source> {
     let start = file.fill_buf()?;
     Ok(if start.starts_with(&[0x1f, 0x8b, 0x08]) {
@@ -191,7 +191,7 @@ fn has_member(json: &str, key: &str, bracket: char) -> bool {
     })
 }
 
-/// The key that comes first and that only one format has.
+/// Detects a JSON format by the earliest key that is characteristic of one format.
 fn detect_json(start: &str) -> Option<Format> {
     const SIGNS: [(&str, Format); 10] = [
         ("\"batches\"", Format::OtlpJson),

@@ -1,4 +1,4 @@
-//! Reads files in one thread, sends requests from several tasks, and adds up what became of them.
+//! Reads files on one thread, sends the requests from several tasks, and totals the results.
 
 use std::collections::{BTreeSet, HashSet};
 use std::fmt;
@@ -21,7 +21,7 @@ use super::client::{Client, Outcome};
 use super::fresh::{Change, salt, spans};
 use super::read::{self, Skipped};
 
-/// What was replayed.
+/// Totals of a replay.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Summary {
     /// Files read, counted again for every repeat.
@@ -29,7 +29,7 @@ pub(crate) struct Summary {
     pub(crate) traces: u64,
     pub(crate) spans: u64,
     pub(crate) requests: u64,
-    /// Requests that were sent again.
+    /// Total number of retries.
     pub(crate) retried: u64,
     /// Spans that the endpoint has rejected permanently.
     pub(crate) refused: u64,
@@ -37,7 +37,7 @@ pub(crate) struct Summary {
     pub(crate) unsent: u64,
     /// Invalid spans in the files. They are not counted in `spans`.
     pub(crate) skipped: u64,
-    /// Some of the reasons why.
+    /// Some of the reasons why spans were rejected, unsent or skipped.
     pub(crate) reasons: BTreeSet<String>,
     /// Some of the warnings in responses that rejected no spans.
     pub(crate) warnings: BTreeSet<String>,
@@ -49,17 +49,17 @@ pub(crate) struct Summary {
 /// Maximum number of different reasons, and of different warnings, that are kept.
 const MAX_MESSAGES: usize = 5;
 
-/// One request, ready to go.
+/// An encoded request and its number of spans.
 #[derive(Debug)]
 struct Ready {
     body: Bytes,
     spans: u64,
 }
 
-/// Replays; `progress` hears of every request's spans once they are answered.
+/// Replays the files. Calls `progress` with the number of spans in each request when that request finishes.
 ///
 /// # Errors
-/// When a file cannot be read or the endpoint makes no sense. Refused spans are no error.
+/// Fails if a file cannot be read or the endpoint is invalid. Rejected spans are only counted in the summary.
 pub(crate) async fn replay(
     args: Args,
     progress: impl Fn(u64) + Send + Sync + 'static,
@@ -114,7 +114,7 @@ async fn next(requests: &Mutex<mpsc::Receiver<Ready>>) -> Option<Ready> {
     requests.lock().await.recv().await
 }
 
-/// What the reader has seen.
+/// Statistics that the file reader collects.
 #[derive(Debug, Default)]
 struct Seen {
     files: u64,
@@ -140,7 +140,7 @@ fn read_all(args: &Args, ready: &mpsc::Sender<Ready>) -> anyhow::Result<Seen> {
     Ok(seen)
 }
 
-/// Reads one file into requests; `false` once nobody wants them any more.
+/// Reads one file and queues its requests. Returns `false` if the senders have stopped.
 fn read_file(
     args: &Args,
     file: &std::path::Path,
@@ -180,7 +180,7 @@ fn read_file(
     })
 }
 
-/// When the last span of all files ends.
+/// Returns the latest end time of any span in the files, in Unix nanoseconds.
 fn last_end(args: &Args) -> anyhow::Result<u64> {
     let mut last = 0;
     for file in &args.files {
@@ -199,7 +199,7 @@ fn shift_to_now(end: u64) -> i64 {
     i64::try_from(now - i128::from(end)).unwrap_or_default()
 }
 
-/// Spreads spans evenly over time.
+/// A rate limiter that spreads spans evenly over time.
 #[derive(Debug)]
 pub(super) struct Pace {
     seconds_per_span: f64,
@@ -218,7 +218,7 @@ impl Pace {
         }
     }
 
-    /// Waits for the turn of a request. Time lost while nobody sent is not made up for.
+    /// Waits until a request with `spans` spans may be sent. Idle time does not allow a later burst.
     #[expect(
         clippy::cast_precision_loss,
         reason = "requests are smaller than 2^53 spans"
@@ -256,7 +256,7 @@ impl Summary {
     /// Checks that every span was delivered.
     ///
     /// # Errors
-    /// When spans were rejected, unsent or skipped. The error counts each kind.
+    /// Fails if spans were rejected, unsent or skipped. The error counts each kind.
     pub(super) fn check(&self) -> anyhow::Result<()> {
         let total = self.spans + self.skipped;
         let failures = [

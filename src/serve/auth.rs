@@ -1,11 +1,11 @@
-//! The first way in.
+//! Authentication settings of the control plane, including the initial admin token.
 
 use anyhow::Result;
 use takt_server::auth::{AdminToken, Secret, Settings};
 
 use crate::config::Auth;
 
-/// Opens the admin token; a new one is shown, this once, to whoever started the process.
+/// Builds the settings, and loads or creates the admin token. A new token is printed once to standard error.
 pub(super) fn settings(auth: &Auth, clients_are_asked: bool) -> Result<Settings> {
     let (admin, fresh) = AdminToken::open(&auth.admin_token_file)?;
     if let Some(secret) = fresh {

@@ -1,4 +1,4 @@
-//! What a process is besides when it is one of many (`docs/scaling.md`).
+//! Startup and membership of a process in a cluster. See `docs/scaling.md`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -24,7 +24,7 @@ use super::edge::Standing;
 use super::{Nodes, PlacementParts, Server, wire};
 use crate::config::{Ack, Cluster, Role};
 
-/// How long a process with a view of an earlier run waits for the control plane before it serves without.
+/// How long a process with a saved view waits for the control plane before it serves without it.
 const JOINED_WITHIN: Duration = Duration::from_secs(5);
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// How long an isolated process stays unready. After that it offers to serve again, because the others may be gone.
@@ -32,17 +32,17 @@ const ISOLATED_UNREADY_FOR: Duration = Duration::from_secs(300);
 /// How long a process may be isolated before it reports a problem. After a pause it reconnects sooner.
 const ISOLATION_REPORTED_AFTER: Duration = Duration::from_secs(5);
 const ISOLATION_CHECK: Duration = Duration::from_secs(1);
-/// How long a voter that stops waits for another to get its vote.
+/// How long a stopping voter waits for another node to replace it as a voter.
 const RELIEVED_WITHIN: Duration = Duration::from_secs(5);
 
-/// The bucket, and the control plane that was found there.
+/// Result of finding the cluster: its bucket, and the control plane recorded there.
 pub(super) struct Entered {
     pub(super) bucket: Bucket,
-    /// With how the control log starts; none for a process without that role.
+    /// The control plane's generation and the settings for the control log. `None` without the `control-plane` role.
     pub(super) control: Option<(Generation, takt_log::Settings)>,
 }
 
-/// Whether the others know of this process, as far as it can tell them.
+/// This process's membership in a cluster without Kafka: it announces the process and reports whether it is ready.
 #[derive(Debug, Clone)]
 pub(super) struct Membership {
     node: String,
@@ -52,12 +52,12 @@ pub(super) struct Membership {
 }
 
 impl Server<'_> {
-    /// Finds out whether the bucket can be used, and who is there already.
+    /// Checks the cluster's bucket and, with the `control-plane` role, finds the existing control plane in it.
     pub(super) async fn enter(&mut self, cluster: &Cluster) -> Result<Entered> {
         self.ensure_nothing_is_left().await?;
         let (store, root) = takt_store::client(&wire::journal_store(self.settings, cluster))?;
         let settings = wire::bucket(self.settings, cluster);
-        // Apart, since the logs of processes are taken over and ended by whoever finds them.
+        // Keep Kafka's checkpoints apart, because a process takes over and ends any process journal that it finds.
         let logs = match self.settings.ingest.kafka {
             Some(_) => root.clone().join("kafka"),
             None => root.clone(),
@@ -92,7 +92,8 @@ impl Server<'_> {
         Ok(Entered { bucket, control })
     }
 
-    /// Spans that this process acknowledged while it was alone would not be found.
+    /// Fails if the local journal from a standalone run has spans that are not in a block, as a cluster
+    /// would not find them.
     async fn ensure_nothing_is_left(&self) -> Result<()> {
         let journal = &self.settings.journal;
         for topic in [Topic::SPANS, Topic::ARRIVALS] {
@@ -178,7 +179,8 @@ impl Server<'_> {
         Peers::new(own, view.clone(), journals, dial, &mut self.registry)
     }
 
-    /// Also where it takes no spans any more: some may be left in it.
+    /// Opens the local spool for `cluster.ack: disk`. An existing spool is opened in any case, because
+    /// it may contain spans.
     async fn spool(&self, cluster: &Cluster) -> Result<Option<Spool>> {
         let (journal, takes_spans) = (&self.settings.journal, cluster.ack == Ack::Disk);
         if !takes_spans && !journal.dir.join(Topic::SPOOL.0).exists() {
@@ -222,8 +224,8 @@ impl Server<'_> {
 }
 
 impl Membership {
-    /// Spans come to a process when it says that it has a live store. Everybody has heard of its log before that, and it
-    /// stores without delay.
+    /// Announces the `live-store` role, after which other processes route spans here. It first waits until this
+    /// process's journal is open and the others have had time to see it, so that spans can be stored without delay.
     async fn introduce(&self) {
         while self.cluster.lanes().own().is_none() {
             sleep(LOOK_EVERY).await;
@@ -281,14 +283,16 @@ impl Standing for Membership {
         takes_work(&self.following.view().load(), &self.node).map(|()| String::new())
     }
 
-    /// From now on no new spans are sent here, and another process gets its vote.
+    /// Announces that this process is leaving, so that it gets no new spans and another process replaces it as a voter.
     fn leave(&self) {
         self.following.say(|heartbeat| heartbeat.leaving = true);
     }
 }
 
+/// Checks that a node accepts new work.
+///
 /// # Errors
-/// When an operator has said that it takes none.
+/// Fails if the node is draining.
 pub(super) fn takes_work(view: &View, node: &str) -> Result<(), String> {
     match view.node(node).is_some_and(|it| it.is_draining) {
         true => Err(format!(

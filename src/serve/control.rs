@@ -1,4 +1,4 @@
-//! The control plane of this process, or its eye on that of others.
+//! Starts the control plane in this process, or connects to a remote one.
 
 use std::sync::Arc;
 

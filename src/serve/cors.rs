@@ -1,4 +1,4 @@
-//! What browsers are told about pages of other origins.
+//! Builds the CORS layers for the API and OTLP/HTTP ports.
 
 use std::time::Duration;
 
@@ -9,14 +9,14 @@ use tower_http::cors::{AllowHeaders, AllowOrigin, CorsLayer};
 
 use crate::config::Cors;
 
-/// For pages that send spans. Exporters in browsers always send what the browser knows the user by, and what they
-/// get back is no secret.
+/// Returns the CORS layer for OTLP/HTTP. It always allows credentials, because browser exporters always send them and
+/// the response contains nothing secret.
 pub(super) fn for_senders(cors: &Cors) -> CorsLayer {
     layer(cors).allow_credentials(true)
 }
 
-/// With the rules of the OpenTelemetry collector, but for one: to pages from everywhere, browsers give no cookie
-/// and no client certificate.
+/// Returns a CORS layer with the rules of the OpenTelemetry Collector, except that it disallows cookies and client
+/// certificates if the origin `*` is allowed.
 pub(super) fn layer(cors: &Cors) -> CorsLayer {
     let from_everywhere = cors.allowed_origins.iter().any(|origin| origin == "*");
     let origins = cors.allowed_origins.clone();
@@ -42,7 +42,7 @@ pub(super) fn layer(cors: &Cors) -> CorsLayer {
     }
 }
 
-/// A `*` stands for any characters; hosts have no case.
+/// Whether `origin` matches the pattern `allowed`, ignoring case. A `*` matches any characters.
 fn fits(allowed: &str, origin: &[u8]) -> bool {
     let Some((begin, end)) = allowed.split_once('*') else {
         return origin.eq_ignore_ascii_case(allowed.as_bytes());

@@ -1,4 +1,4 @@
-//! Where the process meets the network: listeners, the HTTP and gRPC port, status pages, readiness.
+//! The process's network interface: listeners, HTTP and gRPC routing, status pages and readiness.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -33,16 +33,16 @@ use super::shutdown::Stages;
 use super::{cors, first_steps};
 use crate::config::{Config, Role, Settings};
 
-/// So long a decision is waited for until the data plane has heard of it.
+/// Maximum time that an admin response waits for this process's view to include the change.
 const IN_FORCE_WITHIN: Duration = Duration::from_secs(1);
 
-/// Every listener, bound.
+/// All sockets of the process, bound but not yet served.
 #[derive(Debug)]
 pub(super) struct Ports {
     pub(super) http: TcpListener,
     pub(super) grpc: TcpListener,
     pub(super) receivers: Sockets,
-    /// For the other nodes of the control plane.
+    /// The port for other nodes, at `control.listen_address`.
     pub(super) nodes: Option<TcpListener>,
 }
 
@@ -75,20 +75,20 @@ pub(super) async fn bind(field: &str, address: SocketAddr) -> Result<TcpListener
         .with_context(|| format!("cannot listen on {address} (`{field}`)"))
 }
 
-/// How a process stands in its cluster.
+/// The cluster-specific part of a process's readiness.
 pub(super) trait Standing: std::fmt::Debug + Send + Sync {
-    /// Lines with what is wrong, though it serves.
+    /// Checks readiness, and returns lines that describe problems which do not prevent serving.
     ///
     /// # Errors
-    /// Why a balancer should send nothing here.
+    /// Fails with the reason why a load balancer should send no traffic to this process.
     fn check(&self) -> Result<String, String>;
 
-    /// It is about to stop.
+    /// Signals that the process is about to stop.
     fn leave(&self);
 }
 
-/// Whether the process should get traffic: not before it has found again what an earlier run had
-/// acknowledged, and not while it stops.
+/// Decides whether the process should receive traffic. It is not ready until it has replayed the spans that an earlier
+/// run acknowledged, nor while it is stopping.
 #[derive(Debug, Clone)]
 pub(super) struct Readiness {
     lanes: Lanes,
@@ -96,7 +96,8 @@ pub(super) struct Readiness {
     membership: Option<Arc<dyn Standing>>,
     problems: Problems,
     clock: Arc<dyn Clock>,
-    /// Once: balancers are not to lose a process that serves because it has more to read again.
+    /// Set after the first replay and never cleared, so that a later backlog does not remove the
+    /// process from load balancers.
     was_read: Arc<AtomicBool>,
     stopping: Arc<AtomicBool>,
 }
@@ -134,7 +135,7 @@ impl Readiness {
             read.map_err(|how_far| format!("LiveStore not ready: {how_far}"))?;
             self.was_read.store(true, Ordering::Relaxed);
         }
-        // First, since roles pass as long as there is none.
+        // Check the view first, because the check of the roles passes while there is no view.
         let view = self.view();
         let troubles = self.membership.as_ref().map(|it| it.check()).transpose()?;
         let mut troubles = troubles.unwrap_or_default();
@@ -145,7 +146,7 @@ impl Readiness {
         }
     }
 
-    /// How old the view is that everything is served on.
+    /// Describes the control plane connection and the age of the view. Fails if there is no view yet.
     fn view(&self) -> Result<String, String> {
         let status = self.following.status();
         let Some(age) = status.age(self.clock.now()) else {
@@ -179,7 +180,7 @@ fn problem_line(problem: &Problem) -> String {
     format!("{severity}: {}\n", problem.summary)
 }
 
-/// What the status pages tell.
+/// Builds the data sources of the status pages.
 pub(super) fn pages(
     config: &Config,
     stages: &Stages,
@@ -229,8 +230,8 @@ pub(super) fn pages(
     }
 }
 
-/// HTTP and gRPC on one port: gRPC requests say so in their content type. `admin` is absent where the control plane
-/// is elsewhere.
+/// Builds one router for HTTP and gRPC, which dispatches by content type. `admin` is `None` if the
+/// control plane is remote.
 pub(super) fn router(
     http: Router,
     frontend: &Executor,
@@ -285,7 +286,7 @@ pub(super) fn router(
         "/console/settings.json",
         axum::routing::get(async || console),
     );
-    // Browsers ask whether they may ask, without credentials.
+    // CORS goes outside authentication, because preflight requests carry no credentials.
     let http = http.layer(door);
     let http = match settings.server.cors.as_ref().map(cors::layer) {
         Some(cors) => http.layer(cors),
@@ -313,7 +314,8 @@ fn advised(admin: Admin, frontend: Executor) -> Admin {
     }
 }
 
-/// What is decided is in force in this process when the answer comes: a new token opens the door, and a revoked one does not.
+/// Middleware that delays the response to an admin change until this process applies it, for at most `IN_FORCE_WITHIN`.
+/// A new token then works immediately, and a revoked one does not.
 async fn in_force(admin: Admin, request: Request, next: Next) -> Response {
     let path = request.uri().path();
     let decides = match AdminMethod::of_path(path) {
@@ -337,7 +339,7 @@ async fn in_force(admin: Admin, request: Request, next: Next) -> Response {
     response
 }
 
-/// Serves the same on a port until `tasks` stop.
+/// Serves `router` on `listener` until `tasks` stop.
 pub(super) fn open(
     listener: TcpListener,
     router: Router,

@@ -1,4 +1,5 @@
-//! What whoever started Takt wants to know next: where it listens, and what to try. The terminal and the page at `/` say the same.
+//! The welcome text, with the server's addresses and commands to try. It appears in the terminal and on
+//! the page at `/`.
 
 use takt_gateway::Auth;
 

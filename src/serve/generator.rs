@@ -1,4 +1,4 @@
-//! Metrics from spans: the queue for remote write, and the page that is scraped.
+//! Sets up the metrics generator: its remote write queue and its scrape endpoint.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ use tower_http::compression::{CompressionLayer, CompressionLevel};
 use super::{Server, Storage};
 use crate::config::{Role, Settings};
 
-/// The queue is deleted in so many parts, or more.
+/// Minimum number of segments in a full queue. The queue frees space one segment at a time.
 const QUEUE_SEGMENTS: u64 = 8;
 
 #[derive(Debug, Clone)]
@@ -55,7 +55,7 @@ impl Server<'_> {
         ))
     }
 
-    /// Starts to send what is in it. Returns the way in.
+    /// Opens the remote write queue and starts sending its contents. Returns the handle for adding samples.
     async fn queue(&self, view: &ViewHandle, metrics: Metrics) -> Result<Arc<dyn Intake>> {
         let (own, journal) = (&self.settings.generator, &self.settings.journal);
         let mut endpoints = Vec::new();
@@ -67,7 +67,7 @@ impl Server<'_> {
                 ..endpoint
             });
         }
-        // It never takes the last of the disk from spans.
+        // Double the reserve, so that the queue never uses the last disk space that spans need.
         let settings = takt_journal::Settings {
             reserve_bytes: 2 * journal.reserve_bytes,
             segment_bytes: journal
@@ -86,7 +86,7 @@ impl Server<'_> {
     }
 }
 
-/// No page where the process has not the role.
+/// Returns the route for scraping a tenant's metrics, or no route without the `metrics-generator` role.
 pub(super) fn router(storage: &Storage, settings: &Settings) -> Router {
     if !settings.target.has(Role::MetricsGenerator) {
         return Router::new();

@@ -1,4 +1,4 @@
-//! Where the nodes of the control plane meet.
+//! The port and credentials with which nodes communicate with each other.
 
 use std::fs;
 use std::path::Path;
@@ -17,16 +17,17 @@ use tonic::transport::{Certificate, Identity, Server, ServerTlsConfig};
 use crate::config::Nodes;
 use crate::place::Place;
 
-/// What can be on its way to one node.
+/// HTTP/2 flow control window, which limits the bytes in flight to this node on one connection.
 const WINDOW_BYTES: u32 = 16 << 20;
-/// Spans come in pieces of hundreds of kilobytes.
+/// Maximum HTTP/2 frame size. Batches of spans are hundreds of kilobytes.
 const FRAME_BYTES: u32 = 1 << 20;
-/// Of one node at once. Pieces of requests wait for the bucket, and each query holds a call as long as it runs.
+/// Maximum number of concurrent calls on one connection. It is high because forwarded spans wait for the bucket, and
+/// each query holds a call for as long as it runs.
 const MOST_CALLS: u32 = 10_000;
-/// How long the others may take to close their connections when this node stops. Whoever is cut off never does.
+/// How long shutdown waits for other nodes to close their connections. An unreachable node never closes them.
 const FAREWELL: Duration = Duration::from_secs(2);
 
-/// This node's certificates, if it has any.
+/// Reads this node's TLS files, if `control.tls` is set.
 pub(super) fn credentials(nodes: &Nodes) -> Result<Option<Credentials>> {
     let Some(tls) = &nodes.tls else {
         if let Some(listen) = nodes.listen.filter(|listen| !listen.ip().is_loopback()) {
@@ -45,7 +46,7 @@ pub(super) fn credentials(nodes: &Nodes) -> Result<Option<Credentials>> {
     }))
 }
 
-/// Whom this node takes for a voter.
+/// Returns the certificate names that this node accepts as voters.
 pub(super) fn voters(nodes: &Nodes) -> Voters {
     let names = nodes.tls.as_ref().map(|tls| tls.voters.as_slice());
     let names = names.unwrap_or_default();
@@ -57,12 +58,12 @@ pub(super) fn voters(nodes: &Nodes) -> Voters {
     Voters::named(names)
 }
 
-/// How this node reaches the others.
+/// Returns the dialer for connections to other nodes.
 pub(super) fn dial(credentials: Option<&Credentials>) -> Arc<dyn Dial> {
     Arc::new(credentials.map(TcpDial::with_tls).unwrap_or_default())
 }
 
-/// Where decisions go before they are forgotten, if anywhere.
+/// Opens the archive for old audit events, if one is configured.
 pub(super) fn archive(place: Option<&str>) -> Result<Option<Archive>> {
     let place = place.map(Place::parse).transpose();
     let place = place.context("cannot open the audit archive (`control.audit_archive`)")?;
@@ -89,7 +90,7 @@ pub(super) fn serve(
         let tls = server.tls_config(tls);
         server = tls.context("cannot load the certificates in `control.tls`")?;
     }
-    // What a server is told of it goes for listeners of its own only.
+    // tonic's own `tcp_nodelay` setting applies only to listeners that it binds itself.
     let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
     let serving = server
         .add_routes(routes)

@@ -15,7 +15,7 @@ const MAX_RESPONSE_BYTES: usize = 256 << 20;
 /// Fetches a JSON document from another process.
 ///
 /// # Errors
-/// When the process does not respond in time or does not serve the path.
+/// Fails if the process does not respond in time, does not serve the path, or returns an invalid document.
 pub(super) async fn get<T: DeserializeOwned>(
     peer: &Peer,
     path: &str,

@@ -1,4 +1,4 @@
-//! Every way that spans come in by.
+//! Binds and starts all receivers of spans.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ use super::edge::bind;
 use super::{Server, kafka, tls, wire};
 use crate::config::{Role, Settings};
 
-/// Bound, and not served yet. A process that is no distributor has none.
+/// The receivers' sockets, bound but not yet served. Empty without the `distributor` role.
 #[derive(Debug, Default)]
 pub(super) struct Sockets {
     streams: Vec<(Transport, TcpListener)>,
@@ -55,7 +55,7 @@ impl Sockets {
         Ok(sockets)
     }
 
-    /// Takes spans in until `tasks` stop.
+    /// Starts all receivers, which accept spans until `tasks` stop.
     pub(super) fn open(
         self,
         receiver: &Receiver,
@@ -151,7 +151,7 @@ impl Server<'_> {
                 },
             );
         }
-        // They outlast the receivers, whose last requests they get.
+        // Forwarders stop after the receivers, so that they get the receivers' last requests.
         let tasks = &self.stages.pipeline.live;
         let parts = takt_receive::Parts {
             gateway,

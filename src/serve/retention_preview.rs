@@ -11,7 +11,7 @@ use takt_store::Catalogue;
 
 use crate::config::Settings;
 
-/// A dry run must answer before its caller gives up.
+/// Time limit for a preview, so that the dry run responds before its caller times out.
 const PREVIEW_TIMEOUT: Duration = Duration::from_secs(4);
 /// Maximum number of tenants that a dry run names.
 const TENANTS_SHOWN: usize = 10;

@@ -1,5 +1,5 @@
-//! The page of the partition ring, and the calls by which Tempo's rollout operator takes a live store away. The control plane does
-//! what they ask for.
+//! The partition ring page, and the endpoints through which Tempo's rollout operator scales down a live store. The
+//! control plane carries out those requests.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -35,7 +35,7 @@ pub(super) fn router(roles: Arc<Roles>) -> Router {
     let ring = get(ring).post(move || async move { (StatusCode::CONFLICT, by_hand) });
     let losses = get(async |State(roles): Shared| show_losses(roles.losses.list().await))
         .delete(async |State(roles): Shared| show_losses(roles.losses.dismiss().await));
-    // Tempo's live stores have the first, its generators the second.
+    // Tempo's live stores use the first path, and its generators the second.
     let mut router = Router::new()
         .route("/partition-ring", ring.clone())
         .route("/partition/ring", ring)
@@ -114,7 +114,7 @@ fn show_losses(losses: Result<Vec<Loss>, OpenError>) -> Response {
     }
 }
 
-/// How those of its partitions stand that are furthest from being done with.
+/// Returns the earliest state (pending, active, inactive) among this node's partitions, or inactive if it has none.
 fn standing(roles: &Roles) -> Standing {
     let view = view(roles);
     let own = view
@@ -138,7 +138,8 @@ fn downscale(roles: &Roles) -> Value {
     json!({ "timestamp": timestamp, "state": name(standing(roles)) })
 }
 
-/// A wish is said only as long as somebody waits for it: else it would undo what an operator does later.
+/// Clears the drain request from the heartbeat when dropped. A request that outlived its caller would undo later
+/// changes by an operator.
 struct Asking<'a>(&'a Roles);
 
 impl Drop for Asking<'_> {
@@ -147,7 +148,7 @@ impl Drop for Asking<'_> {
     }
 }
 
-/// Why it cannot be drained.
+/// Returns the reason why this live store cannot be drained, if there is one.
 fn why_not(roles: &Roles) -> Option<&'static str> {
     let view = view(roles);
     let own = view.node(&roles.node)?;
@@ -172,7 +173,7 @@ async fn drain(roles: &Roles, drain: bool) -> Response {
             return Some(why);
         }
         decide(roles, drain).await;
-        // Of two that are asked at once, the later sees the other only now.
+        // Check again: if two live stores are drained at once, the later one sees the other only now.
         let why = refused()?;
         decide(roles, false).await;
         Some(why)

@@ -1,4 +1,4 @@
-//! What a process is over Kafka, where each has roles of its own (`docs/kafka.md`).
+//! Startup and readiness of a process in a Kafka cluster, where each process has its own roles. See `docs/kafka.md`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,7 +25,7 @@ use super::{Nodes, PlacementParts, Server, wire};
 use crate::config::{Cluster, Role, Target};
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// Those that read or write it.
+/// The roles that read from or write to Kafka.
 const KAFKA: [Role; 5] = [
     Role::Distributor,
     Role::Sampler,
@@ -34,7 +34,7 @@ const KAFKA: [Role; 5] = [
     Role::MetricsGenerator,
 ];
 
-/// Whether the roles of this process have what they need, and what is to become of it.
+/// Readiness and scale-down state of this process's roles.
 #[derive(Debug)]
 pub(super) struct Roles {
     target: Target,
@@ -43,9 +43,11 @@ pub(super) struct Roles {
     pub(super) losses: placement::LossRecords,
     first_view: FirstView,
     cluster: Arc<KafkaCluster>,
-    /// Once: balancers are not to lose all processes because Kafka is away.
+    /// Set on first readiness and never cleared, so that a Kafka outage does not remove all processes
+    /// from load balancers.
     was_ready: AtomicBool,
-    /// Otherwise a live store that stops is expected back, and keeps its seats for a while.
+    /// Whether this live store is being removed permanently. Otherwise it is expected to return after it stops, and
+    /// keeps its partitions for a while.
     pub(super) goes_for_good: AtomicBool,
 }
 
@@ -143,7 +145,7 @@ impl Server<'_> {
         Ok(placement::LossRecords { store, losses })
     }
 
-    /// Makes no call for a process that neither reads nor writes it.
+    /// Creates the Kafka client. It connects only if this process has a role that uses Kafka.
     fn kafka(&mut self, mut kafka: takt_kafka::Settings, following: &Following) -> Result<Kafka> {
         let (target, tasks) = (&self.settings.target, &self.stages.pipeline.live);
         kafka
@@ -186,7 +188,7 @@ impl Server<'_> {
     }
 }
 
-/// Makes the ring of partitions, unless somebody has: one for each live store of a zone.
+/// Creates the ingest ring unless it exists. By default it has one partition for each live store in a zone.
 async fn found_ring(control: Router, following: Following) {
     let mut client = RingServiceClient::new(control);
     while following
@@ -227,7 +229,7 @@ impl Roles {
             return Err("No partition accepts spans yet: a partition becomes active ten seconds after a `live-store` process is assigned to it; see `/partition/ring`".to_owned());
         }
         if self.has(Role::LiveStore) {
-            // With a view of an earlier run it serves while the control plane is away.
+            // While the control plane is unreachable, a live store serves with its saved view.
             if view.node(&self.node).is_none() && self.following.status().connected {
                 return Err("Joining the cluster".to_owned());
             }
@@ -241,7 +243,7 @@ impl Roles {
 impl Standing for Roles {
     fn check(&self) -> Result<String, String> {
         let view = self.following.view().load();
-        // Without a view, that is what it lacks.
+        // Without a view, skip these checks, so that the missing view is reported as the reason.
         if !self.was_ready.load(Ordering::Relaxed) && self.following.status().confirmed_at.is_some()
         {
             if !self.first_view.is_received() {
@@ -250,7 +252,7 @@ impl Standing for Roles {
             self.has_all_it_needs(&view)?;
             self.was_ready.store(true, Ordering::Relaxed);
         }
-        // A live store that drains is read until its partitions are in blocks.
+        // A draining live store stays ready, because queries read it until its partitions are in blocks.
         if self
             .target
             .has_any(&[Role::Distributor, Role::QueryFrontend])

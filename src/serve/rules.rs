@@ -43,7 +43,8 @@ pub(super) struct Rules {
 }
 
 impl Server<'_> {
-    /// A frontend in a cluster serves the rules and alerts APIs even if only other processes have the ruler enabled.
+    /// Sets up the ruler and its routes. A frontend in a cluster serves the rules and alerts APIs even if only other
+    /// processes have the ruler enabled.
     pub(super) fn rules(&mut self, frontend: &Executor, storage: &Storage) -> Result<Rules> {
         let (settings, board) = (self.settings, Board::default());
         let peers = storage.peers();
@@ -150,13 +151,13 @@ async fn copy_from_active(board: Board, peers: Peers, view: ViewHandle) {
     }
 }
 
-/// The frontend, asked by rules.
+/// Evaluates rule queries on the local query frontend.
 #[derive(Debug)]
 struct Asking(RequestContext);
 
 impl Asking {
-    /// Nobody sits and waits for a rule, and a partial answer decides nothing. So a live store that lags
-    /// may take half of the time that a rule has; then there still is time to say what was wrong.
+    /// Lets a query wait up to half of the rule's `timeout` for a lagging live store. No user waits for a rule, and a
+    /// partial result is useless to it. The other half leaves time to report the cause.
     fn new(frontend: &Executor, timeout: Duration) -> Self {
         Self(RequestContext::new(frontend).with_journal_wait(timeout / 2))
     }
@@ -183,8 +184,8 @@ impl Evaluator for Asking {
     }
 }
 
-/// One interval as long as the window of the rule, whose first nanosecond it does not hold: rates are
-/// per second of the whole window then, and no span is in two windows that follow each other.
+/// Builds an instant query with one step that covers the rule's window, except for its first nanosecond. Rates are then
+/// per second of the whole window, and consecutive windows share no span.
 fn request(query: &str, window: TimeRange) -> Metrics {
     Metrics {
         query: query.to_owned(),
@@ -200,7 +201,7 @@ fn label(label: KeyValue) -> (String, String) {
     (label.key, label.value.map_or_else(String::new, text))
 }
 
-/// Texts as they are, anything else as JSON.
+/// Formats a label value: a scalar as plain text, and anything else as JSON.
 fn text(value: AnyValue) -> String {
     match value.value {
         None => String::new(),

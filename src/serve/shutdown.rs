@@ -1,4 +1,4 @@
-//! The order in which the process stops, with one budget for all of it.
+//! Graceful shutdown: the order in which components stop, within one overall time limit.
 
 use std::time::Duration;
 
@@ -8,7 +8,8 @@ use takt_kit::Tasks;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 
-/// What asks the process to stop. Heard from the start, so that a signal that comes early drains too.
+/// Listens for SIGTERM and SIGINT. It is created first, so that a signal during startup also causes a
+/// graceful shutdown.
 pub(super) struct Signals {
     terminate: Signal,
     interrupt: Signal,
@@ -30,8 +31,8 @@ impl Signals {
     }
 }
 
-/// Groups of tasks, in the order in which they stop: take no more in, sample no more, store what came in, stop
-/// reading the journal, answer no more, leave the cluster, forget the control plane.
+/// Groups of tasks, in shutdown order: receivers, sampler, block builder, live store, API, cluster membership and
+/// control plane.
 #[derive(Debug, Default)]
 pub(super) struct Stages {
     pub(super) receive: Tasks,
@@ -54,7 +55,7 @@ impl Stages {
         ]
     }
 
-    /// Waits for a signal, or for a stage that stopped by itself: that is a failure.
+    /// Waits for a signal. Fails if a stage stops by itself first.
     pub(super) async fn until_asked_to_stop(&self, signals: &mut Signals) -> Result<()> {
         let stages = self.in_order();
         let stopped = select_all(stages.map(|(_, tasks)| Box::pin(tasks.stopped())));
@@ -64,7 +65,7 @@ impl Stages {
         }
     }
 
-    /// Stops one stage after the other. What is not done within the budget is named and left.
+    /// Stops the stages in order. Tasks that are still running after `budget` are logged and abandoned.
     pub(super) async fn drain(&self, budget: Duration) {
         let deadline = Instant::now() + budget;
         for (name, tasks) in self.in_order() {
@@ -79,7 +80,7 @@ impl Stages {
         }
     }
 
-    /// One line a stage: its name and state.
+    /// Returns the name and tasks of each stage, for the status page.
     pub(super) fn states(&self) -> Vec<(&'static str, Tasks)> {
         self.in_order()
             .map(|(name, tasks)| (name, tasks.clone()))

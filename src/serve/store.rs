@@ -24,14 +24,14 @@ pub(super) struct Stores {
     pub(super) kept: Catalogue,
     /// Traces that sampling has dropped.
     pub(super) dropped: Catalogue,
-    /// `None` once it is monitored, and in read-only mode.
+    /// `None` after `monitor` has taken it, and in read-only mode.
     installation: Option<Installation>,
     is_bucket: bool,
     problems: Problems,
 }
 
 impl Stores {
-    /// Makes no request yet.
+    /// Creates the store client and the catalogues, without sending a request to the store.
     pub(super) fn open(
         settings: &Settings,
         clock: &Arc<dyn Clock>,
@@ -71,7 +71,8 @@ impl Stores {
         })
     }
 
-    /// A process without the control plane starts while the bucket is unreachable, and is checked later.
+    /// Compares the storage settings with the cluster's. A process without the control plane (`is_member` is false) may
+    /// start while the bucket is unreachable, and is checked later.
     pub(super) async fn check_layout(&mut self, is_member: bool) -> Result<()> {
         let Some(installation) = &mut self.installation else {
             return Ok(());
@@ -81,7 +82,7 @@ impl Stores {
                 tracing::warn!(%error, "cannot compare the storage settings with the cluster's yet");
                 Ok(())
             }
-            // Its text already includes its cause.
+            // The error's message already includes its cause, so drop the source.
             checked => checked.map_err(|error| anyhow::anyhow!("{error}")),
         }
     }
@@ -122,7 +123,8 @@ async fn test_conditional_writes(catalogue: Catalogue, problems: Problems) {
 }
 
 impl Server<'_> {
-    /// For a single process. It may wait for the store, or for the heartbeat of the store's owner to stop.
+    /// Restores a standalone process's control log from the store if it is lost. This may wait for the store, or for
+    /// the heartbeat of the store's owner to stop.
     pub(super) async fn restore_control_log(&mut self) -> Result<()> {
         let control = &self.settings.control;
         let installation = self.stores.installation.as_mut();
@@ -135,7 +137,7 @@ impl Server<'_> {
 }
 
 /// # Errors
-/// When the settings do not make a client of the store.
+/// Fails if no store client can be created from the settings.
 pub(crate) fn installation_settings(settings: &Settings) -> Result<installation::Settings> {
     let (backend, control) = (&settings.storage.backend, &settings.control);
     let location = |of_client: takt_store::Settings, path: &PathBuf| -> Result<Location> {

@@ -1,4 +1,4 @@
-//! Encryption on the HTTP and gRPC ports.
+//! Loads TLS certificates, keys and CA files.
 
 use std::fs;
 use std::path::Path;
@@ -9,7 +9,7 @@ use takt_http::{Acceptor, Clients, Tls};
 
 use crate::config::{self, ClientAuth, Server};
 
-/// Reads the files, if there are any to be read. A port in the clear that others can reach is said aloud.
+/// Returns the TLS acceptor for the API ports, if `server.tls` is set. Otherwise warns about each non-loopback port.
 pub(super) fn acceptor(server: &Server) -> Result<Option<Acceptor>> {
     let Some(tls) = &server.tls else {
         let ports = [server.http_listen_address, server.grpc_listen_address];
@@ -21,8 +21,10 @@ pub(super) fn acceptor(server: &Server) -> Result<Option<Acceptor>> {
     usable(tls, "server.tls").map(Some)
 }
 
+/// Builds a TLS acceptor from the configuration section `section`.
+///
 /// # Errors
-/// When the files of a `section` cannot be read, or are no certificate and its key.
+/// Fails if the files cannot be read, or are not a certificate and its key.
 pub(crate) fn usable(tls: &config::Tls, section: &str) -> Result<Acceptor> {
     let acceptor = Acceptor::new(&pem(tls, section)?, &[b"h2", b"http/1.1"]);
     acceptor.with_context(|| format!("cannot set up TLS from `{section}`"))

@@ -1,4 +1,4 @@
-//! From the settings of the file to those of each crate.
+//! Converts the settings of the configuration file to the settings of each crate.
 
 use std::time::Duration;
 
@@ -14,33 +14,34 @@ use tonic::transport::Channel;
 use super::cors;
 use crate::config::{Cluster, Role, Settings};
 
-/// What the live store decodes in one go: large enough to share the work of a batch, small enough
-/// to be found within milliseconds.
+/// Bytes that the live store decodes in one batch: enough to amortize the cost of a batch, but few enough that spans
+/// become searchable within milliseconds.
 const LIVE_BATCH_BYTES: usize = 8 << 20;
-/// How often the block builder looks for what is due.
+/// Interval at which the block builder checks whether a block is due.
 const BUILDER_CHECK: Duration = Duration::from_millis(250);
-/// So may what is known of blocks without opening them.
+/// Divisor of `server.max_memory` for the catalogue's cache, which describes blocks without opening them.
 const CATALOGUE_SHARE: u64 = 16;
-/// Blocks that are being written may take one part in so many of `server.max_memory`.
+/// Divisor of `server.max_memory` for the blocks that are being written.
 const WRITERS_SHARE: usize = 16;
 
-/// So may the entries of a log in a bucket that are kept for their readers.
+/// Divisor of `server.max_memory` for the entries of bucket journals that are cached for their readers.
 const ENTRIES_SHARE: usize = 128;
-/// Of the notes of a partition so many entries stay, for live stores that are slow to read them.
+/// Number of checkpoint entries that are retained per Kafka partition, for live stores that are slow to read them.
 const NOTES_KEPT: u64 = 256;
-/// So long a request for a journal is repeated by the client of the bucket.
+/// Time for which the bucket client retries a journal request.
 const JOURNAL_DEADLINE: Duration = Duration::from_secs(2);
 
-/// So may traces that wait for a sampler; what is remembered of others takes as much again.
+/// Divisor of `server.max_memory` for traces that wait for a sampling decision. Remembered decisions use as much again.
 const SAMPLER_SHARE: usize = 64;
-/// So much of the journal may wait for blocks of dropped traces; what comes then cannot be brought back.
+/// Size limit of the journal for dropped traces, unless `journal.max_bytes` is set. Traces that do not fit cannot be
+/// restored.
 const DROPPED_JOURNAL_BYTES: u64 = 4 << 30;
-/// Those blocks come so many times later.
+/// Factor by which blocks of dropped traces are flushed later than other blocks.
 const DROPPED_BLOCK_AGES: u32 = 5;
-/// Spans of a trace that come later than this after its decision are taken for another trace.
+/// How long the sampler remembers a decision. Spans that arrive later are treated as a new trace.
 const DECISIONS_REMEMBERED: Duration = Duration::from_secs(3600);
 
-/// `now` names this process among those that ran on the same disk.
+/// Returns the follower's settings. `now` distinguishes this run from earlier runs on the same disk.
 pub(super) fn follower(settings: &Settings, now: UnixNano) -> takt_follower::Settings {
     let roles = roles(settings);
     takt_follower::Settings {
@@ -60,7 +61,7 @@ pub(super) fn follower(settings: &Settings, now: UnixNano) -> takt_follower::Set
     }
 }
 
-/// What this process is to the control plane and the others.
+/// Returns the roles that this process reports to the control plane and to other nodes.
 pub(super) fn roles(settings: &Settings) -> Vec<NodeRole> {
     if settings.ingest.kafka.is_none() {
         return vec![
@@ -95,7 +96,7 @@ pub(super) fn roles(settings: &Settings) -> Vec<NodeRole> {
     played
 }
 
-/// Where other nodes reach this process.
+/// Returns the address at which other nodes reach this process.
 pub(super) fn address(settings: &Settings) -> String {
     match (&settings.cluster, &settings.control.log.address) {
         (Some(_), Some(address)) => address.clone(),
@@ -103,12 +104,12 @@ pub(super) fn address(settings: &Settings) -> String {
     }
 }
 
-/// What this process is called as a worker.
+/// Returns this process's node name, or `worker` if it has none.
 pub(super) fn node(settings: &Settings) -> &str {
     settings.control.node.as_deref().unwrap_or("worker")
 }
 
-/// Where the control plane is, if it is elsewhere.
+/// Creates a channel to each address of a remote control plane.
 pub(super) fn replicas(addresses: &[String], dial: &dyn Dial) -> Result<Vec<Channel>> {
     let channels = addresses.iter().map(|address| dial.dial(address));
     channels
@@ -131,7 +132,8 @@ pub(crate) fn store(settings: &Settings) -> takt_store::Settings {
     }
 }
 
-/// The journal tries again by itself, and sooner than a client that backs off.
+/// Returns the store settings for journals. The deadline is short, because the journal retries by itself, sooner than
+/// the client's backoff would.
 pub(crate) fn journal_store(settings: &Settings, cluster: &Cluster) -> takt_store::Settings {
     takt_store::Settings {
         backend: cluster.backend(&settings.storage.backend),
@@ -179,7 +181,7 @@ fn live(settings: &Settings) -> takt_live::Settings {
         max_segment_spans: ingest.max_block_spans,
         max_segment_bytes: ingest.max_block_bytes.as_usize(),
         trace_idle: ingest.trace_idle,
-        // Kept back once, a trace goes with the next cut: a span is in a block within two ages.
+        // A trace that is held back from one flush goes into the next, so a span is in a block within two block ages.
         max_trace_age: ingest
             .max_block_age
             .saturating_mul(2)
@@ -197,7 +199,8 @@ fn builder(settings: &Settings) -> builder::Settings {
     }
 }
 
-/// What is dropped takes no more than a part of the journal's room, and never the last of the disk.
+/// Returns the settings of the journal for dropped traces. It has a lower size limit and a larger disk reserve than the
+/// main journal, so that it never uses the last free space.
 pub(super) fn dropped_journal(settings: &Settings) -> takt_journal::Settings {
     let journal = &settings.journal;
     let most = journal
@@ -211,7 +214,8 @@ pub(super) fn dropped_journal(settings: &Settings) -> takt_journal::Settings {
     }
 }
 
-/// Nobody waits for dropped traces, so their blocks are larger and come later, and take less memory meanwhile.
+/// Returns the lane settings for dropped traces. They are not urgent, so they are flushed later, in larger blocks, and
+/// get less memory.
 fn dropped(settings: &Settings) -> LaneSettings {
     let (live, builder) = (live(settings), builder(settings));
     let live = takt_live::Settings {

@@ -1,8 +1,8 @@
-//! Takt's own `/metrics`, as far as `top` reads it: OpenMetrics text without timestamps or exemplars.
+//! Parses the subset of OpenMetrics text that `takt top` needs from `/metrics`, without timestamps or exemplars.
 
 use std::collections::BTreeMap;
 
-/// Values by name, then by labels as they are written.
+/// Sample values by metric name, and then by the unparsed text of their labels.
 #[derive(Debug, Default)]
 pub(super) struct Samples(BTreeMap<String, BTreeMap<String, f64>>);
 
@@ -21,13 +21,13 @@ impl Samples {
         samples
     }
 
-    /// Each series of a metric: its labels and its value.
+    /// Returns the labels and value of each series of a metric.
     pub(super) fn series(&self, name: &str) -> impl Iterator<Item = (&str, f64)> {
         let series = self.0.get(name).into_iter().flatten();
         series.map(|(labels, value)| (labels.as_str(), *value))
     }
 
-    /// By how much each series of a counter has grown. One that has fallen began anew.
+    /// Returns the increase of each series of a counter since `before`. A decrease counts as a reset to zero.
     pub(super) fn increases<'a>(
         &'a self,
         name: &'a str,
@@ -43,7 +43,7 @@ impl Samples {
     }
 }
 
-/// The value of a label that has no quotes or commas in it, as tenants and reasons.
+/// Returns the value of a label. Works only for values without quotes or commas, such as tenants and reasons.
 pub(super) fn label<'a>(labels: &'a str, name: &str) -> Option<&'a str> {
     let value = |pair: &'a str| {
         pair.strip_prefix(name)?

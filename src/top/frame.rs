@@ -14,7 +14,7 @@ use crate::query::units::Unit;
 
 const DISCARDED: &str = "tempo_discarded_spans_total";
 
-/// The columns of tenants; the first says who comes first.
+/// Heading and counter of each column in the tenant table. Tenants are sorted by the first column.
 const RATES: [(&str, &str); 4] = [
     ("SPANS/S", "tempo_distributor_spans_received_total"),
     ("BYTES/S", "tempo_distributor_bytes_received_total"),
@@ -22,7 +22,7 @@ const RATES: [(&str, &str); 4] = [
     ("QUERIES/S", "tempo_query_frontend_queries_total"),
 ];
 
-/// Added up over the processes.
+/// Gauges that are summed over all processes.
 const HELD: [(&str, &str); 4] = [
     ("live spans", "takt_live_spans"),
     ("journal bytes", "takt_journal_held_bytes"),
@@ -30,7 +30,7 @@ const HELD: [(&str, &str); 4] = [
     ("queries in progress", "tempo_query_frontend_queue_length"),
 ];
 
-/// In seconds; the worst of all processes.
+/// Lag gauges in seconds. The screen shows the maximum over all processes.
 const LAGS: [(&str, &str); 3] = [
     ("Kafka", "tempo_ingest_group_partition_lag_seconds"),
     ("control plane", "takt_control_view_age_seconds"),
@@ -42,7 +42,7 @@ const SLOWEST_SHOWN: usize = 5;
 #[derive(Default)]
 pub(super) struct Frame {
     tenants: BTreeMap<String, Tenant>,
-    /// `None` where no process has the metric.
+    /// Total of each gauge in `HELD`, or `None` if no process has that metric.
     held: [Option<f64>; HELD.len()],
     lags: [Option<f64>; LAGS.len()],
     slowest: Vec<SlowQuery>,
@@ -56,7 +56,7 @@ struct Tenant {
 }
 
 impl Frame {
-    /// Adds a process; its rates are known from its second look on.
+    /// Adds a process's snapshot. Its rates are included only if there is an earlier snapshot `before`.
     pub(super) fn add(&mut self, before: Option<&Look>, now: &anyhow::Result<Look>) {
         let now = match now {
             Ok(now) => now,
@@ -84,7 +84,7 @@ impl Frame {
         }
     }
 
-    /// With as many of the busiest tenants as fit into `rows`.
+    /// Draws the screen, with as many of the busiest tenants as fit in `rows`.
     pub(super) fn draw(&self, screen: &Screen, rows: usize) -> String {
         let held = figures(&HELD, &self.held, Unit::Number);
         let lags = figures(&LAGS, &self.lags, Unit::Seconds);
@@ -93,7 +93,7 @@ impl Frame {
             head += &(screen.paint(missing, Ink::Strong) + "\n");
         }
         let slowest = self.slowest_table().draw(screen);
-        // Two blank lines, the heading, all tenants, those left out, and the cursor.
+        // Reserve six rows: two blank lines, the heading, the total, the count of omitted tenants, and the cursor.
         let room = rows.saturating_sub(head.lines().count() + slowest.lines().count() + 6);
         format!(
             "{head}\n{}\n{slowest}",

@@ -1,4 +1,4 @@
-//! `auth`: whether callers have to say who they are.
+//! `auth` and related settings: whether and how callers authenticate.
 
 use std::net::SocketAddr;
 
@@ -13,7 +13,7 @@ use crate::config::value::words;
 
 words!(Auth, "`off` or `required`": Auth::Off => "off", Auth::Required => "required");
 
-/// A company's own service that knows callers.
+/// Reads `forward_auth`, which configures an external authentication service.
 fn forward(fields: &mut Fields<'_>) -> Option<forward::Settings> {
     fields.section("forward_auth", "An external authentication service for callers whose credentials Takt does not recognize. It works like nginx's `auth_request` and Traefik's `ForwardAuth`.", |fields| {
         let url: Option<String> = fields.optional("url", "none: disabled", "URL of the service. It receives the caller's `Authorization` and `Cookie` headers and must return 200 for a known caller, or 401 or 403 otherwise. On any other response, Takt rejects the request with a retry hint.");
@@ -36,14 +36,14 @@ fn forward(fields: &mut Fields<'_>) -> Option<forward::Settings> {
     })
 }
 
-/// What is said of callers.
+/// Settings for the authentication and rate limiting of callers.
 #[derive(Debug, Clone)]
 pub(super) struct Callers {
     pub(super) auth: Auth,
     pub(super) certificates: Vec<CertificateRule<String>>,
     pub(super) forward: Option<forward::Settings>,
     pub(super) requests_per_second: u64,
-    /// Said a second time, where it opens a port to other machines.
+    /// Value of `open_to_everybody`, which confirms that other machines may reach unprotected ports.
     is_open: bool,
 }
 
@@ -81,7 +81,8 @@ impl Callers {
         }
     }
 
-    /// Refuses what opens a port to other machines and was said once.
+    /// Rejects authentication settings that have no effect, and unprotected ports that other machines can reach unless
+    /// `open_to_everybody` is set.
     pub(super) fn check(
         &self,
         fields: &mut Fields<'_>,

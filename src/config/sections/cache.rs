@@ -1,4 +1,4 @@
-//! `cache`: what processes share of what they have read. Keys and roles have Tempo's names.
+//! `cache`: Redis and memcached caches that processes share. Keys and roles use Tempo's names.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddrV6;
@@ -32,7 +32,7 @@ pub(super) fn read(fields: &mut Fields<'_>) -> Vec<Settings> {
     })
 }
 
-/// Nothing if it lacks something, which is a problem of the file.
+/// Reads one cache. Reports a problem and returns `None` unless exactly one of Redis and memcached is configured.
 fn cache(name: &str, fields: &mut Fields<'_>) -> Option<Settings> {
     let roles = roles(fields);
     let timeout: Duration = fields.positive("timeout", "100ms", "Timeout for a read, after which it counts as a miss. A cache that stops responding within this time is bypassed until it recovers.");
@@ -164,7 +164,7 @@ fn redis(fields: &mut Fields<'_>) -> Option<Redis> {
     })
 }
 
-/// Whether it is used, and the PEM of whom to trust.
+/// Returns whether TLS is enabled, and the CA certificates in PEM if a file is configured.
 fn tls(fields: &mut Fields<'_>) -> (bool, Option<Vec<u8>>) {
     let tls: bool = fields.value(
         "tls_enabled",

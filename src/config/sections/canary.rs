@@ -1,4 +1,4 @@
-//! `canary`: known traces, sent and read back by the server itself.
+//! `canary`: the monitor with which a server sends test traces and reads them back.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -25,7 +25,7 @@ pub(crate) struct Canary {
     pub(crate) patience: Duration,
 }
 
-/// `None` when this process runs none.
+/// Reads the `canary` section. Returns `None` if this process does not run the canary.
 pub(super) fn read(
     fields: &mut Fields<'_>,
     server: &Server,
@@ -62,7 +62,7 @@ pub(super) fn read(
 }
 
 impl Canary {
-    /// Refuses one that would fail in every round.
+    /// Rejects settings with which the canary would fail in every round.
     pub(super) fn check(&self, fields: &mut Fields<'_>, auth: Auth, multitenancy: &Multitenancy) {
         if self.stranger.is_some() && !multitenancy.enabled {
             fields.refuse(

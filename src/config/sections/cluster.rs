@@ -1,4 +1,4 @@
-//! `cluster`: many processes, and nothing but a bucket.
+//! `cluster`: runs several processes as a cluster that depends only on a bucket.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -19,7 +19,7 @@ pub(crate) struct Cluster {
     pub(crate) restore_after: Duration,
 }
 
-/// What spans are in when their sender is answered.
+/// Where spans must be stored before Takt acknowledges them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Ack {
     Bucket,
@@ -28,13 +28,13 @@ pub(crate) enum Ack {
 
 words!(Ack, "`bucket` or `disk`": Ack::Bucket => "bucket", Ack::Disk => "disk");
 
-/// With whom a process has to do.
+/// The kind of deployment that this process is part of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Company {
     Alone,
-    /// Others like itself, and a bucket.
+    /// A cluster of identical processes with their journals in a bucket.
     Bucket,
-    /// Other roles, over Kafka; the control plane is one of its own, or not.
+    /// A cluster that uses Kafka. `has_control` says whether this process has the `control-plane` role.
     Kafka {
         has_control: bool,
     },
@@ -70,7 +70,7 @@ impl Company {
 }
 
 impl Cluster {
-    /// Nothing for a process that is alone.
+    /// Reads the `cluster` section. Returns `None` unless `cluster.enabled` is set.
     pub(super) fn read(fields: &mut Fields<'_>) -> Option<Self> {
         fields.section("cluster", "Runs several processes as a cluster behind any load balancer. They share this configuration file and depend only on the object store in `storage`. See docs/scaling.md.", |fields| {
             let enabled: bool = fields.value("enabled", "false", "Whether this process is part of a cluster. Its journal is then in the bucket, or in Kafka if `ingest.kafka` is set. Processes discover each other through the bucket and connect at `control.listen_address`.");
@@ -96,7 +96,7 @@ impl Cluster {
         })
     }
 
-    /// Where journals are, by where the blocks are.
+    /// Derives the storage backend for journals from the backend for `blocks`.
     pub(crate) fn backend(&self, blocks: &Backend) -> Backend {
         let mut backend = blocks.clone();
         let (bucket, prefix) = match &mut backend {
@@ -117,7 +117,10 @@ impl Cluster {
         backend
     }
 
-    /// Tempo takes every name below its prefix for a tenant, and may delete what one without blocks holds.
+    /// Checks that the block storage is shared, and that it does not overlap with the journal location.
+    ///
+    /// Tempo treats every directory under its prefix as a tenant, and may delete the objects of a
+    /// tenant without blocks.
     pub(super) fn check(&self, fields: &mut Fields<'_>, blocks: &Backend, data: &Path) {
         if matches!(blocks, Backend::Local { path } if *path == data.join("blocks")) {
             fields.refuse("cluster", "requires storage that all its processes share, but blocks are in the local `data_dir`; configure a bucket in `storage`, or set `storage.local.path` to a shared directory");

@@ -1,4 +1,4 @@
-//! `compaction`: what becomes of blocks after they were stored.
+//! `compaction`: merging, retention and verification of stored blocks.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -9,11 +9,11 @@ use takt_model::ByteSize;
 use super::Server;
 use crate::config::fields::Fields;
 
-/// A tenant whose blocks do not change is looked after so many times less often.
+/// Factor by which the compaction interval grows for a tenant whose blocks do not change.
 const IDLE: u32 = 12;
 const BLOCK_SPANS: RangeInclusive<u64> = 1000..=1_000_000_000;
 
-/// `None` where this process leaves blocks as they are.
+/// Reads the `compaction` section. Returns `None` if compaction is disabled in this process.
 pub(super) fn read(fields: &mut Fields<'_>, server: &Server) -> Option<Settings> {
     fields.section("compaction", "Compaction, retention and verification of stored blocks.", |fields| {
         let enabled: bool = fields.value(

@@ -1,4 +1,4 @@
-//! `control`: the log of decisions.
+//! `control`: the control plane, and this process's connection to it.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -22,7 +22,7 @@ use crate::config::certificates::{Certificates, Given};
 use crate::config::fields::Fields;
 use crate::config::value::words;
 
-/// The public half of a key that signs licences.
+/// A public key that verifies licences, as bytes and as its Base64 text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Public([u8; 32], String);
 
@@ -44,7 +44,7 @@ impl Given for Public {
     }
 }
 
-/// Whose licences are believed.
+/// Reads the product name and the public keys against which licences are verified.
 fn trust(fields: &mut Fields<'_>) -> Trust {
     let built_in = Trust::default();
     let product = fields.value(
@@ -64,51 +64,51 @@ fn trust(fields: &mut Fields<'_>) -> Trust {
     }
 }
 
-/// Nodes say every two seconds that they live and act for two thirds of this on what they were told: two messages may be
-/// lost without costing a node its work.
+/// Minimum of `control.waits.lost_after`. A node sends a heartbeat every two seconds, and keeps working for two thirds
+/// of `lost_after` without a response. With this minimum, two heartbeats can be lost without the node losing its work.
 const LOST_AFTER_MIN: Duration = Duration::from_secs(9);
 
-/// Both ends of the control plane in one process.
+/// Settings for both the server side and the client side of the control plane.
 #[derive(Debug, Clone)]
 pub(crate) struct Control {
-    /// What this installation is called.
+    /// Name of this installation in the admin API v3.
     pub(crate) cluster_name: String,
     pub(crate) log: takt_log::Settings,
-    /// A path or a URL for decisions of long ago.
+    /// Path or URL of the archive for old audit events.
     pub(crate) audit_archive: Option<String>,
     pub(crate) reconciler: takt_reconcile::Settings,
     pub(crate) budgets: Option<budgets::Settings>,
     pub(crate) nodes: Nodes,
-    /// Where the data plane keeps the last view it followed.
+    /// Directory in which the data plane saves its latest view.
     pub(crate) view_dir: PathBuf,
     pub(crate) auth: Auth,
-    /// Where the control plane is; empty when it is in this process.
+    /// Addresses of the remote control plane. Empty if the control plane runs in this process.
     pub(crate) addresses: Vec<String>,
-    /// What this node calls itself to the control plane.
+    /// Name under which this node registers with the control plane.
     pub(crate) node: Option<String>,
     pub(crate) zone: String,
     pub(crate) trust: Trust,
 }
 
-/// How this node meets the other nodes of the control plane.
+/// Settings for connections between this node and the other nodes.
 #[derive(Debug, Clone)]
 pub(crate) struct Nodes {
-    /// `None`: it is alone.
+    /// Address of the port for other nodes. `None` for a single node.
     pub(crate) listen: Option<SocketAddr>,
     pub(crate) tls: Option<Tls>,
 }
 
-/// Files of PEM.
+/// Mutual TLS between nodes. The paths name PEM files.
 #[derive(Debug, Clone)]
 pub(crate) struct Tls {
     pub(crate) certificate: PathBuf,
     pub(crate) key: PathBuf,
     pub(crate) authority: PathBuf,
-    /// Names in the certificates of voters; of all if there are none.
+    /// Certificate names that identify voters. If empty, every certificate signed by the CA counts as a voter's.
     pub(crate) voters: Vec<String>,
 }
 
-/// Who may call the control plane before anything is decided.
+/// Control plane authentication that is configured in the file, and so works before any policy or token is created.
 #[derive(Debug, Clone)]
 pub(crate) struct Auth {
     pub(crate) admin_token_file: PathBuf,
@@ -185,7 +185,7 @@ impl Control {
     }
 }
 
-/// What a process of a cluster needs, and what is of no use to it.
+/// Checks that a cluster member has a fixed port and a valid node name, and does not set `join`.
 fn in_cluster(
     fields: &mut Fields<'_>,
     listen: Option<SocketAddr>,
@@ -209,7 +209,7 @@ fn in_cluster(
 const NO_USE: &str =
     "has no effect in a cluster, where processes discover each other through the bucket; remove it";
 
-/// None for a process that has the control plane itself.
+/// Reads `control.addresses`. The result is empty if this process runs the control plane itself.
 fn addresses(fields: &mut Fields<'_>, company: Company, listen: Option<SocketAddr>) -> Vec<String> {
     let addresses: Option<Vec<String>> = fields.optional("addresses", "none: the control plane is in this process", "Addresses of a remote control plane: the `control.listen_address` of its nodes, such as `control-1:9096,control-2:9096`. Connections use `control.tls`. Unreachable nodes are skipped; if all are unreachable, this process keeps using the tenants, limits and policies that it last received. With Kafka, only processes without the `control-plane` role use this setting.");
     let addresses = addresses.unwrap_or_default();
@@ -228,7 +228,7 @@ fn addresses(fields: &mut Fields<'_>, company: Company, listen: Option<SocketAdd
     addresses
 }
 
-/// Nothing if nobody is told.
+/// Reads the settings for budget notifications. Returns `None` if no webhook is set.
 fn budgets(fields: &mut Fields<'_>) -> Option<budgets::Settings> {
     fields.section("budgets", "Notifications for when a month's usage exceeds the `budget.*` overrides. See docs/billing.md.", |fields| {
         let webhook: Option<String> = fields.optional("webhook", "none: no notifications", "URL that receives a JSON POST each time actual or forecast usage crosses a threshold in `shares`.");

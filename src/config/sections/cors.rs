@@ -1,4 +1,4 @@
-//! `cors`: which pages of other origins a browser lets call a port. Named as the OpenTelemetry collector names it.
+//! `cors`: the web origins that may call a port from a browser. Keys use the OpenTelemetry Collector's names.
 
 use http::HeaderName;
 
@@ -6,16 +6,16 @@ use crate::config::fields::Fields;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Cors {
-    /// Each with at most one `*`, which stands for any characters.
+    /// Origin patterns. Each can contain one `*`, which matches any characters.
     pub(crate) allowed_origins: Vec<String>,
-    /// `*` is all.
+    /// Request headers that pages may set. `*` allows all headers.
     pub(crate) allowed_headers: Vec<HeaderName>,
     pub(crate) exposed_headers: Vec<HeaderName>,
     pub(crate) max_age_seconds: Option<u64>,
 }
 
 impl Cors {
-    /// `None` when no origin is allowed, as by default.
+    /// Reads a `cors` section. Returns `None` if no origin is allowed, which is the default.
     pub(super) fn read(fields: &mut Fields<'_>, doc: &'static str) -> Option<Self> {
         fields.section("cors", doc, |fields| {
             let allowed_origins: Vec<String> = fields.value_or("allowed_origins", Vec::new(), "none", "Allowed origins, such as `https://shop.example.com` or `https://*.example.com`. `*` allows every origin. If you use `*` in `server.cors`, browsers send no cookies or client certificates.");

@@ -1,4 +1,5 @@
-//! `metrics_generator`: where series made from spans go. Which ones are made is decided for each tenant, by overrides.
+//! `metrics_generator`: resources and destinations for the metrics generated from spans. Each tenant's overrides select
+//! which metrics are generated.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -11,7 +12,7 @@ use takt_model::ByteSize;
 use super::{Server, ruler};
 use crate::config::fields::Fields;
 
-/// Those that series have of their own.
+/// Label names that generated series already use, and that configured labels therefore cannot have.
 const TAKEN: [&str; 13] = [
     "service",
     "span_name",
@@ -33,11 +34,11 @@ const LEAST_QUEUE: ByteSize = ByteSize(1 << 20);
 #[derive(Debug, Clone)]
 pub(crate) struct Generator {
     pub(crate) settings: Settings,
-    /// Of a process that is alone.
+    /// Value of the `__metrics_gen_instance` label in a standalone process.
     pub(crate) instance: String,
     pub(crate) consumer_group: String,
     pub(crate) queue_bytes: ByteSize,
-    /// Each with the file of its authorities, which are not read yet.
+    /// Remote write endpoints, each with the path of its CA file, which has not been read yet.
     pub(crate) endpoints: Vec<(Endpoint, Option<PathBuf>)>,
 }
 
@@ -169,7 +170,7 @@ fn endpoint(name: &str, fields: &mut Fields<'_>) -> Option<(Endpoint, Option<Pat
             "is required; set the remote write URL to send samples to",
         );
     }
-    // Last, or the reference would list the endpoint's own fields under a tenant.
+    // Read this last, or the reference page would list the endpoint's own fields under `tenants`.
     let of_tenants = fields.named_sections(
         "tenants",
         "A tenant that has its own credentials for this destination.",

@@ -1,4 +1,4 @@
-//! `ingest`: when recent spans become a block.
+//! `ingest`: when recent spans are flushed to a block.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ pub(crate) struct Ingest {
     pub(crate) max_live_bytes: ByteSize,
     pub(crate) decision_wait: Duration,
     pub(crate) max_decision_wait: Duration,
-    /// `None` where the journal is elsewhere.
+    /// `None` if the journal is on disk or in a bucket.
     pub(crate) kafka: Option<takt_kafka::Settings>,
 }
 

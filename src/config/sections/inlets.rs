@@ -1,4 +1,4 @@
-//! `receivers` but for OTLP, and `forwarders`. Each is off until it is given an address.
+//! The `receivers` other than OTLP, and `forwarders`. Each is disabled until it has an address.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -24,15 +24,15 @@ words!(Form, "`otlp_proto`, `otlp_json`, `jaeger_proto`, `jaeger_json`, `zipkin_
     Form::Protobuf => "otlp_proto", Form::Json => "otlp_json", Form::Other(Format::JaegerSpanProto) => "jaeger_proto", Form::Other(Format::JaegerSpanJson) => "jaeger_json",
     Form::Other(Format::ZipkinProto) => "zipkin_proto", Form::Other(Format::ZipkinJson) => "zipkin_json", Form::Other(Format::ZipkinV1Thrift) => "zipkin_thrift"; Form::Other(format) => format.name());
 
-/// The receivers of Jaeger's and Zipkin's clients, and of a topic.
+/// Settings of the Jaeger, Zipkin and Kafka receivers.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Inlets {
-    /// Each with its field.
+    /// The enabled ports: transport, configuration key and listen address.
     pub(crate) ports: Vec<(Transport, String, SocketAddr)>,
     pub(crate) jaeger_tls: Option<Tls>,
     pub(crate) zipkin_tls: Option<Tls>,
     pub(crate) parse_string_tags: bool,
-    /// Whose datagrams are.
+    /// Tenant and authorization headers that apply to spans received over UDP.
     pub(crate) agent: HeaderMap,
     pub(crate) topic: Option<Topic>,
 }
@@ -44,11 +44,11 @@ pub(crate) struct Topic {
     pub(crate) group: String,
     pub(crate) from_first: bool,
     pub(crate) form: Form,
-    /// Whose its messages are.
+    /// Tenant and authorization headers that apply to spans read from the topic.
     pub(crate) headers: HeaderMap,
 }
 
-/// What a sender has to say of itself.
+/// Whether senders must supply a tenant and credentials.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Asked {
     pub(super) tenant: bool,
@@ -113,7 +113,7 @@ impl Inlets {
     }
 }
 
-/// In Tempo an empty section turns a receiver on.
+/// Reads a receiver's listen address. Rejects an empty section, which in Tempo would enable the receiver.
 fn endpoint(fields: &mut Fields<'_>, doc: &'static str) -> Option<SocketAddr> {
     if fields.is_bare() {
         fields.refuse(
@@ -162,7 +162,7 @@ fn topic(fields: &mut Fields<'_>, asked: Asked) -> Option<Topic> {
     })
 }
 
-/// The headers of those who cannot send any.
+/// Reads `tenant` and `authorization` as headers, for receivers whose senders cannot supply any.
 fn sender(fields: &mut Fields<'_>) -> HeaderMap {
     let tenant: Option<TenantId> = fields.optional(
         "tenant",
@@ -187,7 +187,7 @@ fn check_sender(fields: &mut Fields<'_>, headers: &HeaderMap, asked: Asked) {
     }
 }
 
-/// Each with the file of its authorities, which are not read yet.
+/// Forwarders by name, each with the path of its CA file, which has not been read yet.
 pub(crate) type Forwarders = BTreeMap<String, (Destination, Option<PathBuf>)>;
 
 pub(super) fn forwarders(fields: &mut Fields<'_>) -> Forwarders {

@@ -1,4 +1,4 @@
-//! `journal`: what an acknowledgement means.
+//! `journal`: location, size limits and durability of the write-ahead log.
 
 use std::path::Path;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use takt_model::ByteSize;
 use crate::config::fields::Fields;
 use crate::config::value::words;
 
-/// [`Fsync`] as one word; the interval is a field of its own.
+/// The mode of [`Fsync`] without the interval, which is a separate field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum When {
     Always,
@@ -19,7 +19,7 @@ enum When {
 
 words!(When, "`always`, `interval` or `never`": When::Always => "always", When::Interval => "interval", When::Never => "never");
 
-/// `largest` is the largest request that can come in; the journal takes every one of them.
+/// Reads the `journal` section. `largest` is the maximum request size, which becomes the maximum record size.
 pub(super) fn read(fields: &mut Fields<'_>, data: &Path, largest: ByteSize) -> Settings {
     fields.section("journal", "The write-ahead journal. Takt writes spans here before it acknowledges them.", |fields| {
         let dir = fields.value_or("dir", data.join("journal"), "`journal` in `data_dir`", "Directory for the journal's segment files.");
@@ -57,7 +57,7 @@ pub(super) fn read(fields: &mut Fields<'_>, data: &Path, largest: ByteSize) -> S
         }
         Settings {
             dir,
-            // Room is made by whole segments, and never by the newest.
+            // The journal frees space only in whole segments and never deletes the newest, so several must fit.
             segment_bytes: max_bytes.map_or(segment_bytes.0, |most| segment_bytes.0.min(most.0 / 4)),
             fsync: match when {
                 When::Always => Fsync::Always,

@@ -1,4 +1,5 @@
-//! `ingest.kafka`: the journal of roles apart. Names are Tempo's where it has the same.
+//! `ingest.kafka`: Kafka as the journal, which lets roles run in separate processes. Keys use Tempo's names where Tempo
+//! has the same setting.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -13,7 +14,7 @@ use crate::config::Secret;
 use crate::config::fields::Fields;
 use crate::config::value::{Json, Value as _, words};
 
-/// Kafka takes 249, and the name of the second topic is longer.
+/// Maximum length of the topic name. Kafka allows 249 bytes, and the second topic adds a suffix to the name.
 const TOPIC_BYTES: usize = 200;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,7 +39,8 @@ enum Compression {
 
 words!(Compression, "`none`, `gzip`, `snappy`, `lz4` or `zstd`": Compression::None => "none", Compression::Gzip => "gzip", Compression::Snappy => "snappy", Compression::Lz4 => "lz4", Compression::Zstd => "zstd");
 
-/// Nothing where the journal is elsewhere. The rack is the process's zone, which is not known here.
+/// Reads the `kafka` section. Returns `None` if no brokers are set. Leaves the rack empty, because the process's zone
+/// is not known here.
 pub(super) fn read(fields: &mut Fields<'_>, server: &Server) -> Option<Settings> {
     fields.section("kafka", "Uses Kafka as the cluster's journal, which lets roles run in separate processes. See docs/kafka.md.", |fields| {
         let brokers: Option<Vec<String>> = fields.optional("address", "none: the journal is on disk or in the bucket", "Bootstrap brokers, such as `kafka-1:9092,kafka-2:9092`.");
@@ -87,7 +89,7 @@ pub(super) fn client_id(fields: &mut Fields<'_>) -> String {
     )
 }
 
-/// With the fields of SASL and TLS. Nothing where the `field` of the brokers is left out.
+/// Reads the SASL and TLS settings of a connection. Returns `None` if `brokers`, the value of `field`, is not set.
 pub(super) fn connection(
     fields: &mut Fields<'_>,
     (field, brokers): (&'static str, Option<Vec<String>>),

@@ -1,10 +1,10 @@
-//! `metering`: what tenants use, for the ledger.
+//! `metering`: reporting of each tenant's usage for billing.
 
 use std::time::Duration;
 
 use crate::config::fields::Fields;
 
-/// How often it is reported.
+/// Returns the interval between usage reports.
 pub(super) fn read(fields: &mut Fields<'_>) -> Duration {
     fields.section("metering", "How this process reports each tenant's usage to the control plane for billing.", |fields| {
         fields.positive(

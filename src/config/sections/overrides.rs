@@ -1,4 +1,4 @@
-//! `overrides`: the limits of a tenant for which nothing else was decided. Names are Tempo's.
+//! `overrides`: the default limits, which apply unless a tenant overrides them. Keys use Tempo's names.
 
 use takt_model::{BlockFormat, Field, LimitError, Limits, OverridesPatch};
 
@@ -35,7 +35,7 @@ pub(super) fn read(fields: &mut Fields<'_>) -> (Limits, BlockFormat) {
                     "Block format for tenants that have not been created, and for new tenants that name no format. Existing tenants keep their format; change it with `takt ctl tenant update`. Use the same value in all processes.",
                 );
                 let mut patch = OverridesPatch::default();
-                // Headers may be secrets, and the configuration is shown.
+                // Omit header fields, because they may contain secrets and the configuration can be printed.
                 let known = takt_model::overrides()
                     .filter(|it| it.acted_on && !it.field.name.ends_with("_headers"));
                 let mut known: Vec<_> = known.map(|it| (it.field.name, it.field)).collect();
@@ -47,7 +47,9 @@ pub(super) fn read(fields: &mut Fields<'_>) -> (Limits, BlockFormat) {
     })
 }
 
-/// Some fields, each with what is left of its name in this section. Those of one section follow each other.
+/// Reads the override fields in `known` into `patch`, recursing into subsections.
+///
+/// Each field comes with its dotted name relative to the current section. Fields of one subsection must be adjacent.
 fn read_under(
     known: &[(&'static str, Field)],
     defaults: &[(&str, String)],

@@ -1,4 +1,4 @@
-//! `query`: what one question may ask for and cost. Limits have Tempo's names and defaults.
+//! `query`: limits and resources for queries. Limits use Tempo's names and most of its defaults.
 
 use takt_model::ByteSize;
 use takt_query::{MetricsSettings, SearchSettings, Settings, TraceByIdSettings};
@@ -91,7 +91,7 @@ pub(super) fn read(
     })
 }
 
-/// Shown to queriers.
+/// Reads the token with which this process authenticates to queriers.
 fn querier_token(fields: &mut Fields<'_>) -> Option<Secret> {
     let token: Option<config::Secret> = fields.optional(
         "querier_token",
@@ -222,7 +222,7 @@ fn trace_by_id(fields: &mut Fields<'_>) -> TraceByIdSettings {
     )
 }
 
-/// `fields` are those of the whole file.
+/// Checks that there is a token for the queriers if `auth` is `required`. `fields` must be the top level of the file.
 pub(super) fn check(fields: &mut Fields<'_>, query: &Settings, auth: takt_gateway::Auth) {
     if auth == takt_gateway::Auth::Required
         && !query.queriers.is_empty()

@@ -1,4 +1,4 @@
-//! `receivers`: where spans come in.
+//! `receivers`: the endpoints that receive spans.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -19,15 +19,15 @@ pub(crate) struct Receivers {
     pub(crate) max_request_bytes: ByteSize,
     pub(crate) max_decompressed_bytes: ByteSize,
     pub(crate) read_timeout: Duration,
-    /// `None`: browsers let no page send spans.
+    /// `None` if browsers may not send spans from other origins.
     pub(crate) cors: Option<Cors>,
-    /// `None`: spans can be read on the way.
+    /// `None` if the OTLP ports are unencrypted.
     pub(crate) tls: Option<Tls>,
     pub(crate) inlets: Inlets,
 }
 
 impl Receivers {
-    /// Each with its field.
+    /// Returns the transport, configuration key and listen address of every enabled receiver port.
     pub(crate) fn ports(&self) -> impl Iterator<Item = (Transport, &str, SocketAddr)> {
         let otlp = [
             (Transport::Grpc, "receivers.otlp.grpc.endpoint", self.grpc),
@@ -89,7 +89,7 @@ fn endpoint(fields: &mut Fields<'_>, default: &'static str) -> SocketAddr {
 fn traces_path(fields: &mut Fields<'_>) -> String {
     let doc = "URL path that accepts spans. OTLP exporters add `/v1/traces` to their endpoint automatically, so a different path must also be set in the exporters.";
     let path: String = fields.value("traces_url_path", "/v1/traces", doc);
-    // As the Collector takes it.
+    // The leading slash is optional, as in the OpenTelemetry Collector.
     let path = format!("/{}", path.trim_start_matches('/'));
     if !path.parse().is_ok_and(|uri: http::Uri| uri.path() == path) {
         fields.refuse("traces_url_path", "expected a path such as `/v1/traces`");

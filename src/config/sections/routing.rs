@@ -21,7 +21,7 @@ pub(super) fn read(fields: &mut Fields<'_>) -> Settings {
     })
 }
 
-/// Nothing if it lacks something, which is a problem of the file.
+/// Reads the address of one cell. Reports a problem and returns `None` if an endpoint is missing.
 fn address(_name: &str, fields: &mut Fields<'_>) -> Option<Address> {
     let otlp: Option<String> = fields.optional(
         "otlp_endpoint",

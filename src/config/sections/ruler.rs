@@ -1,4 +1,4 @@
-//! `ruler`: evaluates the rules of tenants. The rules themselves are decided while running (`rules.groups` of the overrides).
+//! `ruler`: evaluation of tenants' rules. The rules themselves are set at runtime, in the override `rules.groups`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::config::fields::Fields;
 /// Name of the delivery queue for `alertmanager_url`, and prefix of the queues for `alertmanagers`.
 const ALERTMANAGER: &str = "alertmanager";
 
-/// `None` when rules are not evaluated here.
+/// Reads the `ruler` section. Returns `None` unless `ruler.enabled` is set.
 pub(super) fn read(
     fields: &mut Fields<'_>,
     server: &Server,

@@ -1,4 +1,4 @@
-//! `server` and `multitenancy`: who may reach this process, and how large it may grow.
+//! `server` and `multitenancy`: API ports, the memory limit, and how requests select a tenant.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -17,23 +17,23 @@ pub(crate) struct Server {
     pub(crate) grpc_listen_address: SocketAddr,
     pub(crate) drain_budget: Duration,
     pub(crate) max_memory: ByteSize,
-    /// `None`: what is said on the HTTP and gRPC ports can be read on the way.
+    /// `None` if the HTTP and gRPC ports are unencrypted.
     pub(crate) tls: Option<Tls>,
-    /// `None`: browsers let no page of another origin ask.
+    /// `None` if browsers may not call the API from other origins.
     pub(crate) cors: Option<Cors>,
 }
 
-/// Files of PEM.
+/// TLS settings of a listener. The paths name PEM files.
 #[derive(Debug, Clone)]
 pub(crate) struct Tls {
     pub(crate) certificate: PathBuf,
     pub(crate) key: PathBuf,
-    /// Who signs the certificates of clients; `None`: they are not asked for any.
+    /// The CA that verifies client certificates. If `None`, the server does not request client certificates.
     pub(crate) client_authority: Option<PathBuf>,
     pub(crate) client_auth: ClientAuth,
 }
 
-/// Whether a client must show a certificate, where it is asked for one.
+/// Whether a client must present a certificate when the server requests one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ClientAuth {
     Optional,
@@ -46,7 +46,7 @@ const GIB: u64 = 1 << 30;
 const LEAST_MEMORY: ByteSize = ByteSize::mib(256);
 
 impl Server {
-    /// One part in so many of the memory.
+    /// Returns `max_memory` divided by `parts`.
     pub(super) fn share(&self, parts: u64) -> ByteSize {
         ByteSize(self.max_memory.0 / parts)
     }
@@ -103,7 +103,7 @@ impl Server {
 }
 
 impl Tls {
-    /// `about` is what is encrypted, `clients` what their certificates are for.
+    /// Reads a `tls` section. In the reference page, `about` describes the section and `clients` its `client_ca_file`.
     pub(super) fn read(
         fields: &mut Fields<'_>,
         about: &'static str,
@@ -155,7 +155,7 @@ impl Multitenancy {
     }
 }
 
-/// An address that can be asked from this machine: nobody can be called at «any address».
+/// Returns the address at which this machine can reach a listener, replacing a wildcard address with loopback.
 pub(crate) fn reachable(listening: SocketAddr) -> SocketAddr {
     match listening.ip() {
         ip if ip.is_unspecified() => (IpAddr::V4(Ipv4Addr::LOCALHOST), listening.port()).into(),

@@ -1,4 +1,4 @@
-//! `storage`: where blocks are kept. Keys have Tempo's names.
+//! `storage`: where blocks are stored. Keys use Tempo's names.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -129,7 +129,8 @@ impl Storage {
         })
     }
 
-    /// Nobody is to lose years of traces to a default. `fields` are those of the whole file.
+    /// Requires an explicit retention with `adopt_tempo_blocks`, so that the default cannot delete years of traces.
+    /// `fields` must be the top level of the file.
     pub(super) fn check(&self, fields: &mut Fields<'_>) {
         const RETENTION: &str = "overrides.defaults.compaction.block_retention";
         if self.adopt_tempo_blocks && !fields.has(RETENTION) {

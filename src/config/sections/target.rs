@@ -1,4 +1,4 @@
-//! `target`: which roles a process plays.
+//! `target`: the roles that a process runs.
 
 use std::collections::BTreeSet;
 use std::str::FromStr;
@@ -35,14 +35,15 @@ const ROLES: [(&str, Role); 11] = [
     ("canary", Role::Canary),
 ];
 
-/// Names for two. Every port checks its callers itself, so a gateway is no hop of its own; the others are of Tempo 2.
+/// Aliases for two roles each. `gateway` is not a separate component, because every port authenticates its own callers.
+/// `ingester` and `compactor` are role names from Tempo 2.
 const PAIRS: [(&str, [Role; 2]); 3] = [
     ("gateway", [Role::Distributor, Role::QueryFrontend]),
     ("ingester", [Role::LiveStore, Role::BlockBuilder]),
     ("compactor", [Role::BackendScheduler, Role::BackendWorker]),
 ];
 
-/// At least one role.
+/// The non-empty set of roles that a process runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Target(BTreeSet<Role>);
 
@@ -71,7 +72,7 @@ impl FromStr for Target {
     fn from_str(text: &str) -> Result<Self, String> {
         let mut roles = BTreeSet::new();
         for name in text.split(',').map(str::trim) {
-            // Tempo's name for one that only reads Kafka, as all do here.
+            // Tempo's name for a generator that only reads Kafka. Takt has no separate role for that.
             let name = if name == "metrics-generator-no-local-blocks" {
                 "metrics-generator"
             } else {

@@ -1,4 +1,4 @@
-//! `telemetry`: what Takt says about itself.
+//! `telemetry`: Takt's own logs and traces.
 
 use takt_model::TenantId;
 use tracing_subscriber::filter::Targets;
@@ -11,7 +11,7 @@ use crate::config::value::{Value, words};
 pub(crate) struct Telemetry {
     pub(crate) log_level: LogLevel,
     pub(crate) log_format: LogFormat,
-    /// `None`: no traces of its own.
+    /// `None` if self-tracing is disabled.
     pub(crate) self_tracing: Option<SelfTracing>,
 }
 

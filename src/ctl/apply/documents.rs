@@ -1,4 +1,4 @@
-//! What stands in a file.
+//! Reads and validates the documents for `takt ctl apply`.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use crate::ctl::schema::{Noun, Schema, Verb};
 use crate::input::encoding::read_file_or_stdin;
 use crate::input::yaml::{self, Node, Pair};
 
-/// Something that should be there.
+/// The desired state of one resource.
 pub(super) struct Document {
     /// The file, number, kind and line of the document, for messages.
     pub(super) place: String,
@@ -22,7 +22,7 @@ pub(super) struct Document {
 }
 
 /// # Errors
-/// When the file cannot be read, or a document is of no kind that can be applied or has a field that its kind has not.
+/// Fails if the file cannot be read or parsed, or if a document has an unsupported kind or an invalid field.
 pub(super) fn read(schema: &Schema, file: &str) -> Result<Vec<Document>> {
     let nodes = yaml::parse_documents(&read_file_or_stdin(file)?)
         .with_context(|| format!("`{file}` is not valid YAML"))?;
@@ -62,8 +62,8 @@ impl Document {
         })
     }
 
-    /// The fields that are not as they are there, and that a request does not carry. What only says when or which
-    /// version is no wish.
+    /// Returns the document's fields that differ from the server's values but that `request` cannot set. Ignores
+    /// `version` and timestamps, which are only informational.
     pub(super) fn left_out(
         &self,
         noun: &Noun,
@@ -89,7 +89,7 @@ impl Document {
     }
 }
 
-/// What something is looked up by, as far as it says; of what has a `spec`, the name in there.
+/// Returns the fields that identify a resource. If exactly one is missing, `spec.name` supplies its value.
 pub(super) fn named(noun: &Noun, thing: &Map<String, Value>) -> Map<String, Value> {
     let identity = super::identity(noun);
     let missing = identity.iter().filter(|name| !thing.contains_key(*name));

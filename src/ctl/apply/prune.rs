@@ -1,4 +1,4 @@
-//! What is there and stands in no document.
+//! `takt ctl apply --prune`: finds the resources that exist on the server but are in no document.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,11 +11,11 @@ use crate::ctl::call::Client;
 use crate::ctl::schema::{Noun, Schema, Verb};
 use crate::ctl::{every_page, flags, show};
 
-/// Deletions of what is of the same kinds and stands in no document; of what belongs to tenants, those of the
-/// tenants that documents of the kind are about.
+/// Returns a deletion for each resource that is of a kind in `documents` but has no document. For kinds that belong to
+/// a tenant, it considers only the tenants that the documents of that kind name.
 ///
 /// # Errors
-/// When a kind cannot be listed and deleted, or the server does not answer.
+/// Fails if a kind cannot be listed and deleted, or if a list request fails.
 pub(super) async fn surplus<'a>(
     schema: &'a Schema,
     client: &Client,
@@ -57,7 +57,7 @@ pub(super) async fn surplus<'a>(
     Ok(steps)
 }
 
-/// Whether that is what a document is about. What goes by the name in its `spec` may also be meant by its number.
+/// Whether `wanted` identifies the resource `thing`. A resource that is named in its `spec` also matches by its ID.
 fn is(wanted: &Map<String, Value>, thing: &Map<String, Value>) -> bool {
     wanted.iter().all(|(name, value)| match thing.get(name) {
         Some(said) => said == value,
@@ -71,7 +71,7 @@ fn is(wanted: &Map<String, Value>, thing: &Map<String, Value>) -> bool {
     })
 }
 
-/// As people write it.
+/// Formats a JSON value for display, without quotes around a string.
 pub(super) fn plain(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
@@ -79,7 +79,7 @@ pub(super) fn plain(value: &Value) -> String {
     }
 }
 
-/// What to ask for, so that all is listed: what a list is part of, such as a tenant, is what documents say.
+/// Returns the list requests that cover the documents: one for each parent, such as a tenant, that they name.
 fn parts(noun: &Noun, list: &Verb, wanted: &[Map<String, Value>]) -> Vec<Value> {
     let input = list.method.input();
     let of: BTreeSet<String> = identity(noun)

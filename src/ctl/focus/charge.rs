@@ -1,4 +1,4 @@
-//! Invoices as charges: what each line is in FOCUS, with a row for each who used and each who pays.
+//! Converts invoice lines to FOCUS charges, with one row for each combination of cost attribution labels and payer.
 
 use std::collections::BTreeMap;
 
@@ -7,10 +7,10 @@ use takt_wire::takt::admin::v1 as wire;
 
 use super::write::{Period, Row, Table};
 
-/// In nanoseconds, as time is counted.
+/// One second in nanoseconds, the unit in which time is metered.
 const SECOND: u64 = 1_000_000_000;
 
-/// Bytes that have a price, as FOCUS calls them.
+/// Byte units with their FOCUS names.
 const SIZES: [(u64, &str); 13] = [
     (1, "B"),
     (1_000, "KB"),
@@ -27,10 +27,10 @@ const SIZES: [(u64, &str); 13] = [
     (1 << 60, "EiB"),
 ];
 
-/// Adds the charges of an invoice. What they bill sums to its total.
+/// Adds the charges of an invoice to `table`. Their billed costs add up to the invoice's total.
 ///
 /// # Errors
-/// When a line is of a kind that only newer versions know: it would be missing in the sum.
+/// Fails if a line has an invalid date, or a kind that only newer versions know and that the sum would omit.
 pub(super) fn invoice(
     table: &mut Table,
     invoice: &wire::Invoice,
@@ -59,7 +59,7 @@ pub(super) fn invoice(
                 let made = made.find(|made| made.commitment == line.name);
                 purchase(table, invoice, line, made)?;
             }
-            // It stands on what it has paid.
+            // A commitment's payments appear on the rows that it pays for.
             Kind::Commitment => {}
             Kind::Unspecified => bail!(
                 "an invoice of `{}` has a line type that this version does not support; upgrade `takt` to the server's version",
@@ -70,7 +70,7 @@ pub(super) fn invoice(
     Ok(())
 }
 
-/// A commitment is bought, and what it then pays for is not billed again.
+/// Adds the purchase of a commitment. The usage that the commitment later pays for is not billed again.
 fn purchase(
     table: &mut Table,
     invoice: &wire::Invoice,
@@ -80,7 +80,7 @@ fn purchase(
     let (id, amount) = (&line.name, line.amount);
     let mut row = row(table, invoice);
     let mut told = "Commitment".to_owned();
-    // One that was over long ago is known by its invoice only.
+    // A commitment that ended long ago is no longer listed, so only its invoice line is available.
     if let Some(made) = made {
         row.period(Period::months(&made.from, &made.through)?);
         told = format!("Commitment through {}", made.through);
@@ -95,7 +95,7 @@ fn purchase(
 
 fn row(table: &Table, invoice: &wire::Invoice) -> Row {
     let mut row = table.row(&invoice.tenant, &invoice.currency);
-    // A preview is no invoice, and a draft has no number yet.
+    // A preview has no invoice ID, and a draft has no number yet.
     if !invoice.invoice.is_empty() {
         row.text("InvoiceId", &invoice.invoice);
     }
@@ -111,7 +111,7 @@ fn usage(
     line: &wire::InvoiceLine,
     payers: &mut Payers<'_>,
 ) -> Result<()> {
-    // Another price of the SKU may end it within the month.
+    // This price ends within the month if the SKU has a later one.
     let prices = invoice.lines.iter().filter(|other| other.name == line.name);
     let until = prices.map(|other| &other.from);
     let until = until.filter(|from| **from > line.from).min();
@@ -159,7 +159,7 @@ fn usage(
     Ok(())
 }
 
-/// What is paid for nothing: usage falls short of a minimum, or of what was promised by the end of a commitment.
+/// Adds the charges for a shortfall: usage below the minimum charge, or the unused rest of a commitment that ends.
 fn minimum(
     table: &mut Table,
     invoice: &wire::Invoice,
@@ -181,10 +181,10 @@ fn minimum(
     }
 }
 
-/// Who pays for the lines of an invoice, in their order: credits first, then commitments, and money for the rest.
+/// Assigns payers to the lines of an invoice, in order: credits pay first, then commitments, and the rest is billed.
 struct Payers<'a> {
     credits: i64,
-    /// By id, with what they pay.
+    /// The ID of each commitment, with the amount that it has left to pay on this invoice.
     commitments: Vec<(&'a str, i64)>,
 }
 
@@ -202,8 +202,8 @@ impl<'a> Payers<'a> {
         }
     }
 
-    /// Splits an amount into what is billed and what commitments pay, by their ids. Credits pay what is billed: they are charges
-    /// of their own.
+    /// Splits an amount into the parts that commitments pay (with their IDs) and the part that is billed (`None`). The
+    /// billed part includes what credits cover, because credits are separate charges.
     fn pay(&mut self, amount: i64) -> Vec<(Option<&'a str>, i64)> {
         let credited = amount.min(self.credits);
         self.credits -= credited;
@@ -224,23 +224,23 @@ impl<'a> Payers<'a> {
     }
 }
 
-/// How much was used for a part of what it costs.
+/// Returns the part of `quantity` that corresponds to `paid` out of the total cost `amount`.
 fn share(quantity: u64, paid: i64, amount: i64) -> u64 {
     if paid == amount {
         return quantity;
     }
     let [paid, amount] = [paid, amount].map(|cost| u128::from(cost.unsigned_abs()));
-    // Less than all of it.
+    // The result is less than `quantity`, so it fits.
     u64::try_from(u128::from(quantity) * paid / amount).unwrap_or(quantity)
 }
 
-/// What usage is told in.
+/// The FOCUS units of a usage dimension.
 #[derive(Debug, PartialEq, Eq)]
 struct Units {
     counted: String,
-    /// How much of the dimension one of them is.
+    /// Quantity of the dimension in one `counted` unit.
     one: u64,
-    /// What has the price.
+    /// The unit to which the price applies.
     priced: String,
 }
 
@@ -282,7 +282,7 @@ impl Units {
     }
 }
 
-/// With a capital letter, as units are written.
+/// Capitalizes the first letter, as FOCUS does for units.
 fn capital(word: &str) -> String {
     let mut letters = word.chars();
     let first = letters.next().map(|first| first.to_ascii_uppercase());

@@ -1,4 +1,4 @@
-//! The columns, and the two forms they are written in.
+//! The FOCUS table: its columns, and its output as CSV or Parquet.
 
 use std::sync::Arc;
 
@@ -9,8 +9,8 @@ use parquet::arrow::ArrowWriter;
 
 use crate::ctl::{csv_cell, money};
 
-/// The digits of a decimal, as many as Parquet has in 16 bytes, and how many are behind the point: those of a price in millionths
-/// and those of the quantity that it is for, so that their product is exact.
+/// Number of digits in a decimal, the maximum that Parquet stores in 16 bytes. `SCALE` of them follow the point: enough
+/// for a price in millionths and for the quantity, so that their product is exact.
 const PRECISION: u8 = 38;
 const SCALE: u32 = 18;
 const MILLIONTH: i128 = 10_i128.pow(SCALE - 6);
@@ -22,8 +22,8 @@ enum Kind {
     Time,
 }
 
-/// Everything that the specification has, in its order. What Takt has no notion of is null: regions, reserved capacity, accounts
-/// within a tenant.
+/// All columns of the specification, in its order. Columns that do not apply to Takt are null, such as regions,
+/// capacity reservations and sub-accounts.
 const COLUMNS: &[(&str, Kind)] = &[
     ("AvailabilityZone", Kind::Text),
     ("BilledCost", Kind::Decimal),
@@ -82,7 +82,7 @@ const COLUMNS: &[(&str, Kind)] = &[
     ("SubAccountName", Kind::Text),
     ("SubAccountType", Kind::Text),
     ("Tags", Kind::Text),
-    // Ours: what is printed on the invoice.
+    // Takt's extension: the number that is printed on the invoice.
     ("x_InvoiceNumber", Kind::Text),
 ];
 
@@ -94,7 +94,7 @@ enum Cell {
     Time(DateTime<Utc>),
 }
 
-/// Months in UTC: the start of the first, and the end of the last.
+/// A range of whole months in UTC, from the start of the first to the end of the last.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Period {
     start: DateTime<Utc>,
@@ -103,7 +103,7 @@ pub(super) struct Period {
 
 impl Period {
     /// # Errors
-    /// When one of them is no month.
+    /// Fails if `first` or `last` is not a month such as `2026-11`.
     pub(super) fn months(first: &str, last: &str) -> Result<Self> {
         let parse = |text: &str| {
             let day = NaiveDate::parse_from_str(&format!("{text}-01"), "%Y-%m-%d");
@@ -122,7 +122,7 @@ fn start(day: NaiveDate) -> DateTime<Utc> {
     day.and_time(chrono::NaiveTime::MIN).and_utc()
 }
 
-/// A charge. Amounts are millionths of a currency's unit.
+/// One charge. The methods take amounts in millionths of a currency unit.
 #[derive(Debug, Clone)]
 pub(super) struct Row(Vec<Option<Cell>>);
 
@@ -150,16 +150,17 @@ impl Row {
         self.text("ChargeDescription", told);
     }
 
-    /// What the charge is for, where that is not the month it is billed in.
+    /// Sets the charge period, which can differ from the billing month.
     pub(super) fn period(&mut self, period: Period) {
         self.time("ChargePeriodStart", period.start);
         self.time("ChargePeriodEnd", period.end);
     }
 
-    /// From which day on its price held and until when, as in `2026-11-15`; empty is all of the month.
+    /// Narrows the charge period to the dates, such as `2026-11-15`, between which its price applied. An empty date
+    /// leaves that end of the period unchanged.
     ///
     /// # Errors
-    /// When it is no day.
+    /// Fails if a date is invalid.
     pub(super) fn priced(&mut self, from: &str, until: &str) -> Result<()> {
         for (column, day) in [("ChargePeriodStart", from), ("ChargePeriodEnd", until)] {
             if !day.is_empty() {
@@ -171,14 +172,15 @@ impl Row {
         Ok(())
     }
 
-    /// How much was used, of which `one` is a unit.
+    /// Sets the consumed quantity to `quantity / one`, in `unit`.
     pub(super) fn consumed(&mut self, quantity: i128, one: u64, unit: &str) {
         let quantity = quantity * 10_i128.pow(SCALE) / i128::from(one);
         self.decimal("ConsumedQuantity", quantity);
         self.text("ConsumedUnit", unit);
     }
 
-    /// A quantity, of which `one` is a unit that has the price. What that comes to is exact; what is paid is rounded.
+    /// Sets the pricing quantity to `quantity / one`, in `unit`, and the `price` per unit. The list and contracted
+    /// costs are their exact product, unlike the billed cost, which is rounded.
     pub(super) fn price(&mut self, quantity: i128, one: u64, unit: &str, price: i64) {
         let quantity = quantity * MILLIONTH / i128::from(one.max(1));
         self.decimal(
@@ -201,7 +203,7 @@ impl Row {
         self.text("SkuPriceId", price);
     }
 
-    /// A commitment itself, and not what it pays for: money, whose unit costs one.
+    /// Prices the row as spend on the commitment itself: the quantity is an amount of money with a unit price of one.
     pub(super) fn spend(&mut self, id: &str, amount: i64, currency: &str) {
         self.price(i128::from(amount), 1_000_000, currency, 1_000_000);
         self.sku("commitment", "Spend", format!("commitment/{currency}"));
@@ -209,13 +211,14 @@ impl Row {
         self.text("ResourceType", "Commitment");
     }
 
-    /// What is on the invoice, and what the charge costs if what was paid ahead counts when it is used.
+    /// Sets the billed cost, which is on the invoice, and the effective cost, which counts prepayments
+    /// when they are used.
     pub(super) fn paid(&mut self, billed: i64, effective: i64) {
         self.decimal("BilledCost", i128::from(billed) * MILLIONTH);
         self.decimal("EffectiveCost", i128::from(effective) * MILLIONTH);
     }
 
-    /// What has no price.
+    /// Sets all costs to `amount`, for a charge without a unit price.
     pub(super) fn unpriced(&mut self, amount: i64) {
         self.paid(amount, amount);
         for column in ["ListCost", "ContractedCost"] {
@@ -223,7 +226,8 @@ impl Row {
         }
     }
 
-    /// A commitment that the charge is about. What is promised is an amount of money, so that is its unit.
+    /// Sets the commitment to which the charge relates. A commitment is an amount of money, so its unit
+    /// is the currency.
     pub(super) fn commitment(&mut self, id: &str, amount: i64, currency: &str) {
         self.text("CommitmentDiscountId", id);
         self.text("CommitmentDiscountCategory", "Spend");
@@ -233,7 +237,7 @@ impl Row {
         self.text("CommitmentDiscountUnit", currency);
     }
 
-    /// A commitment that pays for the charge, which is `Used` or `Unused`.
+    /// Marks the charge as paid by a commitment, so that nothing is billed. `status` is `Used` or `Unused`.
     pub(super) fn drawn(&mut self, id: &str, amount: i64, currency: &str, status: &str) {
         self.commitment(id, amount, currency);
         self.text("CommitmentDiscountStatus", status);
@@ -262,7 +266,7 @@ impl Table {
         self.rows.len()
     }
 
-    /// What all charges of a tenant say.
+    /// Returns a new row with the columns that all of a tenant's charges share.
     pub(super) fn row(&self, tenant: &str, currency: &str) -> Row {
         let mut row = Row(vec![None; COLUMNS.len()]);
         for (column, text) in [
@@ -287,7 +291,7 @@ impl Table {
     }
 
     pub(super) fn push(&mut self, mut row: Row) {
-        // Prices are in the currency that is billed.
+        // The pricing currency is always the billing currency.
         for column in ["ContractedUnitPrice", "EffectiveCost", "ListUnitPrice"] {
             let priced = Row::at(&format!("PricingCurrency{column}"));
             row.0[priced] = row.0[Row::at(column)].clone();

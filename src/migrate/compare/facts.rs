@@ -1,5 +1,5 @@
-//! What an answer says, without its order and its spelling: ids in hex or base64, with or without zeros, numbers as
-//! texts, enums by name or number, defaults written or left out.
+//! Normalizes responses for comparison. It removes differences in order and encoding: IDs in hex or Base64, leading
+//! zeros, numbers as strings, enums by name or number, and omitted defaults.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,21 +9,21 @@ use takt_model::{KINDS, STATUSES};
 
 use crate::query::json::{float, items, number, text};
 
-/// What is known of each thing in an answer: of a trace, a span, a series or a name.
+/// The normalized fields of each item in a response. An item is a trace, a span, a series, or a tag name or value.
 pub(super) type Facts = BTreeMap<String, Fields>;
 pub(super) type Fields = BTreeMap<String, Fact>;
 
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Fact {
     Exact(String),
-    /// Sums in another order differ in their last digits.
+    /// A metric value. It is compared with a tolerance, because the order of summation changes the last digits.
     Sample(f64),
 }
 
 const NANOS: u64 = 1_000_000_000;
 
-/// The traces of two searches by id, but for those that reach out of the time: how much of them a server sees
-/// depends on where its blocks were cut.
+/// Returns the traces of two searches by ID. Omits traces that extend beyond the time range, because how much of them a
+/// server sees depends on its block boundaries.
 pub(super) fn found(answers: [&[Value]; 2], start: u64, end: u64) -> [Facts; 2] {
     let id = |trace: &Value| format!("{:0>32}", text(trace, "traceID").to_lowercase());
     let reaches_out = |trace: &&Value| {
@@ -55,7 +55,7 @@ fn summary(trace: &Value) -> Fields {
     let matches = sets.iter().map(|set| {
         let (matched, spans) = (number(set, "matched"), items(set, "spans"));
         let span = |it: &Value| format!("{:0>16}{}", text(it, "spanID"), listed(it));
-        // Which of more spans are shown is free.
+        // If more spans match than are returned, each server may pick different ones, so ignore them.
         let shown = spans.iter().filter(|_| spans.len() as u64 >= matched);
         format!("{matched}{} {}", listed(set), sorted(shown.map(span)))
     });
@@ -68,7 +68,7 @@ fn summary(trace: &Value) -> Fields {
     ])
 }
 
-/// By labels. A sample of 0 or of no number is as good as none.
+/// Returns the series of a response by their labels. Samples that are 0 or NaN count as absent.
 pub(super) fn series(answer: &Value) -> Facts {
     let all = items(answer, "series").iter().map(|series| {
         let labels = pairs(series, "labels").map(|(key, value)| format!("{key}={value}"));
@@ -84,7 +84,8 @@ pub(super) fn series(answer: &Value) -> Facts {
     all.filter(|(_, samples)| !samples.is_empty()).collect()
 }
 
-/// Each as the condition that finds spans with it. Intrinsics are no data.
+/// Returns each tag name as a TraceQL condition that finds spans with it. Omits intrinsics, which are
+/// not from the data.
 pub(super) fn names(answer: &Value) -> Facts {
     let scopes = items(answer, "scopes").iter();
     let scopes = scopes.filter(|scope| text(scope, "name") != "intrinsic");
@@ -95,7 +96,7 @@ pub(super) fn names(answer: &Value) -> Facts {
     conditions.map(|it| (it, Fields::new())).collect()
 }
 
-/// Each as the condition that finds spans with it.
+/// Returns each value of `tag` as a TraceQL condition that finds spans with it.
 pub(super) fn values(tag: &str, answer: &Value) -> Facts {
     let conditions = items(answer, "tagValues")
         .iter()
@@ -106,7 +107,7 @@ pub(super) fn values(tag: &str, answer: &Value) -> Facts {
     conditions.map(|it| (it, Fields::new())).collect()
 }
 
-/// By id and kind, for Zipkin's clients and servers share ids.
+/// Returns the spans of a trace by ID and kind, because Zipkin's client and server spans share an ID.
 pub(super) fn spans(trace: &str, answer: &Value) -> Facts {
     let mut all = Facts::new();
     let batches = ["resourceSpans", "batches"].map(|key| items(&answer["trace"], key));
@@ -169,7 +170,7 @@ fn sorted(texts: impl Iterator<Item = String>) -> String {
     texts.join(", ")
 }
 
-/// The attributes of something in brackets, if it has any.
+/// Formats the sorted attributes of an object in brackets. Returns an empty string if it has none.
 fn listed(of: &Value) -> String {
     match sorted(pairs(of, "attributes").map(|(key, value)| format!("{key}={value}"))) {
         all if all.is_empty() => all,
@@ -182,7 +183,7 @@ fn pairs<'a>(of: &'a Value, key: &str) -> impl Iterator<Item = (&'a str, String)
     each.map(|pair| (text(pair, "key"), typed(&pair["value"])))
 }
 
-/// So that the type shows: `"1"`, `1` and `1.0` differ.
+/// Formats an attribute value so that its type is visible: `"1"`, `1` and `1.0` all differ.
 fn typed(value: &Value) -> String {
     let Some((kind, inner)) = value.as_object().and_then(|it| it.iter().next()) else {
         return "nil".to_owned();
@@ -203,7 +204,7 @@ fn typed(value: &Value) -> String {
     }
 }
 
-/// Base64 of 8 or 16 bytes ends with `=`; hex never does.
+/// Returns an ID as lower-case hex. The Base64 form of 8 or 16 bytes is recognized by its trailing `=`.
 fn hex(of: &Value, key: &str) -> String {
     let id = text(of, key);
     match base64::engine::general_purpose::STANDARD.decode(id) {
@@ -212,7 +213,7 @@ fn hex(of: &Value, key: &str) -> String {
     }
 }
 
-/// An enum of OTLP by the last word of its name.
+/// Normalizes an OTLP enum value to the last word of its name, in lower case. `words` maps numbers to those words.
 fn word(value: &Value, words: &[&str]) -> String {
     if let Some(name) = value.as_str() {
         return name.rsplit('_').next().unwrap_or(name).to_lowercase();

@@ -1,4 +1,4 @@
-//! Where two answers differ, and what a round has come to.
+//! Finds the differences between two responses, and formats the report of a round.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -6,20 +6,20 @@ use std::fmt;
 use super::facts::{Fact, Facts, Fields};
 use crate::ctl::harmless;
 
-/// Differences that are shown of one question, and characters of one value.
+/// Maximum number of differences shown per query.
 const EXAMPLES: usize = 3;
 const CHARACTERS_MAX: usize = 160;
 
-/// Two answers, compared.
+/// Result of comparing two responses.
 #[derive(Debug)]
 pub(super) struct Finding {
-    /// Things that are in either.
+    /// Number of items that are in at least one response.
     compared: usize,
-    /// Each thing that differs, and how.
+    /// Each item that differs, with a description of the difference.
     differences: Vec<(String, String)>,
 }
 
-/// One round.
+/// Results of one round of comparisons.
 #[derive(Debug)]
 pub(super) struct Report {
     head: String,
@@ -27,7 +27,7 @@ pub(super) struct Report {
 }
 
 impl Finding {
-    /// `tolerance` is the part of the larger of two samples by which they may differ.
+    /// Compares two responses. Two samples may differ by `tolerance`, as a fraction of the larger one.
     pub(super) fn of(tempo: &Facts, takt: &Facts, tolerance: f64) -> Self {
         let things: BTreeSet<&String> = tempo.keys().chain(takt.keys()).collect();
         let differences = things.iter().filter_map(|thing| {
@@ -78,7 +78,7 @@ fn first_difference(tempo: &Fields, takt: &Fields, tolerance: f64) -> Option<Str
 }
 
 impl Report {
-    /// Of the time between two Unix seconds.
+    /// Creates an empty report for a time range in Unix seconds.
     pub(super) fn new(start: u64, end: u64) -> Self {
         let [start, end] = [start, end].map(|seconds| {
             let time = i64::try_from(seconds).ok();
@@ -91,7 +91,7 @@ impl Report {
         }
     }
 
-    /// `things` is what the answers consist of.
+    /// Adds the result for one query. `things` names the items that were compared, such as `traces`.
     pub(super) fn add(
         &mut self,
         question: &str,
@@ -101,7 +101,7 @@ impl Report {
         self.rows.push((question.to_owned(), things, finding));
     }
 
-    /// Two servers that have nothing do not agree: nothing is shown by that.
+    /// Whether nothing differed or failed, and at least one query matched. Empty results alone prove nothing.
     pub(super) fn agrees(&self) -> bool {
         self.count("same") > 0 && self.count("DIFFERS") + self.count("FAILED") == 0
     }

@@ -1,4 +1,4 @@
-//! Memcached and Redis: Tempo's list of caches, and the single one of its older files.
+//! Translates memcached and Redis settings, from Tempo's list of caches or from the single cache of its older format.
 
 use super::{Draft, FLAG, NUMBER, TEXT, VERBATIM, is_on};
 use crate::migrate::remarks::Why;
@@ -50,7 +50,7 @@ pub(super) fn translate<'a>(tempo: &'a Node, draft: &mut Draft<'a>) {
     }
 }
 
-/// It is called by its first role, which no other has.
+/// Translates one cache, and names it after its first role, which no other cache has.
 fn cache<'a>(server: &'a Node, roles: &[&str], draft: &mut Draft<'a>) {
     let to = format!("cache.caches.{}.", roles[0]);
     if server.key == "redis" {
@@ -90,7 +90,7 @@ fn cache<'a>(server: &'a Node, roles: &[&str], draft: &mut Draft<'a>) {
     }
 }
 
-/// Takt takes every address of a name for a server, and looks up no SRV records.
+/// Translates memcached addresses. Takt does not look up SRV records, but uses every address of a name as a server.
 fn addresses(server: &Node, draft: &mut Draft<'_>) -> String {
     let mut by_srv = |node: &Node, host: &str| {
         let text = format!(

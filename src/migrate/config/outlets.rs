@@ -1,4 +1,4 @@
-//! What leaves for others: samples by remote write, and copies of spans.
+//! Translates outgoing destinations: remote write for generated metrics, and forwarders for copies of spans.
 
 use base64::Engine as _;
 use serde_json::Value as Json;
@@ -54,7 +54,8 @@ fn remote_write<'a>(item: &'a Node, draft: &mut Draft<'a>) {
     }
 }
 
-/// `None` when the secret is in a file, or would have to be encoded after a variable is put in.
+/// Builds the `Authorization` header value. Returns `None` if the secret is in a file, or if it contains a variable
+/// and would have to be Base64-encoded after expansion.
 fn header(node: &Node) -> Option<String> {
     let text = |name| node.take(name).map(|it| it.text.as_str());
     match node.key.as_str() {
@@ -100,7 +101,8 @@ fn forwarder<'a>(item: &'a Node, draft: &mut Draft<'a>) {
     }
 }
 
-/// The path of the section for an item of a list, with a dot behind it. No other has its `address` there yet.
+/// Returns the path, with a trailing dot, of the named section for a list item. Extends the name until it finds a
+/// section whose `address` field is not set yet.
 fn section(item: &Node, (all, kind, address): (&str, &str, &str), draft: &mut Draft<'_>) -> String {
     let given = item.take("name");
     let mut name = given.map_or_else(

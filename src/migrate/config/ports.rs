@@ -1,4 +1,4 @@
-//! Where Takt listens, and whom it lets in.
+//! Translates listen addresses, receivers, TLS and authentication.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -6,7 +6,8 @@ use super::{Draft, FLAG, NUMBER, TEXT, VERBATIM, is_on};
 use crate::migrate::remarks::Why;
 use crate::migrate::source::Node;
 
-/// Below `distributor.receivers` there, below `receivers` here, whose `tls` holds, and the usual port.
+/// For each receiver: its path under Tempo's `distributor.receivers`, its path under Takt's `receivers`, the section
+/// whose `tls` applies to it, and its usual port.
 const RECEIVERS: [(&str, &str, &str, u16); 7] = [
     ("otlp.protocols.grpc", "otlp.grpc", "otlp", 4317),
     ("otlp.protocols.http", "otlp.http", "otlp", 4318),
@@ -32,7 +33,7 @@ const RECEIVERS: [(&str, &str, &str, u16); 7] = [
     ("zipkin", "zipkin", "zipkin", 9411),
 ];
 
-/// Has no TLS.
+/// Placeholder for the TLS section of UDP receivers, which have none.
 const UDP: &str = "";
 
 /// Takt's default of `receivers.otlp.max_decompressed_bytes`, which no request may exceed.
@@ -86,7 +87,7 @@ fn receiver<'a>(section: &'a Node, (to, family, port): (&str, &str, u16), draft:
     }
     let path = format!("receivers.{to}.endpoint");
     if let Some(endpoint) = section.take("endpoint") {
-        // A colon within `${PORT:-4317}` is not the one before the port.
+        // Skip colons inside variables such as `${PORT:-4317}` when looking for the port.
         let text = &endpoint.text;
         let is_outside = |at: &usize| text[..*at].rfind("${") <= text[..*at].rfind('}');
         let mut colons = text.rmatch_indices(':').map(|(at, _)| at);
@@ -125,8 +126,10 @@ fn address(host: &str, port: &str, node: &Node, draft: &mut Draft<'_>) -> String
     }
 }
 
-/// Takt has one for the ports of a kind, so the stricter counts. PEM that is not in a file becomes the name of one
-/// that is missing: then Takt does not start, rather than without TLS.
+/// Translates a TLS section. Takt shares one section between HTTP and gRPC, so the stricter setting wins.
+///
+/// Inline PEM becomes the path of a file that does not exist yet, so that Takt fails to start rather
+/// than run without TLS.
 fn tls<'a>(section: &'a Node, to: &str, draft: &mut Draft<'a>) {
     let to = format!("{to}.");
     let files = "cert_file key_file client_ca_file";
@@ -147,7 +150,7 @@ fn tls<'a>(section: &'a Node, to: &str, draft: &mut Draft<'a>) {
             draft.set(&format!("{to}{field}"), file, pem);
         }
     }
-    // Receivers require a certificate as soon as they know an authority.
+    // Tempo's receivers require a client certificate whenever they have a client CA.
     let is_required = match section.take("client_auth_type") {
         Some(kind) => kind.text.starts_with("Require") || kind.text.contains("${"),
         None => !section.text_at("client_ca_file").is_empty(),
@@ -162,7 +165,7 @@ fn tls<'a>(section: &'a Node, to: &str, draft: &mut Draft<'a>) {
     }
 }
 
-/// One bound holds for all receivers, so it is the largest.
+/// Translates request size limits. Takt has one limit for all receivers, so the largest wins.
 fn request_size<'a>(all: &'a Node, draft: &mut Draft<'a>) {
     let mut sizes = Vec::new();
     for (from, ..) in RECEIVERS {
@@ -231,7 +234,7 @@ fn kafka<'a>(section: &'a Node, draft: &mut Draft<'a>) {
     }
 }
 
-/// The port on which the processes of a cluster talk.
+/// Configures the port on which the processes of a cluster communicate.
 pub(super) fn between_processes(tempo: &Node, draft: &mut Draft<'_>) {
     draft.add("control.listen_address", "0.0.0.0:9096");
     let was_encrypted =

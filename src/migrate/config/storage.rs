@@ -1,6 +1,6 @@
-//! Where blocks and the journal are: never where Tempo's are, nor within that, nor around it.
+//! Translates the locations of blocks and the journal, so that they never overlap with Tempo's.
 //!
-//! Both take every name below their prefix for a tenant, and both delete.
+//! Both systems treat every directory under their prefix as a tenant, and both delete objects there.
 
 use super::{Draft, FLAG, NUMBER, TEXT, TIME, VERBATIM, is_on, ports};
 use crate::migrate::remarks::Why;
@@ -8,7 +8,7 @@ use crate::migrate::source::Node;
 
 const DATA_DIR: &str = "/var/lib/takt";
 
-/// A backend, what it calls its bucket, and the fields that only move.
+/// For each backend: its name, the key that names its bucket, and the fields that are copied unchanged.
 const STORES: [(&str, &str, &str); 3] = [
     (
         "s3",
@@ -88,7 +88,7 @@ fn store<'a>(section: &'a Node, bucket: &str, fields: &str, draft: &mut Draft<'a
     let Some(name) = section.take(bucket) else {
         return;
     };
-    // A variable may be empty, or end with a slash.
+    // A variable could be empty or end with a slash, so a prefix with one is not safe to extend.
     let is_known = |it: &&Node| !it.text.contains("${") && !it.text.trim_matches('/').is_empty();
     if let Some(prefix) = prefix.filter(is_known) {
         let own = format!("{}-takt", prefix.text.trim_matches('/'));
@@ -111,7 +111,7 @@ fn store<'a>(section: &'a Node, bucket: &str, fields: &str, draft: &mut Draft<'a
     draft.add(&format!("{to}prefix"), prefix);
 }
 
-/// Tempo's client finds out by itself what Takt's has to be told.
+/// Translates S3 settings, and fills in those that Tempo's client detects but Takt's needs: path style and region.
 fn s3<'a>(section: &'a Node, draft: &mut Draft<'a>) {
     draft.carry(section, ("", "storage.s3."), FLAG, "insecure");
     let endpoint = section.text_at("endpoint");
@@ -180,11 +180,12 @@ fn azure<'a>(section: &'a Node, draft: &mut Draft<'a>) {
     draft.set("storage.azure.endpoint", endpoint, suffix);
 }
 
-/// Charts give the target on the command line, so gossip is what tells of several processes.
+/// Configures a cluster if Tempo runs as several processes. Helm charts pass the target on the command line, so
+/// `memberlist` also counts as a sign of that.
 fn cluster<'a>(tempo: &'a Node, is_local: bool, draft: &mut Draft<'a>) {
     let target = tempo.take("target").filter(|it| it.text != "all");
     let is_off = tempo.take("ingest.enabled").is_some() && !is_on(tempo, "ingest.enabled");
-    // The address has a default, the topic has none.
+    // Check the topic, because the address has a default and the topic does not.
     let has_kafka = !is_off && !tempo.text_at("ingest.kafka.topic").is_empty();
     let has_peers = target.is_some() || !tempo.items("memberlist.join_members").is_empty();
     if has_kafka {

@@ -1,4 +1,4 @@
-//! The small parts OTLP is made of.
+//! Helpers that build OTLP attributes, resources and scopes.
 
 use std::collections::BTreeMap;
 
@@ -17,17 +17,17 @@ pub(super) fn from_map(members: &Map<String, Value>) -> Vec<KeyValue> {
         .collect()
 }
 
-/// Puts spans that come one by one under their resources and scopes.
+/// Groups individual spans by resource and scope.
 #[derive(Debug, Default)]
 pub(super) struct Grouped {
     resources: Vec<ResourceSpans>,
-    /// Where the scopes of a resource are, by the key the reader knows it under, and the scope's name and version.
+    /// Index of each scope within its resource, by resource key, scope name and scope version.
     places: BTreeMap<(String, String, String), usize>,
     by_key: BTreeMap<String, usize>,
 }
 
 impl Grouped {
-    /// Adds a span to the resource known as `key`; `attributes` are asked for when it is new.
+    /// Adds a span to the resource identified by `key`. Calls `attributes` only if the resource is new.
     pub(super) fn add(
         &mut self,
         key: &str,

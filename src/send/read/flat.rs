@@ -1,5 +1,5 @@
-//! Flat JSON spans, one after the other, with the field names of OTLP in snake case and plain
-//! attribute maps (F5's otlp-arrow data). Nulls are absent; there is no resource.
+//! Reads a sequence of flat JSON spans with OTLP's field names in snake case and plain attribute maps, as in F5's
+//! otlp-arrow data. Nulls count as absent, and the spans have no resource.
 
 use anyhow::Context as _;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, Span, Status};

@@ -1,4 +1,4 @@
-//! OTLP protobuf: a little-endian u32 length, then an `ExportTraceServiceRequest`, again and again.
+//! Reads OTLP protobuf frames. Each is a little-endian `u32` length followed by an `ExportTraceServiceRequest`.
 //! A file may also be one message without a length, as the trace API of Takt and Tempo returns it.
 
 use std::io::{BufRead, Cursor, Read as _};
@@ -11,7 +11,7 @@ use prost::Message as _;
 use super::{Piece, Pieces, Source, one_piece};
 use crate::send::fresh::spans;
 
-/// No request is longer; a length beyond it means that the file holds something else.
+/// Maximum frame size in bytes. A larger length prefix means that the file has another format.
 const MAX_FRAME: u32 = 256 << 20;
 
 /// The response of `/api/v2/traces`.

@@ -1,13 +1,13 @@
-//! Ids from text.
+//! Parses trace and span IDs from text.
 
 use std::hash::Hasher as _;
 
 use fnv::FnvHasher;
 
-/// An id of `N` bytes from hex of any length up to that; shorter ones are padded with zeros on the left.
+/// Parses hex into an ID of `N` bytes, padded with leading zeros. Empty text gives an empty ID.
 ///
-/// Hand-written test data names spans `A` or `G1`. What is not hex becomes the FNV-1a hash of the
-/// text, so that equal names stay equal ids. An absent id is empty.
+/// Hand-written test data uses span names such as `A` or `G1`. Text that is not hex, or is too long, becomes its FNV-1a
+/// hash, so that equal names get equal IDs.
 pub(super) fn id<const N: usize>(text: &str) -> Vec<u8> {
     if text.is_empty() {
         return Vec::new();

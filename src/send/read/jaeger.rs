@@ -1,5 +1,5 @@
-//! Jaeger's JSON: `{data: [trace]}`, `{data: trace}`, a bare trace, or an array of traces, where a
-//! trace is `{spans, processes}`. They are mapped as the receiver maps them.
+//! Reads Jaeger's JSON: `{data: [trace]}`, `{data: trace}`, a bare trace, or an array of traces, where a trace is
+//! `{spans, processes}`. Spans are converted to OTLP in the same way as in the Jaeger receiver.
 
 use std::collections::BTreeMap;
 
@@ -174,7 +174,7 @@ fn span(span: Jaeger) -> jaeger::Span {
     }
 }
 
-/// A tag of the type it names; numbers may be written as texts.
+/// Converts a tag to its declared type. Numbers may be written as strings.
 fn converted(tag: &Tag) -> Option<jaeger::Tag> {
     let words = tag.value.as_str();
     let typed = match tag.kind.as_str() {

@@ -15,7 +15,7 @@ const MAX_NESTING: usize = 4;
 /// If an object has one of the `wrappers` as a key, the value of that key replaces the object.
 ///
 /// # Errors
-/// When the file is not valid JSON.
+/// Fails if the file is not valid JSON.
 pub(super) fn items<'a>(file: &'a str, wrappers: &[&str]) -> anyhow::Result<Vec<&'a str>> {
     let mut items = Vec::new();
     for value in serde_json::Deserializer::from_str(file).into_iter::<&RawValue>() {
@@ -57,7 +57,7 @@ fn contents<'a>(json: &'a str, wrappers: &[&str]) -> Option<Vec<&'a RawValue>> {
 /// Deserializes one of the [`items`] of `file`.
 ///
 /// # Errors
-/// When the item is not a `T`. The error has the line in the file.
+/// Fails if the item is not a valid `T`. The error has the line in the file.
 pub(super) fn parse<T: DeserializeOwned>(file: &str, item: &str) -> serde_json::Result<T> {
     serde_json::from_str(item).or_else(|_| serde_json::from_str(&positioned(file, item)))
 }

@@ -1,8 +1,7 @@
 //! Nezha's CSV: `TraceID,SpanID,ParentID,PodName,OperationName,StartTimeUnixNano,EndTimeUnixNano,Duration`.
 //!
-//! A pod is a resource with `k8s.pod.name`; its `service.name` is the pod's name without the last
-//! two parts, which Kubernetes appends. A parent called `root` is none. There is no kind, status or
-//! attribute to convert.
+//! Each pod becomes a resource with `k8s.pod.name`. Its `service.name` is the pod's name without the last two parts,
+//! which Kubernetes appends. The parent ID `root` means no parent. The format has no kind, status or attributes.
 //!
 //! Columns are found by name, so the file may have been saved by a spreadsheet.
 
@@ -16,7 +15,7 @@ use super::attributes::{Grouped, text};
 use super::ids::{span_id, trace_id};
 use super::{Piece, Pieces, Skipped};
 
-/// Rows that are converted together.
+/// Number of rows that are converted at a time.
 const PIECE: usize = 4096;
 /// Number of rows in which the header is searched. Titles may precede it.
 const MAX_HEADER_ROW: usize = 10;
@@ -175,7 +174,7 @@ fn time(name: &str, cell: &str) -> anyhow::Result<u64> {
     })
 }
 
-/// `frontend-579b9bff58-t2dbm` is a pod of `frontend`.
+/// Derives the service name from a pod name, such as `frontend` from `frontend-579b9bff58-t2dbm`.
 fn service(pod: &str) -> &str {
     let mut parts = pod.rsplitn(3, '-');
     match (parts.next(), parts.next(), parts.next()) {

@@ -1,8 +1,8 @@
 //! Tracetest's JSON: `{ID, RootSpan: {ID, Name, StartTime, EndTime, Attributes, Children}}`.
 //!
-//! All attributes are texts. Those named `tracetest.span.*` repeat the span's own fields: times in
-//! nanoseconds (`StartTime` has only milliseconds), kind and status are taken from them, the rest of
-//! them is left out, and so is an empty `span.events`. `service.name` makes the resource.
+//! All attributes are strings. Those named `tracetest.span.*` repeat the span's own fields, and supply its kind, its
+//! status and its times in nanoseconds (`StartTime` has only milliseconds). They are not kept as attributes, and nor is
+//! an empty `span.events`. `service.name` becomes the resource.
 
 use anyhow::Context as _;
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind;

@@ -1,4 +1,5 @@
-//! Zipkin's JSON, v1 or v2: arrays of spans or of traces. They are mapped as the receiver maps them.
+//! Reads Zipkin's v1 or v2 JSON: arrays of spans or of traces. Spans are converted to OTLP in the same way as in the
+//! Zipkin receiver.
 
 use anyhow::Context as _;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, TracesData};
