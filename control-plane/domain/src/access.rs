@@ -1,7 +1,7 @@
-//! Who may do what: access policies, the tokens that stand for them, and OIDC issuers.
+//! Access control: access policies, their tokens, and OIDC issuers.
 //!
-//! A policy says which scopes hold in which realms. Tokens, and the claims of issuers, lead to
-//! policies; nothing else allows anything. Secrets are never here, only their hashes.
+//! A policy grants scopes (permissions) in realms (tenants). A caller gets permissions only from policies, through a
+//! token or the claims of an issuer. The state stores the hashes of secrets, never the secrets.
 
 mod issuers;
 mod name;
@@ -35,20 +35,20 @@ pub use tokens::{
 
 use crate::{CommandId, Decided, Facts, Map, Resource, State, Subject};
 
-/// The part of the state that is this aggregate's.
+/// The access policies, tokens and issuers in the [`State`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Access {
     policies: Map<Name, Policy>,
     tokens: Map<Name, Token>,
     issuers: Map<Name, Issuer>,
-    /// What follows from the tokens.
+    /// Token names by the hash of their secret. Derived from `tokens`, as is `by_policy`.
     by_hash: Map<TokenHash, Name>,
     by_policy: Map<Name, Map<Name, ()>>,
     version: Revision,
 }
 
 impl Access {
-    /// What was kept, with what follows from it.
+    /// Creates the state from stored values and rebuilds the token indexes.
     #[must_use]
     pub fn restore(
         policies: Map<Name, Policy>,
@@ -83,13 +83,13 @@ impl Access {
         &self.issuers
     }
 
-    /// The names of a policy's tokens, in their order.
+    /// Returns the names of a policy's tokens, sorted.
     pub fn tokens_of<'a>(&'a self, policy: &'a Name) -> impl Iterator<Item = &'a Name> {
         let tokens = self.by_policy.get(policy);
         tokens.into_iter().flat_map(Map::keys)
     }
 
-    /// The revision after the last change of who may do what; a token's use is none.
+    /// Returns the revision of the last change to a policy, token or issuer. Recording token use does not count.
     #[must_use]
     pub fn version(&self) -> Revision {
         self.version
@@ -124,7 +124,7 @@ impl Access {
 pub struct Versioned<S> {
     pub spec: Arc<S>,
     pub created_at: UnixNano,
-    /// The revision after its last change.
+    /// Revision of the last change.
     pub version: Revision,
 }
 
@@ -144,7 +144,7 @@ pub enum Command {
         name: Name,
         spec: PolicySpec,
     },
-    /// What is said replaces what was said.
+    /// Replaces the whole spec of a policy.
     UpdatePolicy {
         name: Name,
         spec: PolicySpec,
@@ -155,10 +155,11 @@ pub enum Command {
         if_match: Option<Revision>,
     },
     CreateToken(NewToken),
-    /// Gives a token another secret, because the answer with the first was lost. Comes to nothing where that cannot be so.
+    /// Replaces a token's secret, because the response with the first secret was lost. Does nothing unless `made_by`
+    /// created the token recently, and the token is neither revoked nor recorded as used.
     RenewSecret {
         name: Name,
-        /// The command that made the token and was sent again.
+        /// ID of the retried command that created the token.
         made_by: CommandId,
         hash: TokenHash,
         prefix: String,
@@ -172,7 +173,7 @@ pub enum Command {
         name: Name,
         if_match: Option<Revision>,
     },
-    /// These were used on that day.
+    /// Records that the tokens in `names` were used on `day`.
     RecordUse {
         day: Day,
         names: BTreeSet<Name>,
@@ -207,7 +208,7 @@ pub enum Event {
 }
 
 impl Event {
-    /// What it is about.
+    /// Returns the resource that the event is about.
     #[must_use]
     pub fn subject(&self) -> Subject {
         let (resource, name) = match self {
@@ -225,7 +226,7 @@ impl Event {
         Subject::named(resource, name)
     }
 
-    /// Each of the tokens that were used, though it is about none of them.
+    /// Returns the resources that the event changes. For `TokensUsed`, these are all of the used tokens.
     pub(crate) fn changes(&self) -> Vec<Subject> {
         let Self::TokensUsed { names, .. } = self else {
             return vec![self.subject()];
@@ -271,7 +272,7 @@ pub(crate) fn decide(state: &State, command: &Command, facts: &Facts) -> Decided
     }
 }
 
-/// Folds one event; `version` is the revision after it.
+/// Applies one event to the state. `version` is the revision after the event.
 pub(crate) fn evolve(state: &mut State, event: &Event, at: UnixNano, version: Revision) {
     let access = &mut state.access;
     match event {

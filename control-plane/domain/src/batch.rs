@@ -1,4 +1,4 @@
-//! The events of one decision, and what became of them.
+//! Command IDs, the batch of events that a command produces, and the result of applying a batch.
 
 use derive_more::Display;
 use takt_model::{Revision, UnixNano, debug_with_name};
@@ -6,17 +6,17 @@ use uuid::{Builder, Uuid};
 
 use crate::Event;
 
-/// How the ids of the control plane's own commands begin. With their version, 8, it is more than a random id has by
-/// chance.
+/// Prefix of the IDs of commands that the control plane issues itself. These IDs also have UUID version 8, so a random
+/// ID does not match by chance.
 const INTERNAL: &[u8] = b"reconc";
 
-/// Names a command, so that sending it twice does it once.
+/// Idempotency key of a command. A command that is sent twice with the same ID is applied once.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
 pub struct CommandId(pub Uuid);
 
 impl CommandId {
-    /// An id of the control plane's own: one that no caller may take, for `name` may be guessed. The first six bytes of
-    /// `name` do not count.
+    /// Derives an ID for one of the control plane's own commands from `name`, ignoring its first six bytes. Callers
+    /// may not use such IDs, because `name` can be guessed.
     #[must_use]
     pub fn internal(name: Uuid) -> Self {
         let mut bytes = name.into_bytes();
@@ -24,7 +24,7 @@ impl CommandId {
         Self(Builder::from_custom_bytes(bytes).into_uuid())
     }
 
-    /// Whether it is one of the control plane's own.
+    /// Returns whether the ID is reserved for the control plane's own commands.
     #[must_use]
     pub fn is_internal(self) -> bool {
         self.0.as_bytes().starts_with(INTERNAL) && self.0.get_version_num() == 8
@@ -33,44 +33,44 @@ impl CommandId {
 
 debug_with_name!(CommandId);
 
-/// Who asked and for what, as a hash: an id that comes again with another one names another command.
+/// Hash of a command's caller and request. It detects an ID that is reused for a different command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Fingerprint(pub [u8; 16]);
 
-/// The events of one decision: one entry of the log, applied whole or not at all.
+/// The events of one command. A batch is one entry of the log, and is applied atomically.
 #[derive(Debug, Clone, PartialEq, Eq, Display)]
 #[display("{} events of command {command}", events.len())]
 pub struct Batch {
     pub command: CommandId,
-    /// Who asked.
+    /// The caller that sent the command.
     pub actor: String,
-    /// When it was decided.
+    /// Time at which the leader evaluated the command.
     pub at: UnixNano,
-    /// The revision it was decided on. It counts only if that is still the newest.
+    /// Revision against which the command was evaluated. The batch is applied only if this is still the latest one.
     pub decided_at: Revision,
-    /// The command that had led to that revision: another one may have led to a revision of the same number. Batches
-    /// of older versions do not say.
+    /// The command that produced `decided_at`, because a different command may have produced a revision with the same
+    /// number. `None` in batches written by older versions.
     pub after: Option<CommandId>,
-    /// What the control plane does by itself has none, and neither have batches of older versions.
+    /// `None` for the control plane's own commands, and in batches written by older versions.
     pub fingerprint: Option<Fingerprint>,
     pub events: Vec<Event>,
 }
 
 impl Batch {
-    /// The revision after it.
+    /// Returns the revision after the batch is applied.
     #[must_use]
     pub fn ends_at(&self) -> Revision {
         Revision(self.decided_at.0 + self.events.len() as u64)
     }
 }
 
-/// What became of a batch.
+/// The result of applying a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Applied {
-    /// Its events are folded; this is the revision after them.
+    /// The events were applied. Contains the revision after them.
     At(Revision),
-    /// Something else came first; decide again. This is the revision now.
+    /// Another batch was applied first, so the command must be evaluated again. Contains the current revision.
     Stale(Revision),
-    /// The same command was applied before, and this was the revision after it.
+    /// The command was already applied. Contains the revision that it produced.
     Seen(Revision),
 }

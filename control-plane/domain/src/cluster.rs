@@ -1,4 +1,4 @@
-//! The control plane itself: its name and what its voters understand.
+//! The cluster's ID, and the level of the event format that all of its voters support.
 
 use derive_more::Display;
 use takt_model::{Revision, UnixNano};
@@ -8,20 +8,20 @@ use crate::Kind::Conflict;
 use crate::details::rejections;
 use crate::{Decided, Facts, Resource, State, Subject};
 
-/// The level that every version with more than one voter understands; nothing has to be said to write its events.
+/// The event format level that every version with multi-voter support can read. Its events need no `RaiseLevel`.
 pub const FIRST_LEVEL: u32 = 8;
 
-/// Names a cluster, so that nodes of two do not mix.
+/// ID of a cluster, which keeps the nodes of different clusters apart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
 pub struct ClusterId(pub Uuid);
 
-/// The part of the state that is this aggregate's.
+/// The cluster's ID and event format level in the [`State`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cluster {
-    /// A lone voter that nobody ever joined has no name.
+    /// `None` for a single voter that no other member has ever joined.
     pub id: Option<ClusterId>,
     pub founded_at: UnixNano,
-    /// Events above this level are not written: some voter may not understand them.
+    /// Highest event format level that may be written. Some voters may not understand events above it.
     pub level: u32,
     pub version: Revision,
 }
@@ -39,11 +39,11 @@ impl Default for Cluster {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Command {
-    /// Gives the cluster its name, once.
+    /// Sets the cluster's ID, which cannot change afterwards.
     Found { id: ClusterId },
-    /// Every voter understands events of this level.
+    /// Records that every voter supports events of this level.
     RaiseLevel { level: u32 },
-    /// Tells a log in which nothing happens what time it is.
+    /// Records the current time in an idle log.
     NoteTime,
 }
 
@@ -53,7 +53,7 @@ pub enum Event {
     Founded { cluster: ClusterId },
     #[display("The event format is raised to level {level}, which all voters support")]
     LevelRaised { level: u32 },
-    /// Nothing but that time passed: its batch says when.
+    /// Records only that time has passed. The timestamp is in the batch.
     #[display("The control plane has recorded the current time")]
     TimeNoted,
 }
@@ -66,13 +66,13 @@ rejections! {
 }
 
 impl Event {
-    /// What it is about.
+    /// Returns the resource that the event is about.
     #[must_use]
     pub fn subject(&self) -> Subject {
         Subject::named(Resource::Cluster, "")
     }
 
-    /// Nothing stands differently because time passed.
+    /// Returns the resources that the event changes. `TimeNoted` changes none.
     pub(crate) fn changes(&self) -> Vec<Subject> {
         match self {
             Self::Founded { .. } | Self::LevelRaised { .. } => vec![self.subject()],
@@ -81,7 +81,7 @@ impl Event {
     }
 }
 
-/// Whether the log should be told what time it is. Pure, for whoever watches the clock.
+/// Returns a `NoteTime` command if the log has been idle for too long at time `clock`.
 #[must_use]
 pub fn due(state: &State, clock: UnixNano) -> Option<Command> {
     state.is_silent(clock).then_some(Command::NoteTime)
@@ -107,7 +107,7 @@ pub(crate) fn decide(state: &State, command: &Command, facts: &Facts) -> Decided
     Ok(vec![event])
 }
 
-/// Folds one event; `version` is the revision after it.
+/// Applies one event to the state. `version` is the revision after the event.
 pub(crate) fn evolve(state: &mut State, event: &Event, at: UnixNano, version: Revision) {
     let cluster = &mut state.cluster;
     match *event {

@@ -1,4 +1,4 @@
-//! Command in, facts out. Runs on the leader only.
+//! Turns a command into events or a rejection. Runs on the leader only.
 
 use derive_more::From;
 use takt_model::UnixNano;
@@ -8,7 +8,7 @@ use crate::{
     overrides, policies, ring, tenants,
 };
 
-/// A wish; never stored.
+/// A request to change the state. The log stores only the resulting events, never the command.
 #[derive(Debug, Clone, PartialEq, Eq, From)]
 pub enum Command {
     Tenant(tenants::Command),
@@ -24,22 +24,22 @@ pub enum Command {
     Cluster(cluster::Command),
 }
 
-/// What the leader knows beside the state, read once for a command.
+/// The inputs of [`decide`] other than the state and the command. The leader reads them once per command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Facts {
     /// The leader's clock.
     pub at: UnixNano,
-    /// Names of new things come from here, so that a repeated command gives the same names.
+    /// The command's ID. New resources derive their IDs from it, so a retried command produces the same IDs.
     pub command: CommandId,
 }
 
 /// The events that a command leads to, or the reason why it is rejected.
 pub(crate) type Decided<E> = Result<Vec<E>, Rejection>;
 
-/// What follows from a command. An empty list is a yes with nothing to say: it is so already.
+/// Returns the events that a command produces. An empty list means that the command succeeds without a change.
 ///
 /// # Errors
-/// When a rule says no.
+/// Fails if the command violates a rule, or needs a feature that the licence does not include.
 pub fn decide(state: &State, command: &Command, facts: &Facts) -> Result<Vec<Event>, Rejection> {
     let events = match command {
         Command::Tenant(command) => tenants::decide(state, command, facts),

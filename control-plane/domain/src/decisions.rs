@@ -1,14 +1,14 @@
-//! Where decisions about traces are found: segments of the decision index.
+//! The segments of the decision index, which record where sampling decisions are stored.
 //!
-//! Decisions themselves do not pass through here. A sampler writes an object for a range of the journal and
-//! registers it; every offset of a partition is in at most one segment of a tenant, so no decision counts
-//! twice. Compaction puts one segment in the place of several; what is out of use waits, retired, until a
-//! worker has deleted its object.
+//! The decisions themselves are not in the control plane. A sampler writes an object for a range of the journal and
+//! registers it as a segment. Each offset of a partition is in at most one live segment of a tenant, so no decision
+//! counts twice. Compaction replaces several segments with one. A segment that is no longer in use is retired, and
+//! stays listed until a worker has deleted its object.
 //!
-//! Takt's own segments are index partitions (ADR 89). They cover no offsets, and are forgotten without being retired.
+//! Takt's own segments are index partitions (ADR 89). They cover no offsets, and are removed without being retired.
 //!
-//! What is kept of a segment is what is needed to find it, and a tenant has a bound of them: compaction and not
-//! the control log makes room for more.
+//! The state holds only the metadata needed to find a segment. The number of segments per tenant is limited, and
+//! compaction keeps a tenant below that limit.
 
 mod fold;
 mod index;
@@ -34,24 +34,24 @@ pub use segment::{
     Segment, SegmentId,
 };
 
-/// Segments in use, of one tenant.
+/// Maximum number of live segments per tenant.
 pub const MAX_LIVE: usize = 2048;
-/// Segments in use and retired, of one tenant.
+/// Maximum number of live and retired segments per tenant.
 pub const MAX_SEGMENTS: usize = 8192;
-/// Segments that one command is about.
+/// Maximum number of segments in one command.
 pub const MAX_AT_ONCE: usize = 1024;
 
-/// The part of the state that is this aggregate's.
+/// The decision segments of all tenants.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Decisions {
     tenants: Map<TenantId, Index>,
-    /// What is in use, by when it may go; follows from the tenants.
+    /// Live segments, ordered by expiry time. Derived from `tenants`.
     expiring: OrdSet<(UnixNano, TenantId, SegmentId)>,
-    /// What is out of use, by since when; follows from the tenants.
+    /// Retired segments, ordered by retirement time. Derived from `tenants`.
     retired: OrdSet<(UnixNano, TenantId, SegmentId)>,
 }
 
-/// Why a segment went out of use.
+/// The reason why a segment was retired.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Display)]
 pub enum RetireReason {
     #[display("it has expired")]
@@ -64,23 +64,23 @@ pub enum RetireReason {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Command {
-    /// Segments whose objects are written.
+    /// Registers segments whose objects have been written.
     Register { segments: Vec<(TenantId, Segment)> },
-    /// One segment in the place of several.
+    /// Replaces several segments with one.
     Supersede {
         tenant: TenantId,
         replaced: Vec<SegmentId>,
         by: Box<Segment>,
     },
-    /// Before its time.
+    /// Retires a segment before it expires.
     Retire {
         tenant: TenantId,
         segment: SegmentId,
         if_match: Option<Revision>,
     },
-    /// Retires what is over by the leader's clock.
+    /// Retires the tenant's segments that have expired by the leader's clock.
     Expire { tenant: TenantId },
-    /// The objects of these are deleted.
+    /// Removes segments whose objects have been deleted.
     Forget {
         tenant: TenantId,
         segments: Vec<SegmentId>,
@@ -111,7 +111,7 @@ pub enum Event {
         tenant: TenantId,
         segment: SegmentId,
     },
-    /// The tenant goes, and its objects with everything else of it.
+    /// Removes all segments of a deleted tenant. Their objects are deleted with the tenant's other data.
     #[display("All recorded sampling decisions of {tenant} are cleared")]
     Cleared { tenant: TenantId },
 }
@@ -151,7 +151,7 @@ rejections! {
 }
 
 impl Event {
-    /// What it is about.
+    /// Returns the resource that the event is about.
     #[must_use]
     pub fn subject(&self) -> Subject {
         let about = |tenant: &TenantId, segment: SegmentId| Subject {
@@ -170,7 +170,7 @@ impl Event {
         }
     }
 
-    /// With a segment those it stands for.
+    /// Returns the resources that the event changes. For `Superseded`, these include the replaced segments.
     pub(crate) fn changes(&self) -> Vec<Subject> {
         let subject = self.subject();
         let Self::Superseded { replaced, .. } = self else {
@@ -183,7 +183,7 @@ impl Event {
         replaced.iter().map(of).chain([subject.clone()]).collect()
     }
 
-    /// Whose segment it is.
+    /// Returns the tenant that owns the affected segments.
     #[must_use]
     pub fn tenant(&self) -> &TenantId {
         match self {
@@ -197,18 +197,18 @@ impl Event {
 }
 
 impl Decisions {
-    /// The segments of a tenant; nothing if there never was one.
+    /// Returns a tenant's segments, or `None` if it never had any or they were cleared.
     #[must_use]
     pub fn of(&self, tenant: &TenantId) -> Option<&Index> {
         self.tenants.get(tenant)
     }
 
-    /// All of them, by tenant.
+    /// Returns each tenant with its segments, ordered by tenant.
     pub fn tenants(&self) -> impl Iterator<Item = (&TenantId, &Index)> {
         self.tenants.iter()
     }
 
-    /// All of them, by tenant, from this one on.
+    /// Returns each tenant with its segments, ordered by tenant and starting at `tenant`.
     pub fn tenants_from(
         &self,
         tenant: Option<&TenantId>,
@@ -217,7 +217,7 @@ impl Decisions {
         self.tenants.range((from, Bound::Unbounded))
     }
 
-    /// The segments that may know a trace of that time, the newest first.
+    /// Returns the tenant's live segments that may contain a trace in `time`, newest first.
     #[must_use]
     pub fn find(&self, tenant: &TenantId, time: &TimeRange) -> Vec<&Row> {
         self.of(tenant)
@@ -225,7 +225,7 @@ impl Decisions {
             .unwrap_or_default()
     }
 
-    /// What is out of use since then or longer, the longest first.
+    /// Returns the segments that were retired at or before `time`, earliest first.
     pub fn retired_by(&self, time: UnixNano) -> impl Iterator<Item = (&TenantId, &Row)> {
         let waiting = self.retired.iter();
         waiting
@@ -233,7 +233,7 @@ impl Decisions {
             .filter_map(|(_, tenant, id)| Some((tenant, self.of(tenant)?.get(*id)?)))
     }
 
-    /// From segments that were stored.
+    /// Creates the state from the stored segments of each tenant.
     #[must_use]
     pub fn from_indexes(tenants: impl IntoIterator<Item = (TenantId, Index)>) -> Self {
         let mut decisions = Self::default();
@@ -246,7 +246,7 @@ impl Decisions {
         decisions
     }
 
-    /// What follows from a row being there.
+    /// Adds a row to `expiring` or `retired`.
     fn follow(&mut self, tenant: &TenantId, row: &Row) {
         let id = row.segment.id;
         match row.retired {

@@ -1,7 +1,7 @@
-//! What programs are told of a refusal.
+//! Machine-readable details of a rejected command.
 
-/// The ways a module of rules says no, in one table: what people are told, the variant, and what programs are told. Where that
-/// depends on what the variant holds, `as` takes it apart.
+/// Defines a module's `Rejection` enum from a table. Each row has the error message, the variant and its `Details`.
+/// If the details depend on the variant's fields, `as PATTERN` binds them.
 macro_rules! rejections {
     ($(
         $(#[$text:meta])*
@@ -28,24 +28,24 @@ macro_rules! rejections {
 }
 pub(crate) use rejections;
 
-/// What a program is told of a refusal.
+/// Machine-readable description of a rejection.
 #[must_use]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Details {
     pub kind: Kind,
-    /// Stable; part of the API.
+    /// Stable reason code, which is part of the API.
     pub reason: &'static str,
-    /// The field of the request that is at fault, if it is one.
+    /// The request field that caused the rejection, if any.
     pub field: Option<&'static str>,
 }
 
-/// What kind of no: what a caller can do about it.
+/// The category of a rejection, which tells the caller how to react.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// The command can never succeed as it stands.
+    /// The command can never succeed unless the caller changes it.
     Invalid,
     NotFound,
-    /// It does not fit what is there now.
+    /// The command conflicts with the current state.
     Conflict,
 }
 

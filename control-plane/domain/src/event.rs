@@ -1,6 +1,6 @@
-//! Facts.
+//! The events of the control log.
 //!
-//! The stored form, its numbers and the rules of changing it stand in `api/proto/takt/control/log/v1`.
+//! `api/proto/takt/control/log/v1` defines their stored format, its field numbers and the rules for changing it.
 
 use derive_more::{Display, From};
 
@@ -9,7 +9,7 @@ use crate::{
     tenants,
 };
 
-/// Something that happened, for ever.
+/// An immutable record of one change to the state.
 #[derive(Debug, Clone, PartialEq, Eq, Display, From)]
 pub enum Event {
     Tenant(tenants::Event),
@@ -26,7 +26,7 @@ pub enum Event {
 }
 
 impl Event {
-    /// What it is about.
+    /// Returns the resource that the event is about.
     #[must_use]
     pub fn subject(&self) -> Subject {
         match self {
@@ -44,8 +44,8 @@ impl Event {
         }
     }
 
-    /// The things that may stand differently after it. One without a name, of a kind whose things have names,
-    /// is all of that kind and tenant.
+    /// Returns the resources that the event may change. For a kind of resource that has names, a subject without a
+    /// name means all resources of that kind and tenant.
     #[must_use]
     pub fn changes(&self) -> Vec<Subject> {
         match self {

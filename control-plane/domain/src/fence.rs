@@ -1,8 +1,8 @@
-//! Tokens that only ever rise: whoever has seen a higher one refuses a lower one.
+//! Fencing tokens. They only increase, so a component that has seen one token can reject any lower one.
 
 use derive_more::Display;
 
-/// Given with a lease. An act under an older lease shows by its lower token.
+/// Fencing token of a lease. A lower token identifies an action under an older lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Display)]
 pub struct Fence(pub u64);
 
@@ -13,7 +13,7 @@ impl Fence {
     }
 }
 
-/// Given with a partition: the fencing token of its owner. Rises within a ring.
+/// Fencing token of a partition's owner. Epochs increase within a ring.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Display)]
 pub struct Epoch(pub u64);
 

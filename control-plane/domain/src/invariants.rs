@@ -1,7 +1,7 @@
-//! What is true of every state and of every step from one to the next, whatever was asked.
+//! Invariants of every state and every state transition, regardless of the command.
 //!
-//! One catalogue of pure functions, for tests, for the simulation and for a running node alike. A rule
-//! in `decide` keeps a wish from breaking one; these notice if it does not.
+//! The tests and the simulation run these pure functions. The rules in `decide` should reject any
+//! command that would violate an invariant, and these checks detect it if they do not.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,21 +11,21 @@ use crate::{Batch, Fence, Layer, SEEN_MAX, Standing, State, jobs};
 
 /// Checks a state.
 pub type StateCheck = fn(&State) -> Result<(), String>;
-/// Checks a step: a state, the batch that was folded into it, and the state after that.
+/// Checks a transition, given the old state, the applied batch and the new state.
 pub type StepCheck = fn(&State, &Batch, &State) -> Result<(), String>;
 
-/// Something that is always true of a state, or of a step.
+/// A condition that must be true of every state, or of every transition.
 #[derive(Debug, Clone, Copy)]
 pub struct Invariant<Check> {
-    /// Stable; what logs, metrics and reports call it.
+    /// Stable ID for logs, metrics and reports.
     pub id: &'static str,
-    /// In words.
+    /// Human-readable description.
     pub says: &'static str,
-    /// Says what is wrong.
+    /// The check, which returns a description of the violation as its error.
     pub holds: Check,
 }
 
-/// The catalogue.
+/// The invariants of a state.
 pub const OF_STATES: &[Invariant<StateCheck>] = &[
     Invariant {
         id: "VERSIONS_PAST",
@@ -69,7 +69,7 @@ pub const OF_STATES: &[Invariant<StateCheck>] = &[
     },
 ];
 
-/// An invariant that does not hold.
+/// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{id}: {what}")]
 pub struct Violation {
@@ -77,10 +77,10 @@ pub struct Violation {
     pub what: String,
 }
 
-/// Checks a state against the catalogue; the first that does not hold.
+/// Checks a state against [`OF_STATES`].
 ///
 /// # Errors
-/// When one does not hold.
+/// Fails with the first violated invariant.
 pub fn check(state: &State) -> Result<(), Violation> {
     OF_STATES.iter().try_for_each(|invariant| {
         (invariant.holds)(state).map_err(|what| Violation {
@@ -90,7 +90,7 @@ pub fn check(state: &State) -> Result<(), Violation> {
     })
 }
 
-/// The catalogue, of steps.
+/// The invariants of a state transition.
 pub const OF_STEPS: &[Invariant<StepCheck>] = &[
     Invariant {
         id: "STEPS_COUNTED",
@@ -104,10 +104,10 @@ pub const OF_STEPS: &[Invariant<StepCheck>] = &[
     },
 ];
 
-/// Checks the step from one state to the next by a batch that was folded.
+/// Checks the transition from `before` to `after`, which `batch` caused, against [`OF_STEPS`].
 ///
 /// # Errors
-/// When the step is none that a batch can make.
+/// Fails with the first violated invariant.
 pub fn check_step(before: &State, batch: &Batch, after: &State) -> Result<(), Violation> {
     OF_STEPS.iter().try_for_each(|invariant| {
         (invariant.holds)(before, batch, after).map_err(|what| Violation {
@@ -146,7 +146,7 @@ fn leases_held(before: &State, _batch: &Batch, after: &State) -> Result<(), Stri
     held("job", &leased(before), &leased(after), before.jobs.fence)
 }
 
-/// By token, what is leased and to whom.
+/// The lease name or job ID, and the node that holds it, for each fencing token.
 type Holders = BTreeMap<Fence, (String, NodeName)>;
 
 fn named(state: &State) -> Holders {

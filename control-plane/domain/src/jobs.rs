@@ -1,9 +1,9 @@
-//! Work for workers: planned, leased, done.
+//! The queue of background jobs, which workers lease and run.
 //!
-//! A job waits for its turn, is leased to a worker with a fencing token, and ends done, cancelled or
-//! poisoned; an attempt that fails, or whose worker falls silent, is followed by another after a while, until
-//! there were too many. A report with another token than the job's present one is refused. A block is
-//! in at most one job that is not finished.
+//! A job waits in the queue until a worker leases it with a fencing token. It ends as done, cancelled or poisoned
+//! (failed permanently). If an attempt fails or its worker stops responding, the job is retried after a backoff, up
+//! to its maximum number of attempts. A report with any token but the job's current one is rejected. At most one
+//! unfinished job can reserve a given block.
 
 mod fold;
 mod payload;
@@ -29,11 +29,11 @@ pub use payload::{JobKind, Payload};
 pub use queue::{Jobs, Share};
 pub(crate) use rules::decide;
 
-/// How many jobs one command plans or trims at most.
+/// Maximum number of jobs that one command can plan or trim.
 pub const MAX_BATCH: usize = 1000;
 pub const MAX_OPEN_PER_TENANT: u32 = 2000;
 pub const MAX_OPEN: usize = 100_000;
-/// How many finished jobs are remembered; the oldest go first.
+/// Maximum number of finished jobs in the history. The oldest are removed first.
 pub const MAX_FINISHED: usize = 10_000;
 pub const MAX_LEASED_AT_ONCE: u32 = 64;
 pub const MAX_BLOCKS: usize = 256;
@@ -44,17 +44,17 @@ pub const MAX_PRIORITY: u8 = 9;
 pub const MAX_ATTEMPTS: u32 = 100;
 pub const MIN_TTL: Duration = Duration::from_secs(1);
 pub const MAX_TTL: Duration = Duration::from_secs(3600);
-/// The wait before the second attempt; it doubles with each, up to [`MAX_BACKOFF`].
+/// Delay before the second attempt. It doubles with each further attempt, up to [`MAX_BACKOFF`].
 pub const MIN_BACKOFF: Duration = Duration::from_secs(10);
 pub const MAX_BACKOFF: Duration = Duration::from_secs(3600);
 
-/// Names a job for ever.
+/// Permanent ID of a job.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
 pub struct JobId(pub Uuid);
 
 debug_with_name!(JobId);
 
-/// A text is not the id of a job.
+/// Error for a string that is not a valid job ID.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is not a job id (a UUID)")]
 pub struct JobIdError(String);
@@ -68,34 +68,34 @@ impl FromStr for JobId {
     }
 }
 
-/// One job as it stands.
+/// The current state of a job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Job {
     pub tenant: TenantId,
     pub payload: Payload,
-    /// Jobs that belong together; may be empty.
+    /// Name that groups related jobs. May be empty.
     pub batch: String,
-    /// Higher goes first.
+    /// Jobs with a higher priority are leased first.
     pub priority: u8,
-    /// Its place among jobs of one priority.
+    /// Position in the queue among jobs of the same priority.
     pub turn: u64,
-    /// Not leased before.
+    /// Earliest time at which the job can be leased.
     pub not_before: UnixNano,
     pub attempts: u32,
     pub max_attempts: u32,
     pub planned_at: UnixNano,
     pub standing: Standing,
-    /// When it came to stand so.
+    /// Time at which the job entered its current status.
     pub since: UnixNano,
-    /// What the last attempt that did not work said.
+    /// Error message of the last failed attempt.
     pub error: String,
-    /// The revision after its last change.
+    /// Revision of the last change.
     pub version: Revision,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Standing {
-    /// For its turn, or after an attempt that failed for the time of the next.
+    /// Queued for its first attempt, or for a retry.
     Waiting,
     Leased(Lease),
     Done(Outcome),
@@ -104,7 +104,7 @@ pub enum Standing {
 }
 
 impl Job {
-    /// Nothing more will come of it by itself.
+    /// Returns whether the job is done, poisoned or cancelled.
     #[must_use]
     pub fn finished(&self) -> bool {
         match self.standing {
@@ -123,19 +123,20 @@ impl Job {
 pub struct Lease {
     pub worker: NodeName,
     pub fence: Fence,
-    /// Unless the worker reports by then, by the clock of who led, somebody else may have it.
+    /// Deadline for the worker's next report, by the clock of the leader that set it. After that, the job may be
+    /// leased to another worker.
     pub expires_at: UnixNano,
     pub progress: Progress,
 }
 
-/// Units of work, whatever they are.
+/// Progress of a job, in units that the worker chooses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Progress {
     pub done: u64,
     pub total: u64,
 }
 
-/// What came of a job.
+/// The result of a completed job.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Outcome {
     /// Blocks that were written.
@@ -146,31 +147,31 @@ pub struct Outcome {
     pub objects_deleted: u64,
 }
 
-/// A job to be planned.
+/// The parameters for creating a job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Draft {
     pub tenant: TenantId,
     pub payload: Payload,
     pub batch: String,
     pub priority: u8,
-    /// Zero: at once.
+    /// Earliest time at which the job can be leased. Zero means immediately.
     pub not_before: UnixNano,
     pub max_attempts: u32,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Command {
-    /// All of them or none.
+    /// Queues the jobs atomically.
     Plan { jobs: Vec<Draft> },
-    /// Takes what is next.
+    /// Leases up to `count` of the next jobs to a worker.
     Lease {
         worker: NodeName,
-        /// Empty: all.
+        /// Kinds of jobs to lease. An empty set means all kinds.
         kinds: BTreeSet<JobKind>,
         count: u32,
         ttl: Duration,
     },
-    /// Says how far it is, and keeps the lease.
+    /// Reports progress and extends the lease.
     Report {
         job: JobId,
         fence: Fence,
@@ -186,21 +187,22 @@ pub enum Command {
         job: JobId,
         fence: Fence,
         error: String,
-        /// Another attempt cannot help.
+        /// Whether a retry would be useless.
         permanent: bool,
     },
-    /// Its worker fell silent, which whoever leads has measured: the clock by which the lease was given may have been set.
+    /// Ends the lease of a worker that stopped reporting. The leader measures the timeout itself, because the clock
+    /// that set the lease's deadline may have been adjusted.
     Expire { job: JobId, fence: Fence },
     Cancel {
         job: JobId,
         if_match: Option<Revision>,
     },
-    /// From the start: after it was poisoned, or while it waits for another attempt.
+    /// Resets the attempts of a job that is poisoned or waiting for a retry, and queues it again.
     Retry {
         job: JobId,
         if_match: Option<Revision>,
     },
-    /// Forgets finished jobs.
+    /// Removes finished jobs from the history.
     Trim { jobs: Vec<JobId> },
 }
 
@@ -214,7 +216,7 @@ pub enum Event {
         worker: NodeName,
         fence: Fence,
         expires_at: UnixNano,
-        /// 1 is the first.
+        /// Number of the attempt, starting at 1.
         attempt: u32,
     },
     #[display("Job {job} has reported progress")]
@@ -231,7 +233,7 @@ pub enum Event {
         worker: NodeName,
         result: Outcome,
     },
-    /// An attempt did not work; there will be another.
+    /// An attempt failed, and the job will be retried.
     #[display("Job {job} failed on {worker} and will be retried{}", Why(error))]
     Failed {
         job: JobId,
@@ -240,7 +242,7 @@ pub enum Event {
         error: String,
         retry_at: UnixNano,
     },
-    /// The worker fell silent; there will be another attempt.
+    /// The worker stopped responding, and the job will be retried.
     #[display("{worker} stopped responding, so job {job} will be retried")]
     Expired {
         job: JobId,
@@ -248,7 +250,7 @@ pub enum Event {
         worker: NodeName,
         retry_at: UnixNano,
     },
-    /// Given up.
+    /// The job failed and will not be retried automatically.
     #[display("Job {job} has failed permanently{}", Why(error))]
     Poisoned {
         job: JobId,
@@ -341,7 +343,7 @@ impl Event {
         }
     }
 
-    /// What it is about. Its tenant stands in the job, not in each event of it.
+    /// Returns the job that the event is about. The subject has no tenant, because most job events do not store it.
     #[must_use]
     pub fn subject(&self) -> Subject {
         Subject::named(Resource::Job, self.job().to_string())

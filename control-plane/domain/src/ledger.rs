@@ -1,13 +1,11 @@
-//! What was used and what it costs: double entry in whole micro-units, append-only, hash-chained.
+//! Usage and billing: an append-only, hash-chained, double-entry ledger in whole micro-units.
 //!
-//! Everything that happens to a tenant's usage and money is a posting of that tenant's chain
-//! ([`chain`]). The state keeps one [`Book`] of sums per tenant and the head of its chain; the postings
-//! themselves are the events of the log, and its history has them all. So the state grows with tenants,
-//! their sources and their terms, and not with traffic.
+//! Every change to a tenant's usage or balances is a posting in that tenant's hash chain ([`chain`]). The state keeps
+//! one [`Book`] per tenant, with totals and the head of the chain. The postings are events, so the log's history has
+//! all of them. The state therefore grows with the number of tenants, usage sources and terms, but not with traffic.
 //!
-//! Usage is posted once however often it is reported ([`usage`]), rated exactly ([`rating`]), and billed by
-//! calendar month ([`invoice`]). Nothing is edited: what was wrong is taken back by an entry that reverses
-//! it.
+//! Usage is posted once even if it is reported several times ([`usage`]), priced exactly ([`rating`]), and billed by
+//! calendar month ([`invoice`]). Postings are never edited. A wrong entry is corrected by an entry that reverses it.
 
 mod agreed;
 mod book;
@@ -55,31 +53,31 @@ pub use start::{Start, StartError};
 use crate::sentence::{Money, Why, posted, taxed};
 use crate::{Map, Resource, Subject};
 
-/// How many sources may be retired.
+/// Maximum number of retired usage sources.
 pub const MAX_RETIRED: usize = 65_536;
 
-/// The part of the state that is this aggregate's.
+/// The books of all tenants, and the rate cards.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Ledger {
     pub books: Map<TenantId, Arc<Book>>,
     pub cards: Map<CardName, Arc<Card>>,
-    /// Sources that are no more, and the last epoch they may have had.
+    /// Retired usage sources, each with the last epoch that it may have used.
     pub retired: Map<Source, u64>,
-    /// The number of the last invoice that was made final.
+    /// Number of the last finalised invoice.
     pub last_invoice: u64,
-    /// The latest period that is closed for anybody.
+    /// The latest period that is closed for at least one tenant.
     pub closed_through: Option<Period>,
 }
 
 impl Ledger {
-    /// A tenant's book; an empty one if nothing was posted yet.
+    /// Returns a tenant's book, or an empty book if the tenant has none yet.
     #[must_use]
     pub fn book(&self, tenant: &TenantId) -> &Book {
         static EMPTY: LazyLock<Book> = LazyLock::new(Book::default);
         self.books.get(tenant).map_or(&EMPTY, |book| book)
     }
 
-    /// What a period is paid in, if anything is agreed for it.
+    /// Returns the billing currency of a period, or `None` if no terms apply to it.
     fn currency(&self, book: &Book, period: Period) -> Option<Currency> {
         let (_, terms) = book.terms(period)?;
         self.cards.get(&terms.card).map(|card| card.currency)
@@ -88,13 +86,13 @@ impl Ledger {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Command {
-    /// What a source measured; see [`usage`].
+    /// Posts the usage that a source measured. See [`usage`].
     PostUsage {
         source: Source,
         epoch: u64,
         ranges: Vec<usage::Range>,
     },
-    /// A source is no more: its marks are dropped, and epochs up to this one are taken no longer.
+    /// Retires a source: drops its watermarks, and stops accepting its epochs up to and including `epoch`.
     RetireSource {
         source: Source,
         epoch: u64,
@@ -103,7 +101,7 @@ pub enum Command {
         tenant: TenantId,
         period: Period,
     },
-    /// The prices of a card from a day on.
+    /// Sets the prices of a rate card, starting on the day `from`.
     PutPrices {
         card: CardName,
         currency: Currency,
@@ -121,7 +119,7 @@ pub enum Command {
         terms: Terms,
         if_match: Option<Revision>,
     },
-    /// The credit is named by the command's id.
+    /// Grants a credit, whose ID is the command's ID.
     GrantCredit {
         tenant: TenantId,
         grant: credit::Grant,
@@ -136,7 +134,7 @@ pub enum Command {
         tenant: TenantId,
         credit: Uuid,
     },
-    /// The commitment is named by the command's id.
+    /// Creates a commitment, whose ID is the command's ID.
     Commit {
         tenant: TenantId,
         promise: credit::Promise,
@@ -151,7 +149,7 @@ pub enum Command {
         tenant: TenantId,
         commitment: Uuid,
     },
-    /// The invoice is named by the command's id.
+    /// Drafts an invoice, whose ID is the command's ID.
     DraftInvoice {
         tenant: TenantId,
         period: Period,
@@ -179,13 +177,13 @@ pub enum Command {
         reason: String,
         if_match: Option<Revision>,
     },
-    /// An entry by hand.
+    /// Posts a manual entry.
     Adjust {
         tenant: TenantId,
         lines: Vec<journal::Line>,
         memo: String,
     },
-    /// Takes back an entry by hand, and posts what it should have been, if anything.
+    /// Reverses a manual entry, and posts `lines` as its replacement unless they are empty.
     Correct {
         tenant: TenantId,
         number: u64,
@@ -231,7 +229,7 @@ pub enum Event {
     },
     #[display("A credit of {tenant} has expired")]
     CreditExpired { tenant: TenantId, credit: Uuid },
-    /// It was used up or over and made room for another.
+    /// A used-up, voided or expired credit was removed to free a slot for a new one.
     #[display("An old credit of {tenant} is removed from the list of credits")]
     CreditForgotten { tenant: TenantId, credit: Uuid },
     #[display(
@@ -242,7 +240,7 @@ pub enum Event {
         tenant: TenantId,
         commitment: Uuid,
         promise: credit::Promise,
-        /// An invoice will ask for it. In histories that older versions began it is not so: there it was owed at once.
+        /// Whether an invoice will bill the commitment. `false` in older versions, where it was due at once.
         unbilled: bool,
     },
     #[display("The unused balance of a commitment of {tenant} has expired")]
@@ -253,7 +251,7 @@ pub enum Event {
         invoice: Uuid,
         bill: Bill,
     },
-    /// A draft was thrown away, or one that was settled made room for another.
+    /// A draft was discarded, or a settled invoice was removed to free a slot for a new one.
     #[display("An invoice of {tenant} is discarded")]
     InvoiceDiscarded { tenant: TenantId, invoice: Uuid },
     #[display("Invoice {number} of {tenant} is final and can no longer change")]
@@ -274,14 +272,14 @@ pub enum Event {
         invoice: Uuid,
         reason: String,
     },
-    /// One that was a draft never had a number, and nothing was booked for it.
+    /// An invoice was voided. If it was a draft, it has no number and no ledger entry.
     #[display("An invoice of {tenant} is voided{}", Why(reason))]
     InvoiceVoided {
         tenant: TenantId,
         invoice: Uuid,
         reason: String,
     },
-    /// Nobody had asked for it yet.
+    /// A commitment was voided before any final invoice billed it.
     #[display("A commitment of {tenant} is voided{}", Why(reason))]
     CommitmentVoided {
         tenant: TenantId,
@@ -291,7 +289,7 @@ pub enum Event {
 }
 
 impl Event {
-    /// What it is about.
+    /// Returns the resource that the event is about.
     #[must_use]
     pub fn subject(&self) -> Subject {
         let of = |resource, tenant: &TenantId, name: String| Subject {
@@ -346,11 +344,12 @@ impl Event {
         }
     }
 
-    /// With every fact of a tenant its account, and with an invoice what it was paid from.
+    /// Returns the resources that the event changes. Every event of a tenant changes its account, and an invoice event
+    /// also changes its credits.
     pub(crate) fn changes(&self) -> Vec<Subject> {
         let subject = self.subject();
         let Some(tenant) = subject.tenant.clone() else {
-            // No list says of usage where it came from.
+            // No listing shows usage sources.
             let shown = subject.resource != Resource::Usage;
             return shown.then_some(subject).into_iter().collect();
         };

@@ -1,13 +1,16 @@
-//! The rules of the control plane, pure: commands in, events out, state folded.
+//! The control plane's state machine, without I/O: commands produce events, and events update the state.
 //!
-//! [`decide()`] runs on the leader only and may say no. What it says yes to is a list of [`Event`]s;
-//! they are the only thing that is stored and replicated. [`State::apply`] folds them on every
-//! replica: it cannot fail, wait, log or look at a clock, so the same log gives the same state.
+//! `takt-log` calls [`decide()`] on the Raft leader, which rejects a command or returns its [`Event`]s. Only the events
+//! are stored and replicated. Every replica applies them with [`State::apply`], which cannot fail, block, log or read a
+//! clock, so the same log always gives the same state. `takt-server`, `takt-views` and `takt-reconcile` read the state.
+//!
+//! Start with `decide.rs` and `state.rs`. Then read one aggregate, such as [`tenants`]: it has its own commands, events
+//! and errors, a `decide` function that validates a command, and an `evolve` function that applies an event.
 //!
 //! Invariants:
-//! - `evolve` decides nothing. If one thing follows from another, `decide` says so with events.
-//! - Everything iterates in a fixed order: no hashing, no floats.
-//! - A rule may become stricter in any release: only what was decided is in the log.
+//! - `evolve` makes no decisions. If one change implies another, `decide` returns events for both.
+//! - All iteration has a fixed order. There are no hash maps and no floats.
+//! - Any release may make a rule stricter, because a replay applies the stored events without validating them.
 
 mod batch;
 mod decide;

@@ -1,9 +1,9 @@
-//! What may be used: signed licences, verified offline and merged.
+//! Licences: signed files that grant features and limits. They are verified offline and combined.
 //!
-//! An envelope is verified once, when it is added ([`envelope`]); its event holds it and what it says. How
-//! licences stand is computed from that and the time ([`merged()`]); changes of standing are events too, so
-//! that they are seen, but nothing is decided by them. Whatever licences say, ingest and reads go on
-//! ([`permits()`]): nobody's data is held hostage.
+//! A licence file is verified once, when it is added ([`envelope`]). The event stores the file and its claims. The
+//! licence status is computed from the claims and the time ([`merged()`]). Status changes are also recorded as events
+//! for visibility, but no rule depends on those. Licences never block ingestion or queries ([`permits()`]), so users
+//! always keep access to their data.
 
 mod features;
 mod limits;
@@ -36,60 +36,60 @@ use envelope::{MAX_ENVELOPE_BYTES, Opened, open_licence, open_revocations};
 pub const MAX_LICENCES: usize = 64;
 pub const MAX_REASON_BYTES: usize = 1024;
 
-/// The part of the state that is this aggregate's.
+/// The installed licences and the revocation list.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Licences {
     /// By id; at most [`MAX_LICENCES`].
     pub rows: Map<String, Arc<Licence>>,
     pub revocations: Arc<Revocations>,
-    /// The latest moment at which anything here was issued.
+    /// The latest issue time of any licence or revocation list that was added.
     pub latest_issue: UnixNano,
 }
 
-/// A licence as it is held.
+/// An installed licence.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Licence {
     pub envelope: String,
     pub claims: Claims,
-    /// The keys that vouch for it, the root first.
+    /// IDs of the keys in the signing chain, starting with the root.
     pub signers: Vec<String>,
-    /// As last told; see [`standing()`] for how it is.
+    /// The status last recorded in an event. [`standing()`] computes the current one.
     pub told: Standing,
     pub added_at: UnixNano,
     pub version: Revision,
 }
 
-/// What a licence says.
+/// The signed content of a licence.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Claims {
-    /// A renewal has the id of what it renews, and a later issue.
+    /// Licence ID. A renewal has the same ID and a later issue time.
     pub id: String,
     pub customer: String,
     pub products: BTreeSet<String>,
     pub edition: String,
     pub features: BTreeSet<String>,
     pub limits: BTreeMap<String, u64>,
-    /// The only cluster it is for.
+    /// If set, the licence is valid only for this cluster.
     pub cluster: Option<Uuid>,
     pub issued: UnixNano,
     pub not_before: UnixNano,
     pub expires: UnixNano,
-    /// How long after it everything still works.
+    /// Number of days after expiry during which everything still works.
     pub grace_days: u32,
     pub support_until: Option<UnixNano>,
-    /// Revoked once the issuer's minimum is above it.
+    /// The licence is revoked once the revocation list's `minimum` is greater than this.
     pub revocation_epoch: u64,
 }
 
-/// What no longer counts.
+/// A list of revoked licences and signing keys.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Revocations {
-    /// Rises from list to list.
+    /// Sequence number of the list. A newer list has a higher one.
     pub epoch: u64,
     /// Licences of a lower revocation epoch are revoked.
     pub minimum: u64,
     pub licences: BTreeSet<String>,
-    /// Licences these keys vouch for are revoked.
+    /// A licence is revoked if any of these keys is in its signing chain.
     pub keys: BTreeSet<String>,
     pub issued: UnixNano,
 }
@@ -110,14 +110,14 @@ impl Revocations {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Command {
-    /// Adds a licence, or renews one of the same id; one that it replaces goes.
+    /// Adds a licence, or renews the one with the same ID. Also removes the licence that `replaces` names.
     Add {
         envelope: String,
         replaces: Option<String>,
         trust: Arc<Trust>,
-        /// The cluster that this is. The log of a lone voter does not say it.
+        /// ID of this cluster, used if the state has none. The log of a single voter does not record it.
         here: Option<ClusterId>,
-        /// Of the licence that is there under the same id.
+        /// Expected version of the installed licence with the same ID.
         if_match: Option<Revision>,
     },
     Remove {
@@ -125,15 +125,15 @@ pub enum Command {
         reason: String,
         if_match: Option<Revision>,
     },
-    /// Takes in a signed list of what no longer counts.
+    /// Installs a signed revocation list.
     Revoke { envelope: String, trust: Arc<Trust> },
-    /// Tells of every licence whose standing has changed since it was last told.
+    /// Records an event for each licence whose status differs from the last recorded one.
     Observe,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// Takes the place of one of the same id.
+    /// A licence was added. It replaces any licence with the same ID.
     Added {
         envelope: String,
         claims: Claims,
@@ -221,7 +221,7 @@ rejections! {
 }
 
 impl Event {
-    /// What it is about.
+    /// Returns the resource that the event is about.
     #[must_use]
     pub fn subject(&self) -> Subject {
         let id = match self {
@@ -289,7 +289,7 @@ fn add(
     if claims.issued > latest(state, facts) {
         return Err(Rejection::FromTheFuture.into());
     }
-    // Whoever signed it knew what time it was.
+    // The signed issue time is a trusted lower limit for the current time.
     let now = now_after(state, claims.issued.max(licences.latest_issue), facts.at);
     let replaced = match replaces {
         Some(id) if id == claims.id => return Err(Rejection::ReplacesItself(id.into()).into()),
@@ -327,7 +327,8 @@ fn add(
     Ok(events)
 }
 
-/// When something that comes now can have been issued, for clocks differ. One that jumped ahead may be right.
+/// Returns the latest acceptable issue time, allowing one day of clock skew. A clock that jumped ahead is accepted
+/// here, because it may be right.
 fn latest(state: &State, facts: &Facts) -> UnixNano {
     facts.at.max(now(state, facts.at)).plus(DAY)
 }
@@ -376,7 +377,7 @@ fn remove(
     }])
 }
 
-/// A later list holds instead of an earlier one.
+/// Replaces the revocation list with a newer one, and records the resulting status changes.
 fn revoke(
     state: &State,
     envelope: &str,
@@ -425,14 +426,14 @@ fn changed(licences: &Licences, now: UnixNano) -> Vec<Event> {
     .collect()
 }
 
-/// What time alone brings about: asked when some standing has changed. Pure, for whoever watches the clock.
+/// Returns an `Observe` command if the status of any licence has changed by the time `clock`.
 #[must_use]
 pub fn due(state: &State, clock: UnixNano) -> Option<Command> {
     let changed = changed(&state.licences, now(state, clock));
     (!changed.is_empty()).then_some(Command::Observe)
 }
 
-/// Folds one event; `version` is the revision after it.
+/// Applies one event to the state. `version` is the revision after the event.
 pub(crate) fn evolve(state: &mut State, event: &Event, at: UnixNano, version: Revision) {
     let licences = &mut state.licences;
     match event {

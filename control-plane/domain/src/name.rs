@@ -9,7 +9,7 @@ macro_rules! name {
 
         impl $name {
             /// # Errors
-            /// When the text is too short, too long, or has an illegal character.
+            /// Fails if the text is too short, too long, or has an illegal character.
             pub fn new(text: &str) -> Result<Self, $error> {
                 let check: fn(&str) -> Result<(), $error> = $check;
                 check(text).map(|()| Self(text.into()))

@@ -1,8 +1,8 @@
-//! Which processes take part, and what each alone may do.
+//! The nodes of a cluster, and their exclusive leases.
 //!
-//! A node is joined while it is heard of; heartbeats are no events, what follows from them is. Its name
-//! outlives the process: a restart is another incarnation of the same node and keeps its partitions,
-//! but not the leases by name: those end with the process that held them.
+//! A node stays joined while it sends heartbeats. Heartbeats are not events, but the status changes that result are.
+//! A node's name outlives its process: a restart is a new incarnation of the same node. The node keeps its partitions,
+//! but its named leases end with the process that held them.
 
 mod fold;
 mod name;
@@ -28,38 +28,38 @@ pub const MAX_LEASES: usize = 100_000;
 pub const MAX_BUILD_BYTES: usize = 128;
 pub const MAX_ADDRESS_BYTES: usize = 256;
 
-/// The part of the state that is this aggregate's.
+/// All known nodes and the leases that they hold.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Nodes {
     pub by_name: Map<NodeName, Arc<Node>>,
     pub leases: Map<LeaseName, Arc<Lease>>,
-    /// The highest token given out.
+    /// The highest fencing token issued.
     pub fence: Fence,
 }
 
-/// One node as it stands.
+/// The current state of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Node {
-    /// Which process: later ones have greater numbers.
+    /// Identifies the node's current process. A later process normally has a higher number.
     pub incarnation: u64,
     pub profile: Profile,
     pub standing: Standing,
-    /// When it came to stand so.
+    /// Time at which the node entered its current status.
     pub since: UnixNano,
-    /// When this process joined.
+    /// Time at which the current process joined.
     pub joined_at: UnixNano,
-    /// The revision after its last change.
+    /// Revision of the last change.
     pub version: Revision,
 }
 
-/// What a process says about itself.
+/// The details that a process reports about itself when it joins.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Profile {
     pub roles: BTreeSet<Role>,
     pub zone: Zone,
     /// The version of its binary.
     pub build: String,
-    /// The newest set of events it understands.
+    /// The highest event format level that the process supports.
     pub feature_level: u32,
     /// `host:port`, where other nodes reach it.
     pub address: String,
@@ -85,16 +85,16 @@ named! {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Standing {
     Joined,
-    /// It gives away what it has and takes nothing new.
+    /// The node hands over its work and accepts no new work.
     Draining,
-    /// It went on purpose.
+    /// The node left the cluster deliberately.
     Left,
-    /// It was not heard of any more.
+    /// The node stopped sending heartbeats.
     Lost,
 }
 
 impl Standing {
-    /// Whether it is there to do anything.
+    /// Returns whether the node is joined or draining.
     #[must_use]
     pub fn present(self) -> bool {
         match self {
@@ -104,7 +104,7 @@ impl Standing {
     }
 }
 
-/// One thing that one process alone does.
+/// The exclusive right of one process to do a named piece of work.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lease {
     pub node: NodeName,
@@ -116,31 +116,31 @@ pub struct Lease {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Command {
-    /// A process says that it is there.
+    /// Registers a process as a node, or updates its profile.
     Join {
         node: NodeName,
         incarnation: u64,
         profile: Profile,
     },
-    /// It is to give away what it has.
+    /// Tells a node to hand over its work and accept no new work.
     Drain {
         node: NodeName,
         if_match: Option<Revision>,
     },
-    /// It may take again.
+    /// Lets a draining node accept work again.
     Resume {
         node: NodeName,
         if_match: Option<Revision>,
     },
-    /// A process says that it goes.
+    /// Records that a process is leaving the cluster.
     Leave { node: NodeName, incarnation: u64 },
-    /// A process has not been heard of for too long.
+    /// Marks a node as lost, because its process has sent no heartbeat for too long.
     Lose {
         node: NodeName,
         incarnation: u64,
         last_heard: UnixNano,
     },
-    /// A node that is gone will not come back.
+    /// Removes a node that has left or is lost, and owns no partitions.
     Forget {
         node: NodeName,
         if_match: Option<Revision>,
@@ -198,7 +198,7 @@ pub enum Event {
         node: NodeName,
         fence: Fence,
     },
-    /// With the process that held it.
+    /// A lease ended because the process that held it left, was lost or was replaced.
     #[display("Node {node} loses the lease {lease}")]
     LeaseLost {
         lease: LeaseName,
@@ -247,7 +247,7 @@ rejections! {
 }
 
 impl Event {
-    /// What it is about.
+    /// Returns the resource that the event is about.
     #[must_use]
     pub fn subject(&self) -> Subject {
         match self {

@@ -1,7 +1,7 @@
-//! What tenants may do: fields set for one tenant or, as the defaults layer, for all.
+//! Overrides: limits and options that are set for one tenant or, in the defaults layer, for all tenants.
 //!
-//! Values are kept as the canonical text that was valid when it was decided. Whoever reads them
-//! later asks [`Values::patch`], which also names what it could not read.
+//! A value is stored as the canonical text that was valid when it was set. Readers parse the values with
+//! [`Values::patch`], which also reports those that it cannot parse.
 
 mod fields;
 
@@ -14,17 +14,17 @@ use crate::{Decided, Rejection, Resource, State, Subject, precondition};
 
 pub use fields::Fields;
 
-/// Where an override is set. The later ones win, field by field.
+/// The level at which an override is set. For each field, a later variant takes precedence over an earlier one.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Layer {
     Defaults,
     Tenant(TenantId),
-    /// What a tenant sets for itself, of the few fields it may.
+    /// Overrides that a tenant sets itself. Only user-configurable fields are allowed.
     OfTenantItself(TenantId),
 }
 
 impl Layer {
-    /// Those that hold for a tenant, the weakest first.
+    /// Returns the layers that apply to a tenant, from lowest to highest precedence.
     #[must_use]
     pub fn over(tenant: &TenantId) -> [Self; 3] {
         let own = Self::OfTenantItself(tenant.clone());
@@ -44,7 +44,7 @@ impl Layer {
         }
     }
 
-    /// Whose it is; nobody's is everybody's.
+    /// Returns the layer's tenant, or `None` for the defaults.
     #[must_use]
     pub fn tenant(&self) -> Option<&TenantId> {
         match self {
@@ -54,23 +54,24 @@ impl Layer {
     }
 }
 
-/// What the layer of a tenant itself is called among the tenant's.
+/// Subject name of the layer that a tenant sets itself.
 pub const OF_TENANT_ITSELF: &str = "user-configurable";
 
 /// Name of the override that contains the alerting and recording rules.
 pub const RULES_FIELD: &str = "rules.groups";
 
-/// What is set in one layer.
+/// The overrides in one layer.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Values {
-    /// Canonical text by dotted name.
+    /// Values as canonical text, by dotted field name.
     pub fields: Fields,
-    /// The revision after the last change of this layer.
+    /// Revision of the last change to this layer.
     pub version: Revision,
 }
 
 impl Values {
-    /// The fields as limits, and those this version of Takt cannot read (an older or newer one wrote them).
+    /// Parses the fields into a patch of limits. Also returns the fields that this version of Takt cannot parse, which
+    /// an older or newer version wrote.
     #[must_use]
     pub fn patch(&self) -> (OverridesPatch, Vec<(String, LimitError)>) {
         let mut patch = OverridesPatch::default();
@@ -84,7 +85,8 @@ impl Values {
     }
 }
 
-/// What a tenant has in the end beside the defaults: what it set for itself over what was set for it.
+/// Returns a tenant's own overrides, without the defaults. Values that the tenant set take precedence over those that
+/// an operator set for it.
 #[must_use]
 pub fn own(state: &State, tenant: &TenantId) -> BTreeMap<String, String> {
     let [_, layers @ ..] = Layer::over(tenant);
@@ -92,7 +94,7 @@ pub fn own(state: &State, tenant: &TenantId) -> BTreeMap<String, String> {
     values.flat_map(|values| values.fields.to_map()).collect()
 }
 
-/// What holds for a tenant in the end, where `base` is what everybody starts with.
+/// Returns a tenant's effective limits: `base` with all of the tenant's layers applied.
 #[must_use]
 pub fn limits(state: &State, base: &Limits, tenant: &TenantId) -> Limits {
     let layers = Layer::over(tenant);
@@ -100,25 +102,25 @@ pub fn limits(state: &State, base: &Limits, tenant: &TenantId) -> Limits {
     set.fold(base.clone(), |below, values| values.patch().0.over(&below))
 }
 
-/// All or nothing, on one layer.
+/// An atomic change to one layer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Command {
     pub layer: Layer,
     pub wish: Wish,
-    /// The version of the layer; revision 0 is a layer nobody touched.
+    /// Expected version of the layer. A layer that was never changed has version 0.
     pub if_match: Option<Revision>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Wish {
-    /// Set and clear fields, leave the others.
+    /// Sets and clears the given fields, and keeps the others.
     Change {
         set: BTreeMap<String, String>,
         clear: BTreeSet<String>,
     },
-    /// Exactly these fields.
+    /// Replaces all fields of the layer.
     Replace { fields: BTreeMap<String, String> },
-    /// Exactly the fields the layer had at a revision, whatever this version thinks of their values.
+    /// Restores the fields that the layer had at revision `to`, without validating their values.
     RollBack {
         fields: BTreeMap<String, String>,
         to: Revision,
@@ -136,7 +138,7 @@ pub enum Event {
         layer: Layer,
         name: String,
     },
-    /// The layer is going back to what it was at a revision; what that takes follows.
+    /// Marks the start of a rollback to revision `to`. The `Set` and `Cleared` events that perform it follow.
     RolledBack {
         layer: Layer,
         to: Revision,
@@ -144,13 +146,13 @@ pub enum Event {
 }
 
 impl Event {
-    /// What it is about.
+    /// Returns the resource that the event is about.
     #[must_use]
     pub fn subject(&self) -> Subject {
         self.layer().subject()
     }
 
-    /// Where it happened.
+    /// Returns the layer that the event changes.
     #[must_use]
     pub fn layer(&self) -> &Layer {
         match self {
@@ -217,7 +219,7 @@ fn change(
     Ok(events)
 }
 
-/// From what is there to exactly these fields.
+/// Returns the events that turn the `current` fields into exactly `fields`.
 fn replace(layer: &Layer, current: &Values, fields: &BTreeMap<String, String>) -> Vec<Event> {
     let set = fields
         .iter()
@@ -231,7 +233,7 @@ fn replace(layer: &Layer, current: &Values, fields: &BTreeMap<String, String>) -
     set.chain(gone).collect()
 }
 
-/// Everything of a layer goes.
+/// Returns the events that clear every field of a layer.
 pub(crate) fn clear_all(state: &State, layer: &Layer) -> Vec<Event> {
     let values = state.overrides.get(layer);
     values.map_or_else(Vec::new, |values| replace(layer, values, &BTreeMap::new()))
@@ -264,7 +266,7 @@ fn canonical(layer: &Layer, name: &str, text: &str) -> Result<String, Rejection>
     Ok(entry.map_or_else(|| text.to_owned(), |(_, value)| value))
 }
 
-/// A name nobody knows may still be cleared where it is set: a newer version may have set it.
+/// Checks that a field can be cleared. An unknown name is accepted if it is set, since a newer version may have set it.
 fn clearable(current: &Values, name: &str) -> Result<(), Rejection> {
     if current.fields.contains_key(name) {
         return Ok(());
@@ -279,7 +281,7 @@ fn rejection(error: LimitError) -> Rejection {
     }
 }
 
-/// Folds one event; `version` is the revision after it.
+/// Applies one event to the state. `version` is the revision after the event.
 pub(crate) fn evolve(state: &mut State, event: &Event, _at: UnixNano, version: Revision) {
     let layer = event.layer().clone();
     let values = Arc::make_mut(state.overrides.entry(layer).or_default());

@@ -1,7 +1,7 @@
-//! Messages that the domain holds as they are: what their readers have in common.
+//! Helpers for reading the protobuf messages that the domain stores directly.
 //!
-//! A message comes from the log or from an API. Its reader refuses what this version does not know, and gives what
-//! means the same the same form, so that equal messages are equal bytes. See ADR 39.
+//! A message comes from the log or from an API. Its reader rejects what this version does not know, and normalises the
+//! rest, so that equivalent messages encode to the same bytes. See ADR 39.
 
 /// Why a message cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -16,13 +16,13 @@ pub enum Malformed {
     },
 }
 
-/// An enum that must say something.
+/// Converts a required enum field. Fails if the value is unspecified (0) or unknown.
 pub(crate) fn known<E: TryFrom<i32>>(field: &'static str, value: i32) -> Result<E, Malformed> {
     let known = E::try_from(value).ok().filter(|_| value != 0);
     known.ok_or(Malformed::Missing(field))
 }
 
-/// An enum that is the usual one if it says nothing.
+/// Sets an unspecified (0) enum field to `usual`. Fails if the value is unknown.
 pub(crate) fn known_or<E: TryFrom<i32> + Into<i32>>(
     field: &'static str,
     value: &mut i32,
@@ -34,7 +34,7 @@ pub(crate) fn known_or<E: TryFrom<i32> + Into<i32>>(
     known::<E>(field, *value).map(drop)
 }
 
-/// A list whose order and repetitions mean nothing.
+/// Sorts a list and removes duplicates.
 pub(crate) fn as_set<T: Ord>(list: &mut Vec<T>) {
     list.sort_unstable();
     list.dedup();

@@ -1,10 +1,11 @@
-//! Which traces are kept: a set of sampling policies for each tenant.
+//! The sampling policies of each tenant, which decide which traces are kept.
 //!
-//! A set has no order: a trace is kept if any policy keeps it and none drops it. Where no policy has a say (there is
-//! none, or all are shadows) every trace is kept; from the first one on, what no policy keeps is dropped.
+//! A policy set is unordered: a trace is kept if any policy keeps it and none drops it. If no policy is in effect
+//! (there are none, or all are shadow policies), every trace is kept. Otherwise, a trace that no policy keeps is
+//! dropped.
 //!
-//! Policies are counted from 1 within their tenant and no number is given twice, so that a short number names
-//! a policy for ever: in metrics, in decision segments, in the history.
+//! Policies are numbered from 1 within their tenant, and numbers are never reused. A number therefore identifies a
+//! policy permanently in metrics, decision segments and the history.
 
 mod budget;
 mod check;
@@ -43,16 +44,16 @@ pub use replace::Wanted;
 pub use rule::{Rule, kind};
 pub use takt_policy::sampling::PolicyId;
 pub use takt_policy::size::{MAX_PATTERNS, MAX_POLICIES, MAX_SET_BYTES};
-/// Everything about a policy that can be written. It has been through [`read()`].
+/// The editable fields of a policy, normalised by [`read()`].
 pub use takt_stored::PolicySpec as Spec;
 
 const WHOLE: u32 = Share::WHOLE.parts();
 
-/// The part of the state that is this aggregate's.
+/// The sampling policies of all tenants.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Policies {
     sets: Map<TenantId, Arc<Set>>,
-    /// What will expire, the soonest first; follows from the sets.
+    /// Policies that have an expiry time, earliest first. Derived from `sets`.
     expiring: OrdSet<(UnixNano, TenantId, PolicyId)>,
 }
 
@@ -60,25 +61,25 @@ pub struct Policies {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Set {
     pub policies: Map<PolicyId, Arc<Policy>>,
-    /// The number given out last; stays when its policy goes.
+    /// The last policy number assigned. Deleting that policy does not lower it.
     pub last: u32,
-    /// The kinds of recommendations that nobody wants to hear of.
+    /// The kinds of recommendations that were dismissed for this tenant.
     pub dismissed: BTreeSet<String>,
-    /// The revision after the last change of any of them.
+    /// Revision of the last change to the set.
     pub version: Revision,
 }
 
-/// One policy as it stands.
+/// The current state of a sampling policy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Policy {
     pub spec: Spec,
     pub created_at: UnixNano,
     pub changed_at: UnixNano,
-    /// The revision after its last change.
+    /// Revision of the last change.
     pub version: Revision,
 }
 
-/// A policy by number or by name.
+/// A reference to a policy, by number or by name.
 #[derive(Debug, Clone, PartialEq, Eq, Display)]
 pub enum Which {
     Id(PolicyId),
@@ -87,33 +88,33 @@ pub enum Which {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Command {
-    /// `if_match` is the version of the set; 0 is a set nobody touched.
+    /// Adds a policy. `if_match` is the version of the set, which is 0 if the set was never changed.
     Create {
         tenant: TenantId,
         spec: Box<Spec>,
         if_match: Option<Revision>,
     },
-    /// `if_match` is the version of the policy.
+    /// Replaces a policy's spec. `if_match` is the version of the policy.
     Update {
         tenant: TenantId,
         policy: Which,
         spec: Box<Spec>,
         if_match: Option<Revision>,
     },
-    /// `if_match` is the version of the policy.
+    /// Deletes a policy. `if_match` is the version of the policy.
     Delete {
         tenant: TenantId,
         policy: Which,
         if_match: Option<Revision>,
     },
-    /// Makes the set what is wanted: a policy without a number is the one of that name, if there is one.
-    /// `if_match` is the version of the set.
+    /// Replaces the whole set with `wanted`. An entry without a number updates the policy of the same name, if there is
+    /// one. `if_match` is the version of the set.
     Replace {
         tenant: TenantId,
         wanted: Vec<Wanted>,
         if_match: Option<Revision>,
     },
-    /// Adds the policies of a recommendation. `if_match` is the version of the set, also of the next.
+    /// Adds the policies of a recommendation. Here and in `Dismiss`, `if_match` is the version of the set.
     Apply {
         tenant: TenantId,
         recommendation: Recommendation,
@@ -124,9 +125,9 @@ pub enum Command {
         recommendation: Recommendation,
         if_match: Option<Revision>,
     },
-    /// Has budgets in money follow the prices of now.
+    /// Recomputes the byte rates of cost budgets from the current prices.
     Reprice { tenant: TenantId },
-    /// Removes what is over by the leader's clock.
+    /// Removes the policies that have expired by the leader's clock.
     Expire { tenant: TenantId },
 }
 
@@ -138,7 +139,7 @@ pub enum Event {
         policy: PolicyId,
         spec: Box<Spec>,
     },
-    /// `fields` is what differs from before.
+    /// A policy was updated. `fields` lists the fields that changed.
     #[display("Sampling policy “{}” of {tenant} is updated: {}", spec.name, field_names(fields))]
     Changed {
         tenant: TenantId,
@@ -158,7 +159,7 @@ pub enum Event {
         policy: PolicyId,
         name: String,
     },
-    /// The tenant goes, and with it the set and its numbers.
+    /// The set of a deleted tenant was removed, including its counter of policy numbers.
     #[display("All sampling policies of {tenant} are deleted")]
     Cleared { tenant: TenantId },
     #[display("Recommendation “{kind}” is dismissed for {tenant}")]
@@ -193,13 +194,13 @@ rejections! {
 }
 
 impl Event {
-    /// What it is about.
+    /// Returns the resource that the event is about.
     #[must_use]
     pub fn subject(&self) -> Subject {
         Subject::of_tenant(Resource::PolicySet, self.tenant())
     }
 
-    /// Whose policy it is.
+    /// Returns the tenant whose policy set the event changes.
     #[must_use]
     pub fn tenant(&self) -> &TenantId {
         match self {
@@ -214,25 +215,25 @@ impl Event {
 }
 
 impl Policies {
-    /// The set of a tenant; nothing if nobody touched it.
+    /// Returns a tenant's policy set, or `None` if it was never changed or has been cleared.
     #[must_use]
     pub fn set(&self, tenant: &TenantId) -> Option<&Set> {
         self.sets.get(tenant).map(AsRef::as_ref)
     }
 
-    /// All sets, by tenant.
+    /// Returns all policy sets, ordered by tenant.
     pub fn sets(&self) -> impl Iterator<Item = (&TenantId, &Set)> {
         self.sets.iter().map(|(tenant, set)| (tenant, set.as_ref()))
     }
 
-    /// All sets, by tenant, from this one on.
+    /// Returns the policy sets ordered by tenant, starting at `tenant`.
     pub fn sets_from(&self, tenant: Option<&TenantId>) -> impl Iterator<Item = (&TenantId, &Set)> {
         let from = tenant.cloned().map_or(Bound::Unbounded, Bound::Included);
         let sets = self.sets.range((from, Bound::Unbounded));
         sets.map(|(tenant, set)| (tenant, set.as_ref()))
     }
 
-    /// From sets that were stored.
+    /// Creates the state from stored policy sets, and rebuilds the expiry index.
     #[must_use]
     pub fn from_sets(sets: impl IntoIterator<Item = (TenantId, Set)>) -> Self {
         let mut policies = Self::default();
@@ -251,7 +252,7 @@ impl Policies {
 }
 
 impl Set {
-    /// A policy by number or by name.
+    /// Finds a policy by number or by name.
     #[must_use]
     pub fn find(&self, which: &Which) -> Option<(PolicyId, &Policy)> {
         match which {
@@ -266,14 +267,14 @@ impl Set {
         Some((*found.0, found.1.as_ref()))
     }
 
-    /// What the policies say, without their numbers.
+    /// Returns the specs of all policies in the set.
     pub fn specs(&self) -> impl Iterator<Item = &Spec> {
         self.policies.values().map(|policy| &policy.spec)
     }
 }
 
 impl Which {
-    /// What is written in digits is a number; no name is.
+    /// Parses a string of digits as a policy number, and anything else as a name. A valid name is never all digits.
     #[must_use]
     pub fn parse(text: &str) -> Self {
         match text.parse() {
@@ -283,7 +284,7 @@ impl Which {
     }
 }
 
-/// Folds one event; `version` is the revision after it.
+/// Applies one event to the state. `version` is the revision after the event.
 pub(crate) fn evolve(state: &mut State, event: &Event, at: UnixNano, version: Revision) {
     let policies = &mut state.policies;
     if let Event::Cleared { tenant } = event {

@@ -1,10 +1,10 @@
-//! What many commands ask of what they are about: that it is there, and as it was seen.
+//! Preconditions that many commands share: the tenant exists, and the resource has the expected version.
 
 use takt_model::{Revision, TenantId};
 
 use crate::{Rejection, Standing, State, Tenant};
 
-/// The tenant, if it is there, not deleted, and at the version asked for.
+/// Returns the tenant, if it exists, is not deleted, and has the version `if_match`.
 pub(crate) fn present<'a>(
     state: &'a State,
     tenant: &TenantId,

@@ -1,4 +1,4 @@
-//! The ways to be told no.
+//! The error type of all commands.
 
 use takt_model::{LimitError, Revision, TenantId};
 
@@ -6,7 +6,7 @@ use crate::Kind::{Conflict, Invalid, NotFound};
 use crate::details::Details;
 use crate::{access, cluster, decisions, jobs, ledger, licences, nodes, policies, ring, tenants};
 
-/// A rule said no. The text is for people, [`Rejection::details`] for programs.
+/// The reason why a command was rejected. The message is for people, and [`Rejection::details`] is for programs.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Rejection {
     #[error(transparent)]

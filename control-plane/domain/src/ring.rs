@@ -1,13 +1,14 @@
-//! Partitions of the journal and who owns them.
+//! Rings, which assign the partitions of the journal to nodes.
 //!
-//! There is a ring for each [`Purpose`]. A partition has a seat in each zone and at most one owner
-//! in a seat. Ownership is a lease: its [`Epoch`] is higher than any given out in this ring before, so
-//! whoever has seen the new owner's refuses the old one.
+//! There is a ring for each [`Purpose`]. A partition has one assignment ([`Seat`]) per zone, with at most one owner.
+//! Ownership is a lease with an [`Epoch`] that is higher than all earlier ones in the ring, so a component that has
+//! seen the new owner's epoch rejects the old owner.
 //!
-//! - pending: it gets owners; nobody writes to it or reads from it;
-//! - active: written and read;
-//! - inactive: read only, and it keeps its owners until everything they hold is in the object store;
-//! - removed: its number may be used again; epochs are not.
+//! A partition goes through these states:
+//! - pending: it is being assigned owners, and is neither written nor read;
+//! - active: it is written and read;
+//! - inactive: it is read-only, and keeps its owners until all of their data is in the object store;
+//! - removed: its number can be reused, but its epochs cannot.
 
 mod fold;
 mod rules;
@@ -29,23 +30,23 @@ pub(crate) use fold::evolve;
 pub(crate) use rules::{decide, held_by};
 pub use takt_policy::shards::Standing;
 
-/// More than there are virtual shards would be of no use.
+/// Maximum number of partitions in a ring. More partitions than virtual shards would be useless.
 pub const MAX_PARTITIONS: usize = 4096;
-/// How many partitions one command adds at most.
+/// Maximum number of partitions that one command can add.
 pub const MAX_ADDED: u32 = 256;
 pub const MAX_ZONES: usize = 16;
 pub const MAX_PER_NODE: u32 = 64;
-/// How long any wait of a [`Spec`] may be.
+/// Maximum value of each duration in a [`Spec`].
 pub const MAX_WAIT: Duration = Duration::from_secs(30 * 24 * 3600);
 
 named! {
-    /// What a ring is for.
+    /// The kind of work that a ring assigns.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
     #[display("{}", self.name())]
     pub enum Purpose {
-        /// Spans on their way in: ingesters, or live stores where the journal is Kafka.
+        /// Ingesters, or live stores if the journal is Kafka.
         Ingest => "ingest",
-        /// Block builders, where the journal is Kafka.
+        /// Block builders, if the journal is Kafka.
         Build => "build",
         /// Metrics generators.
         Generate => "generate",
@@ -55,7 +56,7 @@ named! {
 }
 
 impl Purpose {
-    /// Whether nodes of this role own partitions of this ring.
+    /// Returns whether nodes with this role can own partitions of this ring.
     #[must_use]
     pub fn takes(self, role: Role) -> bool {
         match self {
@@ -67,13 +68,13 @@ impl Purpose {
     }
 }
 
-/// What a partition is called, as `ingest/7`.
+/// Returns the name of a partition, such as `ingest/7`.
 #[must_use]
 pub fn name(purpose: Purpose, partition: u32) -> String {
     format!("{purpose}/{partition}")
 }
 
-/// The part of the state that is this aggregate's.
+/// All configured rings.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Rings {
     pub by_purpose: Map<Purpose, Ring>,
@@ -83,15 +84,15 @@ pub struct Rings {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Ring {
     pub spec: Spec,
-    /// The revision after the last change of the spec.
+    /// Revision of the last change to the spec.
     pub version: Revision,
-    /// The highest epoch given out.
+    /// The highest epoch issued.
     pub epoch: Epoch,
     pub partitions: Map<u32, Arc<Partition>>,
 }
 
 impl Ring {
-    /// What shards of tenants are chosen from.
+    /// Returns the partitions as candidates for choosing a tenant's shard.
     pub fn candidates(&self) -> impl Iterator<Item = shards::Partition> {
         let partitions = self.partitions.iter();
         partitions.map(|(number, partition)| shards::Partition {
@@ -103,24 +104,24 @@ impl Ring {
     }
 }
 
-/// How a ring should be.
+/// The settings of a ring.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Spec {
-    /// How many partitions. `None`: as many as the zone with the most nodes has nodes, times `per_node`.
+    /// Desired number of partitions. `None` means `per_node` times the number of nodes in the largest zone.
     pub partitions: Option<u32>,
     pub per_node: u32,
-    /// Owners, each in its zone, before a partition takes writes.
+    /// Number of owners, each in a different zone, that a partition needs before it accepts writes.
     pub min_owners: u32,
-    /// How long they have been there by then.
+    /// How long a pending partition must have had `min_owners` owners before it can be activated.
     pub min_wait: Duration,
-    /// How long a partition stays readable after it stopped taking writes.
+    /// How long a partition stays readable after it stops accepting writes.
     pub lookback: Duration,
-    /// How long a lost owner may come back before another gets its partitions.
+    /// How long to wait for a lost owner before its partitions are reassigned.
     pub reassign_after: Duration,
 }
 
 impl Default for Spec {
-    /// Tempo's figures, but for the lookback: it waits until everything is flushed, not half a day.
+    /// Returns Tempo's defaults, except for `lookback`. Removal also waits for the flush, so it need not be half a day.
     fn default() -> Self {
         Self {
             partitions: None,
@@ -133,21 +134,21 @@ impl Default for Spec {
     }
 }
 
-/// One partition as it stands.
+/// The current state of a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Partition {
     pub standing: Standing,
-    /// When it came to stand so.
+    /// Time at which the partition entered its current status.
     pub since: UnixNano,
     pub created_at: UnixNano,
     pub seats: BTreeMap<Zone, Seat>,
-    /// The revision after its last change.
+    /// Revision of the last change.
     pub version: Revision,
 }
 
 impl Partition {
-    /// Whether nothing would be missed: every owner there is said that it has flushed everything, and
-    /// there is at least one. What never took writes holds nothing.
+    /// Returns whether the partition can be removed without losing data. A pending partition has no data. An inactive
+    /// one must have at least one owner, and every owner must have reported a complete flush.
     #[must_use]
     pub fn flushed(&self) -> bool {
         match self.standing {
@@ -161,13 +162,13 @@ impl Partition {
     }
 }
 
-/// The place of a partition's owner in a zone.
+/// The assignment of a partition in one zone.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Seat {
     pub owner: Option<Holder>,
-    /// Who takes over as soon as it is ready.
+    /// The node that takes over from the owner as soon as it is ready.
     pub heir: Option<Holder>,
-    /// When the owner said that everything is flushed.
+    /// Time at which the owner reported that it has flushed all data.
     pub flushed_at: Option<UnixNano>,
 }
 
@@ -178,7 +179,7 @@ pub struct Holder {
     pub since: UnixNano,
 }
 
-/// A wish about one ring.
+/// A command for one ring.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Command {
     pub ring: Purpose,
@@ -187,12 +188,12 @@ pub struct Command {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Wish {
-    /// How it should be; the first makes the ring.
+    /// Sets the ring's spec, and creates the ring if it does not exist.
     Configure {
         spec: Spec,
         if_match: Option<Revision>,
     },
-    /// Pending partitions: one of this number, or so many with the lowest free numbers.
+    /// Adds pending partitions: one with a given number, or a given count with the lowest free numbers.
     Add(Added),
     Activate {
         partition: u32,
@@ -204,29 +205,29 @@ pub enum Wish {
     },
     Remove {
         partition: u32,
-        /// Give up what is not flushed.
+        /// Whether to remove the partition even if it has unflushed data or is within its lookback.
         abandon: bool,
         if_match: Option<Revision>,
     },
-    /// A seat that is empty, or whose owner is gone.
+    /// Makes a node the partition's owner in the node's zone, if that zone has no owner or its owner is gone.
     Assign {
         partition: u32,
         node: NodeName,
         if_match: Option<Revision>,
     },
-    /// Empties a seat whose owner is gone and for which nobody is there.
+    /// Removes an owner that has left or is lost, without a replacement.
     Unassign {
         partition: u32,
         zone: Zone,
         if_match: Option<Revision>,
     },
-    /// From the owner, who stays until the heir is ready.
+    /// Starts a handover to another node. The current owner stays until that node is ready.
     HandOver {
         partition: u32,
         to: NodeName,
         if_match: Option<Revision>,
     },
-    /// The heir is ready.
+    /// Completes a handover, because the new owner is ready.
     TakeOver {
         partition: u32,
         node: NodeName,
@@ -237,7 +238,7 @@ pub enum Wish {
         zone: Zone,
         if_match: Option<Revision>,
     },
-    /// The owner holds nothing any more that is not in the object store.
+    /// Records that the owner has flushed all of its data to the object store.
     Flushed {
         partition: u32,
         node: NodeName,
@@ -251,7 +252,7 @@ pub enum Added {
     Count(u32),
 }
 
-/// Something that happened in one ring.
+/// An event of one ring.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
     pub ring: Purpose,
@@ -266,7 +267,7 @@ pub enum Fact {
     Added {
         partition: u32,
     },
-    /// What was said about flushing before no longer holds.
+    /// The partition became active, which resets its owners' flush reports.
     Activated {
         partition: u32,
     },
@@ -395,7 +396,7 @@ rejections! {
 }
 
 impl Event {
-    /// What it is about.
+    /// Returns the resource that the event is about.
     #[must_use]
     pub fn subject(&self) -> Subject {
         match self.fact.partition() {
@@ -404,7 +405,8 @@ impl Event {
         }
     }
 
-    /// With a partition its ring, which says how many there are, and of which epoch.
+    /// Returns the resources that the event changes. A partition event also changes the ring, which shows the number of
+    /// partitions and the latest epoch.
     #[must_use]
     pub(crate) fn changes(&self) -> Vec<Subject> {
         let ring = Subject::named(Resource::Ring, self.ring.name());
@@ -418,7 +420,7 @@ impl Event {
 }
 
 impl Fact {
-    /// The partition it is about, if it is about one.
+    /// Returns the partition that the event is about, if any.
     #[must_use]
     pub fn partition(&self) -> Option<u32> {
         match self {

@@ -1,17 +1,18 @@
-//! What is looked back on for years, and what only until the next day.
+//! Classifies batches as routine, which are kept briefly, or significant, which the audit trail keeps for years.
 //!
-//! Machines report all the time: what was used, how far a job is, which node is there. What people decide, and what
-//! is about money, is rare and matters longer, so it must not be pushed out by the rest.
+//! Processes constantly report usage, job progress and node membership. Operator actions and billing events are rare
+//! and matter for longer, so routine events must not displace them.
 
 use crate::jobs::Payload;
 use crate::ledger::chain::What;
 use crate::{Batch, Event, access, cluster, decisions, jobs, ledger, nodes, tenants};
 
-/// The actor of what the control plane does because time passed or a node went.
+/// The actor name of commands that the control plane issues itself, after a deadline or the loss of a node.
 pub const RECONCILER: &str = "reconcile";
 
 impl Batch {
-    /// Whether nobody decided it and it is not about money. A batch is kept or forgotten as a whole.
+    /// Returns whether all events are routine, meaning neither an operator's decision nor about money. The audit trail
+    /// keeps or discards a batch as a whole.
     #[must_use]
     pub fn is_routine(&self) -> bool {
         let by_itself = self.actor == RECONCILER;
@@ -21,7 +22,7 @@ impl Batch {
 
 fn is_routine(event: &Event, by_itself: bool) -> bool {
     match event {
-        // Partitions are moved by people, too, but mostly because nodes come and go.
+        // Operators can move partitions too, so only the reconciler's moves are routine.
         Event::Ring(_) => by_itself,
         Event::Node(event) => node(event, by_itself),
         Event::Job(event) => job(event),
@@ -51,7 +52,8 @@ fn node(event: &nodes::Event, by_itself: bool) -> bool {
     }
 }
 
-/// Programs plan jobs by the thousand; people step in, and order what takes spans away.
+/// Returns whether a job event is routine. Programs plan thousands of jobs, but cancellations, manual retries,
+/// redactions, tenant purges and conversions are significant.
 fn job(event: &jobs::Event) -> bool {
     match event {
         jobs::Event::Planned { draft, .. } => match draft.payload {

@@ -1,36 +1,35 @@
-//! The last commands, so that a retry gets the first answer.
+//! The most recent command IDs, so that a retried command gets the result of its first attempt.
 
 use takt_model::Revision;
 
 use crate::{CommandId, Fingerprint, Map};
 
-/// How many commands are remembered.
-/// Part of the state's meaning: replicas that differ here would diverge, so it never changes.
+/// Number of commands that are remembered. It must never change: replicas with different values would diverge.
 pub const SEEN_MAX: usize = 65_536;
 
-/// The last [`SEEN_MAX`] commands, the revision after each, and who asked for what.
+/// The last [`SEEN_MAX`] applied commands, each with its resulting revision and its fingerprint.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Seen {
     by_command: Map<CommandId, Revision>,
-    /// The same by revision, which is the order of their arrival.
+    /// The commands by revision, which is the order in which they were applied.
     by_revision: Map<Revision, (CommandId, Option<Fingerprint>)>,
 }
 
 impl Seen {
-    /// The revision after a command, if it is remembered.
+    /// Returns the revision that a command produced, if the command is remembered.
     #[must_use]
     pub fn revision(&self, command: CommandId) -> Option<Revision> {
         self.by_command.get(&command).copied()
     }
 
-    /// Who asked for what with a command, if that is known.
+    /// Returns a command's fingerprint, if the command is remembered and has one.
     #[must_use]
     pub fn fingerprint(&self, command: CommandId) -> Option<Fingerprint> {
         let (_, fingerprint) = self.by_revision.get(&self.revision(command)?)?;
         *fingerprint
     }
 
-    /// Remembers one more and forgets the oldest if they are too many. Revisions rise.
+    /// Records a command, and evicts the oldest one if there are too many. Revisions must increase between calls.
     pub fn remember(
         &mut self,
         command: CommandId,
@@ -47,7 +46,7 @@ impl Seen {
         }
     }
 
-    /// The last one and the revision after it.
+    /// Returns the most recent command and the revision that it produced.
     #[must_use]
     pub fn newest(&self) -> Option<(CommandId, Revision)> {
         self.by_revision
@@ -55,7 +54,7 @@ impl Seen {
             .map(|(revision, (command, _))| (*command, *revision))
     }
 
-    /// Oldest first.
+    /// Returns the remembered commands, oldest first.
     pub fn iter(&self) -> impl Iterator<Item = (CommandId, Revision, Option<Fingerprint>)> + '_ {
         self.by_revision
             .iter()

@@ -1,6 +1,6 @@
-//! Events as sentences: the one text for them, in the console, the terminal and the audit trail.
+//! Human-readable descriptions of events, shared by the console, the command line and the audit trail.
 //!
-//! A sentence says what holds after the event. So it reads as well before anything is written as years later.
+//! A sentence describes the state after the event, so it suits both a dry run and the history.
 //!
 //! Most events declare their sentence in a `#[display]` attribute. This module has the parts that those use, and the
 //! sentences that need more than a format string.
@@ -16,7 +16,7 @@ use crate::licences::Standing;
 use crate::tenants::BlockFormat;
 use crate::{Layer, access, licences, nodes, overrides, ring};
 
-/// Why, if anybody said so.
+/// Displays a reason as `: reason`, or nothing if it is empty.
 pub(crate) struct Why<'a>(pub(crate) &'a str);
 
 impl Display for Why<'_> {
@@ -28,7 +28,7 @@ impl Display for Why<'_> {
     }
 }
 
-/// Micro-units of a currency, with every digit they have and at least two.
+/// Displays an amount of micro-units with its currency, without rounding and with at least two decimals.
 pub(crate) struct Money(pub(crate) Currency, pub(crate) i64);
 
 impl Display for Money {
@@ -46,7 +46,7 @@ impl Display for Money {
     }
 }
 
-/// With commas between its thousands.
+/// Formats a number with commas as thousands separators.
 fn grouped(number: u64) -> String {
     match number / 1000 {
         0 => number.to_string(),
@@ -74,7 +74,7 @@ pub(crate) fn assigned_to(cell: &str) -> String {
     }
 }
 
-/// The value of a limit, as in `120,000,000 bytes per second`.
+/// Formats the value of a limit with its unit, such as `120,000,000 bytes per second`.
 fn with_unit(name: &str, value: &str) -> String {
     let field = Limits::fields().iter().find(|field| field.name == name);
     let (Some(field), Ok(number)) = (field, value.parse()) else {

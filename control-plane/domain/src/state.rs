@@ -1,4 +1,4 @@
-//! Everything that has been decided, as it stands.
+//! The control plane's state, which results from applying all events in the log.
 
 use std::sync::Arc;
 
@@ -21,16 +21,15 @@ use crate::{
     licences, nodes, overrides, policies, ring, tenants,
 };
 
-/// An ordered map whose clones share what they have in common: a clone costs nothing, a change copies
-/// the path to it.
+/// A persistent ordered map. Cloning it is cheap, and a change copies only the path to the changed entry.
 pub type Map<K, V> = imbl::OrdMap<K, V>;
 
-/// Cheap to clone, whatever is in it.
+/// The complete state of the control plane. Cheap to clone, regardless of its size.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct State {
-    /// How many events are folded in.
+    /// Number of events applied so far.
     pub revision: Revision,
-    /// When the newest of them was decided, as far as clocks are believed; see [`time`](crate::time).
+    /// The latest trusted timestamp of an applied batch. See [`time`](crate::time).
     pub at: UnixNano,
     pub ahead: Option<Ahead>,
     pub tenants: Map<TenantId, Arc<Tenant>>,
@@ -48,7 +47,7 @@ pub struct State {
 }
 
 impl State {
-    /// Folds a batch, whole or not at all. A batch without events leaves no trace.
+    /// Applies a batch atomically, unless it is a duplicate or stale. A batch without events changes nothing.
     pub fn apply(&mut self, batch: &Batch) -> Applied {
         if let Some(revision) = self.seen.revision(batch.command) {
             return Applied::Seen(revision);
@@ -69,13 +68,13 @@ impl State {
         Applied::At(self.revision)
     }
 
-    /// The command that led to this revision.
+    /// Returns the command that produced the current revision.
     #[must_use]
     pub fn last_command(&self) -> Option<CommandId> {
         self.seen.newest().map(|(command, _)| command)
     }
 
-    /// The revision after a command that was applied before.
+    /// Returns the revision that a command produced, if the command was applied recently.
     #[must_use]
     pub fn seen(&self, command: CommandId) -> Option<Revision> {
         self.seen.revision(command)

@@ -1,9 +1,9 @@
-//! What an event is about: the key of watches, of history and of the audit trail.
+//! Identifies the resource that an event is about. Watches, the history and the audit trail use this as their key.
 
 use takt_model::{TenantId, named};
 
 named! {
-    /// The kinds of things the control plane keeps. Names outlive a process, and one never comes to mean another kind.
+    /// A kind of resource in the control plane. The names outlive a process, so never reuse one for another kind.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub enum Resource {
         Tenant => "tenant",
@@ -29,8 +29,8 @@ named! {
 }
 
 impl Resource {
-    /// Whether there may be several of a tenant, or of nobody, which have names then. Overrides are in layers of
-    /// fixed names, and each is told by itself.
+    /// Returns whether a tenant or the installation can have many resources of this kind, distinguished by name.
+    /// Overrides do not count: their layers have fixed names, and a change is reported for each layer separately.
     #[must_use]
     pub fn is_named(self) -> bool {
         match self {
@@ -80,7 +80,7 @@ impl Resource {
         }
     }
 
-    /// The kind of this name.
+    /// Returns the kind with the name `text`, if there is one.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         Self::ALL
@@ -89,24 +89,24 @@ impl Resource {
     }
 }
 
-/// One thing.
+/// Identifies a resource by its kind, tenant and name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Subject {
     pub resource: Resource,
-    /// Whose it is, if it is a tenant's.
+    /// The tenant that owns the resource, if any.
     pub tenant: Option<TenantId>,
-    /// Its name among its kind (and tenant); empty where there is but one.
+    /// Name within the kind and tenant. Empty if there is only one such resource, or to mean all of them.
     pub name: String,
 }
 
 impl Subject {
-    /// Whether it is all of its kind and tenant.
+    /// Returns whether the subject means all resources of its kind and tenant.
     #[must_use]
     pub fn is_all(&self) -> bool {
         self.name.is_empty() && self.resource.is_named()
     }
 
-    /// The one of its kind that a tenant has.
+    /// Returns the subject for a tenant's only resource of a kind, or for all of them if the kind has names.
     #[must_use]
     pub fn of_tenant(resource: Resource, tenant: &TenantId) -> Self {
         Self {
@@ -116,7 +116,7 @@ impl Subject {
         }
     }
 
-    /// One of many.
+    /// Returns the subject for a named resource without a tenant.
     #[must_use]
     pub fn named(resource: Resource, name: impl Into<String>) -> Self {
         Self {

@@ -1,8 +1,7 @@
-//! Who may use this installation: created, changed, suspended, resumed, deleted, purged.
+//! The life cycle of tenants: creation, updates, suspension, deletion and purging.
 //!
-//! A deletion is a saga: from `Deleted` on the tenant may do nothing, workers purge its blocks and
-//! report how far they are, and after `Purged` a tombstone stays, so that the id cannot come to mean
-//! somebody else.
+//! Deletion has several steps. After the `Deleted` event, the tenant has no access, and workers purge its blocks and
+//! report their progress. After `Purged`, a tombstone remains, so that the ID is never reused for another tenant.
 
 mod fold;
 mod rules;
@@ -27,17 +26,17 @@ pub const MAX_LABELS: usize = 32;
 pub const MAX_LABEL_KEY_BYTES: usize = 63;
 pub const MAX_LABEL_VALUE_BYTES: usize = 256;
 
-/// One tenant as it stands.
+/// The current state of a tenant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tenant {
     pub display_name: String,
     pub standing: Standing,
     pub labels: BTreeMap<String, String>,
     pub block_format: BlockFormat,
-    /// Which cell of the installation serves it; empty is any.
+    /// The cell that serves the tenant. Empty means any cell.
     pub cell: String,
     pub created_at: UnixNano,
-    /// The revision after its last change.
+    /// Revision of the last change.
     pub version: Revision,
 }
 
@@ -47,19 +46,19 @@ pub enum Standing {
     Suspended {
         reason: String,
     },
-    /// It may do nothing; its blocks are being purged.
+    /// The tenant has no access, and its blocks are being purged.
     Deleting(Purge),
-    /// Nothing of it is left but its id.
+    /// The tenant's data is purged, and only a tombstone remains.
     Deleted,
 }
 
-/// How far a deletion has come.
+/// The progress of purging a deleted tenant.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Purge {
     pub deleted_at: UnixNano,
     pub blocks: u64,
     pub bytes: u64,
-    /// What went wrong the last time; empty if nothing did since.
+    /// Error message of the last failure. Empty if there was none, or if the purge has progressed since.
     pub last_failure: String,
 }
 
@@ -69,7 +68,7 @@ pub enum Command {
         tenant: TenantId,
         profile: Profile,
     },
-    /// Changes what is named.
+    /// Updates the fields that `change` sets, and removes the labels in `clear_labels`.
     Update {
         tenant: TenantId,
         change: Profile,
@@ -89,12 +88,12 @@ pub enum Command {
         tenant: TenantId,
         if_match: Option<Revision>,
     },
-    /// Takes a deletion back, as long as nothing was purged.
+    /// Cancels a deletion, if no block has been purged yet.
     Undelete {
         tenant: TenantId,
         if_match: Option<Revision>,
     },
-    /// A worker says how far the purge has come.
+    /// Records a worker's report on the purge.
     RecordPurge {
         tenant: TenantId,
         step: PurgeStep,
@@ -102,7 +101,7 @@ pub enum Command {
 }
 
 impl Command {
-    /// Lets a tenant in, without saying more about it.
+    /// Returns a command that creates a tenant with default settings.
     #[must_use]
     pub fn create(tenant: TenantId) -> Self {
         Self::Create {
@@ -112,21 +111,21 @@ impl Command {
     }
 }
 
-/// What can be said of a tenant; `None` leaves it as it is.
+/// The editable fields of a tenant. `None` leaves a field unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Profile {
     pub display_name: Option<String>,
-    /// These are set, others stay.
+    /// Labels to set. Other labels are kept.
     pub labels: BTreeMap<String, String>,
     pub block_format: Option<BlockFormat>,
     pub cell: Option<String>,
-    /// Whether it may not write. One that is suspended already keeps its reason.
+    /// Whether the tenant is suspended, so that it cannot write. An already suspended tenant keeps its reason.
     pub suspended: Option<bool>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PurgeStep {
-    /// So many more blocks and bytes are gone.
+    /// This many more blocks and bytes were deleted.
     Progressed {
         blocks: u64,
         bytes: u64,
@@ -134,11 +133,11 @@ pub enum PurgeStep {
     Failed {
         reason: String,
     },
-    /// Nothing is left.
+    /// All of the tenant's data is deleted.
     Finished,
 }
 
-/// Facts about tenants. The first five were released first and stand in the stored event itself.
+/// An event of a tenant. For compatibility, the first five variants are stored as top-level fields of the log's event.
 #[derive(Debug, Clone, PartialEq, Eq, Display)]
 pub enum Event {
     #[display("{tenant} is a new tenant")]
@@ -187,13 +186,13 @@ pub enum Event {
 }
 
 impl Event {
-    /// What it is about.
+    /// Returns the resource that the event is about.
     #[must_use]
     pub fn subject(&self) -> Subject {
         Subject::of_tenant(Resource::Tenant, self.tenant())
     }
 
-    /// Whom it is about.
+    /// Returns the tenant that the event is about.
     #[must_use]
     pub fn tenant(&self) -> &TenantId {
         match self {

@@ -1,12 +1,13 @@
-//! What time it is, though clocks err.
+//! Protects the state against wrong clocks.
 //!
-//! The log knows when things were decided, and [`State::at`] is the latest of that which is believed. A clock
-//! that is up to a day later is right: time passes, and the leader notes it in a log that is quiet otherwise. A clock that is
-//! further ahead was set wrong, or the control plane was off for so long. Nobody can tell at first, so what time
-//! brings about waits ([`State::now`]): nothing ends, and no month is over. Such a clock is believed once the log has seen
-//! it go on for [`CONFIRMED_AFTER`] hours, whoever led, without a time in between at which it was right after all.
+//! Each batch has a timestamp, and [`State::at`] is the latest one that is trusted. A clock that is up to a day ahead
+//! of it is trusted, and the leader writes the time to an idle log to keep the gap small.
 //!
-//! A clock that is turned back changes nothing here; see [`licences::now`](crate::licences::now).
+//! A clock that is further ahead is doubted: either it is wrong, or the control plane was down for that long.
+//! [`State::now`] then stays at the trusted time, so that nothing expires and no month ends. The clock becomes trusted
+//! once the log has seen it advance for [`CONFIRMED_AFTER`] hours, under any leader, with no trusted time in between.
+//!
+//! A clock that is set back changes nothing here. See [`licences::now`](crate::licences::now).
 
 use std::time::Duration;
 
@@ -14,35 +15,35 @@ use takt_model::UnixNano;
 
 use crate::State;
 
-/// How far clocks may be from what is known.
+/// One day, which is how far a clock may be from the last trusted time.
 pub const DAY: Duration = Duration::from_hours(24);
 const HOUR: Duration = Duration::from_hours(1);
-/// How many hours a clock that jumped ahead has to go on until it is believed.
+/// Number of hours for which a clock that jumped ahead must keep advancing before it is trusted.
 pub const CONFIRMED_AFTER: u32 = 24;
 
-/// A clock that is further ahead than it can be, and not believed yet.
+/// Tracks a clock that is implausibly far ahead and not trusted yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Ahead {
-    /// What it showed when an hour was last counted.
+    /// The clock's reading when `hours` was last updated.
     pub at: UnixNano,
-    /// How many hours the log has seen it go on. However far it jumps, that is one.
+    /// Number of hours for which the log has seen the clock advance. A jump of any length counts as one hour.
     pub hours: u32,
 }
 
 impl State {
-    /// What time it is: the clock's, unless that is ahead and not believed yet; then the latest that is.
+    /// Returns `clock`, or the last trusted time if the clock is too far ahead.
     #[must_use]
     pub fn now(&self, clock: UnixNano) -> UnixNano {
         if self.doubts(clock) { self.at } else { clock }
     }
 
-    /// Whether the clock is further ahead than it can be. Where nothing was ever decided any clock is right.
+    /// Returns whether `clock` is more than a day ahead of the last trusted time. An empty state trusts any clock.
     #[must_use]
     pub fn doubts(&self, clock: UnixNano) -> bool {
         self.at > UnixNano(0) && clock > self.at.plus(DAY)
     }
 
-    /// Whether the log should be told what time it is.
+    /// Returns whether the leader should write the current time to the log.
     pub(crate) fn is_silent(&self, clock: UnixNano) -> bool {
         if self.at == UnixNano(0) {
             return false;
@@ -54,7 +55,7 @@ impl State {
         }
     }
 
-    /// Something was decided when a leader's clock showed this.
+    /// Updates the trusted time, or the tracking of a doubted clock, with the timestamp of an applied batch.
     pub(crate) fn pass(&mut self, clock: UnixNano) {
         if !self.doubts(clock) {
             self.at = self.at.max(clock);

@@ -1,4 +1,4 @@
-//! OIDC issuers: who else may say who somebody is, and what follows from what they say.
+//! OIDC issuers: trusted identity providers, and the mapping of their claims to access policies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,36 +16,36 @@ const MAX_MAPPINGS: usize = 32;
 const MAX_REQUIRED: usize = 16;
 const MAX_URL_BYTES: usize = 2048;
 const MAX_CLAIM_BYTES: usize = 256;
-/// A token older than this is never taken, whatever it says of itself.
+/// Maximum age of an OIDC token. An older token is rejected, regardless of its own expiry time.
 pub const MAX_TOKEN_AGE_SECONDS: u32 = 86_400;
 
-/// An issuer as it stands.
+/// An issuer's spec, with its creation time and version.
 pub type Issuer = Versioned<IssuerSpec>;
 
-/// What people say of an issuer.
+/// The settings of an OIDC issuer.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct IssuerSpec {
     pub display_name: String,
-    /// What its tokens say in `iss`, exactly.
+    /// Exact value of the `iss` claim in the issuer's tokens.
     pub issuer: String,
     /// One of these must be in `aud`.
     pub audiences: BTreeSet<String>,
-    /// Where its public keys are.
+    /// URL of the issuer's public keys.
     pub jwks_url: String,
-    /// What its tokens may be signed with.
+    /// Accepted signature algorithms.
     pub algorithms: BTreeSet<Algorithm>,
     /// Claims that must have exactly this value.
     pub required: BTreeMap<String, String>,
-    /// Which policies follow from which claims; all that fit count.
+    /// Mappings from claims to policies. Every mapping that matches applies.
     pub mappings: Vec<Mapping>,
-    /// How long after it was issued a token is taken; 0 is the longest there is.
+    /// How long a token is accepted after it was issued. 0 means [`MAX_TOKEN_AGE_SECONDS`].
     pub max_age_seconds: u32,
-    /// Switched off, its tokens are not taken.
+    /// Whether the issuer is disabled, so that its tokens are rejected.
     pub inactive: bool,
 }
 
 named! {
-    /// Only signatures with public keys; the names are those of JOSE.
+    /// A public-key signature algorithm, named as in JOSE.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub enum Algorithm {
         Rs256 => "RS256",
@@ -62,7 +62,7 @@ named! {
 
 impl Algorithm {
     /// # Errors
-    /// When it is not one of these; `none` and keyed hashes never are.
+    /// Fails if the algorithm is not supported. `none` and the HMAC algorithms are never supported.
     pub fn parse(text: &str) -> Result<Self, Rejection> {
         let found = Self::ALL
             .into_iter()
@@ -71,14 +71,14 @@ impl Algorithm {
     }
 }
 
-/// From a claim to a policy.
+/// A rule that grants an access policy based on a claim.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mapping {
-    /// A claim that is a text or a list of texts; dots reach into objects.
+    /// Name of a claim that holds a string or a list of strings. Dots select fields of nested objects.
     pub claim: String,
-    /// The whole value must match.
+    /// Regular expression that must match the whole value.
     pub pattern: String,
-    /// The policy that follows; without one, the first group of the pattern names it.
+    /// The policy to grant. If `None`, the pattern's first capture group is the policy name.
     pub policy: Option<Name>,
 }
 
@@ -130,7 +130,7 @@ impl IssuerSpec {
     }
 }
 
-/// Keys that come over the network in the clear can be anybody's; on the machine itself they cannot.
+/// Checks that a URL uses HTTPS, or HTTP to localhost. Keys fetched over a network in plain text could be forged.
 fn url(field: &'static str, text: &str) -> Result<(), Rejection> {
     bounded(field, text.len(), MAX_URL_BYTES)?;
     let refuse = || Rejection::UrlInvalid {
@@ -191,7 +191,7 @@ pub(super) fn delete(access: &Access, name: &Name, if_match: Option<Revision>) -
     Ok(vec![Event::IssuerDeleted { name: name.clone() }])
 }
 
-/// Two issuers with the same `iss` would make it a question of order which one is asked.
+/// Checks that no other issuer has the same `iss`. Otherwise their order would decide which one verifies a token.
 fn alone(access: &Access, name: &Name, spec: &IssuerSpec) -> Result<(), Rejection> {
     let other =
         |(other, issuer): &(&Name, &Issuer)| *other != name && issuer.spec.issuer == spec.issuer;

@@ -4,7 +4,8 @@ use super::Rejection;
 use crate::name::name;
 
 name!(
-    /// 3 to 64 of `a-z`, `0-9`, `-` and `_`, beginning with a letter or digit. It never changes.
+    /// Immutable name of a policy, token or issuer: 3 to 64 characters from `a-z`, `0-9`, `-` and `_`, starting with
+    /// a letter or digit.
     Name, Rejection, Name::check
 );
 

@@ -1,4 +1,4 @@
-//! Access policies: what the holders of their tokens may do, where, and from where.
+//! Access policies, which define what a caller may do, in which tenants, and from which networks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,39 +21,39 @@ const MAX_STAMPS: usize = 16;
 const MAX_STAMP_VALUES: usize = 64;
 const MAX_REVEALED: usize = 64;
 
-/// A policy as it stands.
+/// An access policy's spec, with its creation time and version.
 pub type Policy = Versioned<PolicySpec>;
 
-/// What people say of a policy.
+/// The settings of an access policy.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PolicySpec {
     pub display_name: String,
     pub scopes: BTreeSet<Scope>,
     pub realms: Vec<Realm>,
-    /// Where callers may come from; empty is everywhere.
+    /// Networks that callers may connect from. An empty list allows all networks.
     pub networks: Vec<Network>,
-    /// From then on it allows nothing.
+    /// Time from which the policy grants nothing.
     pub expires_at: Option<UnixNano>,
-    /// Switched off, it allows nothing.
+    /// Whether the policy is disabled, so that it grants nothing.
     pub inactive: bool,
     pub labels: BTreeMap<String, String>,
     pub redaction: Redaction,
-    /// What is enforced on spans that are sent under this policy.
+    /// Resource attributes that are enforced on spans sent under this policy.
     pub stamps: Vec<Stamp>,
 }
 
-/// Whose data, and which of it.
+/// The tenants that a policy applies to, and which of their spans are visible.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Realm {
     pub tenants: Tenants,
-    /// A span is seen if one of these selects it; empty selects all.
+    /// A span is visible only if it matches one of these selectors. An empty list allows all spans.
     pub allow: Vec<Selector>,
-    /// And if none of these does.
+    /// A span that matches one of these selectors is hidden, even if `allow` matches it.
     pub deny: Vec<Selector>,
 }
 
 impl Realm {
-    /// Whether all spans are seen.
+    /// Returns whether the realm has no selectors, so that all spans are visible.
     #[must_use]
     pub fn is_whole(&self) -> bool {
         self.allow.is_empty() && self.deny.is_empty()
@@ -62,41 +62,41 @@ impl Realm {
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
 pub enum Tenants {
-    /// Those that come later, too.
+    /// All tenants, including those created later.
     #[display("*")]
     All,
     One(TenantId),
 }
 
-/// What becomes of spans that must not be seen when their trace is asked for.
+/// How hidden spans appear when a caller requests their trace.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Redaction {
     pub mode: RedactionMode,
-    /// Attributes that stay visible on them, `resource.service.name`.
+    /// Attributes that stay visible on hidden spans, such as `resource.service.name`.
     pub reveal: BTreeSet<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub enum RedactionMode {
-    /// They keep ids, name, kind, times and status.
+    /// Hidden spans keep their IDs, name, kind, times and status.
     #[default]
     Attributes,
-    /// They are left out.
+    /// Hidden spans are omitted.
     Spans,
-    /// The trace is not found.
+    /// A trace with a hidden span is reported as not found.
     Hide,
 }
 
-/// A resource attribute that what is sent must carry.
+/// A resource attribute that incoming spans must have.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stamp {
     pub key: String,
-    /// Which values are right; the first is put where there is none.
+    /// Allowed values. A span without the attribute gets the first one.
     pub values: Vec<String>,
     pub otherwise: Otherwise,
 }
 
-/// What becomes of a span that says something else.
+/// How to handle a span whose value for a [`Stamp`] is not allowed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Otherwise {
     Overwrite,
@@ -104,13 +104,13 @@ pub enum Otherwise {
 }
 
 impl PolicySpec {
-    /// Whether it allows anything at this moment.
+    /// Returns whether the policy is enabled and has not expired at `now`.
     #[must_use]
     pub fn in_force(&self, now: UnixNano) -> bool {
         !self.inactive && self.expires_at.is_none_or(|end| now < end)
     }
 
-    /// Whether the realms reach this tenant.
+    /// Returns whether one of the realms includes `tenant`.
     #[must_use]
     pub fn reaches(&self, tenant: &TenantId) -> bool {
         self.realms.iter().any(|realm| match &realm.tenants {
@@ -233,7 +233,7 @@ pub(super) fn update(
     }])
 }
 
-/// Its tokens go with it, and the log says so.
+/// Deletes a policy and its tokens. Each token gets its own deletion event.
 pub(super) fn delete(access: &Access, name: &Name, if_match: Option<Revision>) -> Decided<Event> {
     present(access, name, if_match)?;
     let deleted = |name: &Name| Event::TokenDeleted { name: name.clone() };
@@ -253,7 +253,7 @@ pub(super) fn present<'a>(
     Ok(found)
 }
 
-/// A new thing that has ended already is a mistake.
+/// Checks that the expiry time of a new policy or token, if it has one, is in the future.
 pub(super) fn future(
     field: &'static str,
     end: Option<UnixNano>,

@@ -1,4 +1,4 @@
-//! Why not.
+//! Errors of commands for access policies, tokens and issuers.
 
 use super::{MAX_TOKEN_AGE_SECONDS, Name, Scope};
 use crate::Kind::{Conflict, Invalid, NotFound};

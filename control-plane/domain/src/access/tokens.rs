@@ -1,4 +1,4 @@
-//! Tokens: secrets that stand for a policy. Only their hashes are kept.
+//! Tokens: secrets that grant the permissions of one access policy. The state stores a hash instead of the secret.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,13 +15,13 @@ use crate::{CommandId, Decided, Facts};
 
 pub const MAX_TOKENS: usize = 100_000;
 pub const MAX_TOKENS_OF_POLICY: usize = 1_000;
-/// How many uses are recorded at once.
+/// Maximum number of tokens in one `RecordUse` command.
 pub const MAX_USED: usize = 1_000;
-/// How much of a secret is kept to recognise it by.
+/// Maximum length of the stored prefix of a secret, which helps users to recognise the token.
 pub const MAX_PREFIX_BYTES: usize = 16;
 const MAX_REASON_BYTES: usize = 256;
-/// How long after a token was made its secret can be asked for again. Whoever retries does so at once; a program that is run
-/// again later, with the same command id, must not take the secret from those who have it.
+/// How long after a token's creation a retry can get a new secret. Real retries come immediately. A program that runs
+/// again later with the same command ID must not invalidate a secret that clients already have.
 pub const SECRET_RENEWED_WITHIN: Duration = Duration::from_secs(600);
 
 /// Days since 1970-01-01, UTC.
@@ -34,29 +34,29 @@ impl Day {
         Self(u32::try_from(moment.as_secs() / 86_400).unwrap_or(u32::MAX))
     }
 
-    /// Its first moment.
+    /// Returns the start of the day.
     #[must_use]
     pub fn start(self) -> UnixNano {
         UnixNano::from_secs(u64::from(self.0) * 86_400)
     }
 }
 
-/// A token as it stands.
+/// The current state of a token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Token {
     pub spec: Arc<TokenSpec>,
     pub created_at: UnixNano,
     pub revoked: Option<Revoked>,
-    /// The newest day it was used on, as far as that is recorded.
+    /// The last day on which a use of the token was recorded.
     pub last_used: Option<Day>,
-    /// The revision after its last change; being used is none.
+    /// Revision of the last change. Recording a use does not count as a change.
     pub version: Revision,
 }
 
-/// What is decided when a token is made.
+/// The properties that a token gets when it is created.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TokenSpec {
-    /// Never given to another token, not even one of the same name.
+    /// Unique ID. It is never reused, even for a token with the same name.
     pub id: Uuid,
     pub display_name: String,
     pub policy: Name,
@@ -72,7 +72,7 @@ pub struct Revoked {
     pub reason: String,
 }
 
-/// What a new token is made of.
+/// The parameters for creating a token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewToken {
     pub name: Name,
@@ -83,7 +83,7 @@ pub struct NewToken {
     pub expires_at: Option<UnixNano>,
 }
 
-/// Whom a secret stands for.
+/// The token that a secret belongs to, and its access policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Authenticated<'a> {
     pub token: &'a Name,
@@ -91,13 +91,13 @@ pub struct Authenticated<'a> {
     pub policy: &'a Policy,
 }
 
-/// Looks a secret up by its hash.
+/// Looks up a token by the hash of its secret, and checks that it is valid at `now`.
 ///
-/// Hashes are compared from the front and answers may take different times, which tells nothing:
-/// whoever learns a hash still has no secret, and cannot steer the hash of what they try.
+/// The lookup does not run in constant time. That is safe: a hash does not reveal the secret, and an attacker cannot
+/// control the hash of a guess.
 ///
 /// # Errors
-/// Why it opens nothing.
+/// Fails if the token is unknown, revoked or expired, or if its policy is disabled or expired.
 pub fn authenticate<'a>(
     access: &'a Access,
     hash: &TokenHash,
@@ -155,7 +155,8 @@ pub(super) fn create(access: &Access, new: &NewToken, facts: &Facts) -> Decided<
     }])
 }
 
-/// The same token with another secret, if nobody can have used the first.
+/// Replaces the secret of a token that `made_by` created recently and that is neither revoked nor recorded as used.
+/// Otherwise returns no events.
 pub(super) fn renew(
     access: &Access,
     name: &Name,
@@ -188,7 +189,7 @@ pub(super) fn renew(
     ])
 }
 
-/// For good: a revoked token stays to be seen until it is deleted.
+/// Revokes a token permanently. The token stays listed until it is deleted.
 pub(super) fn revoke(
     access: &Access,
     name: &Name,
@@ -211,7 +212,8 @@ pub(super) fn delete(access: &Access, name: &Name, if_match: Option<Revision>) -
     Ok(vec![Event::TokenDeleted { name: name.clone() }])
 }
 
-/// Tokens that are gone or were seen that day already are passed over: nodes report late and twice.
+/// Records the use of tokens on `day`. Skips tokens that are deleted or already recorded for that day, because nodes
+/// can report late or twice.
 pub(super) fn used(
     access: &Access,
     day: Day,
@@ -219,7 +221,7 @@ pub(super) fn used(
     believed: UnixNano,
 ) -> Decided<Event> {
     bounded("names", names.len(), MAX_USED)?;
-    // A day that a wrong clock recorded gives way to a plausible one.
+    // A plausible day also replaces a day in the future that a wrong clock recorded.
     let latest = Day::of(believed.plus(crate::time::DAY));
     let replaces = |last: Day| last < day || (day <= latest && latest < last);
     let newer = |name: &&Name| {

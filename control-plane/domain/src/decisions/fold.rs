@@ -1,11 +1,11 @@
-//! What each fact of a segment changes.
+//! Applies decision segment events to the state.
 
 use takt_model::{Revision, UnixNano};
 
 use super::{Event, Index, RetireReason, Row, Segment, SegmentId};
 use crate::State;
 
-/// Folds one event; `version` is the revision after it.
+/// Applies one event to the state. `version` is the revision after the event.
 pub(crate) fn evolve(state: &mut State, event: &Event, at: UnixNano, version: Revision) {
     let decisions = &mut state.decisions;
     let tenant = event.tenant();

@@ -1,4 +1,4 @@
-//! The segments of one tenant, by id and by what of the journal they are about.
+//! The segments of one tenant, indexed by ID and by the journal offsets that they cover.
 
 use std::sync::Arc;
 
@@ -7,14 +7,14 @@ use takt_model::{Revision, TimeRange, UnixNano};
 use super::{Counts, OffsetRange, PolicyCount, RetireReason, Segment, SegmentId};
 use crate::Map;
 
-/// A segment as it stands.
+/// A registered segment and its status.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Row {
     pub segment: Segment,
     pub registered_at: UnixNano,
-    /// Why and since when it is out of use, if it is.
+    /// Reason and time of the retirement, or `None` if the segment is live.
     pub retired: Option<(RetireReason, UnixNano)>,
-    /// The revision after its last change.
+    /// Revision of the last change.
     pub version: Revision,
 }
 
@@ -22,10 +22,10 @@ pub struct Row {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Index {
     rows: Map<SegmentId, Arc<Row>>,
-    /// The end, and whose it is, by partition and begin: of those in use, which never overlap.
+    /// Offset ranges of the live segments, as `(partition, start)` to `(end, segment)`. The ranges never overlap.
     covered: Map<(u32, u64), (u64, SegmentId)>,
     live: usize,
-    /// The revision after the last change of any of them.
+    /// Revision of the last change to any of the segments.
     pub version: Revision,
 }
 
@@ -49,7 +49,7 @@ impl Row {
 }
 
 impl Index {
-    /// From rows that were stored.
+    /// Builds the index from stored rows.
     #[must_use]
     pub fn from_rows(rows: impl IntoIterator<Item = Row>, version: Revision) -> Self {
         let mut index = Self {
@@ -67,12 +67,12 @@ impl Index {
         self.rows.get(&segment).map(AsRef::as_ref)
     }
 
-    /// By id.
+    /// Returns all rows, ordered by segment ID.
     pub fn rows(&self) -> impl Iterator<Item = &Row> {
         self.rows.values().map(AsRef::as_ref)
     }
 
-    /// By id, from the one after this.
+    /// Returns the rows whose segment ID is greater than `after`, ordered by ID.
     pub fn rows_after(&self, after: Option<SegmentId>) -> impl Iterator<Item = &Row> {
         use std::ops::Bound;
         let begin = after.map_or(Bound::Unbounded, Bound::Excluded);
@@ -80,13 +80,13 @@ impl Index {
         rest.map(|(_, row)| row.as_ref())
     }
 
-    /// How many are in use.
+    /// Returns the number of live segments.
     #[must_use]
     pub fn live(&self) -> usize {
         self.live
     }
 
-    /// How many are in use or retired.
+    /// Returns the number of live and retired segments.
     #[must_use]
     pub fn len(&self) -> usize {
         self.rows.len()
@@ -97,7 +97,7 @@ impl Index {
         self.rows.is_empty()
     }
 
-    /// Those in use that may know a trace of that time, the newest first.
+    /// Returns the live segments that may contain a trace in `time`, newest first.
     #[must_use]
     pub fn find(&self, time: &TimeRange) -> Vec<&Row> {
         let knows = |row: &&Row| row.retired.is_none() && row.segment.may_know(time);
@@ -106,14 +106,14 @@ impl Index {
         found
     }
 
-    /// Whose offsets these are, as far as they are anybody's.
+    /// Returns the live segments that cover any offset in `range`.
     pub(super) fn overlapping(&self, range: &OffsetRange) -> impl Iterator<Item = SegmentId> {
         let OffsetRange {
             partition,
             from,
             to,
         } = *range;
-        // They do not overlap each other, so only the last of those that begin before can reach in.
+        // The ranges are disjoint, so of those that start before `from`, only the last can overlap.
         let before = self.covered.range(..(partition, from)).next_back();
         let reaches_in = before.filter(|((at, _), (end, _))| *at == partition && *end > from);
         let inside = self.covered.range((partition, from)..(partition, to));
@@ -144,7 +144,7 @@ impl Index {
     }
 }
 
-/// What of a segment is not as in those it is to stand for.
+/// Describes the first mismatch between the segment `by` and the `rows` that it replaces, if there is one.
 pub(super) fn difference(rows: &[&Row], by: &Segment) -> Option<&'static str> {
     let parts = || rows.iter().map(|row| &row.segment);
     let mut ranges: Vec<OffsetRange> = parts().flat_map(|part| part.ranges.to_vec()).collect();
@@ -181,7 +181,7 @@ pub(super) fn difference(rows: &[&Row], by: &Segment) -> Option<&'static str> {
     None
 }
 
-/// Ranges that touch are one.
+/// Merges adjacent ranges in a sorted list.
 fn joined(ranges: &[OffsetRange]) -> Vec<OffsetRange> {
     let mut joined: Vec<OffsetRange> = Vec::new();
     for range in ranges {

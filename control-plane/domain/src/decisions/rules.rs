@@ -1,4 +1,4 @@
-//! What may be done with segments.
+//! Validates decision segment commands and turns them into events.
 
 use takt_model::{Revision, TenantId, UnixNano};
 
@@ -32,7 +32,7 @@ pub(crate) fn decide(state: &State, command: &Command, facts: &Facts) -> Decided
             retire(tenant, row)
         }
         Command::Expire { tenant } => {
-            // It may be being deleted.
+            // Also allowed while the tenant is being deleted.
             known(state, tenant)?;
             expire(&index(state, tenant), tenant, state.now(facts.at))
         }
@@ -43,7 +43,8 @@ pub(crate) fn decide(state: &State, command: &Command, facts: &Facts) -> Decided
     })
 }
 
-/// What the leader should sweep now. A tenant with much to do is there again the next time.
+/// Returns an `Expire` command for each tenant with expired segments. One call examines at most `MAX_AT_ONCE`
+/// segments, and later calls find the rest.
 #[must_use]
 pub fn due(state: &State, now: UnixNano) -> Vec<Command> {
     let expiring = state.decisions.expiring.iter();
@@ -60,14 +61,14 @@ pub fn due(state: &State, now: UnixNano) -> Vec<Command> {
     tenants.into_iter().map(expire).collect()
 }
 
-/// What follows for the segments of a tenant that is deleted.
+/// Returns the event that clears the segments of a deleted tenant, if the tenant has an index.
 pub(crate) fn farewell(state: &State, tenant: &TenantId) -> Option<crate::Event> {
     state.decisions.of(tenant)?;
     let tenant = tenant.clone();
     Some(Event::Cleared { tenant }.into())
 }
 
-/// Cheap: what is in it is shared.
+/// Returns a copy of the tenant's index. The copy is cheap, because it shares its contents.
 fn index(state: &State, tenant: &TenantId) -> Index {
     state.decisions.of(tenant).cloned().unwrap_or_default()
 }
@@ -79,8 +80,8 @@ fn get<'a>(index: &'a Index, tenant: &TenantId, segment: SegmentId) -> Result<&'
     })
 }
 
-/// A segment that is left out because of its tenant or its age holds no other up; the sampler hears of it from
-/// [`unregistered`].
+/// Registers the new segments. Skips a segment that has expired, or whose tenant is unknown, deleted or at its limit,
+/// so that it does not block the others. [`unregistered`] reports skipped segments to the sampler.
 fn register(state: &State, segments: &[(TenantId, Segment)], now: UnixNano) -> Decided<Event> {
     if segments.len() > MAX_AT_ONCE {
         return Err(Rejection::TooMany(segments.len()).into());
@@ -108,8 +109,9 @@ fn register(state: &State, segments: &[(TenantId, Segment)], now: UnixNano) -> D
     Ok(events)
 }
 
-/// Which segments of a request that was answered are not in the index, and why; nothing if one would be registered by
-/// now. It is read off the index, so that a request that is sent again under its id hears what is true.
+/// Returns the segments of a completed request that are not in the index, each with the reason. The reason is `None`
+/// if the segment would be accepted now. The result comes from the current index, so it is also correct for a request
+/// that is retried with the same ID.
 #[must_use]
 pub fn unregistered<'a>(
     state: &State,
@@ -127,7 +129,7 @@ pub fn unregistered<'a>(
     unregistered.collect()
 }
 
-/// Whether a segment is new among those of its tenant.
+/// Validates a segment for registration. Returns `false` if it is already registered.
 fn admit(
     state: &State,
     within: &Index,
@@ -145,7 +147,7 @@ fn admit(
     Ok(true)
 }
 
-/// Whether who registers did nothing wrong.
+/// Returns whether a rejection is not the caller's fault, so that the segment is skipped and the command succeeds.
 fn is_left_out(why: &crate::Rejection) -> bool {
     matches!(
         why,
@@ -219,7 +221,7 @@ fn expire(index: &Index, tenant: &TenantId, now: UnixNano) -> Vec<Event> {
     .collect()
 }
 
-/// What is not there any more is forgotten already.
+/// Removes segments from the index, ignoring those that are already gone.
 fn forget(
     index: &Index,
     tenant: &TenantId,
@@ -248,7 +250,7 @@ fn forget(
     Ok(events)
 }
 
-/// The same segment again is nothing new, even if it is out of use by now.
+/// Returns `false` if an identical segment is registered, even a retired one. Fails if a different segment has the ID.
 fn is_new(index: &Index, segment: &Segment) -> Result<bool, Rejection> {
     match index.get(segment.id) {
         None => Ok(true),
@@ -268,7 +270,7 @@ fn sound(segment: &Segment, now: UnixNano) -> Result<(), Rejection> {
     Ok(())
 }
 
-/// Is there room for one more, once so many are retired?
+/// Checks that the tenant can have one more segment after `retiring` live segments are retired.
 fn room(index: &Index, tenant: &TenantId, retiring: usize) -> Result<(), Rejection> {
     let live = index.live().saturating_sub(retiring);
     if live >= MAX_LIVE || index.len() >= MAX_SEGMENTS {
@@ -277,7 +279,7 @@ fn room(index: &Index, tenant: &TenantId, retiring: usize) -> Result<(), Rejecti
     Ok(())
 }
 
-/// Is nothing it is about in another segment, but for those?
+/// Checks that the segment's offsets overlap no live segment, except those in the sorted list `but`.
 fn free(index: &Index, segment: &Segment, but: &[SegmentId]) -> Result<(), Rejection> {
     for range in &segment.ranges {
         for by in index.overlapping(range) {

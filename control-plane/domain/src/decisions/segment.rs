@@ -1,4 +1,4 @@
-//! A segment of the decision index: what is known of an object without opening it.
+//! The metadata of a decision segment, which describes its object in the store.
 
 use std::sync::Arc;
 
@@ -12,43 +12,43 @@ pub const MAX_RANGES: usize = 1024;
 pub const MAX_POLICIES: usize = 512;
 pub const MAX_PATH_BYTES: usize = 512;
 
-/// Names a segment for ever.
+/// Permanent ID of a segment.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
 pub struct SegmentId(pub Uuid);
 
 debug_with_name!(SegmentId);
 
-/// A segment as who wrote it describes it.
+/// The metadata of a segment, as reported by the node that wrote it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Segment {
     pub id: SegmentId,
     pub node: NodeId,
-    /// How often that node had been given the partition.
+    /// Ownership epoch under which the node held the partition.
     pub epoch: u64,
     /// The journal offsets that it covers, in order. Empty if it is built from blocks (ADR 89).
     pub ranges: Box<[OffsetRange]>,
-    /// From the first start to the last end of the traces in it, both included.
+    /// Time range from the earliest start to the latest end of the segment's traces, inclusive.
     pub traces: TimeRange,
-    /// When its decisions were made, both ends included.
+    /// Time range in which the sampling decisions were made, inclusive.
     pub decided: TimeRange,
-    /// The versions of the policy set that were in effect, both included.
+    /// First and last version of the policy set that were in effect.
     pub policy_versions: (Revision, Revision),
     pub counts: Counts,
-    /// By number of policy, in order.
+    /// Trace counts per policy, sorted by policy ID.
     pub policies: Box<[PolicyCount]>,
-    /// Where the object is.
+    /// Path of the object in the store.
     pub path: Arc<str>,
-    /// How large the object is.
+    /// Size of the object.
     pub bytes: u64,
-    /// The layout of the object.
+    /// Version of the object's format.
     pub format: u32,
     pub kept: Filter,
     pub dropped: Filter,
-    /// When it may go.
+    /// Time from which the segment can be retired as expired.
     pub expires_at: UnixNano,
 }
 
-/// Offsets of a partition of the journal, the end not included.
+/// A range of offsets in one journal partition. `to` is exclusive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct OffsetRange {
     pub partition: u32,
@@ -56,16 +56,16 @@ pub struct OffsetRange {
     pub to: u64,
 }
 
-/// Traces by what became of them.
+/// Numbers of traces by sampling outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Counts {
     pub kept: u64,
     pub dropped: u64,
-    /// Refused because of a limit, or invalid.
+    /// Traces that were invalid or exceeded a limit.
     pub discarded: u64,
 }
 
-/// Traces by policy.
+/// Numbers of traces that one policy matched and decided.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PolicyCount {
     pub policy: PolicyId,
@@ -73,10 +73,10 @@ pub struct PolicyCount {
     pub decided: u64,
 }
 
-/// How a set of trace ids is told.
+/// The encoding of a set of trace IDs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Filter {
-    /// No id at all.
+    /// No trace IDs are stored.
     None,
     /// All ids, sorted: no false positives.
     Exact,
@@ -103,11 +103,11 @@ pub enum Filter {
         bucket: u8,
         seed: u64,
     },
-    /// Nothing is written: the policies and the randomness in the id tell.
+    /// No IDs are stored, because the decision follows from the policies and the random bits of the trace ID.
     Derived,
 }
 
-/// What is wrong with a segment by itself.
+/// An error in a segment's own metadata, regardless of other segments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Flaw {
     #[error("the segment has more than {MAX_RANGES} offset ranges")]
@@ -143,7 +143,7 @@ pub enum Flaw {
 }
 
 impl Flaw {
-    /// The field of the segment.
+    /// Returns the API field that the error refers to.
     #[must_use]
     pub fn field(self) -> &'static str {
         match self {
@@ -162,7 +162,7 @@ impl Flaw {
 
 impl Segment {
     /// # Errors
-    /// The first thing that is wrong with it.
+    /// Fails with the first error found in the segment's metadata.
     pub fn check(&self) -> Result<(), Flaw> {
         let right = |right: bool, flaw| if right { Ok(()) } else { Err(flaw) };
         right(self.ranges.len() <= MAX_RANGES, Flaw::TooManyRanges)?;
@@ -196,7 +196,7 @@ impl Segment {
         right(self.expires_at > self.decided.end, Flaw::Expiry)
     }
 
-    /// Can it know a trace of that time?
+    /// Returns whether the segment may contain a trace in `time`.
     #[must_use]
     pub fn may_know(&self, time: &TimeRange) -> bool {
         self.traces.overlaps(time.start, time.end)
@@ -204,7 +204,7 @@ impl Segment {
 }
 
 impl Counts {
-    /// All of them; nothing if that is more than 64 bits hold.
+    /// Returns the total number of traces, or `None` if it overflows 64 bits.
     #[must_use]
     pub fn traces(&self) -> Option<u64> {
         self.kept

@@ -1,4 +1,4 @@
-//! The kinds of jobs and what each has to know.
+//! The kinds of jobs and their parameters.
 
 use std::collections::BTreeSet;
 use std::str::FromStr;
@@ -8,41 +8,41 @@ use takt_model::{BlockId, TraceId, UnixNano, named};
 
 use super::{MAX_BLOCKS, MAX_TEXT_BYTES, MAX_TRACES, Rejection};
 
-/// What is to be done. A new kind of job is a new variant.
+/// The work that a job does, with one variant for each kind of job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Payload {
     /// Merge blocks into one.
     Compaction {
         blocks: Vec<BlockId>,
-        /// What they take in the object store.
+        /// Total size of the blocks in the object store.
         bytes: u64,
-        /// When the last of their spans came in.
+        /// Time at which the last of the blocks' spans was received.
         oldest: UnixNano,
     },
-    /// Delete what is older than the tenant keeps.
+    /// Delete data that is older than the tenant's retention.
     Retention,
-    /// Take traces out of a block, or out of [`EVERY_BLOCK`](Payload::EVERY_BLOCK).
+    /// Remove traces from one block, or from [`EVERY_BLOCK`](Payload::EVERY_BLOCK).
     Redaction {
         block: BlockId,
-        /// These, or those that the query finds.
+        /// Traces to remove. Exactly one of `trace_ids` and `query` must be non-empty.
         trace_ids: Vec<TraceId>,
         query: String,
-        /// Count and change nothing.
+        /// Only count the matches, without changing anything.
         dry_run: bool,
-        /// Only traces that overlap this time; all if both are zero.
+        /// Limits the job to traces that overlap `start` to `end`. There is no limit if both are zero.
         start: UnixNano,
         end: UnixNano,
     },
-    /// Delete everything of a deleted tenant.
+    /// Delete all data of a deleted tenant.
     TenantPurge,
-    /// Write blocks anew in another format.
+    /// Rewrite blocks in another format.
     Conversion {
         blocks: Vec<BlockId>,
         format: String,
     },
     /// Write the index of a tenant's blocks.
     Index,
-    /// Delete decision segments older than the tenant keeps.
+    /// Delete decision segments that are past the tenant's retention.
     DecisionRetention,
 }
 
@@ -61,7 +61,7 @@ named! {
 }
 
 impl JobKind {
-    /// Whether a tenant has at most one of them that is not finished: another would do the same.
+    /// Returns whether a tenant can have only one unfinished job of this kind, because a second would repeat its work.
     #[must_use]
     pub fn single(self) -> bool {
         match self {
@@ -71,7 +71,7 @@ impl JobKind {
     }
 }
 
-/// A text is not a kind of job.
+/// Error for a string that is not a job kind.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is not a job kind; the valid kinds are {kinds}", kinds = JobKind::ALL.map(JobKind::name).join(", "))]
 pub struct JobKindError(String);
@@ -87,7 +87,7 @@ impl FromStr for JobKind {
 }
 
 impl Payload {
-    /// Stands for all blocks of a tenant.
+    /// Placeholder ID that means all blocks of a tenant.
     pub const EVERY_BLOCK: BlockId = BlockId(uuid::Uuid::nil());
 
     #[must_use]
@@ -103,7 +103,7 @@ impl Payload {
         }
     }
 
-    /// The blocks it takes for itself while it is not finished.
+    /// Returns the blocks that the job reserves until it finishes.
     #[must_use]
     pub fn blocks(&self) -> &[BlockId] {
         match self {

@@ -1,7 +1,7 @@
-//! The jobs, and the orders they are looked for in.
+//! The table of jobs and its indexes.
 //!
-//! Everything but the rows and the two counters follows from the rows: [`Jobs::put`] and [`Jobs::remove`] keep
-//! it so, and a snapshot stores the rows alone.
+//! Everything except the rows and the two counters is derived from the rows. [`Jobs::put`] and [`Jobs::remove`]
+//! maintain the indexes, so a snapshot does not store them.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -12,28 +12,28 @@ use takt_model::{BlockId, TenantId, UnixNano};
 use super::{Job, JobId, JobKind, Standing};
 use crate::{Fence, Map};
 
-/// The part of the state that is this aggregate's.
+/// All unfinished jobs and the history of finished ones.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Jobs {
     rows: Map<JobId, Arc<Job>>,
-    /// The highest token given out.
+    /// The highest fencing token issued.
     pub fence: Fence,
-    /// The turn of the job leased last.
+    /// The highest queue position of any job leased so far.
     pub turn: u64,
-    /// Highest priority first, then by turn.
+    /// Waiting jobs, ordered by descending priority and then by queue position.
     waiting: OrdSet<(Reverse<u8>, u64, JobId)>,
-    /// By the end of their leases.
+    /// Leased jobs, ordered by lease expiry.
     leased: OrdSet<(UnixNano, JobId)>,
-    /// By when they finished.
+    /// Finished jobs, ordered by finish time.
     finished: OrdSet<(UnixNano, JobId)>,
-    /// The job that takes a block for itself.
+    /// The job that has reserved each block.
     blocks: Map<(TenantId, BlockId), JobId>,
-    /// The one job of its kind that a tenant has.
+    /// Each tenant's unfinished job, for the kinds that allow only one.
     single: Map<(TenantId, JobKind), JobId>,
     shares: Map<TenantId, Share>,
 }
 
-/// A tenant's part of what is not finished.
+/// Counts of a tenant's unfinished jobs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Share {
     pub open: u32,
@@ -56,13 +56,13 @@ impl Jobs {
         self.rows.is_empty()
     }
 
-    /// How many are not finished.
+    /// Returns the number of unfinished jobs.
     #[must_use]
     pub fn open(&self) -> usize {
         self.waiting.len() + self.leased.len()
     }
 
-    /// By id; after `after`, if one is given.
+    /// Returns the jobs ordered by ID, starting after `after` if it is given.
     pub fn iter_after(&self, after: Option<JobId>) -> impl Iterator<Item = (JobId, &Arc<Job>)> {
         use std::ops::Bound::{Excluded, Unbounded};
         let from = after.map_or(Unbounded, Excluded);
@@ -71,19 +71,19 @@ impl Jobs {
             .map(|(id, job)| (*id, job))
     }
 
-    /// In the order they will be leased, those that may not be yet among them.
+    /// Returns the waiting jobs in queue order, including those that cannot be leased yet.
     pub fn waiting(&self) -> impl Iterator<Item = (JobId, &Arc<Job>)> {
         self.waiting
             .iter()
             .filter_map(|(_, _, id)| Some((*id, self.rows.get(id)?)))
     }
 
-    /// By the end of their leases, earliest first.
+    /// Returns the leased jobs with their lease expiry, earliest first.
     pub fn leased(&self) -> impl Iterator<Item = (UnixNano, JobId)> {
         self.leased.iter().copied()
     }
 
-    /// By when they finished, earliest first.
+    /// Returns the finished jobs with their finish time, earliest first.
     pub fn finished(&self) -> impl DoubleEndedIterator<Item = (UnixNano, JobId)> {
         self.finished.iter().copied()
     }
@@ -92,13 +92,13 @@ impl Jobs {
         self.finished.len()
     }
 
-    /// The job that has this block for itself.
+    /// Returns the job that has reserved `block`.
     #[must_use]
     pub fn of_block(&self, tenant: &TenantId, block: BlockId) -> Option<JobId> {
         self.blocks.get(&(tenant.clone(), block)).copied()
     }
 
-    /// The job of this kind that a tenant has, of the kinds that it has one of.
+    /// Returns the tenant's unfinished job of `kind`, for the kinds that allow only one.
     #[must_use]
     pub fn of_kind(&self, tenant: &TenantId, kind: JobKind) -> Option<JobId> {
         self.single.get(&(tenant.clone(), kind)).copied()
@@ -109,13 +109,13 @@ impl Jobs {
         self.shares.get(tenant).copied().unwrap_or_default()
     }
 
-    /// The turn of the next job of a tenant. Turns are handed out so that tenants take turns: each new job of
-    /// a tenant stands one behind its last one, and nobody's first stands behind everybody's last.
+    /// Returns the queue position for a tenant's next job. The position depends on the tenant's own number of
+    /// unfinished jobs, so tenants take turns, and a tenant's first job does not wait for another tenant's backlog.
     pub(super) fn next_turn(&self, tenant: &TenantId) -> u64 {
         self.turn + 1 + u64::from(self.share(tenant).open)
     }
 
-    /// Puts a job in place of what stood under its id.
+    /// Inserts a job, replacing any job with the same ID.
     pub fn put(&mut self, id: JobId, job: Arc<Job>) {
         self.remove(id);
         self.index(id, &job);

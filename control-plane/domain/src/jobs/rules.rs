@@ -1,4 +1,4 @@
-//! What may be done with jobs.
+//! Validates job commands and turns them into events.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -74,7 +74,7 @@ fn at(jobs: &Jobs, id: JobId, if_match: Option<Revision>) -> Result<&Job, crate:
     Ok(found)
 }
 
-/// The job, if this token is its present lease's.
+/// Returns the job and its lease, if `fence` is the token of the current lease.
 fn held(jobs: &Jobs, id: JobId, fence: Fence) -> Result<(&Job, &Lease), Rejection> {
     let found = known(jobs, id)?;
     match &found.standing {
@@ -91,7 +91,7 @@ fn held(jobs: &Jobs, id: JobId, fence: Fence) -> Result<(&Job, &Lease), Rejectio
     }
 }
 
-/// What a command has planned so far, on top of what is there.
+/// Tracks the jobs that one `Plan` command has added so far, so that each is also checked against the earlier ones.
 struct Planning<'a> {
     state: &'a State,
     blocks: BTreeMap<(TenantId, BlockId), JobId>,
@@ -145,7 +145,8 @@ impl Planning<'_> {
         })
     }
 
-    /// A tenant that the control plane does not know may have blocks: who runs without tenants has one.
+    /// Checks that the job's tenant is in a suitable state. Except for a purge, an unknown tenant is accepted: without
+    /// multi-tenancy, blocks belong to a tenant that the control plane does not know.
     fn tenant(&self, draft: &Draft) -> Result<(), crate::Rejection> {
         if draft.payload.kind() == JobKind::TenantPurge {
             let found = crate::precondition::known(self.state, &draft.tenant)?;
@@ -203,7 +204,7 @@ fn lasting(ttl: Duration) -> Result<Duration, Rejection> {
     Ok(ttl)
 }
 
-/// A worker that is draining finds nothing to do.
+/// Leases up to `count` due jobs to `worker`. A draining worker gets none.
 fn lease(
     state: &State,
     worker: &NodeName,
@@ -221,7 +222,7 @@ fn lease(
         return Ok(Vec::new());
     }
     let due = state.jobs.waiting().filter(|(_, job)| {
-        // The time of another attempt was reckoned from `since`; a clock that was set back behind that holds nobody up.
+        // The retry time was computed from `since`. If the clock was set back before `since`, retry without waiting.
         let set_back = job.since != job.planned_at && now < job.since;
         (job.not_before <= now || set_back) && (kinds.is_empty() || kinds.contains(&job.kind()))
     });
@@ -265,7 +266,7 @@ fn complete(
     Ok(finish(jobs, completed))
 }
 
-/// Another attempt after a while, or none.
+/// Schedules a retry after a backoff, or poisons the job if the error is permanent or no attempts are left.
 fn failed(
     jobs: &Jobs,
     id: JobId,
@@ -297,7 +298,7 @@ fn poison(jobs: &Jobs, id: JobId, lease: &Lease, error: &str) -> Vec<Event> {
     finish(jobs, poisoned)
 }
 
-/// How long to wait after so many attempts.
+/// Returns the delay before the next attempt, given the number of attempts so far.
 fn backoff(attempts: u32) -> Duration {
     let doublings = attempts.saturating_sub(1).min(16);
     (MIN_BACKOFF * 2_u32.pow(doublings)).min(MAX_BACKOFF)
@@ -339,7 +340,8 @@ fn retry(jobs: &Jobs, id: JobId, found: &Job) -> Result<Vec<Event>, Rejection> {
     }])
 }
 
-/// Whether there is room for it again: what it had for itself may be another's by now.
+/// Checks that a poisoned job can be queued again. Other jobs may since have reserved its blocks or its kind, or
+/// filled the queue.
 fn reopen(jobs: &Jobs, found: &Job) -> Result<(), Rejection> {
     let (tenant, kind) = (&found.tenant, found.kind());
     if let Some(job) = jobs.of_kind(tenant, kind) {
@@ -379,7 +381,7 @@ fn trim(jobs: &Jobs, ids: &[JobId]) -> Result<Vec<Event>, Rejection> {
         .collect()
 }
 
-/// One more is finished; the oldest is forgotten if they are too many.
+/// Returns `event`, which finishes a job, and an event that removes the oldest finished job if the history is full.
 fn finish(jobs: &Jobs, event: Event) -> Vec<Event> {
     let mut events = vec![event];
     if jobs.finished_len() >= MAX_FINISHED

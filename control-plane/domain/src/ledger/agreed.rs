@@ -1,4 +1,4 @@
-//! What may be said of prices, and agreed with tenants.
+//! Rules for changing rate cards and the billing terms of tenants.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -42,7 +42,7 @@ pub(super) fn put_prices(
         }
     }
     let lists = state.ledger.cards.get(name).map(|card| &card.lists);
-    // Usage that was counted before them would not know of them, unless others began with them.
+    // Usage is split by price list when it is posted, so a new mid-month list cannot start today or earlier.
     let today = Start::of(facts.at);
     let is_there = lists.is_some_and(|lists| lists.contains_key(&from));
     if !from.is_first() && from <= today && !is_there {
@@ -58,7 +58,7 @@ pub(super) fn put_prices(
         list: list.clone(),
     }];
     for (tenant, book) in &state.ledger.books {
-        // A month that other prices begin in has both.
+        // A month in which the next list starts is billed with both lists.
         let has_them = |bill: &Bill| {
             bill.card == *name
                 && bill.period >= from.period()
@@ -134,7 +134,7 @@ impl BookRules<'_> {
     }
 }
 
-/// What a tenant has in one currency pays for nothing in another.
+/// Rejects a change of currency while the tenant has a usable credit or an open commitment in another currency.
 fn keeps_currency(
     state: &State,
     book: &Book,
@@ -158,8 +158,8 @@ fn keeps_currency(
     }
 }
 
-/// What it changes in what is agreed that a tenant is deleted now, or that it was at some moment and is not after all. An end
-/// that was agreed stays.
+/// Returns the events that end a tenant's billing terms now, because the tenant is deleted. If `undeleted` holds the
+/// time of an earlier deletion, the events remove that end instead. An earlier agreed end stays in both cases.
 pub(crate) fn serve_until(
     state: &State,
     tenant: &TenantId,

@@ -1,13 +1,13 @@
-//! What is kept of one tenant: sums, never the traffic they are sums of.
+//! The ledger state of one tenant. It holds totals rather than individual usage reports, so its size is limited.
 //!
-//! | what | bound |
+//! | data | limit |
 //! |---|---|
 //! | head of the chain | one number and hash |
 //! | balances | one per account and currency; accounts are fixed but for one per SKU ever sold |
 //! | usage by period and dimension | 36 open and 24 closed periods, 64 dimensions each |
-//! | usage since other prices began within a month | one per list of a rate card and dimension |
+//! | usage after a mid-month price change | one per list of a rate card and dimension |
 //! | usage by labels | 100 sets of labels for each of these dimensions, and one for all others |
-//! | marks | one per source and dimension, at most 16,384 |
+//! | watermarks | one per source and dimension, at most 16,384 |
 //! | last entries | 128, for corrections and lists; older ones are in the history |
 //! | credits, commitments, invoices, terms | 256, 64, 36, 64 |
 
@@ -27,50 +27,50 @@ use super::usage::Mark;
 use super::{Currency, Event, Period, Rejection, Start};
 use crate::{Map, State};
 
-/// How many entries are kept. Like the other bounds of what is kept it is part of the state's meaning:
-/// replicas that differ here would diverge, so it never changes.
+/// Number of recent entries that a book keeps. Like the book's other limits, it must never change: replicas with
+/// different values would diverge.
 pub const KEPT_ENTRIES: usize = 128;
-/// How many closed periods keep their usage.
+/// Number of closed periods whose usage a book keeps.
 pub const KEPT_PERIODS: usize = 24;
 
 /// One tenant's account.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Book {
     pub head: Head,
-    /// Micro-units; a debit is positive. Those of a currency sum to zero.
+    /// Account balances in micro-units. A debit is positive, and the balances of each currency sum to zero.
     pub balances: Map<(Account, Currency), i64>,
     pub usage: Map<Period, Arc<BTreeMap<Dimension, u64>>>,
-    /// What of it was used after other prices began within the period, until the next did.
+    /// The part of `usage` that falls under a price list that started mid-period, by the list's start day.
     pub repriced: Map<(Start, Dimension), u64>,
-    /// What of it has labels.
+    /// The part of `usage` that has cost attribution labels.
     pub attributed: Map<(Period, Dimension, Labels), u64>,
     pub marks: Map<(Source, Dimension), Mark>,
-    /// Periods up to this one take no more usage.
+    /// The last closed period. It and earlier periods accept no more usage.
     pub closed_through: Option<Period>,
-    /// Usage of periods up to this one is no longer kept.
+    /// The last period whose usage has been removed from the book.
     pub forgotten_through: Option<Period>,
-    /// What was agreed, by the period it begins with.
+    /// Billing terms, by the first period that they apply to.
     pub terms: Map<Period, Arc<Terms>>,
     pub credits: Map<Uuid, Arc<Credit>>,
     pub commitments: Map<Uuid, Arc<Commitment>>,
     pub invoices: Map<Uuid, Arc<Invoice>>,
-    /// The last entries by number; usage is not among them.
+    /// The most recent entries, by posting number. Usage postings are not included.
     pub entries: Map<u64, Arc<Posting>>,
-    /// Which of them were taken back, and by which.
+    /// Maps the number of each reversed entry to the number of the entry that reversed it.
     pub reversed: Map<u64, u64>,
-    /// The revision after the last change.
+    /// Revision of the last change.
     pub version: Revision,
 }
 
 impl Book {
-    /// What holds in a period, and since which.
+    /// Returns the terms that apply to `period`, with the period in which they started.
     #[must_use]
     pub fn terms(&self, period: Period) -> Option<(Period, &Terms)> {
         let (from, terms) = self.terms.range(..=period).next_back()?;
         Some((*from, terms))
     }
 
-    /// What of a dimension was used in a period before prices began in it, or until its end.
+    /// Returns a dimension's usage in `period` before `end`, which is the start of a price list or of the next period.
     pub(super) fn used_before(&self, period: Period, dimension: &Dimension, end: Start) -> u64 {
         let used = self.usage.get(&period);
         let used = used.and_then(|used| used.get(dimension).copied());
@@ -81,7 +81,7 @@ impl Book {
         used.unwrap_or_default().saturating_sub(later)
     }
 
-    /// What of a dimension has labels.
+    /// Returns a dimension's labelled usage in `period`, by set of labels.
     pub(super) fn labelled<'a>(
         &'a self,
         period: Period,
@@ -93,8 +93,8 @@ impl Book {
         of_it.map(|((_, _, labels), quantity)| (labels, *quantity))
     }
 
-    /// Whose the usage of a dimension is: parts that sum to it. What has no labels is a part as well; where nothing has any
-    /// there are no parts.
+    /// Splits a dimension's usage in `period` by labels. The parts sum to the total, and unlabelled usage is one of
+    /// them. Returns no parts if none of the usage has labels.
     #[must_use]
     pub fn parts(&self, period: Period, dimension: &Dimension) -> Vec<(Labels, u64)> {
         let labelled = self.labelled(period, dimension);
@@ -113,13 +113,13 @@ impl Book {
         parts
     }
 
-    /// Whether a period was closed so long ago that its usage and its invoice need not be here any more.
+    /// Returns whether a period is so old that the book may have dropped its usage and its invoice.
     pub(super) fn is_bygone(&self, period: Period) -> bool {
         self.closed_through
             .is_some_and(|closed| closed.since(period) >= KEPT_PERIODS)
     }
 
-    /// Periods with usage that are not closed, earliest first.
+    /// Returns the open periods that have usage, earliest first.
     pub fn open_periods(&self) -> impl Iterator<Item = Period> + '_ {
         let closed = self.closed_through;
         self.usage
@@ -134,7 +134,7 @@ impl Book {
         self.balances.get(&key).copied().unwrap_or_default()
     }
 
-    /// The next postings, an entry in each.
+    /// Returns the events that append `entries` to the chain, one posting each. Fails if a balance would overflow.
     pub(super) fn post_all(
         &self,
         tenant: &TenantId,
@@ -247,7 +247,7 @@ impl Book {
     }
 }
 
-/// Removes the first keys for as long as they are old.
+/// Removes keys from the start of the map while `is_old` returns true.
 fn forget<K: Ord + Clone>(kept: &mut Map<K, u64>, is_old: impl Fn(&K) -> bool) {
     while let Some((oldest, _)) = kept.get_min().cloned()
         && is_old(&oldest)
@@ -256,8 +256,8 @@ fn forget<K: Ord + Clone>(kept: &mut Map<K, u64>, is_old: impl Fn(&K) -> bool) {
     }
 }
 
-/// Whoever was ever created has a book, so that a deleted tenant gets its last bill; and so has everybody
-/// together where tenants are not told apart.
+/// Checks that a tenant can have a book. Every tenant that was ever created can, so that a deleted tenant gets its last
+/// invoice. So can the single tenant of an installation without multi-tenancy.
 pub(super) fn known(state: &State, tenant: &TenantId) -> Result<(), Rejection> {
     if state.tenants.contains_key(tenant) || tenant.as_str() == TenantId::SINGLE {
         Ok(())

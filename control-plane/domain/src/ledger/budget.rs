@@ -1,4 +1,4 @@
-//! What a month is expected to bring, and what it comes to if it goes on as it has begun.
+//! Monthly budgets, and forecasts of a month's usage and cost from the usage so far.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,34 +9,34 @@ use takt_model::{Limits, TenantId, UnixNano};
 use super::invoice::{Line, compose};
 use super::{Book, Currency, Dimension, Ledger, Period, Start};
 
-/// In its first days, a month tells little about its end.
+/// Time into a month before forecasts start. The first days say too little about the whole month.
 pub const FORECAST_AFTER: Duration = Duration::from_hours(72);
 
-/// The dimension of usage that a budget in bytes is held against.
+/// The usage dimension that a budget in bytes is compared with.
 pub const RECEIVED_BYTES: &str = "received_bytes";
 
-/// The one that sampling lowers.
+/// The usage dimension that sampling reduces.
 const KEPT_BYTES: &str = "kept_bytes";
 
-/// What is budgeted.
+/// The quantity that a budget applies to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Of {
     ReceivedBytes,
-    /// What usage costs, before credits and tax, in micro-units.
+    /// Cost of usage before credits and tax, in micro-units.
     Amount(Currency),
 }
 
-/// A tenant's budget for the month that is now, and how it stands.
+/// A tenant's budget for the current month, and how much of it is used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Budget {
     pub of: Of,
     pub budget: u64,
     pub used: u64,
-    /// At the end of the month; none in its first days.
+    /// Forecast of `used` at the end of the month. `None` during the first days.
     pub forecast: Option<u64>,
 }
 
-/// The budgets that the limits of a tenant set. An amount needs prices that hold.
+/// Returns the budgets that a tenant's limits define. A cost budget is omitted if the month cannot be priced.
 #[must_use]
 pub fn budgets(ledger: &Ledger, tenant: &TenantId, limits: &Limits, now: UnixNano) -> Vec<Budget> {
     let (bytes, amount) = (limits.budget_bytes.0, limits.budget_amount);
@@ -69,7 +69,8 @@ pub fn budgets(ledger: &Ledger, tenant: &TenantId, limits: &Limits, now: UnixNan
     budgets
 }
 
-/// What usage will have cost at the end of the month that is now, in micro-units; none in its first days, or without prices.
+/// Forecasts the cost of the current month's usage, in micro-units. Returns `None` during the first days of the month,
+/// or if the month cannot be priced.
 #[must_use]
 pub fn forecast(ledger: &Ledger, tenant: &TenantId, now: UnixNano) -> Option<u64> {
     let period = Period::of(now);
@@ -77,7 +78,8 @@ pub fn forecast(ledger: &Ledger, tenant: &TenantId, now: UnixNano) -> Option<u64
     Some(amount)
 }
 
-/// The ledger as it would be if a tenant had used this in a month and nothing else, by the prices that the month begins with.
+/// Returns a copy of the ledger in which `usage` replaces the tenant's usage in `period`. All of that usage gets the
+/// prices that apply at the start of the period.
 #[must_use]
 pub fn supposing(
     ledger: &Ledger,
@@ -94,7 +96,8 @@ pub fn supposing(
     ledger
 }
 
-/// How many bytes a tenant can have kept for so many micro-units, whatever else it keeps: by the dearest tier. None if they cost nothing.
+/// Returns how many kept bytes `amount` micro-units pay for. It assumes the most expensive tier, so the result is safe
+/// for any other usage. Returns `None` if kept bytes are free or have no price.
 pub(crate) fn kept_bytes_for(
     ledger: &Ledger,
     tenant: &TenantId,
@@ -125,7 +128,8 @@ pub(crate) fn kept_bytes_for(
     Some(u64::try_from(bytes).unwrap_or(u64::MAX))
 }
 
-/// The ledger as it will be if the rest of the month is like what has passed of it.
+/// Returns a copy of the ledger with the tenant's usage extrapolated linearly to the end of the month. Returns `None`
+/// during the first days.
 fn at_end(ledger: &Ledger, tenant: &TenantId, period: Period, now: UnixNano) -> Option<Ledger> {
     let passed = now.since(period.start());
     if passed < FORECAST_AFTER {
@@ -141,7 +145,7 @@ fn at_end(ledger: &Ledger, tenant: &TenantId, period: Period, now: UnixNano) -> 
     };
     let mut book = Book::clone(ledger.book(tenant));
     if let Some(usage) = book.usage.get(&period).cloned() {
-        // What is still to come has the prices that came last.
+        // The extrapolated usage gets the most recent prices.
         let repriced = book.repriced.keys();
         let repriced = repriced.filter(|(since, _)| since.period() == period);
         let last: BTreeMap<_, _> = repriced.map(|(since, of)| (of.clone(), *since)).collect();
@@ -167,12 +171,12 @@ fn received(book: &Book, period: Period) -> u64 {
     found.map_or(0, |(_, quantity)| *quantity)
 }
 
-/// None without prices.
+/// Returns the cost of a period's usage before credits and tax, including minimums. `None` if it cannot be priced.
 fn cost(ledger: &Ledger, tenant: &TenantId, period: Period) -> Option<(Currency, u64)> {
     let bill = compose(ledger, tenant, period, None).ok()?;
     let lines = bill.lines.iter().map(|line| match line {
         Line::Usage { amount, .. } | Line::Minimum { amount } => *amount,
-        // What was promised is no usage; what it pays for is.
+        // Buying a commitment is not usage. The usage that it pays for is counted above.
         Line::Purchase { .. }
         | Line::Credit { .. }
         | Line::Commitment { .. }

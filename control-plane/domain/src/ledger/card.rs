@@ -1,4 +1,4 @@
-//! Prices: lists of them with the period they take effect in, and what was agreed with a tenant.
+//! Rate cards, their dated price lists, and the billing terms of tenants.
 
 use std::collections::BTreeMap;
 
@@ -9,18 +9,18 @@ use super::names::{CardName, Dimension, Sku};
 use super::{Currency, MAX_AMOUNT, Period, Rejection, Start};
 
 pub const MAX_CARDS: usize = 1024;
-/// How many lists of a card with effective dates are kept.
+/// Maximum number of price lists in a rate card.
 pub const MAX_LISTS: usize = 64;
 pub const MAX_SKUS: usize = 64;
 pub const MAX_TIERS: usize = 16;
 pub const MAX_TERMS: usize = 64;
-/// A million is all of it.
+/// 100% in parts per million.
 pub const ALL_PPM: u32 = 1_000_000;
 
-/// A rate card: which prices hold from which day on.
+/// A rate card: a series of price lists, each with the day on which it takes effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Card {
-    /// For ever: a card does not change its currency.
+    /// The currency of all prices. It never changes.
     pub currency: Currency,
     pub lists: BTreeMap<Start, List>,
     pub version: Revision,
@@ -30,66 +30,65 @@ pub struct Card {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct List {
     pub prices: BTreeMap<Sku, Price>,
-    /// What a full period costs at least that begins with these prices, in micro-units.
+    /// Minimum charge, in micro-units, for a full period that starts under this list.
     pub minimum: i64,
 }
 
-/// What a SKU costs.
+/// The price of a SKU.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Price {
-    /// What it counts.
+    /// The usage dimension that the price applies to.
     pub dimension: Dimension,
-    /// The quantity a unit price is for: 1,000,000,000 bytes, 3,600 seconds.
+    /// The quantity that a unit price refers to, such as 1,000,000,000 bytes or 3,600 seconds.
     pub unit: u64,
-    /// The quantity of a full period that costs nothing; tiers begin after it.
+    /// Free quantity for a full period. The tiers start after it.
     pub included: u64,
     pub scheme: Scheme,
-    /// Rising; the last has no bound.
+    /// Tiers in ascending order. The last one has no upper limit.
     pub tiers: Vec<Tier>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scheme {
-    /// Each part of the quantity costs what its tier says.
+    /// Each part of the quantity is charged at the price of its own tier.
     Graduated,
-    /// All of it costs what the tier of the whole quantity says.
+    /// The whole quantity is charged at the price of the tier that the total falls in.
     Volume,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Tier {
-    /// The last quantity in the tier; none for the last tier.
+    /// Inclusive upper limit of the tier. `None` for the last tier.
     pub up_to: Option<u64>,
-    /// Micro-units for a unit.
+    /// Price per unit, in micro-units.
     pub unit_price: i64,
 }
 
-/// What was agreed with a tenant, from one period on.
+/// A tenant's billing agreement, from one period on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Terms {
     pub card: CardName,
-    /// Negotiated: these stand before those of the card.
+    /// Negotiated prices, which take precedence over those of the rate card.
     pub overrides: BTreeMap<Sku, Price>,
-    /// Negotiated: stands before that of the card.
+    /// Negotiated minimum charge, which takes precedence over that of the rate card.
     pub minimum: Option<i64>,
-    /// Tax on what is used, in parts per million; see [`compose`](super::invoice::compose).
+    /// Tax rate on usage, in parts per million. See [`compose`](super::invoice::compose).
     pub tax_ppm: u32,
-    /// When service began, if within the first period: minimum and included quantities of that period are
-    /// owed for the rest of it only.
+    /// Start of service, if it is within the first period. That period's minimum and included quantities are prorated.
     pub since: Option<UnixNano>,
-    /// When it ended: from then on, neither is owed.
+    /// End of service. The minimum and the included quantities do not apply to any later time.
     pub until: Option<UnixNano>,
 }
 
 impl Card {
-    /// The prices in force when a period begins.
+    /// Returns the price list in effect at the start of `period`, with its start day.
     #[must_use]
     pub fn list(&self, period: Period) -> Option<(Start, &List)> {
         let (from, list) = self.lists.range(..=Start::from(period)).next_back()?;
         Some((*from, list))
     }
 
-    /// The prices of a period by the day in it from which they hold: those it begins with, and those that begin within it.
+    /// Returns the price lists that apply during `period`, each with the first day of the period on which it applies.
     pub(super) fn lists(&self, period: Period) -> impl Iterator<Item = (Start, &List)> {
         let first = Start::from(period);
         let begun = self.list(period).map(|(_, list)| (first, list));
@@ -126,13 +125,13 @@ impl Terms {
         check(&self.overrides)
     }
 
-    /// The tax on an amount that is not negative, in micro-units.
+    /// Returns the tax on a non-negative amount, in micro-units.
     pub(super) fn tax_on(&self, amount: i64, currency: Currency) -> i64 {
         Share::new(self.tax_ppm.into(), ALL_PPM.into()).of_amount(amount, currency.smallest())
     }
 }
 
-/// What is asked for a unit or a month.
+/// Checks that a unit price or minimum charge is between zero and `MAX_AMOUNT`.
 fn bounded(what: &str, amount: i64) -> Result<(), Rejection> {
     if amount < 0 {
         return Err(Rejection::PriceNegative(what.to_owned()));

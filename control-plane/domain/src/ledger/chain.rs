@@ -1,30 +1,32 @@
-//! Every posting of a book carries the hash of the one before it: nothing in between can be changed,
-//! left out or put in without every later hash telling.
+//! The hash chain of a tenant's postings. Each posting contains the hash of the previous one, so changing, removing or
+//! inserting a posting changes every later hash.
 //!
-//! The hash of a posting is SHA-256 over these bytes, numbers big-endian, texts as their length in four
-//! bytes and then UTF-8, UUIDs as 16 bytes, currencies as three letters:
+//! The hash of a posting is the SHA-256 of the bytes below. Numbers are big-endian, a text is a four-byte length
+//! followed by UTF-8, a UUID has 16 bytes, and a currency has three letters.
 //!
 //! | bytes | what |
 //! |---|---|
 //! | 14 | `takt-posting-1` |
-//! | 32 | hash of the posting before; zeros before the first |
+//! | 32 | hash of the previous posting; zeros for the first posting |
 //! | text | tenant |
 //! | 8 | number of the posting, from 1 |
-//! | 8 | when it was decided, Unix nanoseconds |
+//! | 8 | time of the posting, Unix nanoseconds |
 //! | 1 | 1 usage, 2 entry |
 //!
-//! Usage goes on with: source (text), epoch (8), since when its prices hold (4, see [`Start::number`](super::Start::number)),
-//! the period it is late for (4, see [`Period::number`](Period::number), or 0), number of lines (4), and for each line dimension (text), from (8),
-//! to (8), quantity (8). If any of them has labels, then comes for each line the number of its labels (4), and for each label
-//! its name (text) and value (text).
+//! A usage posting continues with: source (text), epoch (8), start of its prices (4, see
+//! [`Start::number`](super::Start::number)), the period it is late for (4, see [`Period::number`](Period::number), or
+//! 0), number of lines (4), and for each line dimension (text), from (8), to (8), quantity (8). If any line has labels,
+//! there follows for each line the number of its labels (4), and for each label its name (text) and value (text).
 //!
-//! An entry goes on with: cause (1), what it is about, memo (text), number of lines (4), and for each line account
-//! (1), the SKU (text) if it is revenue, currency (3), amount (8, two's complement).
+//! An entry continues with: cause (1), the cause's subject, memo (text), number of lines (4), and for each line account
+//! (1), the SKU (text) if the account is revenue, currency (3), amount (8, two's complement).
 //!
-//! Causes, with the UUID they are about: 1 credit granted, 2 voided, 3 expired, 4 commitment made, 5 lapsed,
-//! 6 invoice finalised, 7 voided, 8 paid, 9 written off; 10 by hand, about nothing; 11 reversal, about the
-//! number (8) of a posting. Accounts: 1 receivable, 2 revenue, 3 credits, 4 commitments, 5 tax, 6 write-off,
-//! 7 cash, 8 promotions, 9 breakage, 10 adjustments, 11 minimum.
+//! Causes whose subject is a UUID: 1 credit granted, 2 voided, 3 expired, 4 commitment made, 5 lapsed, 6 invoice
+//! finalised, 7 voided, 8 paid, 9 written off. Cause 10, a manual entry, has no subject. The subject of cause 11, a
+//! reversal, is the number (8) of a posting.
+//!
+//! Accounts: 1 receivable, 2 revenue, 3 credits, 4 commitments, 5 tax, 6 write-off, 7 cash, 8 promotions, 9 breakage,
+//! 10 adjustments, 11 minimum.
 
 use std::fmt;
 
@@ -38,14 +40,14 @@ use super::start::Start;
 
 const DOMAIN: &[u8] = b"takt-posting-1";
 
-/// What a source reported of one tenant and period: a posting.
+/// The content of a usage posting: the usage that one source reported for one tenant and period.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Usage {
     pub source: Source,
     pub epoch: u64,
-    /// The day from which the prices hold that it has, in the period it counts in.
+    /// The day from which the usage's prices apply, within the period that the usage is billed in.
     pub since: Start,
-    /// The period it would have counted in, were that not closed.
+    /// The period that the usage belongs to, if that period was already closed.
     pub late_for: Option<Period>,
     pub lines: Vec<UsageLine>,
 }
@@ -59,7 +61,7 @@ pub struct UsageLine {
     pub labels: Labels,
 }
 
-/// A SHA-256.
+/// A SHA-256 hash.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Hash(pub [u8; 32]);
 
@@ -71,7 +73,7 @@ impl fmt::Display for Hash {
 
 debug_with_name!(Hash);
 
-/// Where a chain has come to: the last posting's number and hash.
+/// The number and hash of the last posting in a chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Head {
     pub number: u64,
@@ -81,10 +83,10 @@ pub struct Head {
 /// One link of a tenant's chain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Posting {
-    /// Counts from 1, without holes.
+    /// Sequence number, starting at 1 and without gaps.
     pub number: u64,
     pub at: UnixNano,
-    /// Of the posting before.
+    /// Hash of the previous posting.
     pub previous: Hash,
     pub hash: Hash,
     pub what: What,
@@ -96,7 +98,7 @@ pub enum What {
     Entry(Entry),
 }
 
-/// Where a run of postings does not hold together.
+/// The reason why a sequence of postings fails verification.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Broken {
     #[error("found ledger posting `{found}` where posting `{expected}` was expected")]
@@ -108,7 +110,7 @@ pub enum Broken {
 }
 
 impl Head {
-    /// The next posting of the chain; the head moves on to it.
+    /// Creates the next posting of the chain, and advances the head to it.
     pub(super) fn link(&mut self, tenant: &TenantId, at: UnixNano, what: What) -> Posting {
         let number = self.number + 1;
         let hash = digest(tenant, self.hash, number, at, &what);
@@ -124,11 +126,11 @@ impl Head {
     }
 }
 
-/// Checks a run of a tenant's postings that follows `before` (the default for the whole chain), and says
-/// where the chain has come to with it.
+/// Verifies a sequence of a tenant's postings that follows `before`, and returns the new head. Pass the default head to
+/// verify the chain from its start.
 ///
 /// # Errors
-/// At the first posting that does not follow.
+/// Fails at the first posting whose number, previous hash or own hash is wrong.
 pub fn verify<'a>(
     tenant: &TenantId,
     before: Head,
@@ -180,7 +182,7 @@ impl Bytes {
     }
 
     fn count(&mut self, count: usize) {
-        // Every list and text of a posting is bounded far below.
+        // The lists and texts of a posting are limited to far less than `u32::MAX`.
         let count = u32::try_from(count).unwrap_or(u32::MAX);
         self.0.extend(count.to_be_bytes());
     }
@@ -204,7 +206,7 @@ impl Bytes {
             self.number(line.to);
             self.number(line.quantity);
         }
-        // Nothing where there are none: the hashes of earlier versions stand.
+        // Without labels, add nothing, so that hashes from earlier versions stay valid.
         if usage.lines.iter().all(|line| line.labels.is_empty()) {
             return;
         }

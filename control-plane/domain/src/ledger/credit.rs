@@ -1,4 +1,4 @@
-//! Money a tenant has before it owes any: credits it was granted, and commitments it made.
+//! Credits and commitments: balances that pay for a tenant's future usage.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,17 +15,17 @@ use super::{Book, Currency, Event, MAX_AMOUNT, Period, Rejection};
 use crate::Decided;
 use crate::precondition::matches;
 
-/// How many credits of a tenant are kept, used up ones among them.
+/// Maximum number of credits in a tenant's book, including used-up ones.
 pub const MAX_CREDITS: usize = 256;
 pub const MAX_COMMITMENTS: usize = 64;
 pub const MAX_SCOPE: usize = 64;
-/// How long after its expiry a credit is taken back: the invoice of its last period may still use it.
+/// Delay between the end of a credit or commitment and its removal, so that the invoice of its last period can use it.
 pub const EXPIRY_GRACE: Duration = Duration::from_hours(45 * 24);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Credit {
     pub grant: Grant,
-    /// Micro-units not used up; never negative.
+    /// Unused amount in micro-units. Never negative.
     pub remaining: i64,
     pub granted_at: UnixNano,
     pub standing: Standing,
@@ -39,19 +39,19 @@ pub enum Standing {
     Expired,
 }
 
-/// What a tenant promised to use: the first invoice that it covers asks for it, and what usage costs burns it down.
+/// An amount that a tenant agreed to spend. The first invoice of its term bills it, and usage charges draw it down.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Commitment {
     pub promise: Promise,
-    /// Micro-units not used up; never negative.
+    /// Unused amount in micro-units. Never negative.
     pub remaining: i64,
-    /// No invoice has asked for it yet.
+    /// Whether no final invoice has billed the commitment yet.
     pub unbilled: bool,
     pub version: Revision,
 }
 
 impl Commitment {
-    /// What stands on the account of commitments for it: what was asked for, less what was used.
+    /// Returns the commitment's part of the commitments account: the billed amount minus the used amount.
     #[must_use]
     pub fn booked(&self) -> i64 {
         if self.unbilled {
@@ -61,29 +61,29 @@ impl Commitment {
         }
     }
 
-    /// Whether something is still to come of it.
+    /// Returns whether the commitment has an unused amount or is still unbilled.
     pub(super) fn is_open(&self) -> bool {
         self.remaining > 0 || self.unbilled
     }
 }
 
-/// What is asked to be granted.
+/// The parameters of a credit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Grant {
     pub currency: Currency,
     /// Micro-units.
     pub amount: i64,
-    /// Among credits of the same expiry the lowest goes first.
+    /// Among credits with the same expiry, the one with the lowest value is used first.
     pub priority: u32,
     pub expires: Option<UnixNano>,
-    /// What it may pay for; empty is everything.
+    /// SKUs that the credit may pay for. An empty set means all SKUs and the minimum charge.
     pub scope: BTreeSet<Sku>,
-    /// It was paid for, and not a gift.
+    /// Whether the tenant paid for the credit. Otherwise it is promotional.
     pub prepaid: bool,
     pub reason: String,
 }
 
-/// What is asked to be committed to.
+/// The parameters of a commitment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Promise {
     pub currency: Currency,
@@ -96,7 +96,7 @@ pub struct Promise {
 }
 
 impl Credit {
-    /// Whether the invoice of a period may use it.
+    /// Returns whether the invoice for `period` may use the credit.
     #[must_use]
     pub fn usable(&self, period: Period) -> bool {
         self.standing == Standing::Active
@@ -107,13 +107,13 @@ impl Credit {
                 .is_none_or(|expires| expires > period.start())
     }
 
-    /// Nothing will come of it any more.
+    /// Returns whether the credit is used up, voided or expired.
     fn finished(&self) -> bool {
         self.remaining == 0 || self.standing != Standing::Active
     }
 }
 
-/// Where the other side of a grant is.
+/// Returns the account that is debited when a credit is granted.
 fn source(prepaid: bool) -> Account {
     if prepaid {
         Account::Cash
@@ -180,7 +180,7 @@ impl BookRules<'_> {
         Ok(events)
     }
 
-    /// Takes back what is left of a credit.
+    /// Voids the unused amount of a credit, and discards the drafts that use it.
     pub(super) fn void_credit(
         &self,
         id: Uuid,
@@ -215,7 +215,7 @@ impl BookRules<'_> {
         Ok(events)
     }
 
-    /// Takes back what is left of a credit whose time is over.
+    /// Removes the unused amount of a credit whose expiry and grace period have passed.
     pub(super) fn expire_credit(&self, id: Uuid) -> Result<Vec<Event>, Rejection> {
         let credit = find(self.book, id)?;
         match credit.standing {
@@ -292,7 +292,7 @@ impl BookRules<'_> {
         Ok(events)
     }
 
-    /// Takes back a commitment that no final invoice knows of.
+    /// Voids a commitment that no final invoice has billed or used.
     pub(super) fn void_commitment(
         &self,
         id: Uuid,
@@ -315,8 +315,9 @@ impl BookRules<'_> {
         Ok(events)
     }
 
-    /// Closes a commitment after its term. If it was invoiced, its unused amount becomes revenue (breakage). If it was never
-    /// invoiced, its used amount is written off. A fully used commitment stays in the book until its slot is needed.
+    /// Closes a commitment after its term. If it was invoiced, its unused amount becomes revenue (breakage). If it was
+    /// never invoiced, its used amount is written off. A fully used commitment stays in the book until its slot is
+    /// needed.
     pub(super) fn lapse_commitment(&self, id: Uuid) -> Result<Vec<Event>, Rejection> {
         let commitment = self.book.commitments.get(&id);
         let commitment = commitment.ok_or(Rejection::CommitmentUnknown(id))?;
@@ -352,7 +353,7 @@ impl BookRules<'_> {
     }
 }
 
-/// Whether a credit is to be taken back.
+/// Returns whether an active credit is past its expiry and the grace period.
 pub(super) fn lapsed(credit: &Credit, now: UnixNano) -> bool {
     credit.standing == Standing::Active
         && credit
@@ -361,7 +362,7 @@ pub(super) fn lapsed(credit: &Credit, now: UnixNano) -> bool {
             .is_some_and(|expires| expires.plus(EXPIRY_GRACE) <= now)
 }
 
-/// A draft that would use a credit holds it.
+/// Fails if a draft invoice uses the credit.
 fn held(book: &Book, id: Uuid) -> Result<(), Rejection> {
     let mut drafts = book.drafts();
     match drafts.find(|(_, invoice)| invoice.credits().any(|(credit, _)| credit == id)) {
@@ -378,7 +379,7 @@ fn find(book: &Book, id: Uuid) -> Result<&Credit, Rejection> {
     found.map(AsRef::as_ref).ok_or(Rejection::CreditUnknown(id))
 }
 
-/// Whether a commitment is to lapse: its last invoice had its time.
+/// Returns whether a commitment's term and the grace period for its last invoice have passed.
 pub(super) fn over(commitment: &Commitment, now: UnixNano) -> bool {
     commitment.promise.through.end().plus(EXPIRY_GRACE) <= now
 }
@@ -396,7 +397,7 @@ fn payable(amount: i64, currency: Currency) -> Result<(), Rejection> {
     }
 }
 
-/// Folds; the book has the version after the event already.
+/// Methods that apply events. The book's version is already the revision after the event.
 impl Book {
     pub(super) fn grant(&mut self, id: Uuid, grant: &Grant, at: UnixNano) {
         let credit = Credit {
@@ -428,7 +429,7 @@ impl Book {
         self.commitments.insert(id, Arc::new(commitment));
     }
 
-    /// An invoice asks for a commitment, or does not after all.
+    /// Marks a commitment as billed, or as unbilled again.
     pub(super) fn ask_for(&mut self, id: Uuid, is_asked: bool) {
         if let Some(commitment) = self.commitments.get_mut(&id) {
             let commitment = Arc::make_mut(commitment);

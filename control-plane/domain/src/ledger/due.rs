@@ -1,4 +1,4 @@
-//! What time alone brings about: pure, for whoever watches the clock.
+//! Finds the billing commands that become due as time passes. The caller supplies the current time.
 
 use std::time::Duration;
 
@@ -10,14 +10,13 @@ use super::{Book, Command, Period, Rejection, credit};
 use crate::tenants::Standing;
 use crate::{CommandId, Facts, State};
 
-/// How long after its end a period is closed, so that what is on its way still counts in it.
+/// Delay between the end of a period and its closing, so that late usage reports still count in it.
 pub const CLOSE_AFTER: Duration = Duration::from_hours(72);
-/// How long a draft stands before it is made final, so that somebody can look at it.
+/// Time for which a draft invoice is open for review before it is finalised.
 pub const FINAL_AFTER: Duration = Duration::from_hours(72);
 
-/// The commands that are due, at most `most`: periods to close, earliest first, invoices to draft and to make final,
-/// credits to take back and commitments to end. Asking again once they are carried out brings the next; none are due
-/// when all is done.
+/// Returns up to `most` commands that are due. They close periods (earliest first), draft and finalise invoices, expire
+/// credits and end commitments. After running them, call again for the next ones, until the list is empty.
 #[must_use]
 pub fn due(state: &State, now: UnixNano, most: usize) -> Vec<Command> {
     let mut due = Vec::new();
@@ -32,7 +31,7 @@ pub fn due(state: &State, now: UnixNano, most: usize) -> Vec<Command> {
         let is_closing = due.len() > before;
         let old = book.drafts();
         let old = old.filter(|(_, invoice)| invoice.drafted_at.plus(FINAL_AFTER) <= now);
-        // What is refused would be due again and again, before everybody else's.
+        // Skip invoices that would be rejected. They would be due on every call, and starve other tenants.
         let rules = rules_at(state, tenant, now);
         let old = old.filter(|(id, _)| rules.finalise_invoice(**id, None).is_ok());
         due.extend(old.map(|(id, _)| Command::FinaliseInvoice {
@@ -42,7 +41,7 @@ pub fn due(state: &State, now: UnixNano, most: usize) -> Vec<Command> {
         }));
         match drafting(state, tenant, book, served, now) {
             Some(draft) => due.push(draft),
-            // The invoice of a month that is being closed may still use them.
+            // The invoice of a month that is being closed may still use credits and commitments, so keep them.
             None if is_closing => {}
             None => due.extend(lapsed(tenant, book, now)),
         }
@@ -54,7 +53,7 @@ pub fn due(state: &State, now: UnixNano, most: usize) -> Vec<Command> {
     due
 }
 
-/// Credits and commitments that are over, and that no draft holds.
+/// Returns commands that end the expired credits and commitments that no draft uses.
 fn lapsed<'a>(
     tenant: &'a TenantId,
     book: &'a Book,
@@ -87,7 +86,8 @@ fn is_served(state: &State, tenant: &TenantId) -> bool {
     })
 }
 
-/// Periods that are over: those with usage, and the last one of a tenant that owes a minimum even without.
+/// Returns the periods to close: ended periods with usage, and the last period of service, which may have a minimum
+/// charge even without usage.
 fn closing(book: &Book, is_served: bool, now: UnixNano) -> impl Iterator<Item = Period> + '_ {
     let settled = now.minus(CLOSE_AFTER);
     let last = Period::of(settled).previous().map(|last| {
@@ -106,7 +106,7 @@ fn closing(book: &Book, is_served: bool, now: UnixNano) -> impl Iterator<Item = 
     over.chain(last)
 }
 
-/// Whether a period may cost something though nothing was used in it.
+/// Returns whether a period may have a charge even without usage.
 fn is_owed(book: &Book, is_served: bool, period: Period) -> bool {
     let terms = book.terms(period);
     terms.is_some_and(|(_, terms)| {
@@ -115,8 +115,8 @@ fn is_owed(book: &Book, is_served: bool, period: Period) -> bool {
     })
 }
 
-/// The periods through one of them, since terms hold, that cost something and have no invoice. One that was voided is one: somebody
-/// did not want it.
+/// Returns the billable periods without an invoice, from the first terms up to and including `through`. A voided
+/// invoice counts as an invoice, because an operator chose not to bill that period.
 fn unbilled(book: &Book, is_served: bool, through: Option<Period>) -> impl Iterator<Item = Period> {
     let agreed = book.terms.get_min().map(|(agreed, _)| *agreed);
     let periods = std::iter::successors(agreed, |period| Some(period.next()));
@@ -130,7 +130,7 @@ fn unbilled(book: &Book, is_served: bool, through: Option<Period>) -> impl Itera
     })
 }
 
-/// The months of a tenant that are over and have no invoice yet: each gets one.
+/// Returns the tenant's past months that still need an invoice.
 #[must_use]
 pub fn to_bill(state: &State, tenant: &TenantId, now: UnixNano) -> Vec<Period> {
     let book = state.ledger.book(tenant);
@@ -138,7 +138,7 @@ pub fn to_bill(state: &State, tenant: &TenantId, now: UnixNano) -> Vec<Period> {
     unbilled(book, is_served(state, tenant), last).collect()
 }
 
-/// The first invoice that can be drafted: one that cannot does not hold up those after it.
+/// Returns a command that drafts the earliest invoice that can be drafted. A failing period blocks no later one.
 fn drafting(
     state: &State,
     tenant: &TenantId,
@@ -152,7 +152,7 @@ fn drafting(
     Some(Command::DraftInvoice { tenant, period })
 }
 
-/// Closed periods that should have an invoice and cannot: whose they are, and why. Somebody has to do something about them.
+/// Returns the closed periods whose invoice cannot be drafted, with the tenant and the reason. These need an operator.
 pub fn refused(
     state: &State,
     now: UnixNano,
@@ -166,7 +166,7 @@ pub fn refused(
     })
 }
 
-/// As if something were asked now, to see whether it would be refused.
+/// Returns the rules for a dry run at time `at`, to test whether a command would be rejected.
 fn rules_at<'a>(state: &'a State, tenant: &'a TenantId, at: UnixNano) -> BookRules<'a> {
     let command = CommandId(Uuid::nil());
     BookRules::new(state, tenant, &Facts { at, command })

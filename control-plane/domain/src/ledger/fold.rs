@@ -1,4 +1,4 @@
-//! What each fact changes in the books.
+//! Applies ledger events to the state.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use super::invoice::Standing;
 use super::{Book, Card, CardName, Currency, Dimension, Event, Ledger, Source, Start, card};
 use crate::State;
 
-/// Folds one event; `version` is the revision after it.
+/// Applies one event to the state. `version` is the revision after the event.
 #[expect(clippy::too_many_lines, reason = "one arm per event")]
 pub(crate) fn evolve(state: &mut State, event: &Event, at: UnixNano, version: Revision) {
     let ledger = &mut state.ledger;
@@ -111,7 +111,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, at: UnixNano, version: Re
 }
 
 impl Ledger {
-    /// The book of a tenant, which has the version after the event from now on.
+    /// Returns a tenant's book for modification, creating it if needed, and sets its version.
     fn change(&mut self, tenant: &TenantId, version: Revision) -> &mut Book {
         let book = Arc::make_mut(self.books.entry(tenant.clone()).or_default());
         book.version = version;

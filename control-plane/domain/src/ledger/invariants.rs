@@ -1,4 +1,4 @@
-//! What holds of every ledger, whatever happened; the catalogue is `crate::invariants`.
+//! Invariants of the ledger. `crate::invariants` lists and runs them.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use super::journal::imbalance;
 use super::{Account, Book, Currency, Posting};
 use crate::State;
 
-/// The balances of a book sum to zero in every currency.
+/// Checks that the balances of each book sum to zero in every currency.
 pub(crate) fn balanced(state: &State) -> Result<(), String> {
     books(state, |book| {
         let mut sums: BTreeMap<Currency, i128> = BTreeMap::new();
@@ -23,7 +23,7 @@ pub(crate) fn balanced(state: &State) -> Result<(), String> {
     })
 }
 
-/// What is left of credits and commitments is what their accounts say, and none is below zero.
+/// Checks that the remaining amounts of credits and commitments match their accounts and are not negative.
 pub(crate) fn credits_backed(state: &State) -> Result<(), String> {
     books(state, |book| {
         let credits = || book.credits.values();
@@ -56,8 +56,7 @@ fn backed(
     odd.map(|(currency, sum)| format!("the balance of the {account:?} account in {currency} differs from the remaining amounts by {sum}"))
 }
 
-/// The entries a book keeps follow from one another as far as they are neighbours, none is beyond the
-/// head, and each is balanced.
+/// Checks that consecutive entries in a book are linked by hash, that none is past the head, and that each is balanced.
 pub(crate) fn chained(state: &State) -> Result<(), String> {
     books(state, |book| {
         let mut before: Option<&Posting> = None;
@@ -92,7 +91,7 @@ pub(crate) fn chained(state: &State) -> Result<(), String> {
     })
 }
 
-/// No two invoices have one number, and none is beyond the last.
+/// Checks that invoice numbers are unique and not higher than the last number issued.
 pub(crate) fn numbered(state: &State) -> Result<(), String> {
     let mut numbers: BTreeMap<u64, &TenantId> = BTreeMap::new();
     for (tenant, book) in &state.ledger.books {

@@ -1,7 +1,7 @@
-//! Invoices: composed from usage and prices, drafted, made final under a number without holes, settled.
+//! The life cycle of invoices: drafting from usage and prices, finalising with a gapless number, and settling.
 //!
-//! A draft is what will be final: making it final adds a number and an entry and changes no line. What is
-//! final is never edited; it is voided by an entry that takes it back, and drafted anew.
+//! Finalising a draft adds a number and a ledger entry, but changes no line. A final invoice is never edited. To
+//! correct one, void it, which reverses its entry, and draft a new one.
 
 mod compose;
 mod kept;
@@ -22,7 +22,7 @@ use crate::Decided;
 use crate::precondition::matches;
 use compose::entry;
 
-/// How many invoices of a tenant are kept; others are in the history only.
+/// Maximum number of invoices in a tenant's book. Older ones remain only in the log's history.
 pub const MAX_INVOICES: usize = 36;
 pub const MAX_REFERENCE_BYTES: usize = 256;
 
@@ -30,13 +30,13 @@ pub const MAX_REFERENCE_BYTES: usize = 256;
 pub struct Invoice {
     pub bill: Bill,
     pub standing: Standing,
-    /// From 1, without holes over all tenants; none on a draft.
+    /// Invoice number, starting at 1 and without gaps across all tenants. `None` for a draft.
     pub number: Option<u64>,
     pub drafted_at: UnixNano,
     pub finalised_at: Option<UnixNano>,
     /// When it was paid, voided or written off.
     pub settled_at: Option<UnixNano>,
-    /// Of the payment; or why it was voided or written off.
+    /// The payment reference, or the reason for voiding or writing off the invoice.
     pub reference: String,
     pub version: Revision,
 }
@@ -50,13 +50,13 @@ pub enum Standing {
     WrittenOff,
 }
 
-/// What is owed for a period, and how it comes about.
+/// The itemised charges for one period.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bill {
     pub period: Period,
     pub currency: Currency,
     pub card: CardName,
-    /// Which of the card's lists was in force when the period began.
+    /// Start day of the price list that was in effect when the period began.
     pub list: Start,
     pub lines: Vec<Line>,
     /// The sum of the lines.
@@ -68,31 +68,31 @@ pub enum Line {
     Usage {
         sku: Sku,
         dimension: Dimension,
-        /// The quantity the unit price is for.
+        /// The quantity that the unit price refers to.
         unit: u64,
-        /// Of the price, counted from 0.
+        /// Index of the price tier, starting at 0.
         tier: u32,
         quantity: u64,
-        /// Micro-units for a unit.
+        /// Price per unit, in micro-units.
         unit_price: i64,
         amount: i64,
-        /// From which day the price holds, if it began within the period.
+        /// Start day of the price, if it took effect within the period.
         from: Option<Start>,
     },
-    /// What usage falls short of the minimum.
+    /// The amount by which usage falls short of the minimum charge or of an ending commitment.
     Minimum { amount: i64 },
-    /// What was promised to be used: the first invoice that it covers asks for it.
+    /// The full amount of a commitment, billed on the first invoice of its term.
     Purchase { commitment: Uuid, amount: i64 },
-    /// Paid from a credit; the amount is taken off.
+    /// Payment from a credit. The amount is subtracted from the total.
     Credit { credit: Uuid, amount: i64 },
-    /// Paid from a commitment; the amount is taken off.
+    /// Payment from a commitment. The amount is subtracted from the total.
     Commitment { commitment: Uuid, amount: i64 },
-    /// On what was used, less the credits that were gifts.
+    /// Tax on the usage and minimum charges, less promotional credits.
     Tax { ppm: u32, base: i64, amount: i64 },
 }
 
 impl Line {
-    /// What it adds to the total.
+    /// Returns the signed amount that the line adds to the total.
     #[must_use]
     pub fn amount(&self) -> i64 {
         match self {
@@ -108,7 +108,7 @@ impl Line {
 }
 
 impl Invoice {
-    /// What it takes from credits.
+    /// Returns the credits that the invoice uses, with the amount taken from each.
     pub fn credits(&self) -> impl Iterator<Item = (Uuid, i64)> + '_ {
         self.bill.lines.iter().filter_map(|line| match line {
             Line::Credit { credit, amount } => Some((*credit, *amount)),
@@ -116,7 +116,7 @@ impl Invoice {
         })
     }
 
-    /// Whether it uses a credit or commitment, or asks for one.
+    /// Returns whether the invoice uses or bills the credit or commitment `id`.
     pub(super) fn holds(&self, id: Uuid) -> bool {
         let used = self.credits().chain(self.commitments()).map(|(id, _)| id);
         used.chain(self.purchases()).any(|held| held == id)
@@ -129,7 +129,7 @@ impl Invoice {
         }
     }
 
-    /// The commitments it asks for.
+    /// Returns the commitments that the invoice bills.
     pub fn purchases(&self) -> impl Iterator<Item = Uuid> + '_ {
         self.bill.lines.iter().filter_map(|line| match line {
             Line::Purchase { commitment, .. } => Some(*commitment),
@@ -137,7 +137,7 @@ impl Invoice {
         })
     }
 
-    /// What it takes from commitments.
+    /// Returns the commitments that the invoice uses, with the amount taken from each.
     pub fn commitments(&self) -> impl Iterator<Item = (Uuid, i64)> + '_ {
         self.bill.lines.iter().filter_map(|line| match line {
             Line::Commitment { commitment, amount } => Some((*commitment, *amount)),
@@ -226,9 +226,9 @@ impl BookRules<'_> {
         Ok(events)
     }
 
-    /// Voids an invoice. For a final invoice, this reverses its ledger entry and restores the credits and commitments that it
-    /// used. A paid invoice can be voided only if its total is zero, which a missing rate card can cause. A voided draft stays
-    /// in the book, as a record that it was rejected.
+    /// Voids an invoice. For a final invoice, this reverses its ledger entry and restores the credits and commitments
+    /// that it used. A paid invoice can be voided only if its total is zero, which a missing rate card can cause. A
+    /// voided draft stays in the book, as a record that it was rejected.
     pub(super) fn void_invoice(
         &self,
         id: Uuid,
@@ -296,7 +296,7 @@ impl BookRules<'_> {
         match invoice.standing {
             Standing::Final => {}
             Standing::Draft => return Err(Rejection::InvoiceDraft(id).into()),
-            // Another reference is another payment, which nobody is to lose.
+            // Only the same reference is a retry. A different one is a second payment, which must not be ignored.
             already if already == wanted && invoice.reference == reference => return Ok(Vec::new()),
             Standing::Paid | Standing::Void | Standing::WrittenOff => {
                 return Err(invoice.settled(id).into());
@@ -330,7 +330,7 @@ impl BookRules<'_> {
     }
 }
 
-/// How a final invoice ends.
+/// The way in which a final invoice is settled.
 pub(super) enum End {
     Paid,
     WrittenOff,

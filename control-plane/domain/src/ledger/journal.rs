@@ -1,7 +1,7 @@
-//! Double entry: what is debited equals what is credited, currency by currency.
+//! Double-entry bookkeeping: debits equal credits in each currency.
 //!
-//! A positive amount is a debit, a negative one a credit. An [`Entry`] can only be made balanced, so the
-//! balances of a book always sum to zero.
+//! A positive amount is a debit, and a negative one is a credit. The constructor of [`Entry`] rejects unbalanced lines,
+//! so the balances of a book always sum to zero.
 
 use std::collections::BTreeMap;
 
@@ -13,29 +13,29 @@ use super::{Currency, Rejection};
 pub const MAX_MEMO_BYTES: usize = 512;
 pub const MAX_ENTRY_LINES: usize = 128;
 
-/// Where money is, or where it came from.
+/// An account in a tenant's book.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Account {
-    /// What the customer owes.
+    /// Amounts that the customer owes.
     Receivable,
-    /// What was earned with a SKU.
+    /// Revenue from one SKU.
     Revenue(Sku),
-    /// What minimum fees brought.
+    /// Revenue from minimum charges.
     Minimum,
-    /// What was granted or paid ahead and is not used up.
+    /// Unused promotional and prepaid credits.
     Credits,
-    /// What the customer committed to and has not used up.
+    /// Unused commitments.
     Commitments,
     Tax,
-    /// What will never be paid.
+    /// Amounts that will never be paid.
     WriteOff,
-    /// What was paid.
+    /// Payments received.
     Cash,
-    /// What granted credits cost.
+    /// Cost of promotional credits.
     Promotions,
-    /// What was committed to or paid ahead and lapsed.
+    /// Revenue from commitments and prepaid credits that expired unused.
     Breakage,
-    /// The other side of corrections by hand.
+    /// Offsetting account for manual corrections.
     Adjustments,
 }
 
@@ -45,16 +45,16 @@ pub enum Cause {
     CreditGranted(Uuid),
     CreditVoided(Uuid),
     CreditExpired(Uuid),
-    /// In histories that older versions began: now an invoice asks for it.
+    /// Written only by older versions. A commitment is now posted by the invoice that bills it.
     CommitmentMade(Uuid),
     CommitmentLapsed(Uuid),
     InvoiceFinalised(Uuid),
     InvoiceVoided(Uuid),
     InvoicePaid(Uuid),
     InvoiceWrittenOff(Uuid),
-    /// By hand.
+    /// A manual entry.
     Adjusted,
-    /// Takes back the entry with this number.
+    /// The reversal of the entry with this number.
     Reversed(u64),
 }
 
@@ -66,7 +66,7 @@ pub struct Line {
     pub amount: i64,
 }
 
-/// What happened to money, balanced.
+/// A balanced set of debits and credits.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
     pub cause: Cause,
@@ -75,10 +75,11 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// Lines without an amount are left out.
+    /// Creates an entry, omitting lines whose amount is zero.
     ///
     /// # Errors
-    /// When debits and credits differ in some currency, or there is nothing or too much in it.
+    /// Fails if debits and credits differ in any currency, if there are no lines or too many, if the memo is too long,
+    /// or if an amount is `i64::MIN`.
     pub fn new(
         cause: Cause,
         memo: impl Into<String>,
@@ -93,7 +94,7 @@ impl Entry {
         if lines.len() > MAX_ENTRY_LINES {
             return Err(Rejection::EntryTooLong(lines.len()));
         }
-        // What it takes to reverse it does not exist.
+        // `i64::MIN` cannot be negated, so the entry could not be reversed.
         if lines.iter().any(|line| line.amount == i64::MIN) {
             return Err(Rejection::AmountTooLarge("a line".into()));
         }
@@ -106,7 +107,7 @@ impl Entry {
         Ok(Self { cause, memo, lines })
     }
 
-    /// From one account to another.
+    /// Creates an entry that debits one account and credits another by `amount`.
     pub(super) fn transfer(
         cause: Cause,
         memo: &str,
@@ -123,10 +124,10 @@ impl Entry {
         Self::new(cause, memo, [line(debit, amount), line(credit, -amount)])
     }
 
-    /// What takes this entry back.
+    /// Returns the entry that reverses this one.
     ///
     /// # Errors
-    /// When the memo is too long.
+    /// Fails if the memo is too long.
     pub fn reversal(&self, cause: Cause, memo: &str) -> Result<Self, Rejection> {
         let lines = self.lines.iter().map(|line| Line {
             amount: line.amount.saturating_neg(),
@@ -136,7 +137,7 @@ impl Entry {
     }
 }
 
-/// The first currency in which the lines do not sum to zero, and by how much.
+/// Returns the first currency in which the lines do not sum to zero, with their sum.
 #[must_use]
 pub fn imbalance(lines: &[Line]) -> Option<(Currency, i128)> {
     let mut sums: BTreeMap<Currency, i128> = BTreeMap::new();

@@ -1,17 +1,17 @@
-//! Money is a whole number of micro-units: millionths of the unit of a currency. No floats anywhere.
+//! Money, as whole numbers of micro-units (millionths of a currency unit). The ledger uses no floating point.
 //!
-//! Prices may be finer than what can be paid; what is owed is not.
+//! A price may be finer than the smallest payable amount, such as a cent. An amount owed is always a multiple of it.
 
 use std::str::FromStr;
 
 use derive_more::Display;
 use takt_model::debug_with_name;
 
-/// The most that one amount, price or minimum may be, in micro-units: a billion. Thousands of them still fit into what holds
-/// their sums.
+/// Maximum of one amount, price or minimum, in micro-units: one billion currency units. Thousands of such amounts can
+/// be summed without overflowing an `i64`.
 pub const MAX_AMOUNT: i64 = 1_000_000_000_000_000;
 
-/// Three capital letters, as in ISO 4217.
+/// A currency code of three capital letters, as in ISO 4217.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
 #[display("{}", self.as_str())]
 pub struct Currency([u8; 3]);
@@ -22,7 +22,7 @@ pub struct CurrencyError(String);
 
 impl Currency {
     /// # Errors
-    /// When the text is not three capital letters.
+    /// Fails if the text is not three capital letters.
     pub fn new(text: &str) -> Result<Self, CurrencyError> {
         match <[u8; 3]>::try_from(text.as_bytes()) {
             Ok(code) if code.iter().all(u8::is_ascii_uppercase) => Ok(Self(code)),
@@ -35,8 +35,8 @@ impl Currency {
         std::str::from_utf8(&self.0).unwrap_or_default()
     }
 
-    /// The smallest amount that can be paid, in micro-units: a cent, a yen. After ISO 4217, where most currencies have two
-    /// decimals; amounts in codes that are no money, as `XTS` for tests, are exact.
+    /// Returns the smallest payable amount in micro-units, such as a cent or a yen. It follows ISO 4217, where most
+    /// currencies have two decimals. Codes that are not money, such as the test code `XTS`, are not rounded.
     #[must_use]
     pub fn smallest(self) -> i64 {
         match &self.0 {
@@ -64,7 +64,7 @@ impl FromStr for Currency {
 
 debug_with_name!(Currency);
 
-/// A part of a whole, for what is owed by time: `0..=whole`.
+/// A fraction from 0 to 1, used for prorating by time and for tax rates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Share {
     part: u64,
@@ -74,7 +74,7 @@ pub struct Share {
 impl Share {
     pub const ALL: Self = Self { part: 1, whole: 1 };
 
-    /// `part` of `whole`; more than all is all.
+    /// Returns the fraction `part / whole`, capped at 1.
     #[must_use]
     pub fn new(part: u64, whole: u64) -> Self {
         let whole = whole.max(1);
@@ -84,7 +84,7 @@ impl Share {
         }
     }
 
-    /// This share of an amount that is not negative, rounded once to what can be paid: whole numbers of `smallest`.
+    /// Returns this fraction of a non-negative amount, rounded once to a multiple of `smallest`.
     #[must_use]
     pub fn of_amount(self, amount: i64, smallest: i64) -> i64 {
         let exact = u128::from(amount.max(0).unsigned_abs()) * u128::from(self.part);
@@ -93,7 +93,7 @@ impl Share {
         i64::try_from(count * smallest).unwrap_or(i64::MAX)
     }
 
-    /// This share of a quantity, rounded down.
+    /// Returns this fraction of a quantity, rounded down.
     #[must_use]
     pub fn of_quantity(self, quantity: u64) -> u64 {
         let exact = u128::from(quantity) * u128::from(self.part) / u128::from(self.whole);
@@ -101,14 +101,14 @@ impl Share {
     }
 }
 
-/// Whole numbers that sum to what `parts` of a `unit` come to together, rounded once, half up. Each part is rounded down,
-/// and what is missing to the sum goes, one each, to those with the largest remainders (the first of equals).
+/// Divides each of `parts` by `unit`, so that the results sum to the exact total rounded half up. It uses the largest
+/// remainder method: round each part down, then add 1 to those with the largest remainders (the earlier one on a tie).
 pub(super) fn in_whole(parts: &[u128], unit: u128) -> Vec<u128> {
     let mut whole: Vec<u128> = parts.iter().map(|part| part / unit).collect();
     let missing = divide(parts.iter().sum(), unit) - whole.iter().sum::<u128>();
     let mut order: Vec<usize> = (0..parts.len()).collect();
     order.sort_by_key(|at| std::cmp::Reverse(parts[*at] % unit));
-    // Fewer are missing than there are parts, or as many.
+    // `missing` is at most the number of parts.
     let missing = usize::try_from(missing).unwrap_or(usize::MAX);
     for at in order.into_iter().take(missing) {
         whole[at] += 1;
@@ -116,7 +116,7 @@ pub(super) fn in_whole(parts: &[u128], unit: u128) -> Vec<u128> {
     whole
 }
 
-/// The rounding rule, everywhere: to the nearest, half up. The second number is not zero.
+/// Divides and rounds half up, which is the ledger's rounding rule. `denominator` must not be zero.
 pub(super) fn divide(numerator: u128, denominator: u128) -> u128 {
     let (whole, rest) = (numerator / denominator, numerator % denominator);
     // `rest * 2` could overflow, `denominator - rest` cannot.

@@ -1,10 +1,10 @@
-//! What things of the ledger are called.
+//! Validated names for dimensions, SKUs, rate cards and usage sources.
 
 use std::collections::BTreeMap;
 
 use crate::name::name;
 
-/// Why a text is not a name.
+/// Error for a string that is not a valid name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{text}` is not a valid {what} name; use 1 to {max} characters from {characters}")]
 pub struct NameError {
@@ -14,10 +14,10 @@ pub struct NameError {
     text: String,
 }
 
-/// Whose usage is within a tenant: values by the labels of its cost attribution. Without any it is nobody's in particular.
+/// Cost attribution labels, which assign usage to a part of a tenant. An empty map means unattributed usage.
 pub type Labels = BTreeMap<String, String>;
 
-/// Checks that `text` has 1 to `max` bytes, all of them `legal`. `characters` lists the legal ones for the error message.
+/// Checks that `text` has 1 to `max` bytes, all of them `legal`. `characters` lists those for the error message.
 fn check(
     what: &'static str,
     text: &str,
@@ -49,19 +49,19 @@ fn check_source(text: &str) -> Result<(), NameError> {
 }
 
 name!(
-    /// What is measured: `received_bytes`, `stored_byte_hours`.
+    /// A measured kind of usage, such as `received_bytes` or `stored_byte_hours`.
     Dimension, NameError, |text| check_lowercase("dimension", text)
 );
 name!(
-    /// What is sold.
+    /// The name of a billable item in a price list.
     Sku, NameError, |text| check_lowercase("SKU", text)
 );
 name!(
-    /// A list of prices.
+    /// The name of a rate card.
     CardName, NameError, |text| check_lowercase("rate card", text)
 );
 name!(
-    /// Who measured: a node, or a shard of its log.
+    /// The reporter of usage: a node, or a shard of its log.
     Source, NameError, check_source
 );
 

@@ -1,4 +1,4 @@
-//! What is billed together: a month of the calendar, in UTC.
+//! Billing periods, which are calendar months in UTC.
 
 use std::str::FromStr;
 
@@ -19,7 +19,7 @@ impl Period {
     const FIRST: u32 = 1970 * 12;
     const LAST: u32 = 2553 * 12 + 11;
 
-    /// The month a moment is in.
+    /// Returns the month that contains `moment`.
     #[must_use]
     pub fn of(moment: UnixNano) -> Self {
         let time = DateTime::from_timestamp(moment.as_secs().cast_signed(), 0);
@@ -27,7 +27,7 @@ impl Period {
         Self((time.year().cast_unsigned() * 12 + time.month0()).min(Self::LAST))
     }
 
-    /// From [`Self::number`].
+    /// Returns the period with this [`Self::number`], or `None` if the number is out of range.
     #[must_use]
     pub fn from_number(number: u32) -> Option<Self> {
         (Self::FIRST..=Self::LAST)
@@ -35,7 +35,7 @@ impl Period {
             .then_some(Self(number))
     }
 
-    /// Twelve times the year plus the months that have passed in it; the stored form.
+    /// Returns the stored form: `year * 12 + month`, with January as month 0.
     #[must_use]
     pub fn number(self) -> u32 {
         self.0
@@ -46,12 +46,12 @@ impl Period {
         Self((self.0 + 1).min(Self::LAST))
     }
 
-    /// None before the first.
+    /// Returns the previous month, or `None` for January 1970.
     pub(super) fn previous(self) -> Option<Self> {
         Self::from_number(self.0 - 1)
     }
 
-    /// How many periods it is after an earlier one; none after one that is not earlier.
+    /// Returns the number of months from `earlier` to this period, or 0 if `earlier` is not earlier.
     pub(super) fn since(self, earlier: Self) -> usize {
         usize::try_from(self.0.saturating_sub(earlier.0)).unwrap_or(usize::MAX)
     }

@@ -1,36 +1,36 @@
-//! What a quantity costs: pure, exact, and with nothing left over.
+//! Computes the cost of a quantity of usage.
 //!
-//! All arithmetic is in integers of 128 bits. The cost of a SKU in a period is computed exactly and rounded once, half
-//! up, to what can be paid. The lines of its tiers are whole amounts too, and sum to the cost.
+//! All arithmetic uses 128-bit integers. The cost of a SKU in a period is computed exactly and rounded once, half up,
+//! to a payable amount. The amounts of its tiers are payable too, and sum to the cost.
 
 use super::Rejection;
 use super::card::{Price, Scheme};
 use super::money::{Share, in_whole};
 use super::names::Sku;
 
-/// What one tier of a price came to.
+/// The quantity and cost in one tier of a price.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rated {
-    /// Counts from 0.
+    /// Index of the tier, starting at 0.
     pub tier: u32,
     pub quantity: u64,
-    /// Micro-units for a unit.
+    /// Price per unit, in micro-units.
     pub unit_price: i64,
     /// Micro-units.
     pub amount: i64,
 }
 
-/// What was used at a price, as places in the count of a whole period: tiers and included quantities are the period's.
+/// The usage at one price, as a range of the period's running total. Tiers and included quantities span the period.
 #[derive(Debug, Clone, Copy)]
 pub struct Used {
-    /// What was used before, at other prices.
+    /// Usage earlier in the period, at other prices.
     pub from: u64,
     pub to: u64,
-    /// What the whole period comes to.
+    /// Total usage of the period.
     pub all: u64,
 }
 
-/// The whole period has one price.
+/// Converts the total usage of a period that has a single price.
 impl From<u64> for Used {
     fn from(all: u64) -> Self {
         Self {
@@ -41,11 +41,11 @@ impl From<u64> for Used {
     }
 }
 
-/// Rates a quantity, in whole numbers of the `smallest` amount that can be paid. Of included quantities only the share
-/// counts that belongs to the part of the period in which service was given.
+/// Returns the cost of `used` per tier, in multiples of the `smallest` payable amount. The included quantity is
+/// prorated by `share`, the fraction of the period during which the tenant was in service.
 ///
 /// # Errors
-/// When the amount is beyond what 64 bits hold.
+/// Fails if the cost overflows 64 bits.
 pub fn rate(
     sku: &Sku,
     price: &Price,

@@ -1,4 +1,4 @@
-//! The ways the ledger says no.
+//! Errors of ledger commands.
 
 use takt_model::TenantId;
 use uuid::Uuid;

@@ -1,4 +1,4 @@
-//! What may be done with books.
+//! Validates ledger commands and turns them into events.
 
 use takt_model::{TenantId, UnixNano};
 use uuid::Uuid;
@@ -193,7 +193,8 @@ impl<'a> BookRules<'a> {
     }
 }
 
-/// What credits and commitments are left is kept credit by credit; no entry by hand may disagree.
+/// Validates the lines of a manual entry. They must not post to the credit or commitment accounts, whose balances have
+/// to match the remaining amounts of the individual credits and commitments.
 fn by_hand(lines: &[journal::Line]) -> Result<(), Rejection> {
     let mut amounts = lines.iter().map(|line| line.amount);
     if let Some(amount) = amounts.find(|amount| amount.unsigned_abs() > MAX_AMOUNT.unsigned_abs()) {

@@ -1,4 +1,4 @@
-//! Days from which prices hold.
+//! The days on which price lists take effect.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,14 +8,14 @@ use takt_model::{UnixNano, debug_with_name};
 use super::Period;
 
 const DAY: u64 = 86_400;
-/// What a day adds to the number of its period.
+/// Increment per day in the stored form. See `Start::number`.
 const STEP: u32 = 1 << 16;
 
 /// A day in UTC: the first of a month, as in `2026-11`, or one within it, as in `2026-11-15`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Start {
     period: Period,
-    /// How many days of the period have passed when it begins.
+    /// Zero-based day of the month.
     passed: u32,
 }
 
@@ -26,7 +26,7 @@ pub struct Start {
 pub struct StartError(String);
 
 impl Start {
-    /// The day a moment is in.
+    /// Returns the day that contains `moment`.
     #[must_use]
     pub fn of(moment: UnixNano) -> Self {
         let period = Period::of(moment);
@@ -42,19 +42,19 @@ impl Start {
         self.period
     }
 
-    /// Whether it is the first of a month.
+    /// Returns whether this is the first day of a month.
     #[must_use]
     pub fn is_first(self) -> bool {
         self.passed == 0
     }
 
-    /// That of its period, and 65,536 for each day before it; the stored form.
+    /// Returns the stored form: the period's number, plus 65,536 for each earlier day of the month.
     #[must_use]
     pub fn number(self) -> u32 {
         self.period.number() + self.passed * STEP
     }
 
-    /// From [`Self::number`].
+    /// Returns the day with this [`Self::number`], or `None` if the number is not a valid day.
     #[must_use]
     pub fn from_number(number: u32) -> Option<Self> {
         let period = Period::from_number(number % STEP)?;

@@ -1,8 +1,8 @@
-//! Usage, posted once: each source counts its own offsets, and a range of them counts once.
+//! Posts usage exactly once. Each source numbers its usage with offsets, and a range of offsets counts once.
 //!
-//! A mark per (source, dimension) of a book says how far the source has come in its epoch. Ranges join on
-//! to it; what lies behind it was posted before. A source that starts over begins a new epoch at offset
-//! 0, after it has posted what was left of the one before.
+//! A book has a watermark ([`Mark`]) for each source and dimension, which records the offset reached in the source's
+//! epoch. A new range must start at the watermark, and a range below it is a duplicate. A source that restarts first
+//! posts the rest of its old epoch, and then begins a new epoch at offset 0.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,24 +14,24 @@ use super::names::{Dimension, Labels, Source};
 use super::{Book, Event, Ledger, Period, Rejection, Start};
 use crate::State;
 
-/// How many ranges a report may have.
+/// Maximum number of ranges in a report.
 pub const MAX_RANGES: usize = 1000;
-/// How many dimensions a period of a book may have.
+/// Maximum number of dimensions per tenant and period.
 pub const MAX_DIMENSIONS: usize = 64;
-/// How many sets of labels a dimension may have in a period of a book.
+/// Maximum number of label sets per tenant, period and dimension.
 pub const MAX_LABEL_SETS: usize = 100;
-/// How long the labels of a range may be together.
+/// Maximum total size of the label names and values of a range.
 const MAX_LABELS_BYTES: usize = 4096;
-/// The value of each label where there was no room for its own.
+/// Replaces every label value of a new label set once [`MAX_LABEL_SETS`] is reached.
 const OVERFLOW: &str = "__overflow__";
-/// How many marks a book may have.
+/// Maximum number of watermarks in a book.
 pub const MAX_MARKS: usize = 16_384;
-/// How many periods of a book may be open.
+/// Maximum number of open periods in a book.
 pub const MAX_OPEN_PERIODS: usize = 36;
-/// How far ahead of the control plane a source's clock may be: a day.
+/// Maximum time by which a source's clock may be ahead of the control plane's: one day.
 const AHEAD_NANOS: u64 = 86_400_000_000_000;
 
-/// One range of a report.
+/// The usage of one tenant and dimension over a range of a source's offsets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Range {
     pub tenant: TenantId,
@@ -40,57 +40,57 @@ pub struct Range {
     pub from: u64,
     /// The first offset after it.
     pub to: u64,
-    /// How much of the dimension lies in the range.
+    /// Quantity of the dimension used in the range.
     pub quantity: u64,
-    /// When it was used: it decides the period.
+    /// Time of the usage, which determines its billing period.
     pub used_at: UnixNano,
-    /// Whose it was. Of too many sets of labels some are kept as one, and labels that are too long are not kept.
+    /// Cost attribution labels. Label sets beyond the limit are merged, and labels that are too long are dropped.
     pub labels: Labels,
 }
 
-/// How far a source has come with a dimension.
+/// The watermark of one source and dimension: the last range that was posted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Mark {
     pub epoch: u64,
-    /// The last range, so that the same range with another quantity is noticed.
+    /// Start of the last range. It is kept to detect a repeated range with a different quantity.
     pub from: u64,
-    /// The offset the next range begins at.
+    /// The offset at which the next range must start.
     pub to: u64,
     pub quantity: u64,
 }
 
-/// Since when the prices hold that something has, in the period it counts in, and the period it is late for.
+/// Where usage is billed: the start day of its prices within the billing period, and the closed period it is late for.
 type Counted = (Start, Option<Period>);
 
-/// What becomes of one range.
+/// Whether a range is the next one or a duplicate.
 enum Verdict {
     Next,
     Seen,
 }
 
-/// A book while a report is taken in.
+/// The pending changes to one book while a report is processed.
 struct Draft<'a> {
     ledger: &'a Ledger,
     book: &'a Book,
     marks: BTreeMap<Dimension, Mark>,
     totals: BTreeMap<(Period, Dimension), u64>,
-    /// Sets of labels that the book does not have.
+    /// Label sets that are new to the book.
     fresh: BTreeSet<(Period, Dimension, Labels)>,
-    /// In the order of their ranges: the last posting says how far a source has come.
+    /// Lines for the postings, in the order of their ranges, because the last posting sets the watermark.
     lines: Vec<(Counted, Vec<UsageLine>)>,
 }
 
-/// What of a report was left out because of the tenant it is about.
+/// A tenant's part of a report that was not posted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Unposted {
     pub tenant: TenantId,
     pub ranges: usize,
-    /// Why; nothing if it would be posted by now.
+    /// The reason, or `None` if the ranges would be accepted now.
     pub why: Option<Rejection>,
 }
 
-/// Each tenant's part is taken whole or not at all. One that is left out because of its tenant holds nobody else's
-/// up; the reporter hears of it from [`unposted`].
+/// Posts a usage report, atomically for each tenant. A tenant that is unknown or exceeds a limit is skipped, so that it
+/// does not block the others. [`unposted`] reports skipped tenants to the source.
 pub(super) fn post(
     state: &State,
     source: &Source,
@@ -123,8 +123,8 @@ fn newest_epoch(ledger: &Ledger, source: &Source) -> u64 {
     own.map(|(_, mark)| mark.epoch).max().unwrap_or(0)
 }
 
-/// Returns whether a report has usage in a month that has begun only by a clock that is [doubted](State::doubts). A posting
-/// cannot be moved, so the source has to keep such usage until the clock is believed or corrected.
+/// Returns whether a report has usage in a month that has begun only according to a [doubted](State::doubts) clock. A
+/// posting cannot be moved, so the source must keep such usage until the clock is confirmed or corrected.
 #[must_use]
 pub fn is_premature(state: &State, ranges: &[Range], clock: UnixNano) -> bool {
     let latest = Period::of(state.at.plus(crate::time::DAY));
@@ -134,8 +134,10 @@ pub fn is_premature(state: &State, ranges: &[Range], clock: UnixNano) -> bool {
             .any(|range| Period::of(range.used_at) > latest)
 }
 
-/// What of a report that was answered is not in the books. It is read off the books and not off what the command came
-/// to: sent again under its id, a report has the events of the first time, and what was left out then is so still.
+/// Returns the parts of a completed report that are not in the books.
+///
+/// The result comes from the books and not from the command's events. A report that is retried with the same ID gets
+/// the events of its first attempt, so the parts that were skipped then are still missing.
 #[must_use]
 pub fn unposted(
     state: &State,
@@ -168,7 +170,7 @@ fn by_tenant(ranges: &[Range]) -> BTreeMap<&TenantId, Vec<&Range>> {
     parts
 }
 
-/// Whether the tenant is at fault, and not who reports.
+/// Returns whether a rejection is caused by the tenant's state rather than by the reporting source.
 fn is_of_tenant(why: &Rejection) -> bool {
     matches!(
         why,
@@ -268,7 +270,7 @@ impl<'a> Draft<'a> {
         Ok(())
     }
 
-    /// Whose a range is in the books.
+    /// Returns the labels to record for a range, after applying the limits on their size and number.
     fn labels(&mut self, period: Period, range: &Range) -> Labels {
         let labels = range.labels.iter();
         let bytes: usize = labels.map(|(name, value)| name.len() + value.len()).sum();
@@ -290,7 +292,7 @@ impl<'a> Draft<'a> {
         key.2
     }
 
-    /// What is late for a closed period counts in the next one, and says so.
+    /// Returns where usage at `used_at` is billed. Usage for a closed period is late, and goes to the first open one.
     fn counted(&self, used_at: UnixNano, now: UnixNano) -> Result<Counted, Rejection> {
         if used_at.0 > now.0.saturating_add(AHEAD_NANOS) {
             return Err(Rejection::UsageFromTheFuture);
@@ -302,7 +304,7 @@ impl<'a> Draft<'a> {
         })
     }
 
-    /// Since when the prices hold that the usage of a day has: that day's month, unless others begin within it.
+    /// Returns the start of the prices that apply on `day`: the first of its month, or a later start of a price list.
     fn priced(&self, day: Start) -> Start {
         let terms = self.book.terms(day.period());
         let card = terms.and_then(|(_, terms)| self.ledger.cards.get(&terms.card));
@@ -372,7 +374,7 @@ impl<'a> Draft<'a> {
     }
 }
 
-/// Whether a range joins on, or was posted before.
+/// Returns whether a range continues from the watermark or is a duplicate. Fails on a gap, an overlap or an old epoch.
 fn place(
     source: &Source,
     epoch: u64,

@@ -1,16 +1,16 @@
-//! Opening signed envelopes, offline: who signed, with what key, and what it says. Pure and deterministic.
+//! Verifies and parses signed licence files (envelopes). Verification is offline and deterministic.
 //!
 //! An envelope is a JWS in compact form: `header.payload.signature`, each base64url without padding.
-//! There are three types, told apart by `typ` so that none can pass for another:
+//! There are three types. The `typ` header distinguishes them, so that one cannot be passed off as another:
 //!
 //! - `takt-licence+jws`: a licence, see [`Claims`];
-//! - `takt-delegation+jws`: a key that another key lets sign, carried in the `chain` of a licence's header, the
-//!   first signed by a root, each further one by the key before it, the licence by the last;
-//! - `takt-revocations+jws`: licences and keys that no longer count, signed by a root itself.
+//! - `takt-delegation+jws`: authorises a signing key. Delegations are in the `chain` of a licence's header. A root key
+//!   signs the first, each delegated key signs the next, and the last one signs the licence;
+//! - `takt-revocations+jws`: a list of revoked licences and keys, signed directly by a root key.
 //!
-//! The header names the key (`kid`). The algorithm belongs to the key; a header that names another is
-//! refused, and `none` is no key's. Names in `crit`, of the header or of the payload, must be understood; all
-//! others may be skipped. A name that stands twice is refused.
+//! The header names the key (`kid`). The key determines the algorithm, so a header with a different one, or with
+//! `none`, is rejected. Fields listed in `crit`, in the header or the payload, must be understood. Other unknown fields
+//! are ignored. A known field that appears twice is rejected.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,7 +25,7 @@ use super::trust::{Algorithm, Key, Trust};
 use super::{Claims, Rejection, Revocations};
 
 pub const MAX_ENVELOPE_BYTES: usize = 64 * 1024;
-/// Keys between a root and a licence.
+/// Maximum number of delegated keys between a root key and a licence.
 pub const MAX_CHAIN: usize = 3;
 pub const MAX_NAME_BYTES: usize = 256;
 pub const MAX_NAMES: usize = 64;
@@ -36,18 +36,18 @@ const LICENCE: &str = "takt-licence+jws";
 const DELEGATION: &str = "takt-delegation+jws";
 const REVOCATIONS: &str = "takt-revocations+jws";
 
-/// An envelope that holds: its content, and the ids of the keys that vouch for it, the root first.
+/// A verified envelope: its content, and the IDs of the keys in its signing chain, starting with the root.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Opened<T> {
     pub content: T,
     pub signers: Vec<String>,
 }
 
-/// A licence, if its signatures hold and it makes sense. Whether it is for this installation and in time is asked
-/// elsewhere.
+/// Verifies a licence's signatures and returns its claims. The caller must check the product, the cluster and the
+/// validity period.
 ///
 /// # Errors
-/// When it is not what a trusted key signed.
+/// Fails if the envelope is malformed, or is not signed by a trusted key.
 pub fn open_licence(envelope: &str, trust: &Trust) -> Result<Opened<Claims>, Rejection> {
     let parts = Parts::of(envelope, LICENCE)?;
     let (key, delegations) = chain(&parts.header, trust)?;
@@ -73,10 +73,10 @@ pub fn open_licence(envelope: &str, trust: &Trust) -> Result<Opened<Claims>, Rej
     })
 }
 
-/// A list of what no longer counts, if a root signed it.
+/// Verifies a revocation list and returns its content.
 ///
 /// # Errors
-/// When it is not what a root signed.
+/// Fails if the envelope is malformed, or is not signed directly by a root key.
 pub fn open_revocations(envelope: &str, trust: &Trust) -> Result<Opened<Revocations>, Rejection> {
     let parts = Parts::of(envelope, REVOCATIONS)?;
     if !parts.header.chain.is_empty() {
@@ -109,7 +109,7 @@ pub fn open_revocations(envelope: &str, trust: &Trust) -> Result<Opened<Revocati
     })
 }
 
-/// An envelope taken apart, not believed yet.
+/// The parts of an envelope whose signature has not been verified yet.
 struct Parts<'a> {
     header: Header,
     payload: &'a str,
@@ -175,13 +175,13 @@ impl<'a> Parts<'a> {
     }
 }
 
-/// A key that another key let sign.
+/// A signing key that another key has authorised.
 struct Delegation {
     issuer: String,
     key: Key,
     from: UnixNano,
     until: UnixNano,
-    /// Empty: any.
+    /// Products that the key may sign for. An empty set allows all.
     products: BTreeSet<String>,
 }
 
@@ -198,7 +198,7 @@ struct RawDelegation {
     crit: BTreeSet<String>,
 }
 
-/// The key that signs the licence, and how a root comes to vouch for it.
+/// Verifies the delegation chain in a licence's header. Returns the licence's signing key and the delegations.
 fn chain(header: &Header, trust: &Trust) -> Result<(Key, Vec<Delegation>), Rejection> {
     if header.chain.len() > MAX_CHAIN {
         return Err(Rejection::ChainBroken(format!(
@@ -270,7 +270,8 @@ fn delegation(
 }
 
 impl Delegation {
-    /// A key signs in its time; what it signed stays good after it.
+    /// Checks that the key was valid at the licence's issue time and may sign for its products. The licence stays
+    /// valid after the key expires.
     fn covers(&self, claims: &Claims) -> Result<(), Rejection> {
         if !(self.from..=self.until).contains(&claims.issued) {
             return Err(Rejection::ChainBroken(format!(
@@ -292,7 +293,7 @@ impl Delegation {
     }
 }
 
-/// Times are in Unix seconds, as in any JWT.
+/// The JSON payload of a licence. Times are in Unix seconds, as in a JWT.
 #[derive(Deserialize)]
 struct RawLicence {
     licence: String,

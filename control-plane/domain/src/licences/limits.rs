@@ -1,7 +1,7 @@
-//! What licences limit, and what is no longer made when there is more.
+//! Licence limits, and the actions that are blocked when usage exceeds them.
 //!
-//! A tenth above a limit, and at least one, is let pass with a warning. Beyond that no tenants and no sampling policies are
-//! added. Nodes come and spans are taken in whatever licences say.
+//! Usage may exceed a limit by 10%, and by at least one, with only a warning. Beyond that, tenants and sampling
+//! policies cannot be added. Licences never stop nodes from joining or spans from being ingested.
 
 use takt_model::{UnixNano, named};
 
@@ -11,24 +11,24 @@ use crate::ledger::budget::{FORECAST_AFTER, RECEIVED_BYTES};
 use crate::time::DAY;
 use crate::{Standing as TenantStanding, State};
 
-/// How far above a limit is still let pass, in percent.
+/// Tolerated excess over a limit, in percent.
 pub const SOFT_PERCENT: u64 = 10;
 const GB: u64 = 1_000_000_000;
 
 named! {
-    /// What a licence may limit, by its name there.
+    /// A quantity that a licence can limit, with its name in the licence.
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
     pub enum Limit {
-        /// Those that are not deleted.
+        /// Number of tenants that are not deleted.
         Tenants => "tenants",
-        /// Processes that take part now.
+        /// Number of nodes that are joined or draining.
         Nodes => "nodes",
-        /// Received bytes of all tenants: the mean a day of this month, or, in its first three days, of the last.
+        /// Average GB received per day by all tenants this month. The first three days use the previous month.
         IngestGbPerDay => "ingest_gb_per_day",
     }
 }
 
-/// Something that a licence might be asked about.
+/// An action that licences can block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
     CreateTenant,
@@ -36,7 +36,7 @@ pub enum Action {
 }
 
 impl Limit {
-    /// How much there is, rounded up.
+    /// Returns the current usage of this limit, rounded up.
     #[must_use]
     pub fn used(self, state: &State, now: UnixNano) -> u64 {
         match self {
@@ -49,7 +49,7 @@ impl Limit {
         }
     }
 
-    /// What is counted.
+    /// Returns the unit to show in messages.
     fn unit(self) -> &'static str {
         match self {
             Self::Tenants => "tenants",
@@ -63,7 +63,7 @@ fn count<T>(all: impl Iterator<Item = T>, counts: impl Fn(&T) -> bool) -> u64 {
     u64::try_from(all.filter(counts).count()).unwrap_or(u64::MAX)
 }
 
-/// The ledger keeps months and no days.
+/// Returns the bytes received per day, as a monthly average, because the ledger has no daily totals.
 fn received_a_day(state: &State, now: UnixNano) -> u64 {
     let this = Period::of(now);
     let passed = now.since(this.start());
@@ -83,15 +83,15 @@ fn received_a_day(state: &State, now: UnixNano) -> u64 {
     u64::try_from(a_day).unwrap_or(u64::MAX)
 }
 
-/// The most that is let pass.
+/// Returns the highest usage that is tolerated under `limit`.
 fn tolerated(limit: u64) -> u64 {
     limit.saturating_add((limit / 100 * SOFT_PERCENT + limit % 100 * SOFT_PERCENT / 100).max(1))
 }
 
-/// Whether licences let something happen. What brings data in or shows it asks nobody.
+/// Checks that the licences allow an action. Ingestion and queries never call this.
 ///
 /// # Errors
-/// When there were licences and none counts any more, or there would be more than a limit tolerates.
+/// Fails if the licences have all expired or been revoked, or if usage would exceed a limit and its tolerance.
 pub fn permits(state: &State, clock: UnixNano, action: Action) -> Result<(), Rejection> {
     let adds_tenant = action == Action::CreateTenant;
     let merged = merged(state, clock);
@@ -101,7 +101,7 @@ pub fn permits(state: &State, clock: UnixNano, action: Action) -> Result<(), Rej
     let now = now(state, clock);
     for (kind, limit) in limits(&merged) {
         let more = u64::from(adds_tenant && kind == Limit::Tenants);
-        // Deleted tenants leave a row, so there are no more than that.
+        // Fast path: deleted tenants keep their rows, so the row count is an upper limit of the tenant count.
         let rows = u64::try_from(state.tenants.len()).unwrap_or(u64::MAX);
         if kind == Limit::Tenants && rows + more <= tolerated(limit) {
             continue;
@@ -118,13 +118,13 @@ pub fn permits(state: &State, clock: UnixNano, action: Action) -> Result<(), Rej
     Ok(())
 }
 
-/// Those that are known here. A newer version may know more.
+/// Returns the licences' limits that this version recognises.
 fn limits(merged: &Merged) -> impl Iterator<Item = (Limit, u64)> {
     let known = Limit::ALL.into_iter();
     known.filter_map(|kind| Some((kind, *merged.limits.get(kind.name())?)))
 }
 
-/// What there is more of than licences allow, in words, and what they limit that is not known here.
+/// Returns a warning for each limit that is exceeded, and for each that this version does not recognise.
 #[must_use]
 pub fn excesses(state: &State, clock: UnixNano) -> Vec<String> {
     if state.licences.rows.is_empty() {

@@ -1,4 +1,4 @@
-//! What licences come to at a moment. Pure; a clock that was set back does not bring a licence back.
+//! Computes the status of licences at a given time. Setting the clock back does not make an expired licence valid.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,27 +8,27 @@ use super::{Licence, Licences, excesses};
 use crate::State;
 use crate::time::DAY;
 
-/// Days before the end at which to warn, latest first.
+/// Numbers of days before expiry at which to warn, in ascending order.
 pub const WARNINGS: [u32; 4] = [1, 7, 14, 30];
 
-/// How one licence stands.
+/// The status of one licence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Standing {
-    /// Its time has not come.
+    /// Not valid yet.
     Pending,
     Valid,
-    /// It ends within so many days: one of [`WARNINGS`].
+    /// Expires within this number of days, which is one of [`WARNINGS`].
     Expiring(u32),
-    /// It is over, and everything still works.
+    /// Expired but within the grace period, so everything still works.
     Grace,
-    /// It is over.
+    /// Expired, and the grace period has ended.
     Degraded,
-    /// Whoever issued it took it back.
+    /// Revoked by its issuer.
     Revoked,
 }
 
 impl Standing {
-    /// Whether its features and limits count.
+    /// Returns whether the licence's features and limits apply.
     #[must_use]
     pub fn counts(self) -> bool {
         match self {
@@ -38,7 +38,7 @@ impl Standing {
     }
 }
 
-/// How an installation stands: as its best licence does.
+/// The licence status of an installation, which is that of its best licence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Overall {
     /// Without a licence this is the open edition, and nothing is restricted.
@@ -46,40 +46,41 @@ pub enum Overall {
     Valid,
     Expiring,
     Grace,
-    /// There were licences and none counts any more: nothing new is made. Ingest and reads go on.
+    /// The licences are all expired or revoked. Adding licensed resources fails, but ingestion and queries continue.
     Degraded,
 }
 
-/// What all licences together come to.
+/// The combined status, features and limits of all licences.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Merged {
     pub standing: Overall,
     pub editions: BTreeSet<String>,
-    /// Of any that counts.
+    /// Union of the features of the licences in effect.
     pub features: BTreeSet<String>,
-    /// Summed; a limit that none names is none.
+    /// Sum of each limit over the licences in effect. A quantity that none of them limits is unlimited.
     pub limits: BTreeMap<String, u64>,
-    /// The latest of any that counts.
+    /// Latest end of support among the licences in effect.
     pub support_until: Option<UnixNano>,
-    /// Licences that somebody should look after.
+    /// Licences whose status is not `Valid`, by ID.
     pub warnings: BTreeMap<String, Standing>,
 }
 
-/// What time it is for licences. A clock that jumped ahead ends nothing until it is believed, see [`time`](crate::time);
-/// one that is more than a day behind what is known to have happened, which is anything decided and any licence issued, brings
-/// nothing back: then it is as late as that.
+/// Returns the current time for licence checks, guarding against a wrong clock.
+///
+/// A clock that jumped ahead expires nothing until it is confirmed (see [`time`](crate::time)). If the clock is more
+/// than a day behind the latest event or issue time, this returns that later time instead.
 #[must_use]
 pub fn now(state: &State, clock: UnixNano) -> UnixNano {
     now_after(state, state.licences.latest_issue, clock)
 }
 
-/// The same, if something was issued then.
+/// Returns the current time for licence checks, given that something was issued at `issued`.
 pub(super) fn now_after(state: &State, issued: UnixNano, clock: UnixNano) -> UnixNano {
     let (mark, clock) = (state.at.max(issued), state.now(clock));
     if clock.plus(DAY) < mark { mark } else { clock }
 }
 
-/// How a licence stands at a moment, see [`now`].
+/// Returns the status of a licence at a time obtained from [`now`].
 #[must_use]
 pub fn standing(licences: &Licences, licence: &Licence, now: UnixNano) -> Standing {
     let claims = &licence.claims;
@@ -102,7 +103,7 @@ pub fn standing(licences: &Licences, licence: &Licence, now: UnixNano) -> Standi
     warning.map_or(Standing::Valid, |days| Standing::Expiring(*days))
 }
 
-/// What all licences together come to at a moment of the clock.
+/// Combines all licences as of the clock reading `clock`.
 #[must_use]
 pub fn merged(state: &State, clock: UnixNano) -> Merged {
     let now = now(state, clock);
@@ -152,7 +153,7 @@ impl Merged {
     }
 }
 
-/// What somebody should look after, in words.
+/// Returns warning messages about licences that need an operator's attention.
 #[must_use]
 pub fn troubles(state: &State, clock: UnixNano) -> Vec<String> {
     if state.licences.rows.is_empty() {
@@ -165,7 +166,7 @@ pub fn troubles(state: &State, clock: UnixNano) -> Vec<String> {
     }
     for (id, standing) in &merged.warnings {
         troubles.push(match standing {
-            // One that follows on another.
+            // A pending licence is usually the successor of another one, so it needs no warning.
             Standing::Pending | Standing::Valid => continue,
             Standing::Expiring(1) => format!("licence {id} expires within a day"),
             Standing::Expiring(days) => format!("licence {id} expires within {days} days"),

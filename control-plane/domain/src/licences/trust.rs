@@ -1,14 +1,14 @@
-//! Whom an installation believes: root keys, and the product it is.
+//! The trust anchors for licences: the root keys and the product name.
 //!
-//! Two roots are built in, so that one can be withdrawn while the other still holds. Who distributes the
-//! product under a name of their own gives a [`Trust`] of their own to the services of the control plane
-//! (`takt_server::Services::trusting`): the ids and public keys of their roots, and the name of the product. It
-//! comes with each command as data; nothing here reads an environment or a file. The private halves of the
-//! built-in roots are in no repository; licences are signed by keys that a root delegated to.
+//! Two root keys are built in, so that one can be withdrawn while the other stays valid. Their private keys are not in
+//! any repository, and licences are signed by delegated keys.
+//!
+//! A vendor that distributes Takt under its own name passes its own [`Trust`] to `takt_server::Services::trusting`.
+//! Commands carry the `Trust` as data, so this crate reads no environment variable or file.
 
 use super::Rejection;
 
-/// How a key signs. It belongs to the key: what an envelope says of it must agree.
+/// The signature algorithm of a key. An envelope's header must name the same algorithm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Algorithm {
     /// Ed25519, as in RFC 8037.
@@ -16,7 +16,7 @@ pub enum Algorithm {
 }
 
 impl Algorithm {
-    /// Its name in a JWS header.
+    /// Returns the algorithm's name in a JWS header.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -25,7 +25,7 @@ impl Algorithm {
     }
 }
 
-/// A public key and its name.
+/// A public key and its ID.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Key {
     pub id: String,
@@ -54,11 +54,11 @@ impl Key {
     }
 }
 
-/// Whom to believe.
+/// The root keys and the product name that licences are verified against.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trust {
     pub roots: Vec<Key>,
-    /// A licence must name it among its products.
+    /// The product that a licence must list.
     pub product: String,
 }
 

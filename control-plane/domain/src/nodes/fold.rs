@@ -1,4 +1,4 @@
-//! What each fact of a node changes.
+//! Applies node and lease events to the state.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use takt_model::{Revision, UnixNano};
 use super::{Event, Lease, Node, NodeName, Nodes, Standing};
 use crate::State;
 
-/// Folds one event; `version` is the revision after it.
+/// Applies one event to the state. `version` is the revision after the event.
 pub(crate) fn evolve(state: &mut State, event: &Event, at: UnixNano, version: Revision) {
     let nodes = &mut state.nodes;
     match event {

@@ -2,7 +2,7 @@
 
 use crate::name::name;
 
-/// Why a text is not a name.
+/// The reason why a string is not a valid name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
     #[error("a {kind} needs a name")]
@@ -40,14 +40,14 @@ fn check(kind: &'static str, text: &str, max: usize) -> Result<(), NameError> {
 }
 
 name!(
-    /// A process that takes part, and those that follow it on the same disk, as `ingester-zone-a-3`.
+    /// Name of a node, such as `ingester-zone-a-3`. Successive processes on the same disk share it.
     NodeName, NameError, |text| check("node", text, 128)
 );
 name!(
-    /// Where a node stands; two zones do not fail together.
+    /// Name of a failure domain. Nodes in different zones are assumed to fail independently.
     Zone, NameError, |text| check("zone", text, 64)
 );
 name!(
-    /// Something only one node does at a time, as `index/team-1`.
+    /// Name of a piece of work that only one node may do at a time, such as `index/team-1`.
     LeaseName, NameError, |text| check("lease", text, 256)
 );

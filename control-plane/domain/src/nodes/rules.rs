@@ -1,4 +1,4 @@
-//! What nodes may do, and what may be done with them.
+//! Validates node and lease commands and turns them into events.
 
 use std::sync::Arc;
 
@@ -46,7 +46,7 @@ fn known<'a>(nodes: &'a Nodes, node: &NodeName) -> Result<&'a Arc<Node>, Rejecti
     found.ok_or_else(|| Rejection::Unknown(node.clone()))
 }
 
-/// The node, if this is its process.
+/// Returns the node, if `incarnation` is its current one.
 fn process<'a>(
     nodes: &'a Nodes,
     node: &NodeName,
@@ -81,7 +81,8 @@ fn join(
         }
         return Ok(vec![joined]);
     };
-    // Incarnations are start times. After a wrong clock the next one can be lower, so only a running process keeps it out.
+    // Incarnations are start times, so a wrong clock can make the next one lower. Reject a lower one only while the
+    // current process is still present.
     if incarnation < found.incarnation && found.standing.present() {
         process(nodes, node, incarnation)?;
     }
@@ -89,13 +90,13 @@ fn join(
         let mut events = leases_lost(nodes, node);
         events.push(joined);
         if found.standing == Standing::Draining {
-            // What an operator asked of the node outlives the process.
+            // An operator's drain request survives a restart.
             events.push(Event::Drained { node: node.clone() });
         }
         return Ok(events);
     }
     match found.standing {
-        // Who said good-bye has gone; only another process comes under that name.
+        // A process that has left cannot rejoin. Only a new incarnation can use the name.
         Standing::Left => Err(Rejection::Gone(node.clone())),
         Standing::Lost => Ok(vec![joined]),
         Standing::Joined | Standing::Draining if found.profile == *profile => Ok(Vec::new()),

@@ -1,10 +1,10 @@
-//! A few names with a value each, in as little memory as that takes.
+//! A compact map for the few overrides of a layer.
 
 use std::collections::BTreeMap;
 
-/// Canonical text by dotted name, in the order of the names.
+/// Override values as canonical text, sorted by dotted field name.
 ///
-/// A million tenants have such a list each and most set a handful, for which a node of a `BTreeMap` is mostly empty.
+/// There can be a million tenants, and most set only a few fields. A `BTreeMap` node would be mostly empty.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Fields(Box<[(Box<str>, Box<str>)]>);
 
@@ -38,7 +38,7 @@ impl Fields {
         self.0.is_empty()
     }
 
-    /// As a map, for those who take one.
+    /// Copies the fields into a `BTreeMap`.
     #[must_use]
     pub fn to_map(&self) -> BTreeMap<String, String> {
         let pairs = self.iter();

@@ -1,4 +1,4 @@
-//! Budgets in money. Samplers know no prices, so such a budget is kept as one in bytes a second, too.
+//! Cost budgets of sampling policies. Samplers do not know prices, so each budget is also stored in bytes per second.
 
 use takt_model::{TenantId, UnixNano};
 
@@ -8,10 +8,10 @@ use super::{Event, Rejection, Set, Spec};
 use crate::ledger::Ledger;
 use crate::ledger::budget::kept_bytes_for;
 
-/// The longest month, so that the budget holds in each.
+/// Length of the longest month, so that the budget is not exceeded in any month.
 const MONTH_SECONDS: u64 = 31 * 24 * 3600;
 
-/// The prices that a tenant has at a time.
+/// A tenant's prices at a given time.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Prices<'a> {
     pub(super) ledger: &'a Ledger,
@@ -20,7 +20,7 @@ pub(super) struct Prices<'a> {
 }
 
 impl Prices<'_> {
-    /// A policy with the bytes that its money buys, if it has any.
+    /// Returns `spec` with its cost budget, if any, converted to `max_bytes_per_second`. Fails if there is no price.
     pub(super) fn apply(self, spec: &Spec) -> Result<Spec, Rejection> {
         let mut spec = spec.clone();
         if let Some(amount) = spec.max_amount_per_month {
@@ -32,7 +32,7 @@ impl Prices<'_> {
         Ok(spec)
     }
 
-    /// What other prices change in a set. Where there is no price any more, the bytes stay.
+    /// Returns the events that update a set's byte rates to these prices. Without a price, the old rates stay.
     pub(super) fn changes(self, set: &Set) -> impl Iterator<Item = Event> {
         set.policies.iter().filter_map(move |(id, policy)| {
             policy.spec.max_amount_per_month?;

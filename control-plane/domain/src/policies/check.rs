@@ -1,8 +1,8 @@
-//! Whether a policy makes sense by itself.
+//! Validates a single sampling policy, regardless of the others in its set.
 //!
-//! Regular expressions are compiled. OTTL and TraceQL are only looked at for size, balance and open
-//! quotes: their compilers belong to the data plane, which this crate does not know. The admin API
-//! is given them by the binary, and asks them before.
+//! Regular expressions are compiled. OTTL and TraceQL are checked only for size, balanced brackets and closed quotes,
+//! because their compilers are in the data plane, which this crate cannot import. The binary passes those compilers to
+//! the admin API, which runs them first.
 
 mod adaptive;
 mod cases;
@@ -20,23 +20,23 @@ use super::rule::said;
 pub const MAX_NAME_BYTES: usize = 128;
 pub const MAX_TEXT_BYTES: usize = 1024;
 pub const MAX_EXPRESSION_BYTES: usize = 4096;
-/// Attribute keys, values of attributes, conditions, labels: each list of a policy.
+/// Maximum length of any list in a policy, such as attribute keys, attribute values, conditions or labels.
 pub const MAX_ITEMS: usize = 64;
-/// Rules within one policy, itself included.
+/// Maximum number of rules in one policy, including the top-level rule.
 pub const MAX_RULES: usize = 64;
 pub const MAX_DEPTH: usize = 6;
 const MINUTES_OF_A_WEEK: u64 = 7 * 24 * 60;
 
-/// What is wrong, and where.
+/// A validation error, with the path of the invalid field.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{path}`: {fault}")]
 pub struct Wrong {
-    /// Dotted, as in `rule.and[1].latency.up_to_ns`.
+    /// Dotted path of the field, such as `rule.and[1].latency.up_to_ns`.
     pub path: String,
     pub fault: Fault,
 }
 
-/// Why a field cannot be as it is.
+/// The reason why a field is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
     #[error("must not be empty")]
@@ -81,7 +81,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// Stable; part of the API.
+    /// Returns the stable reason code, which is part of the API.
     #[must_use]
     pub fn reason(&self) -> &'static str {
         match self {
@@ -113,7 +113,7 @@ impl Fault {
 }
 
 trait Within {
-    /// The same, seen from further out.
+    /// Prefixes the error's field path with `outer`.
     fn within(self, outer: &str) -> Self;
 }
 
@@ -126,10 +126,10 @@ impl<T> Within for Result<T, Wrong> {
     }
 }
 
-/// Does it make sense by itself?
+/// Validates a policy on its own.
 ///
 /// # Errors
-/// The first thing that is wrong.
+/// Fails with the first invalid field.
 pub fn check(spec: &Spec) -> Result<(), Wrong> {
     name("name", &spec.name)?;
     if spec.name.bytes().all(|byte| byte.is_ascii_digit()) {

@@ -1,9 +1,9 @@
-//! Whether one rule keeps all that another keeps, as far as their text tells.
+//! Static analysis of whether one rule keeps every trace that another rule keeps.
 //!
-//! A yes is certain; a no means that it cannot be told. A condition on an attribute, a status or a flag
-//! holds if any span satisfies it, so two of them exclude each other only if they are a condition and
-//! its opposite: a trace may well have one span with `a = 1` and another with `a = 2`. How long a trace takes
-//! and how many spans it has are of the whole trace; their ranges do exclude each other.
+//! The analysis is conservative: `true` is certain, and `false` means unknown. A condition on an attribute, a status or
+//! a flag matches if any span satisfies it, so two such conditions are mutually exclusive only if one negates the
+//! other. For example, a trace can have one span with `a = 1` and another with `a = 2`. Latency and span count apply to
+//! the whole trace, so disjoint ranges of those are mutually exclusive.
 
 use std::mem::take;
 
@@ -15,7 +15,7 @@ use takt_stored::{
 use super::rule::{is_condition, said};
 use super::{Rule, WHOLE};
 
-/// What a rule asks of a trace, without inversions hidden in fields, `and` within `and`, or double `not`.
+/// A rule in normal form: without `invert_match` flags, nested `and` or double `not`.
 #[derive(Debug)]
 pub(super) enum Plain {
     All(Vec<Plain>),
@@ -23,7 +23,7 @@ pub(super) enum Plain {
     One(Rule),
 }
 
-/// What all of these ask together. What a veto takes is what its rules match together.
+/// Returns the normal form of the conjunction of `rules`. A drop rule becomes the conjunction of its own rules.
 pub(super) fn plain<'a>(rules: impl Iterator<Item = &'a Rule>) -> Plain {
     let mut flat = Vec::new();
     for rule in rules {
@@ -67,7 +67,7 @@ fn negated(plain: Plain) -> Plain {
     }
 }
 
-/// Does `a` keep every trace that `b` keeps?
+/// Returns whether `a` certainly keeps every trace that `b` keeps.
 pub(super) fn covers(a: &Plain, b: &Plain) -> bool {
     if everything(a) || nothing(b) {
         return true;
@@ -88,7 +88,7 @@ fn rule_covers(a: &Rule, b: &Rule) -> bool {
             a.above_ns <= b.above_ns && longest(b) <= longest(a)
         }
         (Rule::StatusCode(a), Rule::StatusCode(b)) => is_subset(&b.status_codes, &a.status_codes),
-        // Whether a pattern finds a text would have to be tried, pair by pair.
+        // Patterns are not compared with literal values, because that would mean running them on every pair.
         (Rule::StringAttribute(a), Rule::StringAttribute(b)) => {
             a.key == b.key
                 && a.enabled_regex_matching == b.enabled_regex_matching
@@ -110,7 +110,7 @@ fn rule_covers(a: &Rule, b: &Rule) -> bool {
     }
 }
 
-/// Can no trace satisfy both?
+/// Returns whether it is certain that no trace satisfies both `a` and `b`.
 fn excludes(a: &Plain, b: &Plain) -> bool {
     if nothing(a) || nothing(b) {
         return true;
@@ -130,7 +130,7 @@ fn excludes(a: &Plain, b: &Plain) -> bool {
     }
 }
 
-/// Does it keep every trace?
+/// Returns whether the rule certainly keeps every trace.
 pub(super) fn everything(plain: &Plain) -> bool {
     match plain {
         Plain::All(parts) => !parts.is_empty() && parts.iter().all(everything),
@@ -141,7 +141,7 @@ pub(super) fn everything(plain: &Plain) -> bool {
             Rule::StatusCode(rule) => [SpanStatus::Unset, SpanStatus::Ok, SpanStatus::Error]
                 .iter()
                 .all(|code| rule.status_codes().any(|one| one == *code)),
-            // A trace has a span.
+            // Every trace has at least one span.
             Rule::SpanCount(rule) => rule.min_spans <= 1 && rule.max_spans.is_none(),
             Rule::Adaptive(rule) => {
                 matches!(&rule.algorithm, Some(Algorithm::Deterministic(rate)) if rate.one_in == 1)
@@ -151,7 +151,7 @@ pub(super) fn everything(plain: &Plain) -> bool {
     }
 }
 
-/// Does it keep no trace, by what one part of it says? What two say together is a [`contradiction()`].
+/// Returns whether the rule keeps no trace because of one of its parts. [`contradiction()`] finds conflicting pairs.
 pub(super) fn nothing(plain: &Plain) -> bool {
     match plain {
         Plain::All(parts) => parts.iter().any(nothing),
@@ -167,13 +167,13 @@ pub(super) fn nothing(plain: &Plain) -> bool {
     }
 }
 
-/// Are there two that no trace can satisfy together?
+/// Returns whether a conjunction has two parts that no trace can satisfy together.
 pub(super) fn contradiction(plain: &Plain) -> bool {
     let Plain::All(parts) = plain else {
         return false;
     };
     parts.iter().enumerate().any(|(number, one)| {
-        // What keeps nothing by itself is not a contradiction between two.
+        // A part that keeps nothing on its own does not count as a contradiction.
         parts[number + 1..]
             .iter()
             .any(|other| !nothing(one) && !nothing(other) && excludes(one, other))

@@ -1,4 +1,4 @@
-//! From commands to events.
+//! Validates sampling policy commands and turns them into events.
 
 use takt_model::{TenantId, UnixNano};
 use takt_policy::carried_out::has_a_say;
@@ -12,7 +12,7 @@ use super::{Command, Event, Policy, PolicyId, Rejection, Set, Spec, Wanted, Whic
 use crate::precondition::{known, matches, present};
 use crate::{Decided, Facts, State, licences};
 
-/// How many tenants one sweep asks about; the next one asks about the rest.
+/// Maximum number of `Expire` commands, and of `Reprice` commands, from one call of `due`. Later calls return the rest.
 const DUE_MAX: usize = 1000;
 
 pub(crate) fn decide(state: &State, command: &Command, facts: &Facts) -> Decided<Event> {
@@ -84,7 +84,7 @@ pub(crate) fn decide(state: &State, command: &Command, facts: &Facts) -> Decided
     Ok(events)
 }
 
-/// Whose set it is. That of one who is being deleted is only swept.
+/// Returns the command's tenant after checking that it exists. A deleted tenant accepts only `Reprice` and `Expire`.
 fn tenant<'a>(state: &State, command: &'a Command) -> Result<&'a TenantId, crate::Rejection> {
     match command {
         Command::Create { tenant, .. }
@@ -99,7 +99,7 @@ fn tenant<'a>(state: &State, command: &'a Command) -> Result<&'a TenantId, crate
     }
 }
 
-/// A set, and what a recommendation adds to it.
+/// Returns the set's policies plus those of a recommendation. Fails if it no longer applies, or if a name is taken.
 fn with(set: &Set, recommendation: Recommendation) -> Result<Vec<Wanted>, Rejection> {
     if !recommendation.suits(set.specs().any(has_a_say)) {
         return Err(Rejection::Stale(recommendation.to_string()));
@@ -113,7 +113,7 @@ fn with(set: &Set, recommendation: Recommendation) -> Result<Vec<Wanted>, Reject
     Ok(all.map(|spec| Wanted { policy: None, spec }).collect())
 }
 
-/// What the leader should sweep now.
+/// Returns commands that remove expired policies and update cost budgets to the current prices.
 #[must_use]
 pub fn due(state: &State, now: UnixNano) -> Vec<Command> {
     let mut tenants: Vec<&TenantId> = Vec::new();
@@ -146,7 +146,7 @@ pub fn due(state: &State, now: UnixNano) -> Vec<Command> {
         .collect()
 }
 
-/// What follows for the policies of a tenant that is deleted.
+/// Returns the event that clears the policy set of a deleted tenant, if the tenant has one.
 pub(crate) fn farewell(state: &State, tenant: &TenantId) -> Option<crate::Event> {
     state.policies.set(tenant)?;
     let tenant = tenant.clone();
@@ -230,7 +230,7 @@ pub(super) fn deleted(tenant: &TenantId, id: PolicyId, found: &Policy) -> Event 
     }
 }
 
-/// Nothing if it is so already.
+/// Returns the event that updates a policy to `spec`, or `None` if nothing differs.
 pub(super) fn changed(
     tenant: &TenantId,
     id: PolicyId,
@@ -278,7 +278,7 @@ fn differences(before: &Spec, after: &Spec) -> Vec<PolicyField> {
     differing.map(|(field, _)| field).collect()
 }
 
-/// Does it make sense by itself, today?
+/// Validates a policy on its own, and checks that it has not expired at `now`.
 pub(super) fn sound(spec: &Spec, now: UnixNano) -> Result<(), Rejection> {
     check(spec).map_err(|wrong| Rejection::Invalid {
         policy: spec.name.chars().take(64).collect(),
@@ -290,10 +290,11 @@ pub(super) fn sound(spec: &Spec, now: UnixNano) -> Result<(), Rejection> {
     Ok(())
 }
 
-/// Does a set of these keep its bounds? Cheap: nothing is compiled.
+/// Checks a set of policies against the limits on count, size and regular expressions. This is cheap, because it
+/// compiles nothing.
 ///
 /// # Errors
-/// The bound that it breaks.
+/// Fails with the first limit that is exceeded.
 pub fn bounded<'a>(specs: impl IntoIterator<Item = &'a Spec>) -> Result<(), Rejection> {
     let (mut count, mut bytes, mut patterns) = (0, 0, 0);
     for spec in specs {

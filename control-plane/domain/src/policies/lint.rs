@@ -1,7 +1,7 @@
-//! What is odd about a set of policies, though each makes sense by itself.
+//! Warnings about a policy set, such as duplicate, unreachable or contradictory policies.
 //!
-//! Pure: the same set at the same time has the same findings in the same order, whatever order it came
-//! in. A finding is advice; nothing is refused because of it.
+//! The same set at the same time always gives the same findings in the same order, regardless of the order of its
+//! policies. Findings are advice, and never cause a command to be rejected.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,56 +17,56 @@ use super::rule::{inner, said};
 use super::{Rule, Spec};
 
 named! {
-    /// What kind of oddity. Their names are part of the API.
+    /// The kind of a finding. The names are part of the API.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
     pub enum Oddity {
-        /// It breaks a rule and would be refused.
+        /// The policy fails validation and would be rejected.
         Invalid => "INVALID",
-        /// No trace can satisfy it.
+        /// No trace can satisfy the policy.
         Contradictory => "CONTRADICTORY",
-        /// Its time is over.
+        /// The policy has expired.
         Expired => "EXPIRED",
-        /// Another one does the same.
+        /// Another policy does the same.
         Duplicate => "DUPLICATE",
-        /// A policy that drops takes everything it would keep.
+        /// Another policy drops every trace that this one would keep.
         Shadowed => "SHADOWED",
-        /// Without effect: another one keeps everything it keeps, or it keeps nothing.
+        /// The policy has no effect: another one covers every trace that it matches, or it matches almost none.
         Unreachable => "UNREACHABLE",
-        /// It keeps, or drops, every trace or nearly every one.
+        /// The policy keeps or drops all or nearly all traces.
         Broad => "BROAD",
-        /// A text that looks like a regular expression is compared exactly.
+        /// A value looks like a regular expression, but is compared as plain text.
         PatternAsText => "PATTERN_AS_TEXT",
         /// No policy keeps anything, so that every trace is dropped.
         KeepsNothing => "KEEPS_NOTHING",
-        /// Nobody does yet what it asks for.
+        /// The policy uses a feature that is not implemented yet.
         NotCarriedOut => "NOT_CARRIED_OUT",
     }
 }
 
-/// Something odd.
+/// A warning about a policy or about the whole set.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Finding {
-    /// The name of the policy; empty if it is the whole set.
+    /// Name of the policy, or empty if the finding is about the whole set.
     pub policy: String,
     pub oddity: Oddity,
-    /// The name of the policy it is because of, if it is because of one.
+    /// Name of the other policy that causes the finding, if any.
     pub because_of: Option<String>,
-    /// For people.
+    /// Human-readable explanation.
     pub message: String,
 }
 
-/// A policy that makes sense by itself.
+/// A policy that passed validation.
 struct Sound<'a> {
     spec: &'a Spec,
-    /// What it asks of the traces that it keeps, or drops.
+    /// The policy's rule in normal form, which describes the traces that it keeps or drops.
     asks: Plain,
 }
 
-/// What is odd about a set, by name of policy. `now` tells what is expired.
+/// Returns the findings for a policy set, sorted by policy name. `now` determines which policies have expired.
 #[must_use]
 pub fn lint<'a>(set: impl IntoIterator<Item = &'a Spec>, now: UnixNano) -> Vec<Finding> {
     let mut specs: Vec<&Spec> = set.into_iter().collect();
-    // By name, and of equal names by everything else that is said, so that the order of the set is nothing.
+    // Sort by name and then by all other fields, so that the result does not depend on the input order.
     specs.sort_by_cached_key(|spec| (spec.name.clone(), format!("{spec:?}")));
     let mut findings = twice(&specs);
     let mut sound = Vec::new();
@@ -123,7 +123,7 @@ fn twice(specs: &[&Spec]) -> Vec<Finding> {
         .collect()
 }
 
-/// What can be said of one policy alone.
+/// Returns the findings about one policy on its own, or an error if the policy is invalid.
 fn by_itself(spec: &Spec, now: UnixNano) -> Result<Vec<Finding>, Finding> {
     if let Err(wrong) = check(spec) {
         let oddity = match wrong.fault {
@@ -178,7 +178,8 @@ fn by_itself(spec: &Spec, now: UnixNano) -> Result<Vec<Finding>, Finding> {
     Ok(findings)
 }
 
-/// A key that is written as in TraceQL, and what is meant. `span.kind` and `resource.name` are keys that some send.
+/// Finds an attribute key that has a TraceQL scope prefix, and returns it with and without the prefix. Keys such as
+/// `span.kind` and `resource.name` are not reported, because some clients really send them.
 fn key_with_scope(rule: &Rule) -> Option<(&str, &str)> {
     let key = match rule {
         Rule::StringAttribute(rule) => &rule.key,
@@ -191,7 +192,7 @@ fn key_with_scope(rule: &Rule) -> Option<(&str, &str)> {
         .then_some((key, bare))
 }
 
-/// A share that somebody took for a percentage.
+/// Returns whether a sample rate, which is in billionths, is so small that it was probably meant as a percentage.
 fn is_percent(rule: &Rule) -> bool {
     matches!(rule, Rule::Probabilistic(rule) if rule.share <= 100)
 }
@@ -200,7 +201,7 @@ fn drops(spec: &Spec) -> bool {
     said(&spec.rule).any(|rule| matches!(rule, Rule::Drop(_)))
 }
 
-/// Most spans have no status, so `unset` matches nearly every trace.
+/// Returns whether a rule matches nearly every trace. This includes the status `unset`, which most spans have.
 fn is_broad(asks: &Plain) -> bool {
     let unset = match asks {
         Plain::One(Rule::StatusCode(rule)) => {
@@ -230,7 +231,7 @@ fn is_over(spec: &Spec, now: UnixNano) -> bool {
     spec.expires_at.is_some_and(|expires| expires <= now.0)
 }
 
-/// What can be said of a policy because of another. The first reason is enough.
+/// Returns the first finding about a policy that another policy in the set causes.
 fn beside(number: usize, one: &Sound<'_>, all: &[Sound<'_>]) -> Option<Finding> {
     let vetoes = drops(one.spec);
     let others = || {
@@ -262,7 +263,7 @@ fn beside(number: usize, one: &Sound<'_>, all: &[Sound<'_>]) -> Option<Finding> 
     }
     for (other, wide) in others() {
         let alike = drops(wide.spec) == vetoes;
-        // Of two that cover each other the later one is the superfluous one.
+        // If two policies cover each other, report only the later one.
         if alike && reaches(wide, one) && (other < number || !reaches(one, wide)) {
             let message = if vetoes {
                 "another policy already drops every trace that this policy drops"
@@ -286,7 +287,7 @@ fn does_the_same(a: &Spec, b: &Spec) -> bool {
         && a.max_bytes_per_second == b.max_bytes_per_second
 }
 
-/// Does `a` concern every trace that concerns `b`, for as long as `b` lasts?
+/// Returns whether `a` certainly keeps or drops every trace that `b` matches, at all times when `b` is active.
 fn reaches(a: &Sound<'_>, b: &Sound<'_>) -> bool {
     let unlimited = a.spec.max_spans_per_second.is_none() && a.spec.max_bytes_per_second.is_none();
     !a.spec.shadow
@@ -313,7 +314,7 @@ fn lasts_as_long(a: &Spec, b: &Spec) -> bool {
     begins && ends && (always || (!b.windows.is_empty() && b.windows.iter().all(within)))
 }
 
-/// Does it have a say in what becomes of whole traces?
+/// Returns whether a policy affects tail sampling: it is in the tail stage and is not a shadow policy.
 fn in_force(one: &Sound<'_>) -> bool {
     !one.spec.shadow && one.spec.stage() == PolicyStage::Tail
 }

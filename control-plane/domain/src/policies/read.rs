@@ -1,4 +1,4 @@
-//! The one form in which a policy is kept.
+//! Normalises a policy to the canonical form in which it is stored.
 
 use takt_stored::adaptive_rule::Algorithm;
 use takt_stored::match_action::Action;
@@ -12,11 +12,10 @@ use takt_stored::{
 use super::{Rule, Spec, WHOLE};
 use crate::payload::{Malformed, as_set, known, known_or};
 
-/// Says what may be left unsaid, and sorts what has no order. Whether the policy makes sense is for
-/// [`super::check()`] to say.
+/// Normalises a policy: fills in defaults and sorts unordered lists. [`super::check()`] does the remaining validation.
 ///
 /// # Errors
-/// When something that must be there is not, or is of a kind that this version does not know.
+/// Fails if a required field is missing, has a type that this version does not know, or is a fraction above 100%.
 pub fn read(spec: Option<Spec>) -> Result<Spec, Malformed> {
     let mut spec = spec.ok_or(Malformed::Missing("spec"))?;
     known_or("stage", &mut spec.stage, PolicyStage::Tail)?;

@@ -1,4 +1,4 @@
-//! Making a set what somebody wants it to be.
+//! Replaces a whole policy set with a desired one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,15 +8,15 @@ use super::decide::{bounded, changed, deleted, sound};
 use super::{Event, PolicyId, Rejection, Set, Spec};
 use crate::Facts;
 
-/// A policy that shall be there.
+/// One policy of the desired set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Wanted {
-    /// Which one it is to become; with none, the one of that name, or else a new one.
+    /// The policy to update. If `None`, the policy with the same name is updated, or else a new one is created.
     pub policy: Option<PolicyId>,
     pub spec: Spec,
 }
 
-/// The difference, as events: first what goes, then what changes, then what comes.
+/// Returns the events that turn `set` into `wanted`: first deletions, then updates, then creations.
 pub(super) fn replace(
     set: &Set,
     tenant: &TenantId,

@@ -1,12 +1,13 @@
-//! What a policy does. What every type and field means stands in `api/proto/takt/control/log/v1/policies.proto`.
+//! The rules of sampling policies. `api/proto/takt/control/log/v1/policies.proto` documents each type and field.
 
 pub use takt_policy::rule::kind;
 pub(super) use takt_policy::size::{inner, said};
 pub use takt_stored::policy_rule::Rule;
 
-/// Whether it is true or false of a trace by itself, whatever other traces there are and however the
-/// coin falls. Only such a rule can be inverted or be a reason to drop: the others keep by randomness or
-/// by what else there is, and their opposite would keep traces whose weight nobody can tell.
+/// Returns whether a rule depends only on the trace itself, and not on randomness or on other traces.
+///
+/// Only such a rule can be negated or used to drop traces. Negating any other rule would keep traces whose sampling
+/// weight is unknown.
 pub(super) fn is_condition(rule: &Rule) -> bool {
     match rule {
         Rule::AlwaysSample(_)

@@ -1,4 +1,4 @@
-//! What each fact of a ring changes.
+//! Applies ring events to the state.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use crate::Epoch;
 use crate::State;
 use crate::nodes::{NodeName, Zone};
 
-/// Folds one event; `version` is the revision after it.
+/// Applies one event to the state. `version` is the revision after the event.
 pub(crate) fn evolve(state: &mut State, event: &Event, at: UnixNano, version: Revision) {
     let ring = state.ring.by_purpose.entry(event.ring).or_default();
     fold(ring, &event.fact, at, version);
@@ -112,7 +112,7 @@ fn holder(node: &NodeName, epoch: Epoch, since: UnixNano) -> Holder {
     }
 }
 
-/// Flushing counts from when it last changed how it stands.
+/// Sets a partition's status and clears its flush reports, which are valid only until the status changes.
 fn stand(partition: &mut Partition, standing: Standing, at: UnixNano) {
     partition.standing = standing;
     partition.since = at;

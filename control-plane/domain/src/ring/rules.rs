@@ -1,4 +1,4 @@
-//! What may be done with a ring.
+//! Validates ring commands and turns them into events.
 
 use takt_model::{Revision, UnixNano};
 
@@ -87,7 +87,7 @@ pub(crate) fn decide(state: &State, command: &Command, facts: &Facts) -> Decided
     Ok(events.collect())
 }
 
-/// A partition this node owns or is about to own.
+/// Returns a partition that the node owns or is taking over, if there is one.
 pub(crate) fn held_by(rings: &Rings, node: &NodeName) -> Option<(Purpose, u32)> {
     let holds = |holder: &Option<Holder>| holder.as_ref().is_some_and(|held| held.node == *node);
     rings.by_purpose.iter().find_map(|(purpose, ring)| {
@@ -183,7 +183,8 @@ impl PartitionRules<'_> {
         name(self.purpose, self.number)
     }
 
-    /// An inactive one may take writes again at once: its owners know it.
+    /// Activates the partition if it has enough owners. An inactive one skips `min_wait`, because its owners already
+    /// know it.
     fn activate(&self) -> Result<Vec<Fact>, Rejection> {
         match self.partition.standing {
             Standing::Active => return Ok(Vec::new()),
@@ -210,7 +211,7 @@ impl PartitionRules<'_> {
             });
         };
         let ready = enough.plus(self.ring.spec.min_wait);
-        // A clock that was set back behind the beginning of the wait does not prolong it.
+        // If the clock was set back to before the wait began, do not wait.
         if self.partition.standing == Standing::Pending && (*enough..ready).contains(&self.now) {
             return Err(Rejection::TooSoon {
                 partition: self.name(),
@@ -384,7 +385,7 @@ impl PartitionRules<'_> {
         }])
     }
 
-    /// The node, if it may own partitions of this ring.
+    /// Returns the node, if it is joined and has a role that can own partitions of this ring.
     fn fit(&self, node: &NodeName) -> Result<&Node, Rejection> {
         let found = self
             .state

@@ -1,4 +1,4 @@
-//! What each event makes of a tenant.
+//! Applies tenant events to the state.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use super::{BlockFormat, Event, Purge, Standing, Tenant};
 use crate::State;
 
 impl Tenant {
-    /// As it is when nothing but its name was said.
+    /// Creates an active tenant with default settings.
     pub(super) fn new(display_name: String, created_at: UnixNano, version: Revision) -> Self {
         Self {
             display_name,
@@ -23,7 +23,7 @@ impl Tenant {
     }
 }
 
-/// Folds one event; `version` is the revision after it.
+/// Applies one event to the state. `version` is the revision after the event.
 pub(crate) fn evolve(state: &mut State, event: &Event, at: UnixNano, version: Revision) {
     if let Event::Created {
         tenant,

@@ -1,4 +1,4 @@
-//! What may be done with tenants.
+//! Validates tenant commands and turns them into events.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -55,7 +55,8 @@ pub(crate) fn decide(state: &State, command: &Command, facts: &Facts) -> Decided
         Command::RecordPurge { tenant, step } => {
             let events = record_purge(state, tenant, step)?;
             let gone = matches!(events[..], [Event::Purged { .. }]);
-            // Not before: until then the deletion may be taken back, with the limits that keep the blocks.
+            // Clear the settings only after the purge. Until then the deletion may be cancelled, and the tenant's
+            // limits are needed to retain its blocks.
             let mut all = match gone {
                 true => farewell(state, tenant),
                 false => Vec::new(),
@@ -67,7 +68,7 @@ pub(crate) fn decide(state: &State, command: &Command, facts: &Facts) -> Decided
     Ok(wrap(events))
 }
 
-/// What goes with a tenant: everything that is its own is cleared, and the log says so.
+/// Returns the events that clear a purged tenant's overrides, sampling policies and decision segments.
 fn farewell(state: &State, tenant: &TenantId) -> Vec<crate::Event> {
     let [_, own @ ..] = Layer::over(tenant);
     let cleared = own.map(|layer| overrides::clear_all(state, &layer));

@@ -1,10 +1,10 @@
-//! What a period costs: pure. Each line is an amount that can be paid, so their sum is one.
+//! Computes the bill for a period. Each line is rounded to a payable amount, so the total is payable too.
 //!
-//! Where other prices begin within the period, each has what was used while it held. Tiers and included quantities count the
-//! whole period: what was used before has its place in them. The minimum is that of the prices the period began with.
+//! If prices change within the period, each price applies to the usage during its time. Tiers and included quantities
+//! span the whole period, so earlier usage counts towards them. The minimum comes from the period's first price list.
 //!
-//! Credits that were gifts are discounts and lower what is taxed. Prepaid credits and commitments are money: what
-//! they pay for is taxed here, when it is used, as it is not when they are bought.
+//! Promotional credits are discounts, and reduce the taxable amount. Prepaid credits and commitments are means of
+//! payment. They are not taxed when bought, so the usage that they pay for is taxed here.
 
 use std::collections::BTreeMap;
 
@@ -19,12 +19,12 @@ use crate::ledger::names::{CardName, Sku};
 use crate::ledger::rating::{Used, rate};
 use crate::ledger::{Book, Commitment, Ledger, Period, Rejection, Start};
 
-/// What a period costs as its usage stands: the preview of an open period, and the draft of a closed one.
-/// With `instead`, what it would cost by the prices of another card, without what was negotiated; nothing has to be
-/// agreed for that.
+/// Computes the bill for a period from its current usage: the preview of an open period, or the draft of a closed one.
+///
+/// With `instead`, it uses that rate card and ignores negotiated prices. The tenant then needs no terms.
 ///
 /// # Errors
-/// When nothing is agreed with the tenant for the period, or its lines are together beyond what 64 bits hold.
+/// Fails if the terms, the rate card or its prices are missing for the period, or if the amounts overflow 64 bits.
 pub fn compose(
     ledger: &Ledger,
     tenant: &TenantId,
@@ -107,7 +107,7 @@ fn add_up(
         });
     }
     let amounts = || lines.iter().map(|line| i128::from(line.amount()));
-    // Then so does the sum of any of them, whoever adds them up.
+    // If the absolute values sum without overflow, then so does any subset of the lines.
     amount(amounts().map(i128::abs).sum())?;
     Ok(Bill {
         period,
@@ -119,7 +119,7 @@ fn add_up(
     })
 }
 
-/// How much of the period service was given in.
+/// Returns the fraction of the period during which the tenant was in service.
 fn share(from: Period, terms: &Terms, period: Period) -> Share {
     let (start, end) = (period.start().0, period.end().0);
     let since = terms.since.filter(|_| from == period);
@@ -163,7 +163,7 @@ fn usage_lines(
     Ok(lines)
 }
 
-/// What each SKU costs in a period, from which day on: a price, or none any more.
+/// Returns each SKU's prices during a period, with their start days. `None` means no price from that day on.
 fn prices<'a>(
     card: &'a Card,
     terms: &'a Terms,
@@ -183,7 +183,7 @@ fn prices<'a>(
     prices.collect()
 }
 
-/// The commitments in the currency of a card that cover a period.
+/// Returns the commitments that cover `period` and are in the card's currency.
 fn covering<'a>(book: &'a Book, card: &Card, period: Period) -> Vec<(Uuid, &'a Commitment)> {
     let commitments = book.commitments.iter();
     let covering = commitments.filter(|(_, made)| {
@@ -197,13 +197,13 @@ fn amount(exact: i128) -> Result<i64, Rejection> {
     i64::try_from(exact).map_err(|_| Rejection::AmountTooLarge("the invoice".into()))
 }
 
-/// What is still to be paid, by what for. Each amount has 64 bits, and no sum of them has 128.
+/// Running totals of a bill's unpaid charges. Each amount fits in 64 bits, so no sum overflows 128 bits.
 struct Owed {
     skus: BTreeMap<Sku, i128>,
     minimum: i128,
-    /// What prepaid credits have paid; it is taken off the above already.
+    /// Amount paid by prepaid credits. It is already subtracted from `skus` and `minimum`.
     prepaid: i128,
-    /// What commitments have paid.
+    /// Amount paid by commitments.
     committed: i128,
 }
 
@@ -231,7 +231,7 @@ impl Owed {
         self.total() + self.prepaid + self.committed
     }
 
-    /// Earliest expiry first, then priority, then age.
+    /// Applies the usable credits, ordered by expiry, then priority, then age.
     fn pay_with_credits(
         &mut self,
         book: &Book,
@@ -277,8 +277,8 @@ impl Owed {
         Ok(lines)
     }
 
-    /// Earliest end first, then age. What is left of one in its last period is owed as a minimum is, and paid by it, unless
-    /// periods before may still use it.
+    /// Applies the commitments, ordered by last period and then by ID. In a commitment's last period, its unused amount
+    /// is charged as a minimum and paid from it, unless an earlier period without an invoice may still use it.
     fn pay_with_commitments(
         &mut self,
         book: &Book,
@@ -312,7 +312,7 @@ impl Owed {
     }
 }
 
-/// The entry of a bill: who owes what, and what was earned.
+/// Returns the ledger entry that posts a bill's receivable and revenue, or `None` if all of its amounts are zero.
 pub(super) fn entry(id: Uuid, bill: &Bill) -> Result<Option<Entry>, Rejection> {
     let mut sums: BTreeMap<Account, i128> = BTreeMap::new();
     let mut book = |account, amount: i64| *sums.entry(account).or_default() += i128::from(amount);

@@ -1,4 +1,4 @@
-//! The invoices that a book keeps, and what becomes of them.
+//! Queries and updates of the invoices in a book.
 
 use std::sync::Arc;
 
@@ -14,7 +14,8 @@ impl Book {
         found.is_some_and(|credit| credit.standing == credit::Standing::Active)
     }
 
-    /// Throws drafts away, for what they were made of is no more. The reconciler makes them anew.
+    /// Returns events that discard the drafts that `which` selects, because their inputs changed. The reconciler
+    /// recreates them.
     pub(in crate::ledger) fn discard(
         &self,
         tenant: &TenantId,
@@ -28,7 +29,8 @@ impl Book {
         discarded.collect()
     }
 
-    /// Throws the drafts away that come of prices or terms which change; what is final does not change with them.
+    /// Returns events that discard the drafts affected by a change of prices or terms. Fails if the change affects an
+    /// invoice that is final, paid or written off.
     pub(in crate::ledger) fn bill_anew(
         &self,
         tenant: &TenantId,
@@ -47,8 +49,10 @@ impl Book {
         }
     }
 
-    /// The oldest invoice that may make room for that of a period. One that counts keeps its period from being billed again, and one
-    /// that was voided, from being billed without being asked for; so each stays until that is refused in any case, or another tells it.
+    /// Returns the oldest invoice that can be removed to free a slot for the invoice of `period`.
+    ///
+    /// A valid invoice stops its period from being billed twice, and a voided one stops it from being billed
+    /// automatically. So an invoice stays until its period is too old to bill or, if voided, has another invoice.
     pub(super) fn spare_invoice(&self, period: Period) -> Option<Uuid> {
         let is_told = |id: &Uuid, of: Period| {
             let mut others = self.invoices.iter().filter(|(other, _)| *other != id);
@@ -69,7 +73,7 @@ impl Book {
         oldest.map(|(id, _)| *id)
     }
 
-    /// Drafts, which hold the credits and commitments they use.
+    /// Returns the draft invoices. A draft reserves the credits and commitments that it uses.
     pub fn drafts(&self) -> impl Iterator<Item = (&Uuid, &Invoice)> {
         self.invoices
             .iter()
@@ -77,7 +81,7 @@ impl Book {
             .map(|(id, invoice)| (id, invoice.as_ref()))
     }
 
-    /// The draft of a period.
+    /// Returns the ID of the draft invoice for `period`.
     #[must_use]
     pub fn draft_of(&self, period: Period) -> Option<Uuid> {
         let mut drafts = self.drafts();
@@ -85,7 +89,7 @@ impl Book {
         found.map(|(id, _)| *id)
     }
 
-    /// Whether every period from one up to another has the invoice that it needs.
+    /// Returns whether every period in `from..until` that needs an invoice has one that is not void.
     pub(super) fn is_invoiced(&self, from: Period, until: Period) -> bool {
         let mut period = from;
         while period < until {
@@ -100,7 +104,7 @@ impl Book {
         true
     }
 
-    /// Whether the draft of another period asks for a commitment.
+    /// Returns whether the draft of a period other than `period` bills the commitment `id`.
     pub(super) fn asked_by_draft(&self, period: Period, id: Uuid) -> bool {
         let mut drafts = self.drafts();
         drafts.any(|(_, invoice)| {
@@ -108,7 +112,7 @@ impl Book {
         })
     }
 
-    /// What drafts of other periods hold of a credit or commitment.
+    /// Returns how much of the credit or commitment `id` is reserved by drafts of periods other than `period`.
     pub(super) fn held_by_drafts(&self, period: Period, id: Uuid) -> i128 {
         self.drafts()
             .filter(|(_, invoice)| invoice.bill.period != period)
@@ -119,10 +123,10 @@ impl Book {
     }
 }
 
-/// Folds; the book has the version after the event already.
+/// Methods that apply events. The book's version is already the revision after the event.
 impl Book {
-    /// Who drafts makes room first, and says so. In histories that older versions began, and while one of them leads, nobody
-    /// does: then the oldest that is settled goes, as it always did.
+    /// Adds a draft. Normally an earlier event has freed a slot for it. Older versions do not write that event, so if
+    /// the book is full, this removes the oldest settled invoice as they did.
     pub(in crate::ledger) fn draft(&mut self, id: Uuid, bill: &Bill, at: UnixNano) {
         if self.invoices.len() >= MAX_INVOICES {
             let is_settled =
@@ -157,7 +161,7 @@ impl Book {
     }
 
     pub(in crate::ledger) fn void(&mut self, id: Uuid, reason: &str, at: UnixNano) {
-        // A draft has used nothing.
+        // A draft has deducted nothing, so there is nothing to restore.
         if self.drafts().all(|(draft, _)| *draft != id) {
             self.pay_with(id, 1);
         }
@@ -178,7 +182,7 @@ impl Book {
         });
     }
 
-    /// Uses up what the invoice takes from credits and commitments, or gives it back.
+    /// Deducts the invoice's payments from its credits and commitments (`sign` is -1), or restores them (`sign` is 1).
     fn pay_with(&mut self, id: Uuid, sign: i64) {
         let Some(invoice) = self.invoices.get(&id).cloned() else {
             return;

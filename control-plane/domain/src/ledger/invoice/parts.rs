@@ -1,21 +1,21 @@
-//! Whose the lines of an invoice are.
+//! Cost attribution: splits invoice lines by labels.
 
 use super::Line;
 use crate::ledger::money::in_whole;
 use crate::ledger::names::Labels;
 use crate::ledger::{Book, Period};
 
-/// What usage with some labels brought to a line.
+/// The part of an invoice line that is attributed to one set of labels.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Part {
     pub labels: Labels,
     pub quantity: u64,
-    /// Micro-units: parts of a line are finer than what can be paid.
+    /// Amount in micro-units. It is not rounded to a payable amount.
     pub amount: i64,
 }
 
-/// The parts of a line of a period's invoice, in proportion to what was used. They sum to the line, in quantity and in amount;
-/// a line of which nobody tells whose it is has none.
+/// Splits an invoice line by labels, in proportion to the usage in `period`. The parts sum to the line's quantity and
+/// amount. A line without labelled usage has no parts.
 #[must_use]
 pub fn parts(book: &Book, period: Period, line: &Line) -> Vec<Part> {
     let Line::Usage {

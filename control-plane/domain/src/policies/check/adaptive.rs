@@ -1,4 +1,4 @@
-//! Rates that adapt.
+//! Validates adaptive sampling rules.
 
 use takt_stored::adaptive_rule::Algorithm;
 use takt_stored::{AdaptiveRule, MovingAverage};

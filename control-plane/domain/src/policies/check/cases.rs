@@ -1,4 +1,4 @@
-//! Ordered cases: what is compared with what.
+//! Validates first-match rules: their ordered cases, conditions and actions.
 
 use takt_policy::rule::OPERATORS;
 use takt_stored::match_action::Action;
@@ -94,7 +94,7 @@ fn readable(value: &str, datatype: Datatype) -> Result<(), Wrong> {
     Err(Fault::NotA(what).at("values"))
 }
 
-/// Digits, perhaps with a sign and a point between them.
+/// Returns whether `text` is a decimal number, with an optional minus sign and an optional fraction.
 fn is_decimal(text: &str) -> bool {
     let text = text.strip_prefix('-').unwrap_or(text);
     let (whole, part) = text.split_once('.').unwrap_or((text, "0"));

@@ -1,4 +1,4 @@
-//! Fields: numbers, texts, lists.
+//! Validators for the numbers, strings and lists in a policy.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ pub(crate) const MAX_PER_SECOND: u64 = 1_000_000_000_000;
 pub(super) const MAX_KEYS: u64 = 1_000_000;
 pub(super) const SECOND: u64 = 1_000_000_000;
 pub(super) const DAY: u64 = 24 * 3600 * SECOND;
-/// As long as a latency or a window may be.
+/// Maximum length of a latency or a time window, in nanoseconds.
 pub(super) const MAX_DURATION: u64 = 31 * DAY;
 
 pub(super) fn within(path: &str, is: u64, min: u64, max: u64) -> Result<(), Wrong> {
@@ -107,7 +107,7 @@ pub(super) fn expression(path: &str, text: &str) -> Result<(), Wrong> {
     balanced(text).map_err(|why| Fault::Unbalanced(why).at(path))
 }
 
-/// Brackets match outside of quotes, and quotes end.
+/// Checks that all quotes are closed, and that the brackets outside quotes are balanced.
 fn balanced(text: &str) -> Result<(), String> {
     let mut open = Vec::new();
     let mut letters = text.char_indices();
@@ -142,7 +142,7 @@ fn balanced(text: &str) -> Result<(), String> {
     }
 }
 
-/// Backslashes escape in double quotes, not in back quotes.
+/// Advances past the closing quote, or returns `None` if there is none. Backslashes escape only in double quotes.
 fn end_of_quote(quote: char, letters: &mut std::str::CharIndices<'_>) -> Option<()> {
     while let Some((_, letter)) = letters.next() {
         if letter == '\\' && quote == '"' {

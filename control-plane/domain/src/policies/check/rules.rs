@@ -1,4 +1,4 @@
-//! What each type of rule asks of its fields, and where it may stand.
+//! Validates the fields and the nesting of each type of rule.
 
 use takt_stored::{
     AndRule, AnomalyRule, CompositeRule, DiversityRule, DropRule, Fingerprint, LatencyRule,
@@ -15,7 +15,7 @@ use super::{Fault, MAX_DEPTH, Within as _, Wrong};
 use crate::policies::rule::{inner, is_condition, kind};
 use crate::policies::{Rule, WHOLE};
 
-/// Where in a policy a rule stands.
+/// The position of a rule in a policy: the kind of its parent rule, and its nesting depth.
 #[derive(Clone, Copy)]
 pub(super) struct Place {
     inside: &'static str,
@@ -82,7 +82,7 @@ pub(super) fn check_rule(message: Option<&PolicyRule>, place: Place) -> Result<(
     checked.within(kind(rule))
 }
 
-/// What may stand where.
+/// Checks that a rule is allowed at this depth and inside this parent.
 fn belongs(rule: &Rule, place: Place) -> Result<(), Wrong> {
     let kind = kind(rule);
     if place.depth > MAX_DEPTH {
@@ -101,7 +101,7 @@ fn belongs(rule: &Rule, place: Place) -> Result<(), Wrong> {
     Err(Fault::Misplaced { kind, inside, why }.at(kind))
 }
 
-/// At the head only the first span is known, and only what it begins with.
+/// Checks that a rule works in head sampling, which knows only the data that a trace's first span starts with.
 pub(super) fn at_the_head(rule: &Rule) -> Result<(), Wrong> {
     match rule {
         Rule::AlwaysSample(_)
@@ -142,7 +142,7 @@ fn latency(rule: &LatencyRule) -> Result<(), Wrong> {
         None => Ok(()),
         Some(up_to) => {
             within("up_to_ns", up_to, 1, MAX_DURATION)?;
-            // The lower bound is not part of it.
+            // The lower limit is exclusive.
             ordered("up_to_ns", rule.above_ns.saturating_add(1), up_to)
         }
     }
@@ -215,7 +215,7 @@ fn composite(rule: &CompositeRule, place: Place) -> Result<(), Wrong> {
         checked.within("rule").within(&outer)?;
     }
     let open = rule.parts.iter().any(|part| part.share.is_none());
-    // Who has no share of their own needs something left over.
+    // Parts without an explicit percentage need a remainder to divide.
     if sum > whole || (open && sum == whole) {
         return Err(Fault::SharesTooLarge.at("parts.share"));
     }
