@@ -1,23 +1,23 @@
-//! What a subscriber wants to hear of.
+//! Selects the resources that a subscriber watches.
 
 use std::collections::BTreeSet;
 
 use takt_domain::{Resource, Subject};
 use takt_model::TenantId;
 
-/// Everything, unless narrowed.
+/// A filter on changed resources. The default matches everything.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Filter {
-    /// Only these kinds; empty is all.
+    /// Kinds of resources to match. An empty set matches all kinds.
     pub resources: BTreeSet<Resource>,
-    /// Only what is this tenant's.
+    /// If set, only this tenant's resources match.
     pub tenant: Option<TenantId>,
-    /// Only what has this name.
+    /// If set, only resources with this name match.
     pub name: Option<String>,
 }
 
 impl Filter {
-    /// Whether a kind is wanted at all.
+    /// Returns whether the filter includes this kind of resource.
     #[must_use]
     pub fn wants(&self, resource: Resource) -> bool {
         self.resources.is_empty() || self.resources.contains(&resource)

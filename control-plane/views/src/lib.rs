@@ -1,15 +1,17 @@
-//! Follows the applied log: the state as it stands, and what changed lately, for many subscribers.
+//! Follows the control log, and tells subscribers which resources have changed.
 //!
-//! [`Views`] keeps the newest [`State`](takt_domain::State) together with a bounded list of what the last
-//! decisions were about. [`Views::watch`] tells a subscriber whose rows may differ from those it has, and
-//! hands it the state to read them from: rows as they stand now, not every step in between.
+//! [`Views`] holds the latest [`State`](takt_domain::State) and a limited list of the resources that recent batches
+//! changed. [`Views::watch`] gives a subscriber the resources that may have changed, and the state to read them from.
+//! The subscriber sees their current values, but not each intermediate step.
 //!
-//! Promises:
-//! - what a subscriber hears brings it from one moment of the log to a later one, whole: state and list are
-//!   published together;
-//! - nothing is buffered for a subscriber. A slow one finds more changes at once, each row once;
-//! - a change costs a subscriber what changed, never the size of the state. Only who comes from a moment that is
-//!   no longer in the list is told to begin anew.
+//! The binary starts [`Views`], and `takt-server` uses it to serve watches and subscriptions. Start with `views.rs`.
+//!
+//! Guarantees:
+//! - Each update takes a subscriber from one position in the log to a later one atomically, because the state and the
+//!   list of changes are published together.
+//! - Nothing is buffered per subscriber. A slow subscriber gets more changes at once, with each resource listed once.
+//! - The cost of an update depends on the changes, not on the size of the state. A subscriber reloads the full state
+//!   only if its position is no longer in the list.
 
 mod filter;
 mod metrics;

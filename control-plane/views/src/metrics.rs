@@ -1,11 +1,11 @@
-//! How the subscribers are doing.
+//! Metrics about subscribers.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 
-/// Seconds; the goal is a tenth of one.
+/// Histogram buckets for subscriber lag, in seconds. The target is 0.1 seconds.
 const LAG: [f64; 9] = [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.5, 2.0, 10.0];
 const COALESCED: [f64; 6] = [1.0, 2.0, 5.0, 20.0, 100.0, 1000.0];
 

@@ -1,16 +1,16 @@
-//! Where in the log a subscriber is.
+//! A subscriber's position in the control log.
 
 use takt_domain::{CommandId, State};
 use takt_log::Recorded;
 use takt_model::Revision;
 use uuid::Uuid;
 
-/// The end of a decision. The command says which history is meant: after a restore from a backup the same
-/// revision may be the end of another.
+/// A position in the log, at the end of a batch. It includes the batch's command, because after a restore from a
+/// backup, a different batch can end at the same revision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Moment {
     pub revision: Revision,
-    /// Nil before the first decision.
+    /// The nil UUID before the first batch.
     pub command: CommandId,
 }
 
@@ -24,7 +24,7 @@ impl Default for Moment {
 }
 
 impl Moment {
-    /// The newest one of a state.
+    /// Returns the position of the last batch that was applied to `state`.
     #[must_use]
     pub fn of(state: &State) -> Self {
         match state.seen.newest() {

@@ -1,4 +1,4 @@
-//! What the last decisions changed.
+//! The list of resources that recent batches changed.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -8,12 +8,11 @@ use takt_model::Revision;
 
 use crate::Moment;
 
-/// What one decision changed.
+/// The resources that one batch changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Delta {
-    /// The moment after it.
+    /// Position after the batch.
     pub moment: Moment,
-    /// Each once.
     pub subjects: BTreeSet<Subject>,
 }
 
@@ -28,13 +27,13 @@ impl Delta {
     }
 }
 
-/// Deltas without a hole, newest last, bounded by how much they name.
+/// Consecutive deltas, newest last. The oldest are evicted when the total number of subjects exceeds a limit.
 #[derive(Debug)]
 pub(crate) struct Recent {
-    /// The moment before the first delta.
+    /// Position before the first delta.
     base: Moment,
     deltas: VecDeque<Delta>,
-    /// How many subjects they name together.
+    /// Total number of subjects in `deltas`.
     named: usize,
     named_max: usize,
 }
@@ -64,7 +63,7 @@ impl Recent {
         }
     }
 
-    /// The moment of a revision, if it is one of those kept.
+    /// Returns the position at `revision`, if it is in the list.
     pub(crate) fn moment(&self, revision: Revision) -> Option<Moment> {
         if revision == self.base.revision {
             return Some(self.base);
@@ -79,7 +78,7 @@ impl Recent {
             .ok()
     }
 
-    /// What came after a moment; `None` when that is not one of those kept.
+    /// Returns the deltas after `moment`, or `None` if that position is not in the list.
     pub(crate) fn since(&self, moment: Moment) -> Option<impl Iterator<Item = &Delta>> {
         let from = if moment == self.base {
             0

@@ -1,4 +1,4 @@
-//! Keeps state and list up to date, and lets others follow them.
+//! Keeps the state and the list of recent changes up to date, and serves them to subscribers.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,15 +16,15 @@ use crate::metrics::Metrics;
 use crate::recent::Recent;
 use crate::{Delta, Filter, Moment};
 
-/// How many batches are read from the log at once.
+/// Maximum number of batches read from the log at once.
 const READ_MAX: usize = 1024;
 
-/// What bounds the views.
+/// Limits of [`Views`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
-    /// How many changed things are remembered; about 100 bytes each.
+    /// Maximum number of changed resources to remember. Each takes about 100 bytes.
     pub changes_kept: usize,
-    /// How many may follow at once.
+    /// Maximum number of concurrent subscribers.
     pub subscribers: usize,
 }
 
@@ -37,7 +37,7 @@ impl Default for Settings {
     }
 }
 
-/// Cheap to clone.
+/// A handle to the published state and its recent changes. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Views {
     shared: Arc<Shared>,
@@ -51,7 +51,7 @@ struct Shared {
     metrics: Metrics,
 }
 
-/// Published together: the list ends where the state stands.
+/// The state and the changes that led to it. They are published together, so both end at the same revision.
 #[derive(Debug)]
 struct Head {
     state: Arc<State>,
@@ -59,15 +59,15 @@ struct Head {
     at: Instant,
 }
 
-/// What a subscriber hears.
+/// An update for a subscriber.
 #[derive(Debug, Clone)]
 pub enum Heard {
-    /// These rows may differ from those it has; they stand in the state. One that is not there is gone.
+    /// The resources in `subjects` may have changed. Read them from `state`, where a missing one has been deleted.
     Changed {
         state: Arc<State>,
         subjects: BTreeSet<Subject>,
     },
-    /// It forgets what it had and begins with the whole state.
+    /// The subscriber must discard its copy and reload the full state.
     Reset(Arc<State>),
 }
 
@@ -80,23 +80,23 @@ impl Heard {
     }
 }
 
-/// One subscriber.
+/// A subscription to changes.
 #[derive(Debug)]
 pub struct Watch {
     shared: Arc<Shared>,
     revision: watch::Receiver<Revision>,
     filter: Filter,
     after: Moment,
-    /// Whether anything was handed out yet.
+    /// Whether `next` has returned an update yet.
     begun: bool,
 }
 
 impl Views {
-    /// Begins with the state as it is applied now, so that no subscriber sees less than there was, and
-    /// follows the log until the group `tasks` stops.
+    /// Publishes the currently applied state, so that no subscriber sees an older one, and follows the log until
+    /// `tasks` stops.
     ///
     /// # Errors
-    /// When the log cannot be read.
+    /// Fails if the log cannot be read.
     pub async fn start(
         log: Handle,
         settings: Settings,
@@ -120,29 +120,31 @@ impl Views {
         Ok(Self { shared, revision })
     }
 
-    /// The state that subscribers are told of.
+    /// Returns the state that was last published to subscribers.
     #[must_use]
     pub fn state(&self) -> Arc<State> {
         Arc::clone(&self.shared.head.read().state)
     }
 
-    /// Waits until subscribers are told of a revision; the state then. `None` when the control plane stops first.
+    /// Waits until `revision` is published, and returns the latest state. Returns `None` if the control plane stops
+    /// first.
     pub async fn reached(&self, revision: Revision) -> Option<Arc<State>> {
         let mut known = self.revision.clone();
         known.wait_for(|known| *known >= revision).await.ok()?;
         Some(self.state())
     }
 
-    /// The end of the decision that led to a revision, as far back as it is remembered.
+    /// Returns the position of the batch that ended at `revision`, if it is still remembered.
     #[must_use]
     pub fn moment(&self, revision: Revision) -> Option<Moment> {
         self.shared.head.read().recent.moment(revision)
     }
 
-    /// Follows from a moment. Something is heard at once, even if it says nothing.
+    /// Subscribes to the changes after the position `after`. The first update is available immediately, even if it is
+    /// empty.
     ///
     /// # Errors
-    /// When there are as many subscribers as may be.
+    /// Fails if the subscriber limit is reached.
     pub fn watch(&self, after: Moment, filter: Filter) -> Result<Watch, Reject> {
         let metrics = &self.shared.metrics;
         let most = self.shared.settings.subscribers;
@@ -166,7 +168,7 @@ impl Views {
 }
 
 impl Watch {
-    /// What changed since the last time; `None` when the control plane stops. Dropping the future loses nothing.
+    /// Waits for the changes since the previous update, or returns `None` if the control plane stops. Cancel safe.
     pub async fn next(&mut self) -> Option<Heard> {
         if self.begun {
             let after = self.after.revision;
@@ -176,7 +178,7 @@ impl Watch {
         Some(self.take())
     }
 
-    /// Where it is: everything up to this moment was handed out.
+    /// Returns the position up to which changes have been delivered.
     #[must_use]
     pub fn after(&self) -> Moment {
         self.after
@@ -222,7 +224,7 @@ impl Drop for Watch {
     }
 }
 
-/// The list as it would be, had this process been there before.
+/// Rebuilds the list of recent changes from the log's history at startup.
 async fn remembered(log: &Handle, state: &State, kept: usize) -> Result<Recent, ReadError> {
     let mut recorded = log.newest(kept).await?;
     recorded.reverse();
@@ -233,7 +235,7 @@ async fn remembered(log: &Handle, state: &State, kept: usize) -> Result<Recent, 
     let base = match past.peek() {
         None => Moment::of(state),
         Some(first) if first.batch.decided_at == Revision(0) => Moment::default(),
-        // What it was decided on is at best a revision, so the list begins after it.
+        // The command before this batch may be unknown, so the list starts after the batch.
         Some(first) => {
             let base = Moment::after(first);
             past.next();
@@ -271,7 +273,7 @@ async fn run(
     }
 }
 
-/// Publishes the state as it is applied, with what led to it. What comes meanwhile is for the next time.
+/// Publishes the currently applied state and the changes that led to it. Later batches wait for the next call.
 async fn catch_up(
     log: &Handle,
     shared: &Shared,
