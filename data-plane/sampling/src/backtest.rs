@@ -1,4 +1,4 @@
-//! Policies over traces that are stored: gathered from any number of places, then decided as a sampler would have.
+//! Runs policies on stored traces. Collects the spans from any number of batches, then decides as a sampler would have.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,35 +11,35 @@ use takt_trace::SpanColumns;
 use crate::features::{Features, fingerprint};
 use crate::{Policies, Traffic};
 
-/// Begins with nothing learned.
+/// A simulated sampler for stored traces. Its adaptive rules start without any traffic statistics.
 #[derive(Debug)]
 pub struct Backtest {
     policies: Arc<Policies>,
     traffic: Traffic,
-    /// With the second in which each came.
+    /// Undecided traces, each with the Unix second in which it arrived.
     traces: BTreeMap<TraceId, (u64, Features)>,
-    /// The spans that came after a sampler had decided about their trace.
+    /// The features of the spans that arrived after a sampler had decided on their trace.
     late: BTreeMap<TraceId, Features>,
     heap: usize,
 }
 
-/// What would have become of a trace. Many have the same.
+/// The simulated decision for a trace. Many traces have equal outcomes.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Outcome {
     pub is_kept: bool,
-    /// Whether any policy would keep some of the traces like it.
+    /// Whether the trace had a nonzero probability of being kept.
     pub had_a_chance: bool,
     pub vetoed_by: Option<PolicyId>,
-    /// All policies with an effect that would keep it, were it not for vetoes.
+    /// All non-shadow policies that would keep the trace if no policy dropped it.
     pub kept_by: Vec<PolicyId>,
-    /// The shadows that would keep or drop it.
+    /// The shadow policies that would keep or drop the trace.
     pub shadows: Vec<PolicyId>,
-    /// A hash of who calls whom in it, with [`Policies::for_backtest`].
+    /// A hash of the trace's call pattern. Reliable only if the policies come from [`Policies::for_backtest`].
     pub pattern: u64,
 }
 
 impl Outcome {
-    /// Bytes that it takes.
+    /// Returns the memory that the outcome uses, in bytes.
     #[must_use]
     pub fn memory(&self) -> usize {
         size_of::<Self>() + size_of_val(&*self.kept_by) + size_of_val(&*self.shadows)
@@ -58,8 +58,11 @@ impl Backtest {
         }
     }
 
-    /// Takes in the spans of some traces, by their ordinals in `columns` and with the time at which each came. Once `still` says no, they are not judged.
-    /// Spans that say that they came late can only revive their trace, as in a sampler, but are asked together.
+    /// Adds the spans of `traces`, each given by its ordinal in `columns` and its arrival time. If `still` returns
+    /// false, evaluation stops and these traces are kept without applying the policies.
+    ///
+    /// As in a sampler, spans that are marked as late can only restore a dropped trace. Unlike a sampler, the backtest
+    /// evaluates all late spans of a trace together.
     pub fn add(
         &mut self,
         columns: &SpanColumns,
@@ -103,30 +106,31 @@ impl Backtest {
                     self.traffic.operations.note(&probed, row);
                 }
             }
-            // The thresholds of stored spans are Takt's own, and what they dropped is here as well.
+            // Ignore the thresholds of stored spans: Takt wrote them, and the backtest also reads the dropped traces.
             trace.sampled_by = Threshold::ALWAYS;
             self.heap += trace.heap() - before;
         }
     }
 
-    /// Bytes that it holds.
+    /// Returns the estimated memory of the undecided traces, in bytes.
     #[must_use]
     pub fn memory(&self) -> usize {
         self.heap
             + 2 * (self.traces.len() + self.late.len()) * size_of::<(TraceId, u64, Features)>()
     }
 
-    /// Decides about the traces that came before a time, second by second, and forgets them. What policies learn from them stays.
+    /// Decides on the traces that arrived before `before`, second by second, and removes them. The traffic statistics
+    /// of adaptive rules carry over to the next call.
     pub fn decide(&mut self, before: UnixNano) -> impl Iterator<Item = (TraceId, Outcome)> {
         let mut seconds = BTreeMap::<u64, (Vec<Features>, Vec<Option<Features>>)>::new();
-        // Nothing comes later than the end of time.
+        // `UnixNano::MAX` selects all traces.
         let before = Some(before.as_secs()).filter(|_| before < UnixNano::MAX);
         let is_due = |_: &TraceId, it: &mut (u64, Features)| before.is_none_or(|end| it.0 < end);
         for (id, (second, trace)) in self.traces.extract_if(.., is_due) {
             let late = self.late.remove(&id);
             self.heap -= trace.heap() + late.as_ref().map_or(0, Features::heap);
             let both = match late {
-                // The spans that came in time lie outside of what is looked at.
+                // The backtest has read only late spans of this trace, so decide on those.
                 Some(late) if trace.spans == 0 => (late, None),
                 late => (trace, late),
             };

@@ -1,4 +1,4 @@
-//! What was decided about a trace, and what its spans say of that.
+//! Sampling decisions: their encoding in the journal, and how they are recorded in the trace state of spans.
 
 use std::borrow::Cow;
 
@@ -10,22 +10,22 @@ use takt_trace::pick::Choice;
 
 use crate::hash::{fnv, mix};
 
-/// Bytes of a trace and its decision in a log.
+/// Encoded size of a trace ID and its decision in bytes, without the optional `held_until`.
 const BYTES: usize = 44;
-/// Flags beside the 57 bits of a threshold.
+/// Flags that share a `u64` with the 57 bits of the threshold.
 const KEPT: u64 = 1 << 63;
 const UNTOUCHED: u64 = 1 << 62;
 const UNKNOWN: u64 = 1 << 61;
-/// Version and offset follow; earlier builds wrote none.
+/// Set if the version and the offset follow. Entries that earlier releases wrote have neither.
 const LONG: u64 = 1 << 60;
 const TIMING_SHIFT: u32 = 58;
 const ASKED_FOR: u64 = 1 << 57;
 const THRESHOLD: u64 = (1 << 57) - 1;
-/// A flag beside the version: another offset follows.
+/// Flag in the version field. Set if `held_until` follows.
 const HELD: u64 = 1 << 63;
 
 named! {
-    /// What a policy did with a trace, or would have done if it were no shadow.
+    /// What a policy did with a trace, or what a shadow policy would have done.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
     #[serde(rename_all = "snake_case")]
     pub enum Effect {
@@ -36,45 +36,48 @@ named! {
     }
 }
 
-/// What became of a trace.
+/// The sampling decision for a trace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Decision {
     pub is_kept: bool,
-    /// Of all traces like this one, those are kept whose randomness reaches it.
+    /// The minimum randomness that a trace like this one needs to be kept.
     pub threshold: Threshold,
-    /// The policy that decided; of a trace that nobody keeps there is none.
+    /// The policy that decided. `None` if no policy gave the trace a chance or dropped it explicitly.
     pub by: Option<PolicyId>,
     pub weight: Weight,
-    /// Of the set of policies.
+    /// Version of the policy set that made the decision.
     pub version: u64,
     pub timing: Timing,
-    /// It is revived because somebody asked, and not for a span.
+    /// Whether the trace is restored at a user's request, and not because of a late span.
     pub is_asked_for: bool,
-    /// The offset in the log of arrivals from which on spans find it made: they are late, or go ahead.
+    /// The first offset in the arrivals log to which the decision already applies on arrival. Spans from this offset on
+    /// are late, or are copied without waiting.
     pub from: u64,
-    /// Its spans in the records before this offset were passed over while it was held, and are copied in a pass of their own.
+    /// Offset before which the trace's spans were skipped while it waited for its root. A separate pass copies those
+    /// spans. 0 if none were skipped.
     pub held_until: u64,
 }
 
-/// One past the last record that is copied as it was due, and one past the last of which that is so for held traces too.
+/// Progress of copying, as exclusive offsets: `due` for the regular pass, and `held` for the pass that copies traces
+/// that waited for their root.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Copied {
     pub due: u64,
     pub held: u64,
 }
 
-/// When a trace was decided. The numbers are those of the log.
+/// When a trace was decided. The discriminants are part of the journal's format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Timing {
     Due = 0,
-    /// As soon as it was sure to be kept, whatever else came.
+    /// Decided as soon as it was certain to be kept, whatever spans followed.
     Early = 1,
-    /// It was dropped, and then a span came for which a policy keeps it. Its earlier spans are still to be brought back.
+    /// Dropped, and then kept because of a late span or a user's request. Its earlier spans still have to be restored.
     Reviving = 2,
     Revived = 3,
 }
 
-/// A span that is being copied: its trace state, the offset of its record, and the time.
+/// A span that is being copied, with its trace state, the offset of its record, and the time to record in it.
 #[derive(Debug, Clone, Copy)]
 pub struct Stamp<'a> {
     pub trace: TraceId,
@@ -83,19 +86,19 @@ pub struct Stamp<'a> {
     pub at: UnixNano,
 }
 
-/// What the spans of a kept trace tell of how many they stand for.
+/// How the spans of a kept trace record their weight, the number of spans that each represents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Weight {
-    /// No policy had a say, so they say what they came with.
+    /// No policy applied, so the spans keep their original trace state.
     Untouched,
-    /// The threshold, or their own if that is higher: whoever sampled them before has dropped more.
+    /// The spans get the decision's threshold, or keep their own if an upstream sampler has set a higher one.
     Known,
-    /// A hash with a salt had a say, and nobody can tell how many traces like this there are.
+    /// A salted hash took part in the decision, so the weight is unknown and the spans get no threshold.
     Unknown,
 }
 
 impl Decision {
-    /// Of a trace about which no policy has anything to say.
+    /// The decision for a trace to which no policy applies: keep it unchanged.
     pub const UNTOUCHED: Self = Self {
         is_kept: true,
         threshold: Threshold::ALWAYS,
@@ -108,30 +111,30 @@ impl Decision {
         held_until: 0,
     };
 
-    /// The policy that decided, and how.
+    /// Returns the policy that kept or explicitly dropped the trace, and which of the two it did.
     pub(crate) fn effect(&self) -> Option<(PolicyId, Effect)> {
         let effect = match (self.is_kept, self.threshold) {
             (true, _) => Effect::Kept,
             (false, Threshold::NEVER) => Effect::Dropped,
-            // It would have kept others like it.
+            // The trace was dropped by chance, which does not count as an effect of the policy.
             (false, _) => return None,
         };
         Some((self.by?, effect))
     }
 
-    /// Whether a policy dropped it, rather than none kept it.
+    /// Returns whether a policy dropped the trace explicitly, as opposed to no policy keeping it.
     #[must_use]
     pub fn is_vetoed(&self) -> bool {
         self.timing == Timing::Due && matches!(self.effect(), Some((_, Effect::Dropped)))
     }
 
-    /// Whether the records that it was made on are all copied.
+    /// Returns whether all records on which the decision is based have been copied.
     #[must_use]
     pub fn is_copied(&self, copied: Copied) -> bool {
         self.from <= copied.due && self.held_until <= copied.held
     }
 
-    /// Whether its spans in the record at an offset are copied without waiting.
+    /// Returns whether the trace's spans in the record at `offset` are copied without waiting.
     pub(crate) fn goes_ahead(&self, offset: u64) -> bool {
         self.timing != Timing::Due && offset >= self.from
     }
@@ -140,7 +143,7 @@ impl Decision {
         !self.is_kept && self.timing == Timing::Due && offset >= self.from
     }
 
-    /// What becomes of a span among those that are kept, when its record is first read.
+    /// Returns whether and how to copy a span to the kept spans when its record is first read.
     #[must_use]
     pub fn ahead(&self, span: Stamp<'_>) -> Choice {
         match (self.goes_ahead(span.offset), self.is_kept) {
@@ -150,7 +153,7 @@ impl Decision {
         }
     }
 
-    /// Why it is here, if it was dropped.
+    /// Returns the reason for restoring the trace. Meaningful only for a dropped trace.
     #[must_use]
     pub fn back(&self) -> Back {
         if self.is_asked_for {
@@ -160,7 +163,7 @@ impl Decision {
         }
     }
 
-    /// What becomes of a span among those that are kept, when its record is due.
+    /// Returns whether and how to copy a span to the kept spans when its record is due.
     #[must_use]
     pub fn due(&self, span: Stamp<'_>) -> Choice {
         match self.is_kept && !self.goes_ahead(span.offset) {
@@ -176,7 +179,8 @@ impl Decision {
         let after = match (self.weight, before) {
             (Weight::Untouched, _) => return Choice::AsItIs,
             (Weight::Known, before) => {
-                // A threshold by which the span should not have come says nothing; that of the policies holds all the same.
+                // Ignore an upstream threshold that should have dropped this span. The decision's threshold still
+                // applies.
                 let before =
                     before.filter(|it| it.keeps(brought.unwrap_or_else(|| last_bits(trace))));
                 Some(before.map_or(self.threshold, |before| before.max(self.threshold)))
@@ -193,7 +197,7 @@ impl Decision {
         Choice::With(self.told(span, None).within(&state))
     }
 
-    /// What becomes of it among those that are dropped, which stay for a while.
+    /// Returns whether and how to copy a span to the dropped spans, which are retained for a limited time.
     #[must_use]
     pub fn dropped(&self, span: Stamp<'_>) -> Choice {
         match self.is_kept {
@@ -214,12 +218,13 @@ impl Decision {
     }
 }
 
-/// The 56 bits by which a trace is judged whose spans say no others.
+/// Returns the 56 bits of randomness for a trace whose spans carry no explicit randomness value.
 pub(crate) fn randomness(trace: TraceId) -> u64 {
     derived(trace).unwrap_or_else(|| last_bits(trace))
 }
 
-/// A hash of an id that ends like a counter, with 24 zeros where one random id in 17 million has them. No share would keep it (ADR 69).
+/// Returns a hash of the trace ID if the ID looks like a counter: the top 24 of its last 56 bits are zero, as in one
+/// random ID in 17 million. Without the hash, sample rates would practically never keep such a trace (ADR 69).
 fn derived(trace: TraceId) -> Option<u64> {
     let [.., a, b, c, d] = trace.0;
     let low = u64::from(u32::from_be_bytes([a, b, c, d]));
@@ -231,8 +236,10 @@ pub(crate) fn last_bits(trace: TraceId) -> u64 {
     u64::from_be_bytes([0, a, b, c, d, e, f, g])
 }
 
-/// Decisions as a log keeps them: for each the trace (16 bytes), threshold and flags (8), the policy or 0 (4), version (8) and offset (8), and of one that
-/// was held another offset (8); little endian.
+/// Encodes decisions for the journal.
+///
+/// Each entry has the trace ID (16 bytes), the threshold and flags (8), the policy ID or 0 (4), the version (8) and the
+/// offset `from` (8). If `held_until` is not 0, it follows (8). Numbers are little-endian.
 #[must_use]
 pub fn encode(decisions: &[(TraceId, Decision)]) -> Vec<u8> {
     let mut out = Vec::with_capacity(decisions.len() * BYTES);
@@ -259,10 +266,11 @@ pub fn encode(decisions: &[(TraceId, Decision)]) -> Vec<u8> {
     out
 }
 
-/// Stands behind decisions where something else follows. It is no decision, so builds that know of nothing else stop here.
+/// Separates the decisions from other data in a record. It is not a valid decision, so releases that expect only
+/// decisions stop reading here.
 pub const END_OF_DECISIONS: [u8; BYTES] = [0xff; BYTES];
 
-/// What [`encode`] wrote, and what follows [`END_OF_DECISIONS`].
+/// Decodes the output of [`encode`]. Also returns the bytes that follow [`END_OF_DECISIONS`].
 #[must_use]
 pub fn decode(mut bytes: &[u8]) -> (Vec<(TraceId, Decision)>, &[u8]) {
     fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {

@@ -1,4 +1,4 @@
-//! What is kept in memory of a trace that waits: as little as its tenant's policies need.
+//! The in-memory summary of an undecided trace. It contains only what the tenant's policies need.
 
 use takt_model::{SpanId, TraceId};
 use takt_policy::carried_out::OF_ROOT;
@@ -10,61 +10,62 @@ use crate::decision::randomness;
 use crate::hash::{fnv, mix};
 use crate::span::{Prepared, SpanTest, attribute, state};
 
-/// The shape of a larger trace is that of its first spans.
+/// Maximum number of spans per trace that are recorded for its call pattern. Later spans are left out.
 const MOST_ROWS: usize = 10_000;
-/// Of the attributes that keys are made of, so many different values are told apart in one trace.
+/// Maximum number of distinct values of grouping attributes that are recorded per trace.
 const MOST_VALUES: usize = 64;
 
-/// What a set of policies asks of single spans.
+/// The tests and attributes that a policy set evaluates on each span.
 #[derive(Debug, Default)]
 pub(crate) struct Probes {
     pub(crate) tests: Vec<SpanTest>,
-    /// What keys are made of; `root.` before a name asks the root span.
+    /// The attributes by which rules group traces. A name with the prefix `root.` is read from the root span only.
     pub(crate) attributes: Vec<String>,
-    /// Whether somebody wants to know who called whom.
+    /// Whether to record a [`Row`] for each span, as call patterns and anomaly detection require.
     pub(crate) needs_rows: bool,
 }
 
-/// What is known of a trace.
+/// The summary of a trace's spans on which policies decide.
 #[derive(Debug, Clone)]
 pub(crate) struct Features {
     pub(crate) id: TraceId,
     start: u64,
     end: u64,
     pub(crate) spans: u32,
-    /// As OTLP.
+    /// Size of the spans when encoded as OTLP.
     pub(crate) bytes: u64,
     pub(crate) randomness: u64,
-    /// The lowest threshold by which somebody has sampled its spans before.
+    /// The lowest threshold that an upstream sampler applied to any of the spans.
     pub(crate) sampled_by: Threshold,
-    /// The operation of its root span or, until that has come, of its earliest.
+    /// The operation of the root span or, until the root arrives, of the earliest span.
     pub(crate) entry: Operation,
     pub(crate) has_root: bool,
     pub(crate) held: Option<Box<Held>>,
-    /// Bit by bit, which tests a span has satisfied.
+    /// One bit per test, set if any span has satisfied the test.
     satisfied: Box<[u64]>,
-    /// The number of an attribute and the hash of a value, each pair once.
+    /// Distinct pairs of an attribute's index and the hash of its value.
     values: Vec<(usize, u64)>,
     pub(crate) rows: Vec<Row>,
-    /// It was kept early, and waits only so that policies learn from it.
+    /// Whether the trace was kept early. It then stays only so that adaptive rules count it.
     pub(crate) is_decided: bool,
-    /// Some of its spans were not asked, so it is kept.
+    /// Whether the tests were aborted for some of its spans. Such a trace is kept.
     pub(crate) is_unjudged: bool,
 }
 
-/// Of a trace that was due, and waits on for its root.
+/// The state of a trace that was due, but keeps waiting for its root span.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Held {
-    /// No record before this has a span of it.
+    /// Offset before which no record contains a span of the trace.
     pub(crate) from: u64,
-    /// Seconds between the one that it began in and the one that it is decided with.
+    /// Seconds from the trace's first second to the second with whose traces it is decided.
     pub(crate) waited: u64,
-    /// Its entry operation when it was first due.
+    /// The trace's entry operation at the time when it was first due.
     pub(crate) entry: Operation,
 }
 
 impl Held {
-    /// Of one that was not held yet, as it would begin in a second whose records begin at `from`.
+    /// Returns the trace's hold state, or the initial state if it has none. `from` is the first offset of the trace's
+    /// second.
     pub(crate) fn of(trace: &Features, from: u64) -> Self {
         trace.held.as_deref().copied().unwrap_or(Self {
             from,
@@ -74,10 +75,10 @@ impl Held {
     }
 }
 
-/// The hash of a service and a span's name.
+/// A hash of a service name and a span name.
 pub(crate) type Operation = u64;
 
-/// One span, in 32 bytes.
+/// The fields of one span that call patterns and anomaly detection need, in 32 bytes.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Row {
     id: SpanId,
@@ -87,16 +88,16 @@ pub(crate) struct Row {
     pub(crate) has_failed: bool,
 }
 
-/// Spans, ready to be probed: what is cheaper for all of them at once is done.
+/// A batch of spans for which the tests and hashes are prepared, because that is cheaper for the whole batch at once.
 pub(crate) struct Probed<'a> {
     probes: &'a Probes,
     pub(crate) columns: &'a SpanColumns,
-    /// None if they took too long.
+    /// `None` if evaluating the tests was aborted.
     tests: Option<Vec<Prepared<'a>>>,
-    /// Hashes, by code.
+    /// Hashes of the service names and span names, indexed by dictionary code.
     services: Vec<u64>,
     names: Vec<u64>,
-    /// For how many bytes 1,024 of a span count.
+    /// The number of bytes to count for each 1,024 bytes of spans, to include the overhead of their requests.
     bytes_per_kib: u64,
 }
 
@@ -121,7 +122,7 @@ impl Probes {
         }
     }
 
-    /// Of a trace of which no span was seen.
+    /// Returns the features of a trace without any spans.
     pub(crate) fn begin(&self, id: TraceId) -> Features {
         Features {
             id,
@@ -143,7 +144,8 @@ impl Probes {
     }
 }
 
-/// Of a long one, only its ends and its length: one value of a resource is hashed for each span, while nobody else is judged.
+/// Hashes an attribute value. For a long value, hashes only both ends and the length, because a resource attribute is
+/// hashed again for each span while all other traces wait.
 fn hash_of_value(bytes: &[u8]) -> u64 {
     const END: usize = 128;
     match bytes.len().checked_sub(END).filter(|tail| *tail > END) {
@@ -157,7 +159,7 @@ impl Probed<'_> {
         self.tests.is_none()
     }
 
-    /// The spans came in requests of so many bytes.
+    /// Scales the sizes of the spans up to `bytes`, the total size of the requests that contained them.
     pub(crate) fn sent_as(self, bytes: u64) -> Self {
         let own: u64 = self.columns.traces.bytes.iter().sum();
         Self {
@@ -166,7 +168,7 @@ impl Probed<'_> {
         }
     }
 
-    /// Takes in a span of a trace that was begun by the same probes.
+    /// Adds the span in `row` to `trace`, which must have been created by the same probes.
     pub(crate) fn add(&self, trace: &mut Features, row: u32) {
         let (columns, at) = (self.columns, row as usize);
         let (start, duration) = (columns.start[at], columns.duration[at]);
@@ -200,7 +202,7 @@ impl Probed<'_> {
         }
         self.add_values(trace, row, is_root);
         if self.probes.needs_rows && trace.rows.len() < MOST_ROWS {
-            // Doubling would leave a third of the room empty. Most traces come at once.
+            // Doubling the capacity would leave a third of it unused. Most traces arrive in one batch.
             let full = trace.rows.len();
             if full == trace.rows.capacity() {
                 let more = (table.spans[ordinal] as usize).max(full / 4);
@@ -255,12 +257,12 @@ impl Features {
         self.satisfied[test / 64] >> (test % 64) & 1 == 1
     }
 
-    /// Nanoseconds from the first start to the last end, gaps included.
+    /// Returns the nanoseconds from the earliest start to the latest end, including gaps.
     pub(crate) fn lasted(&self) -> u64 {
         self.end.saturating_sub(self.start)
     }
 
-    /// A hash of the values that these attributes have, in whatever order spans came.
+    /// Returns a hash of the values of `attributes`. The hash does not depend on the order of the spans.
     pub(crate) fn key(&self, attributes: &[usize]) -> u64 {
         let hashes = self.values.iter().filter_map(|(attribute, value)| {
             let place = attributes.iter().position(|wanted| wanted == attribute)?;
@@ -269,7 +271,8 @@ impl Features {
         hashes.fold(0, u64::wrapping_add)
     }
 
-    /// Caller and callee of each span, sorted. The caller is 0 where there is none, or where its span did not come.
+    /// Returns the sorted (parent, child) operations of all recorded spans. The parent is 0 if the span has none, or if
+    /// the parent is missing.
     pub(crate) fn edges(&self) -> Vec<(Operation, Operation)> {
         let id = |span: SpanId| u64::from_le_bytes(span.0);
         let spans = self.rows.iter().map(|row| (id(row.id), row.operation));
@@ -284,7 +287,7 @@ impl Features {
         edges
     }
 
-    /// Bytes beyond its own.
+    /// Returns the size of the heap allocations in bytes.
     pub(crate) fn heap(&self) -> usize {
         size_of_val(&*self.satisfied)
             + self.values.capacity() * size_of::<(usize, u64)>()
@@ -293,7 +296,8 @@ impl Features {
     }
 }
 
-/// A hash of which [edges](Features::edges) there are and, if they are counted, how often: once, up to 4, up to 10, more.
+/// Hashes the distinct [edges](Features::edges) of a trace. With `is_counted`, also hashes how often each edge occurs:
+/// once, up to 4 times, up to 10 times, or more.
 pub(crate) fn fingerprint(edges: &[(Operation, Operation)], is_counted: bool) -> u64 {
     edges.chunk_by(PartialEq::eq).fold(0, |hash, alike| {
         let often = [1, 4, 10].partition_point(|most| is_counted && alike.len() > *most);

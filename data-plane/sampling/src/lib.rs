@@ -1,15 +1,17 @@
-//! Tail sampling: which traces are kept, once they are there. Pure.
+//! Tail sampling: decides which traces to keep after their spans have arrived. The crate does no I/O.
 //!
-//! - [`Policies`] are a tenant's sampling policies, ready to be asked. Each that keeps gives a threshold, the lowest counts,
-//!   and one that drops beats them all ([`takt_policy::sampling`]).
-//! - [`Window`] follows a log of arriving spans. Of a trace it holds a few numbers, not its spans, until the trace is due by
-//!   the time of the log, and remembers the [`Decision`] for spans that come later. What is sure to be kept does not wait,
-//!   and what lacks its root waits as long as that has taken before.
-//! - The traces that began in one second are decided together, so that budgets, rates, diversity and anomalies can go by the
-//!   others. What those have learned is the tenant's [`Traffic`].
-//! - A [`Backtest`] does the same with traces that are stored.
+//! - [`Policies`] is a tenant's compiled policy set. Each policy that keeps a trace gives a threshold, and the lowest
+//!   one applies. A policy that drops the trace overrides all others ([`takt_policy::sampling`]).
+//! - [`Window`] follows the *arrivals log*, the journal topic of spans that wait for a decision. It stores a small
+//!   summary of each trace, not the spans, until the trace is due by the log's timestamps. It then remembers the
+//!   [`Decision`] for late spans. A trace that is certain to be kept does not wait. A trace without a root span is
+//!   *held*: it waits about as long as such roots have taken before.
+//! - The traces that began in the same second are decided together, so that budget, rate, diversity and anomaly rules
+//!   can compare them. [`Traffic`] stores the statistics of these adaptive rules for one tenant.
+//! - [`Backtest`] runs the same logic on stored traces.
 //!
-//! What runs it is `takt_lane::sampler`. Start reading at [`Window`].
+//! `takt_lane::sampler` drives the window, `takt-follower` compiles the policies, and `takt-sampling-ops` runs
+//! backtests. Start reading at [`Window`].
 
 mod backtest;
 mod decision;

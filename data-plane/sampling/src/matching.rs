@@ -1,4 +1,4 @@
-//! Values of attributes against what a policy says of them.
+//! Compares attribute values with the operands of a policy.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -9,15 +9,15 @@ use takt_policy::sampling::MAX_PATTERN_BYTES;
 use takt_stored::{MatchCompare, MatchDatatype, MatchOperator as Operator};
 use takt_trace::ValueRef;
 
-/// A regular expression of a policy. It was compiled once before, when the policy was taken.
+/// Compiles a policy's regular expression, within the size limit that was checked when the policy was accepted.
 pub(crate) fn pattern(text: &str) -> Result<Regex, String> {
     Expression::new(text)?.within(MAX_PATTERN_BYTES)
 }
 
-/// What a case asks of an attribute.
+/// A comparison of an attribute in one case of a `first_match` rule.
 #[derive(Debug)]
 pub(crate) struct Compare {
-    /// The first that is there is compared.
+    /// Attribute names. The first one that exists is compared.
     pub(crate) fields: Vec<String>,
     operator: Operator,
     values: Vec<Operand>,
@@ -51,7 +51,8 @@ impl Compare {
         })
     }
 
-    /// What is not there, or cannot be compared, is in no list and contains nothing, but is neither equal nor unequal: as in Refinery.
+    /// Returns whether `found` satisfies the comparison. As in Refinery, a missing or incomparable value is in no list
+    /// and contains nothing, but is neither equal nor unequal to an operand.
     pub(crate) fn holds(&self, found: Option<ValueRef<'_>>) -> bool {
         let order = |operand: &Operand| operand.order(found?);
         let is = |wanted: fn(Ordering) -> bool| {
@@ -87,7 +88,7 @@ impl Compare {
                     .zip(pattern)
                     .is_some_and(|(text, pattern)| pattern.is_match(text))
             }
-            // Asks the trace, not a value.
+            // `HasRootSpan` tests the trace, not a value.
             Operator::HasRootSpan | Operator::Unspecified => false,
         }
     }
@@ -104,7 +105,8 @@ impl Operand {
         })
     }
 
-    /// How a value compares with this one, read as what this is.
+    /// Converts `found` to the operand's type and compares it with the operand. Returns `None` if they are not
+    /// comparable.
     fn order(&self, found: ValueRef<'_>) -> Option<Ordering> {
         match self {
             Self::Text(value) => Some(text(found)?.as_ref().cmp(value.as_str())),
@@ -126,7 +128,7 @@ impl Operand {
     }
 }
 
-/// A value as text; lists and bytes have none.
+/// Formats a value as a string. Returns `None` for arrays, maps and bytes.
 fn text(value: ValueRef<'_>) -> Option<Cow<'_, str>> {
     Some(match value {
         ValueRef::String(text) => Cow::Borrowed(text),
@@ -137,7 +139,7 @@ fn text(value: ValueRef<'_>) -> Option<Cow<'_, str>> {
     })
 }
 
-/// A value as a number; a text is none.
+/// Returns a numeric value as a float. Strings are not parsed.
 pub(crate) fn number(value: ValueRef<'_>) -> Option<f64> {
     match value {
         ValueRef::Int(number) => Some(as_float(number)),

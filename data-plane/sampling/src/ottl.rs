@@ -1,7 +1,7 @@
-//! Conditions in the OpenTelemetry Transformation Language, as far as they are about one span and its events.
+//! Conditions in the OpenTelemetry Transformation Language (OTTL), limited to one span and its events.
 //!
-//! What is not known here is refused when it is read. A condition that fails on a span, as by adding to a text, does not hold of it, and
-//! neither does its negation: that is the Collector's `error_mode: ignore`.
+//! The parser rejects unsupported features. If evaluation fails for a span, for example by adding a number to a string,
+//! both the condition and its negation are false. This matches the Collector's `error_mode: ignore`.
 
 mod functions;
 mod parse;
@@ -18,7 +18,7 @@ pub(crate) use parse::parse;
 use paths::{At, Field, Table};
 use value::Value;
 
-/// What paths without a prefix are of.
+/// The OTTL context, which determines what a path without a prefix refers to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Context {
     Span,
@@ -28,20 +28,20 @@ pub(crate) enum Context {
 #[derive(Debug)]
 pub(crate) struct Condition(Context, Expr);
 
-/// What stands in a row is a list here, so a long row is no deep tree.
+/// An expression. Chains of operators are stored as lists, so a long chain does not make a deep tree.
 #[derive(Debug)]
 enum Expr {
     Literal(Value<'static>),
     List(Vec<Expr>),
     Field(Field),
-    /// With the keys and places that follow the first key.
+    /// A map lookup such as `attributes["a"]`, followed by any further map keys and list indexes.
     Lookup(Table, String, Vec<Value<'static>>),
     Convert(&'static Function, Vec<Expr>),
     Reckon(Box<Expr>, Vec<(char, Expr)>),
     Test(Box<Test>),
 }
 
-/// What is true or false.
+/// A boolean expression.
 #[derive(Debug)]
 enum Test {
     Is(Expr),
@@ -53,7 +53,8 @@ enum Test {
 }
 
 impl Condition {
-    /// Of a span, or of any of its events; none once `still` says no.
+    /// Returns whether the condition is true for the span or, in the event context, for any of its events. Returns
+    /// `None` if `still` returns false.
     pub(crate) fn holds(
         &self,
         columns: &SpanColumns,
@@ -82,7 +83,7 @@ impl Expr {
         Some(matches!(self.value(at)?, Value::Bool(true)))
     }
 
-    /// None if it fails.
+    /// Evaluates the expression. Returns `None` if evaluation fails.
     fn value<'a>(&'a self, at: At<'a>) -> Option<Value<'a>> {
         let each = |all: &'a [Self]| {
             all.iter()
@@ -109,7 +110,7 @@ impl Expr {
 
 impl Test {
     fn holds(&self, at: At<'_>) -> Option<bool> {
-        // The first that fails or is not as `usual` ends it.
+        // Stop at the first operand that fails or differs from `usual`.
         let unless = |all: &[Expr], usual| {
             let mut each = all.iter().map(|one| one.holds(at));
             each.find(|holds| *holds != Some(usual))

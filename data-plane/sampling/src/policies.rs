@@ -1,4 +1,4 @@
-//! The policies of a tenant, ready to be asked.
+//! Compiles a tenant's sampling policies, and combines their votes into decisions.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,8 @@ use crate::rule::{Ballot, Reader, Rule};
 use crate::span::{SpanTest, reads};
 use crate::traffic::{Slot, Traffic};
 
-/// A policy that is not carried out, so that the whole set is not: nothing is dropped because of a set that is known in part.
+/// The error for a policy that cannot be applied. It disables the whole set, so that a partly understood set never
+/// drops traces.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("policy `{policy}` cannot be applied: {why}")]
 pub struct Hindered {
@@ -23,10 +24,10 @@ pub struct Hindered {
     pub why: String,
 }
 
-/// Those that have a say in which whole traces are kept.
+/// A tenant's compiled tail sampling policies, including shadow policies.
 #[derive(Debug, Default)]
 pub struct Policies {
-    /// Of the set in the control plane; decisions say it.
+    /// The version of the policy set in the control plane. Decisions record it.
     pub version: u64,
     policies: Vec<Policy>,
     pub(crate) probes: Probes,
@@ -34,13 +35,13 @@ pub struct Policies {
     pub(crate) watches_operations: bool,
 }
 
-/// What one policy makes of a trace.
+/// One policy's vote on a trace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Opinion {
     pub policy: PolicyId,
     pub is_shadow: bool,
     pub vote: Vote,
-    /// Whether it goes by other traces, too.
+    /// Whether the vote also depends on other traces.
     pub is_adaptive: bool,
 }
 
@@ -48,25 +49,26 @@ pub struct Opinion {
 struct Policy {
     id: PolicyId,
     name: String,
-    /// Only counted.
+    /// Whether the policy's votes are only counted, and have no effect.
     is_shadow: bool,
     schedule: Schedule,
     rule: Rule,
 }
 
-/// The ballots about one trace, counted.
+/// The combined votes of the policies on one trace.
 #[derive(Debug, Clone, Copy)]
 struct Count {
     verdict: Verdict,
-    /// The lowest threshold that no hash with a salt has a say in, and the lowest that one has.
+    /// The lowest threshold of the votes without a salted hash (`plain`), and of those with one (`salted`).
     plain: Threshold,
     salted: Threshold,
 }
 
-/// Whether samplers can read the queries and conditions of a policy, which the control plane cannot tell.
+/// Checks that samplers can compile the queries and conditions of a policy, which the control plane cannot check
+/// itself. A policy that uses an unimplemented feature passes.
 ///
 /// # Errors
-/// What is wrong with the first that they cannot.
+/// Fails if a part of the policy does not compile. The message describes the first such part.
 pub fn check(spec: &PolicySpec) -> Result<(), String> {
     match carried_out::missing(spec) {
         Some(_) => Ok(()),
@@ -75,10 +77,11 @@ pub fn check(spec: &PolicySpec) -> Result<(), String> {
 }
 
 impl Policies {
-    /// None if no policy has a say: then every trace is kept.
+    /// Compiles a policy set. Returns `None` if it has only head and shadow policies, in which case every trace is
+    /// kept.
     ///
     /// # Errors
-    /// When one of them is not carried out.
+    /// Fails if a non-shadow policy is invalid or unsupported.
     pub fn new<'a>(
         set: impl IntoIterator<Item = (PolicyId, &'a PolicySpec)>,
     ) -> Result<Option<Self>, Hindered> {
@@ -90,10 +93,11 @@ impl Policies {
             .then_some(this))
     }
 
-    /// The same, also where none has a say, and so that a [`Backtest`](crate::Backtest) tells the pattern of each trace.
+    /// Compiles a policy set for a [`Backtest`](crate::Backtest). The set may be empty, and always records the call
+    /// pattern of each trace.
     ///
     /// # Errors
-    /// When one of them is not carried out.
+    /// Fails if a non-shadow policy is invalid or unsupported.
     pub fn for_backtest<'a>(
         set: impl IntoIterator<Item = (PolicyId, &'a PolicySpec)>,
     ) -> Result<Self, Hindered> {
@@ -137,7 +141,7 @@ impl Policies {
         })
     }
 
-    /// Whether some traces are kept by a hash with a salt, and so have no weight.
+    /// Returns whether a non-shadow policy samples by a salted hash, which leaves the weight of its traces unknown.
     #[must_use]
     pub fn are_salted(&self) -> bool {
         self.policies
@@ -145,14 +149,15 @@ impl Policies {
             .any(|policy| !policy.is_shadow && policy.rule.is_salted())
     }
 
-    /// Whether one policy gives every trace a chance that is not vetoed. Traces without one are in no estimate.
+    /// Returns whether a policy that is active at `at` gives every trace that is not explicitly dropped a chance to be
+    /// kept. Estimates from kept traces miss the traces that have no chance.
     #[must_use]
     pub fn give_all_a_chance(&self, at: UnixNano) -> bool {
         let mut policies = self.in_force(at);
         policies.any(|policy| !policy.is_shadow && policy.rule.gives_all_a_chance())
     }
 
-    /// What a policy is called.
+    /// Returns the name of the policy `id`, if it is in the set.
     #[must_use]
     pub fn name(&self, id: PolicyId) -> Option<&str> {
         let mut policies = self.policies.iter();
@@ -161,7 +166,7 @@ impl Policies {
             .map(|policy| policy.name.as_str())
     }
 
-    /// The columns that they go by: all but the attributes that no policy asks for.
+    /// Returns the span columns that are needed to evaluate the policies.
     #[must_use]
     pub fn reads(&self) -> Projection {
         use Column::{
@@ -178,7 +183,8 @@ impl Policies {
             .fold(Projection::only(fields), Projection::union)
     }
 
-    /// What each policy in force makes of a trace by itself. Of one that is adaptive, that is the most it would keep. Worthless once `still` says no.
+    /// Returns the vote of each policy that is active at `at` on one trace, without regard to other traces. For an
+    /// adaptive policy, this is the most that it would keep. The result is meaningless if `still` returns false.
     #[must_use]
     pub fn opinions(
         &self,
@@ -198,7 +204,7 @@ impl Policies {
         opinions.collect()
     }
 
-    /// Decides about the traces that began in a second. `hear` is told what each policy makes of each, by its place.
+    /// Decides on the traces that began in `second`. Calls `hear` with the trace's index for each vote of each policy.
     pub(crate) fn decide(
         &self,
         traces: &[Features],
@@ -239,7 +245,8 @@ impl Policies {
             .collect()
     }
 
-    /// The decision about a trace that began in a second, if it will be kept with a weight of 1 whatever else comes.
+    /// Returns an early decision if the trace is certain to be kept with a weight of 1, whatever spans follow. `second`
+    /// is the second in which it began.
     pub(crate) fn early(&self, trace: &Features, second: u64) -> Option<Decision> {
         let by = Some(self.must_keep(trace, second, |rule| rule.cannot_drop(trace))?);
         Some(Decision {
@@ -251,7 +258,9 @@ impl Policies {
         })
     }
 
-    /// The policy that keeps a trace for its late spans alone, unless another drops it for them. A veto is taken back only where they disprove it.
+    /// Returns the policy that keeps a dropped trace because of its late spans alone, unless these spans make another
+    /// policy drop it. If a policy dropped the trace explicitly (`is_vetoed`), the late spans must rule out every such
+    /// drop.
     pub(crate) fn revives(
         &self,
         late: &Features,

@@ -1,4 +1,5 @@
-//! The rule of a policy, ready to be asked. Every type of rule comes to ordered cases: a condition, and what becomes of traces that meet it.
+//! The compiled rule of a policy. Every rule type becomes an ordered list of cases, each with a condition and an
+//! action.
 
 mod adaptive;
 mod query;
@@ -16,20 +17,20 @@ pub(crate) use read::Reader;
 
 #[derive(Debug)]
 pub(crate) struct Rule {
-    /// The first that holds decides.
+    /// The first case whose condition is true decides.
     cases: Vec<(Condition, Action)>,
-    /// The policy's own, over all cases.
+    /// The policy's own budgets, which all cases share.
     budgets: Vec<(Slot, Adaptive)>,
 }
 
-/// What is true or false of a trace by itself.
+/// A condition on one trace that does not depend on other traces.
 #[derive(Debug)]
 enum Condition {
-    /// A span satisfies the test of this number.
+    /// Some span satisfies the test with this index.
     Span(usize),
-    /// Nanoseconds; the first is not included.
+    /// The trace's duration in nanoseconds is above the first limit, and at most the second.
     Longer(u64, u64),
-    /// Inclusive.
+    /// The number of spans is within these inclusive limits.
     Spans(u64, u64),
     All(Vec<Condition>),
     Any(Vec<Condition>),
@@ -43,35 +44,35 @@ enum Action {
     Keep(Keep),
 }
 
-/// Keeps what all of this keeps.
+/// Keeps a trace if the threshold, all salted hashes and all adaptive rules keep it.
 #[derive(Debug)]
 struct Keep {
     threshold: Threshold,
     salted: Vec<Salted>,
-    /// In the order in which they are asked.
+    /// The adaptive rules, in the order in which they are applied.
     adaptive: Vec<(Slot, Adaptive)>,
 }
 
-/// Keeps by a hash, as older collectors do: FNV-1a of salt and trace id, up to a limit.
+/// Keeps a trace if the FNV-1a hash of the salt and the trace ID is at most `limit`, as older collectors do.
 #[derive(Debug)]
 struct Salted {
     salt: String,
     limit: u64,
 }
 
-/// What a rule says of one trace.
+/// A rule's vote on one trace.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Ballot {
     pub(crate) vote: Vote,
-    /// The threshold that it gives if a hash with a salt agrees, where one is asked.
+    /// If the case uses a salted hash, the threshold that applies when the hash keeps the trace.
     pub(crate) if_salted: Option<Threshold>,
-    /// Whether other traces have a say.
+    /// Whether the final vote also depends on other traces.
     pub(crate) is_adaptive: bool,
     case: usize,
 }
 
 impl Rule {
-    /// What it says of a trace by itself.
+    /// Returns the vote on one trace, before adaptive rules and budgets are applied.
     pub(crate) fn ballot(&self, trace: &Features) -> Ballot {
         let mut cases = self.cases.iter().enumerate();
         let first = cases.find(|(_, (condition, _))| condition.holds(trace));
@@ -100,7 +101,8 @@ impl Rule {
         }
     }
 
-    /// What it says of each of the traces that are decided together. Those that are vetoed take nothing from budgets.
+    /// Returns the final votes on traces that are decided together. Traces that a policy drops (`is_vetoed`) use no
+    /// budget.
     pub(crate) fn ballots(
         &self,
         traces: &[Features],
@@ -137,14 +139,14 @@ impl Rule {
         ballots
     }
 
-    /// Whether it keeps all traces that have these spans, whatever others they have.
+    /// Returns whether the rule is certain to keep the trace, whatever spans follow.
     pub(crate) fn must_keep(&self, trace: &Features) -> bool {
         self.budgets.is_empty() && self.surely(trace, |action| {
             matches!(action, Action::Keep(Keep { threshold: Threshold::ALWAYS, salted, adaptive }) if salted.is_empty() && adaptive.is_empty())
         })
     }
 
-    /// Whether it drops all of them, and whether it drops none.
+    /// Returns whether the rule is certain to drop the trace, whatever spans follow.
     pub(crate) fn must_drop(&self, trace: &Features) -> bool {
         self.surely(trace, |action| matches!(action, Action::Drop))
     }
@@ -153,7 +155,7 @@ impl Rule {
         self.surely(trace, |action| !matches!(action, Action::Drop))
     }
 
-    /// Whether something is true of every action that further spans could lead to.
+    /// Returns whether `is_so` is true for every action that further spans could lead to.
     fn surely(&self, trace: &Features, is_so: impl Fn(&Action) -> bool) -> bool {
         for (condition, action) in &self.cases {
             match (condition.settled(trace), is_so(action)) {
@@ -170,7 +172,7 @@ impl Rule {
             .any(|(_, action)| matches!(action, Action::Keep(keep) if !keep.salted.is_empty()))
     }
 
-    /// Whether every trace that it does not drop has a chance.
+    /// Returns whether every trace that the rule does not drop has a chance to be kept.
     pub(crate) fn gives_all_a_chance(&self) -> bool {
         for (condition, action) in &self.cases {
             match action {
@@ -210,7 +212,7 @@ impl Condition {
         }
     }
 
-    /// Whether it holds, if no further span can change that.
+    /// Returns the result of the condition, or `None` if further spans could change it.
     fn settled(&self, trace: &Features) -> Option<bool> {
         let growing = |value: u64, most: u64| {
             (value > most || most == u64::MAX && self.holds(trace)).then_some(value <= most)
@@ -253,7 +255,7 @@ impl Keep {
         }
     }
 
-    /// Rather than by picking some.
+    /// Returns whether every trace has a chance to be kept. Diversity and anomaly rules select specific traces instead.
     fn is_by_chance(&self) -> bool {
         let picks = |(_, rule): &(Slot, Adaptive)| {
             matches!(rule, Adaptive::Diversity(_) | Adaptive::Anomaly(_))

@@ -1,4 +1,4 @@
-//! Conditions on single spans, for who is no sampler.
+//! Conditions on single spans for use outside samplers, such as the filters of forwarders.
 
 use takt_trace::SpanColumns;
 
@@ -6,30 +6,30 @@ use crate::ottl::{self, Context};
 use crate::rule::of_one_span;
 use crate::span::SpanTest;
 
-/// Says of each span whether it is meant.
+/// A compiled TraceQL or OTTL condition that selects spans.
 #[derive(Debug)]
 pub struct Selector(SpanTest);
 
 impl Selector {
-    /// By one filter of TraceQL.
+    /// Compiles a single TraceQL filter.
     ///
     /// # Errors
-    /// Why it is none, or needs more than one span.
+    /// Fails if `filter` is not one valid filter, or depends on other spans.
     pub fn traceql(filter: &str) -> Result<Self, String> {
         of_one_span(filter).map(Self)
     }
 
-    /// By a condition of OTTL in the context `span`.
+    /// Compiles an OTTL condition in the `span` context.
     ///
     /// # Errors
-    /// What of it is not understood.
+    /// Fails if the condition is invalid or unsupported.
     pub fn ottl(condition: &str) -> Result<Self, String> {
         ottl::parse(condition, Context::Span)
             .map(SpanTest::Ottl)
             .map(Self)
     }
 
-    /// One for each row.
+    /// Returns, for each row of `columns`, whether the span matches.
     #[must_use]
     pub fn rows(&self, columns: &SpanColumns) -> Vec<bool> {
         let (holds, rows) = (self.0.over(columns, &|| true), (0..).take(columns.len()));

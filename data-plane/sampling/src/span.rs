@@ -1,4 +1,4 @@
-//! What can be said of one span alone. Of a trace it is kept whether any of its spans satisfies it.
+//! Tests on single spans. For each trace, the sampler records only whether any span satisfies each test.
 
 use regex::Regex;
 use takt_engine::Scope;
@@ -11,15 +11,15 @@ use takt_traceql::Filter;
 use crate::matching::{Compare, as_float, number};
 use crate::ottl;
 
-/// Policies see so much of a text. No larger list or map is looked into, and no converter of OTTL makes a longer text: within each other
-/// they could double it again and again.
+/// Maximum number of bytes of a string that policies see. Larger lists and maps are not decoded. The limit also applies
+/// to the results of OTTL converters, because nested calls could double a string again and again.
 pub(crate) const MOST_BYTES: usize = 64 << 10;
 /// The W3C flag `sampled`, in the flags of a span.
 const SAMPLED: u32 = 1;
 
 #[derive(Debug)]
 pub(crate) enum SpanTest {
-    /// By its number in OTLP.
+    /// The status is one of these OTLP status codes.
     Status(Vec<u8>),
     /// An attribute of the span or of its resource.
     Attribute {
@@ -31,23 +31,23 @@ pub(crate) enum SpanTest {
         values: Vec<String>,
     },
     Sampled,
-    /// Has no parent.
+    /// The span has no parent.
     Root,
     Compare(Compare),
     Ottl(ottl::Condition),
     Filter(Filter),
-    /// All of them of the same span.
+    /// The same span satisfies all of these tests.
     All(Vec<SpanTest>),
 }
 
-/// Says of the rows of some columns whether they satisfy a test.
+/// A test that is bound to a batch of spans. Returns whether the span in a row satisfies it.
 pub(crate) type Prepared<'a> = Box<dyn Fn(u32) -> bool + 'a>;
 
 #[derive(Debug)]
 pub(crate) enum Is {
     Text(Vec<String>),
     Pattern(Vec<Regex>),
-    /// Inclusive.
+    /// A number within these inclusive limits.
     Within(Option<i64>, Option<i64>),
     Flag(bool),
 }
@@ -62,21 +62,22 @@ pub(crate) fn status(status: SpanStatus) -> Option<u8> {
 }
 
 impl SpanTest {
-    /// What may take long is asked here of all rows, as long as `still` agrees; none if it did not.
+    /// Binds the test to `columns`. Tests that can be slow are evaluated here for all rows. Returns `None` if `still`
+    /// returns false in the meantime.
     pub(crate) fn over<'a>(
         &'a self,
         columns: &'a SpanColumns,
         still: &dyn Fn() -> bool,
     ) -> Option<Prepared<'a>> {
         let holds = self.prepare(columns, still)?;
-        // How many rows are asked between two looks at the clock.
+        // Number of rows to evaluate between two calls of `still`.
         let at_once = match self {
             Self::Attribute {
                 is: Is::Pattern(_), ..
             }
             | Self::Compare(_) => 1,
             Self::Attribute { .. } | Self::TraceState { .. } => 32,
-            // These take the same short time for any span, or were asked already.
+            // These take constant time per span, or have already been evaluated.
             Self::Status(_)
             | Self::Sampled
             | Self::Root
@@ -91,7 +92,7 @@ impl SpanTest {
         Some(Box::new(move |row| rows[row as usize]))
     }
 
-    /// What it reads beside the fields that every span has.
+    /// Returns the columns that the test reads, apart from the fields that every span has.
     pub(crate) fn reads(&self) -> Projection {
         match self {
             Self::Status(_) | Self::TraceState { .. } | Self::Sampled | Self::Root => {
@@ -184,7 +185,7 @@ impl Is {
     }
 }
 
-/// Of the span, or else of its resource, or else what Refinery means by the key.
+/// Looks up `key` in the span's attributes, then in its resource's attributes, then among Refinery's built-in fields.
 pub(crate) fn attribute<'a>(columns: &'a SpanColumns, row: u32, key: &str) -> Option<ValueRef<'a>> {
     let resource = columns.resource[row as usize];
     let own = columns.attrs.get(row, key);
@@ -192,7 +193,7 @@ pub(crate) fn attribute<'a>(columns: &'a SpanColumns, row: u32, key: &str) -> Op
         .or_else(|| intrinsic(columns, row, key))
 }
 
-/// What [`attribute`] reads beside the fields that every span has.
+/// Returns the columns that [`attribute`] reads for `key`, apart from the fields that every span has.
 pub(crate) fn reads(key: &str) -> Projection {
     let intrinsic = match key {
         "status_message" => vec![Column::StatusMessage],
@@ -203,7 +204,7 @@ pub(crate) fn reads(key: &str) -> Projection {
     Projection::only(intrinsic.into_iter().chain([Column::Attr(key.into())]))
 }
 
-/// The fields that Honeycomb makes of a span itself.
+/// Returns a field that Honeycomb derives from the span itself, such as `duration_ms`.
 fn intrinsic<'a>(columns: &'a SpanColumns, row: u32, key: &str) -> Option<ValueRef<'a>> {
     use ValueRef::{Bool, Float, Int, Other, String as Text};
     let (at, scopes) = (row as usize, &columns.scopes);
@@ -229,7 +230,8 @@ pub(crate) fn state(columns: &SpanColumns, row: u32) -> &str {
     code.map_or("", |code| columns.trace_states.text(code))
 }
 
-/// Cuts the texts of spans that are decoded only to be judged. A regular expression cannot be stopped within one, and may take seconds for a megabyte.
+/// Truncates long strings in spans that are decoded only for sampling. A regular expression match cannot be
+/// interrupted, and may take seconds for a megabyte.
 pub fn shorten(columns: &mut SpanColumns) {
     let (events, links, scopes) = (&mut columns.events, &mut columns.links, &mut columns.scopes);
     let tables = [
@@ -250,7 +252,7 @@ pub fn shorten(columns: &mut SpanColumns) {
     ];
     for column in tables.into_iter().flat_map(|table| &mut table.columns) {
         texts.push(&mut column.strings);
-        // What is left is no message, and still too large to be looked into.
+        // The truncated value is no longer a valid message, so leave it just above the limit for decoding.
         cut(&mut column.others, |_| MOST_BYTES + 1);
     }
     for dict in texts {
@@ -260,7 +262,7 @@ pub fn shorten(columns: &mut SpanColumns) {
     }
 }
 
-/// Leaves `length` bytes of the entries that are too long.
+/// Truncates each entry above [`MOST_BYTES`] to the size that `length` returns for it.
 fn cut(dict: &mut Dict, length: fn(&[u8]) -> usize) {
     if dict.iter().any(|entry| entry.len() > MOST_BYTES) {
         let mut short = Dict::default();

@@ -1,6 +1,7 @@
-//! Rules that go by a tenant's other traces too, and what they remember of them (ADR 52).
+//! Adaptive rules, which depend on a tenant's other traces, and the statistics that they keep (ADR 52).
 //!
-//! **The threshold that keeps a trace never depends on that trace's randomness.** So its inverse is an honest weight.
+//! **The threshold that keeps a trace never depends on that trace's randomness.** The inverse of its sampling
+//! probability is therefore an unbiased weight.
 
 pub(crate) mod anomaly;
 pub(crate) mod budget;
@@ -17,23 +18,24 @@ use takt_policy::sampling::{PolicyId, Threshold};
 use crate::features::Features;
 use anomaly::{Anomaly, Baselines, Operations};
 
-/// So many keys and kinds of traces are remembered for a tenant; its rules share them evenly.
+/// Maximum number of keys per tenant that rate and diversity rules track. The rules share this limit evenly.
 const MOST_KEYS: usize = 20_000;
 
-/// Which rule something is remembered for: its policy, and its number in there. It outlasts changes of the rule's numbers.
+/// Identifies the state of an adaptive rule by its policy and its position there. Changing the rule's parameters keeps
+/// the state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Slot(u64);
 
-/// A trace that a rule has not given up on, and the threshold by which it would keep it.
+/// A trace that a rule may still keep, and its threshold so far.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Candidate<'a> {
-    /// Its place among the traces that are decided together.
+    /// The trace's index among the traces that are decided together.
     pub(crate) at: usize,
     pub(crate) trace: &'a Features,
     pub(crate) threshold: Threshold,
 }
 
-/// What is counted of a trace.
+/// The unit in which a rule measures traces.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Unit {
     Traces,
@@ -49,10 +51,11 @@ pub(crate) enum Adaptive {
     Anomaly(anomaly::Detector),
 }
 
-/// What the rules of one tenant have learned.
+/// The traffic statistics of one tenant: the state of its adaptive rules, its daily counts and its wait times for
+/// roots.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Traffic {
-    /// Since the Unix epoch, by the time of the log.
+    /// The last second that was decided, in Unix time by the timestamps of the arrivals log.
     second: u64,
     budgets: BTreeMap<Slot, budget::Allowance>,
     rates: BTreeMap<Slot, rates::Volumes>,
@@ -63,7 +66,7 @@ pub struct Traffic {
     pub(crate) days: days::Days,
     #[serde(default)]
     pub(crate) waits: waits::Waits,
-    /// How many other samplers get as many of the tenant's traces as this one.
+    /// The number of other samplers that get an equal part of the tenant's traces.
     #[serde(skip)]
     others: u32,
 }
@@ -79,13 +82,14 @@ impl Slot {
 }
 
 impl Candidate<'_> {
-    /// What it is expected to cost, before anybody looks at its randomness.
+    /// Returns the trace's size multiplied by its probability of being kept. Does not read the trace's randomness.
     fn expected(&self, unit: Unit) -> f64 {
         let came = self.trace.sampled_by.share();
         unit.of(self.trace) * (self.threshold.share() / came).min(1.0)
     }
 
-    /// Keeps a part of what it would keep. Of traces that were sampled before, that is a part of those that came.
+    /// Multiplies the probability of keeping the trace by `part`. After upstream sampling, `part` applies to the traces
+    /// that arrived.
     fn thin(&mut self, part: f64) {
         if part < 1.0 {
             self.threshold = self.threshold.max(self.trace.sampled_by).thinned(part);
@@ -104,23 +108,24 @@ impl Unit {
 }
 
 impl Traffic {
-    /// From now on the tenant's traces are spread evenly over so many samplers, and each has its part of budgets, rates and examples.
+    /// Sets the number of samplers over which the tenant's traces are spread evenly. Each sampler gets an equal part of
+    /// the budgets, rates and examples.
     pub fn share(&mut self, samplers: usize) {
         self.others = u32::try_from(samplers.saturating_sub(1)).unwrap_or_default();
     }
 
-    /// Changes whenever something is learned.
+    /// Returns a value that changes when another second is decided or a wait time is learned.
     #[must_use]
     pub fn progress(&self) -> (u64, u64) {
         (self.second, self.waits.lessons)
     }
 
-    /// The last second that was decided.
+    /// Returns the last second that was decided.
     pub(crate) fn second(&self) -> u64 {
         self.second
     }
 
-    /// Whether it knows what is usual for operations, which takes far more room than all the rest.
+    /// Returns whether there are anomaly baselines, which use far more memory than the other statistics.
     #[must_use]
     pub fn has_baselines(&self) -> bool {
         !self.baselines.is_empty()
@@ -139,7 +144,8 @@ impl Traffic {
         }
     }
 
-    /// Goes on from a checkpoint, unless that is older. One without baselines leaves them as they are.
+    /// Replaces the statistics with `checkpoint`, unless it is older. Keeps the current baselines if the checkpoint has
+    /// none.
     pub fn advance_to(&mut self, checkpoint: Self) {
         if checkpoint.second >= self.second {
             let before = std::mem::replace(self, checkpoint);
@@ -149,7 +155,7 @@ impl Traffic {
         }
     }
 
-    /// The traces of this second are next, and these rules are all that there are.
+    /// Prepares to decide on the traces of `second`, and discards the state of rules that are not in `slots`.
     pub(crate) fn turn_to(&mut self, second: u64, slots: &BTreeSet<Slot>) {
         self.budgets.retain(|slot, _| slots.contains(slot));
         self.rates.retain(|slot, _| slots.contains(slot));
@@ -164,7 +170,7 @@ impl Traffic {
         self.second = second;
     }
 
-    /// Raises the thresholds of candidates, and takes out those that the rule does not want at all.
+    /// Applies an adaptive rule: raises the thresholds of candidates, and removes those that the rule rejects.
     pub(crate) fn narrow(
         &mut self,
         slot: Slot,
@@ -197,13 +203,13 @@ impl Traffic {
         }
     }
 
-    /// What became of the traces of the day that a second is in and of the one before, the newer first.
+    /// Returns the counts for the day that contains `second` and for the day before, the newer first.
     #[must_use]
     pub fn days(&self, second: u64) -> Vec<days::Day> {
         self.days.until(second)
     }
 
-    /// What was found to be unusual, the newest first.
+    /// Returns the detected anomalies, the newest first.
     #[must_use]
     pub fn anomalies(&self) -> Vec<(PolicyId, Anomaly)> {
         let found = self.baselines.iter().flat_map(|(slot, baselines)| {
@@ -216,7 +222,8 @@ impl Traffic {
     }
 }
 
-/// What is left of a count that fades to 1/e in `horizon` seconds. A clock that is turned back counts as time that passed.
+/// Returns the exponential decay factor between two times, which is 1/e after `horizon` seconds. A backward clock step
+/// counts as elapsed time.
 fn faded(then: u64, now: u64, horizon: f64) -> f64 {
     (-(now.abs_diff(then) as f64) / horizon).exp()
 }

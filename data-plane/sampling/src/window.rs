@@ -1,12 +1,13 @@
-//! A log of arriving spans, as far as it waits for decisions.
+//! The part of the arrivals log that waits for sampling decisions.
 //!
 //! ```text
-//!          read once: what policies ask          read again: what is kept is copied
+//!       read again: copy kept spans     read once: evaluate policies
 //!  log: ───────────────┬───── records that wait ─────┬──────────────────────►
 //!                  `settled`                     `arrive`
 //! ```
-//! The records of one second are due together, a set time after its end, and so are the traces that began in them: then all traces in
-//! these records are decided, but for those that are [held](hold), and each can be copied or passed over.
+//! The records of one second are due together, a fixed time after the second ends, and so are the traces that began in
+//! them. All traces in these records are then decided, except those that are [held](hold), so each span can be copied
+//! or skipped.
 
 mod arrive;
 mod hold;
@@ -27,66 +28,68 @@ use memory::Memory;
 pub use memory::{Decided, Made};
 use waiting::{Batch, Place, Waiting};
 
-/// Between two records no more time passes than this: the time in which nobody listened is no time that a trace has
-/// waited. Whoever listens and hears nothing says so more often, by [`Window::pass`].
+/// Maximum time that one call of [`Window::pass`] adds to the waiting time of traces, because time in which nothing was
+/// received, as during an outage, must not count. An idle reader must call it more often than this.
 const LONGEST_SILENCE: Duration = Duration::from_secs(1);
-/// So many revived traces of a tenant are brought back before other tenants have their turn.
+/// Maximum number of traces that are restored for one tenant before other tenants get their turn.
 const REVIVED_AT_ONCE: usize = 2000;
-/// What a trace takes that waits, and what a decision does. Hash tables may be half empty.
+/// Estimated memory of a waiting trace, and of a decision. Allows for hash tables that are half empty.
 const TRACE_BYTES: usize = size_of::<Features>() + 2 * size_of::<(TraceId, Place)>();
 const DECISION_BYTES: usize = 2 * size_of::<(TraceId, Decision)>();
 
 #[derive(Debug, Clone, Copy)]
 pub struct Settings {
-    /// How long a trace waits for its spans, at least; up to a second more.
+    /// Minimum time that a trace waits for its spans. The actual wait is up to a second longer.
     pub wait: Duration,
-    /// How long it waits at most where its root is known to come later.
+    /// Maximum time that a trace waits if its root is expected to arrive late.
     pub longest_wait: Duration,
-    /// What traces may take that wait; beyond it, those of the tenant who takes most are decided early. Decisions take as much again.
+    /// Memory limit for waiting traces. Above it, the oldest traces of the tenant that uses the most are decided before
+    /// they are due. Decisions have a separate limit of the same size.
     pub most_bytes: usize,
-    /// How long a decision is remembered for spans that come late, at least, while there is room.
+    /// Minimum time for which a decision is remembered for late spans, if memory allows.
     pub remembered: Duration,
 }
 
-/// A record of the log.
+/// A record of the arrivals log.
 #[derive(Debug, Clone)]
 pub struct Arrival {
-    /// They ascend.
+    /// The record's offset. Offsets must ascend.
     pub offset: u64,
     pub received: UnixNano,
-    /// Its spans.
+    /// The rows of the record's spans in the decoded columns.
     pub rows: Range<u32>,
-    /// Its length. Budgets count what stands around spans, as bills do.
+    /// The record's length. Like billing, budgets count the whole request and not only its spans.
     pub bytes: u64,
 }
 
-/// Where an earlier run has left the log. Each is one past a record.
+/// The positions that the previous run reached in the arrivals log. All offsets are exclusive.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Resumed {
-    /// It has copied what goes ahead of the records before this. No more of them does, whatever the policies are now.
+    /// Before this offset, the previous run copied the spans that do not wait. No further spans of these records are
+    /// copied early, even if the policies have changed.
     pub ahead: u64,
-    /// It has copied those before this when they were due, but for the traces that it held.
+    /// Before this offset, the previous run copied the due records, except for the traces that it held.
     pub due: u64,
-    /// It has read no further than this.
+    /// The previous run read no further than this offset.
     pub end: u64,
 }
 
-/// What is waited for, and what was decided.
+/// The state of one sampler: the traces that wait for a decision, and the recent decisions.
 #[derive(Debug)]
 pub struct Window {
     settings: Settings,
-    /// The time of the log, and how much of it has passed.
+    /// The current time by the log's timestamps, and the elapsed time that counts as waiting.
     now: UnixNano,
     passed: Duration,
     seconds: VecDeque<Second>,
     tenants: BTreeMap<TenantId, Waiting>,
-    /// Of all tenants.
+    /// Memory used by the waiting traces of all tenants.
     bytes: usize,
-    /// One past the last record that is due, and one past the last that came.
+    /// The offset after the last due record, and (`read`) after the last record that was read.
     settled: Option<u64>,
     read: Option<u64>,
     resumed: Resumed,
-    /// Traces that began before this record are not held, and so many were since somebody asked.
+    /// Traces that began before this offset are not held. `held` counts the traces held since the last `take_held`.
     hurried: u64,
     held: u64,
     memory: Memory,
@@ -94,32 +97,32 @@ pub struct Window {
     tally: Tally,
 }
 
-/// How many traces a policy kept, or dropped.
+/// The number of traces by tenant, policy and effect.
 pub type Tally = BTreeMap<(TenantId, PolicyId, Effect), u64>;
-/// Of the tenants who sample.
+/// The traffic statistics of each tenant that samples.
 pub type Learned = BTreeMap<TenantId, Traffic>;
 
-/// The records that came in one second.
+/// The records that arrived in one second.
 #[derive(Debug)]
 struct Second {
     turn: Turn,
-    /// One past the last.
+    /// The offset after the second's last record.
     end: u64,
     tenants: BTreeSet<TenantId>,
 }
 
-/// When traces are decided.
+/// A second of arrivals, and the time at which its traces are due.
 #[derive(Debug, Clone, Copy)]
 struct Turn {
-    /// Since the Unix epoch.
+    /// Seconds since the Unix epoch.
     second: u64,
     due: Duration,
-    /// The first record of that second.
+    /// The offset of the second's first record.
     from: u64,
 }
 
 impl Window {
-    /// Goes on from what an earlier run has [learned](Self::learned).
+    /// Creates an empty window with the [statistics](Self::learned) of an earlier run.
     #[must_use]
     pub fn new(settings: Settings, learned: Learned) -> Self {
         Self {
@@ -140,13 +143,13 @@ impl Window {
         }
     }
 
-    /// Goes on where an earlier run has left off.
+    /// Sets the log positions that the previous run reached.
     #[must_use]
     pub fn resuming(self, resumed: Resumed) -> Self {
         Self { resumed, ..self }
     }
 
-    /// Counts a record to this second.
+    /// Adds the record at `offset` to the current second, and returns that second's turn.
     fn enter(&mut self, tenant: &TenantId, offset: u64) -> Turn {
         let number = self.now.as_secs();
         let open = self.seconds.pop_back_if(|it| it.turn.second == number);
@@ -169,10 +172,12 @@ impl Window {
         turn
     }
 
-    /// It is so late now, by the clock that records are received by.
+    /// Advances the time and decides on the traces that are due. `now` must come from the clock that timestamps the
+    /// records.
     pub fn pass(&mut self, now: UnixNano) {
         self.passed += now.since(self.now).min(LONGEST_SILENCE);
-        // Records overtake each other by a little. More is a clock that was turned back, and nobody waits for that to catch up.
+        // Records can be slightly out of order. A larger step back means that the clock was reset, so follow it instead
+        // of waiting for it to catch up.
         if self.now.since(now) > self.settings.wait + LONGEST_SILENCE || now > self.now {
             self.now = now;
         }
@@ -198,7 +203,7 @@ impl Window {
         }
     }
 
-    /// A tenant's oldest batch, if it is due by then.
+    /// Removes and returns a tenant's oldest batch, if it is due at or before `by`.
     fn take(&mut self, tenant: &TenantId, by: Duration) -> Option<Batch> {
         let waiting = self.tenants.get_mut(tenant)?;
         let before = waiting.bytes;
@@ -243,7 +248,8 @@ impl Window {
                 .then(|| self.memory.renew(tenant, trace.id))
                 .flatten();
             let held_until = passed_over(trace.held.is_some(), batch.turn);
-            // An early one is written a second time: that tells the next run that policies have learned from its trace.
+            // Write an early decision a second time. This tells the next run that adaptive rules have counted the
+            // trace.
             let stands = early.unwrap_or(Decision {
                 from,
                 held_until,
@@ -268,7 +274,8 @@ impl Window {
         }
     }
 
-    /// The traces that were revived, and whose earlier spans are all copied and not brought back yet.
+    /// Returns the traces that are ready to be restored, because all their earlier spans have been copied. The number
+    /// per tenant is limited.
     #[must_use]
     pub fn reviving(&self, copied: Copied) -> Made {
         let all = self.memory.reviving.iter().map(|(tenant, traces)| {
@@ -284,7 +291,7 @@ impl Window {
         all.collect()
     }
 
-    /// Somebody has brought a dropped trace back: the spans that still come of it are to follow.
+    /// Records that a user has restored a dropped trace, so that its later spans are kept too.
     pub fn restored(&mut self, tenant: &TenantId, trace: TraceId) {
         if let Some(dropped) = self.decided(tenant).of(trace)
             && dropped.may_revive(u64::MAX)
@@ -301,7 +308,7 @@ impl Window {
         }
     }
 
-    /// Their earlier spans are brought back.
+    /// Records that the earlier spans of `traces` have been restored.
     pub fn revived(&mut self, tenant: &TenantId, traces: &[(TraceId, Decision)]) {
         let timing = Timing::Revived;
         let done = traces.iter().map(|(trace, decision)| {
@@ -316,7 +323,8 @@ impl Window {
         self.memory.make(tenant, done.collect());
     }
 
-    /// How many traces are still to be brought back, and how many stayed dropped since this was asked last because there were too many.
+    /// Returns the number of traces that wait to be restored, and the number that stayed dropped since the last call
+    /// because too many were waiting.
     pub fn take_revivals(&mut self) -> (usize, u64) {
         (
             self.memory.reviving.values().map(BTreeMap::len).sum(),
@@ -324,68 +332,72 @@ impl Window {
         )
     }
 
-    /// One past the last record of which every trace is decided or held; none before the first.
+    /// Returns the offset before which every trace is decided or held, or `None` if no record has been due yet.
     #[must_use]
     pub fn settled(&self) -> Option<u64> {
         self.settled
     }
 
-    /// What was decided since this was asked last. Write it down before anything is copied because of it.
+    /// Returns the decisions made since the last call. The caller must persist them before it copies spans based on
+    /// them.
     pub fn take_made(&mut self) -> Made {
         std::mem::take(&mut self.memory.made)
     }
 
-    /// What policies did since this was asked last.
+    /// Returns the counts of policy effects since the last call.
     pub fn take_tally(&mut self) -> Tally {
         std::mem::take(&mut self.tally)
     }
 
-    /// What policies have learned, to be looked at, saved, or forgotten with its tenant.
+    /// Returns the traffic statistics, so that the caller can read them, save them or remove a tenant.
     pub fn learned(&mut self) -> &mut Learned {
         &mut self.learned
     }
 
-    /// What was decided about a tenant's traces, as long as that is remembered.
+    /// Returns the remembered decisions of a tenant.
     #[must_use]
     pub fn decided(&self, tenant: &TenantId) -> Decided<'_> {
         self.memory.decided(tenant)
     }
 
-    /// Whether a trace waits for its spans.
+    /// Returns whether a trace is still waiting for more spans.
     #[must_use]
     pub fn is_waiting(&self, tenant: &TenantId, trace: TraceId) -> bool {
         let waiting = self.tenants.get(tenant);
         waiting.is_some_and(|waiting| waiting.places.contains_key(&trace))
     }
 
-    /// Remembers what an earlier run decided.
+    /// Loads the decisions of an earlier run.
     pub fn recall(&mut self, tenant: &TenantId, decisions: &[(TraceId, Decision)]) {
         self.memory.recall(tenant, decisions);
     }
 
-    /// Forgets the older half of the decisions when the newer one is full or old, and no record waits that goes by them. `next` is where the
-    /// next decision will be in their log; before what is returned, that log is of no use any more. Only when all that is [released](Self::released) was copied.
+    /// Discards the older generation of decisions if the newer one is full or old, and no waiting record depends on
+    /// them. Call it only after all [released](Self::released) records have been copied.
+    ///
+    /// `next` is the offset at which the next decision will be written to the log of decisions. Returns the offset
+    /// before which that log is no longer needed, or `None` if nothing was discarded.
     pub fn forget(&mut self, now: UnixNano, next: u64) -> Option<u64> {
         let recent = &self.memory.recent;
         let most = self.most_decisions();
         let is_old = now.apart(recent.since) >= self.settings.remembered;
-        // While decisions are recalled, nobody knows which of them are still needed.
+        // While decisions are being loaded, it is not yet known which of them are still needed.
         let is_full = recent.count >= most && self.read.is_some();
         if !(is_old || is_full) || self.released() < recent.read {
             return None;
         }
-        // One tenant's flood does not make the others forget.
+        // Spare the tenants with few decisions, so that one tenant's burst does not evict them.
         let spared = if is_old { 0 } else { most / 2 };
         self.memory.rotate((now, next, self.read), spared);
         Some(self.memory.earlier.from)
     }
 
-    /// Of one generation.
+    /// Returns the maximum number of decisions in one generation.
     fn most_decisions(&self) -> usize {
         self.settings.most_bytes / 2 / DECISION_BYTES
     }
 
-    /// Traces that are not decided yet.
+    /// Returns the number of waiting traces.
     #[must_use]
     pub fn waiting(&self) -> usize {
         self.tenants
@@ -394,13 +406,13 @@ impl Window {
             .sum()
     }
 
-    /// What they take.
+    /// Returns the estimated memory of the waiting traces.
     #[must_use]
     pub fn waiting_bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Decisions that are remembered.
+    /// Returns the number of remembered decisions.
     #[must_use]
     pub fn remembered(&self) -> usize {
         self.memory.recent.count + self.memory.earlier.count

@@ -1,13 +1,13 @@
-//! The converters that conditions use. Those that are settled when a condition is read are in `parse`.
+//! OTTL's converter functions. Those that need handling at parse time, such as `IsMatch`, are in `parse`.
 
 use super::value::Value::{self, Bool, Float, Int, List, Map, Nil, Rows, Text};
 use crate::span::MOST_BYTES;
 
-/// Its name, how many arguments it has, and what it makes of them: none where they are not what it takes.
+/// A function's name, number of arguments and implementation. The implementation returns `None` for invalid arguments.
 pub(super) type Function = (&'static str, usize, fn(&[Value<'_>]) -> Made);
 type Made = Option<Value<'static>>;
 
-/// Those that are conditions by themselves.
+/// Functions that return a boolean, and can therefore be used as conditions.
 pub(super) const PREDICATES: &[Function] = &[
     ("ContainsValue", 2, |of| match of {
         [List(all), one] => Some(Bool(all.iter().any(|it| it.equals(one)))),
@@ -104,7 +104,7 @@ fn int(of: &[Value<'_>]) -> Made {
     })
 }
 
-/// Of a text, its bytes.
+/// Returns the number of items in a collection, or the number of bytes in a string.
 fn len(of: &[Value<'_>]) -> Made {
     let length = match of {
         [Text(text)] => text.len(),
@@ -116,7 +116,7 @@ fn len(of: &[Value<'_>]) -> Made {
     length.try_into().ok().map(Int)
 }
 
-/// So many bytes from a place on, and one at least.
+/// Returns a substring by byte offset and length. The length must be at least 1.
 fn substring(of: &[Value<'_>]) -> Made {
     let [Text(text), Int(start @ 0..), Int(length @ 1..)] = of else {
         return None;

@@ -1,4 +1,5 @@
-//! OTTL's grammar of conditions, by recursive descent: `or` over `and` over `not` over comparisons over sums over products.
+//! A recursive descent parser for OTTL conditions. From lowest to highest precedence: `or`, `and`, `not`, comparisons,
+//! sums, products.
 
 use std::cmp::Ordering;
 
@@ -11,7 +12,8 @@ use super::{Condition, Context, Expr, Test};
 use crate::matching::pattern;
 
 const MOST_DEPTH: usize = 32;
-/// In all lists of a condition, beside texts and numbers: each may be a large value, and all are in memory at once.
+/// Maximum number of non-literal items in all lists of a condition. Each can evaluate to a large value, and all are in
+/// memory at once.
 const MOST_LISTED: usize = 32;
 
 type Holds = fn(Option<Ordering>) -> bool;
@@ -24,8 +26,10 @@ const COMPARISONS: [(&str, Holds); 6] = [
     (">", |order| order.is_some_and(Ordering::is_gt)),
 ];
 
+/// Parses a condition.
+///
 /// # Errors
-/// In words, when it is no condition, or has a path or function that is not known here.
+/// Fails with a message for the user if `text` is not a valid condition, or uses an unsupported path or function.
 pub(crate) fn parse(text: &str, context: Context) -> Result<Condition, String> {
     let mut parser = Parser {
         rest: text.trim(),
@@ -42,7 +46,7 @@ pub(crate) fn parse(text: &str, context: Context) -> Result<Condition, String> {
 }
 
 struct Parser<'a> {
-    /// Without space before it.
+    /// The remaining input, without leading whitespace.
     rest: &'a str,
     context: Context,
     depth: usize,
@@ -142,7 +146,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// A text or a number, if one comes next.
+    /// Parses a string or number literal, if one comes next.
     fn literal(&mut self) -> Result<Option<Value<'static>>, String> {
         if self.rest.starts_with('"') {
             return Ok(Some(self.text()?.into()));
@@ -159,7 +163,7 @@ impl<'a> Parser<'a> {
             .map_err(|_| format!("`{number}` is not a valid number"))
     }
 
-    /// Values with commas between them, and what ends them.
+    /// Parses comma-separated values and the closing token `end`.
     fn list(&mut self, end: &str) -> Result<Vec<Expr>, String> {
         let mut all = Vec::new();
         while !self.eat(end) {
@@ -171,7 +175,7 @@ impl<'a> Parser<'a> {
         Ok(all)
     }
 
-    /// What follows an opening parenthesis, with or without a function before it.
+    /// Parses the rest of a function call after `(`, or of a parenthesized expression if `name` is empty.
     fn call(&mut self, name: &str) -> Parsed {
         let expr = match name {
             "" => self.any()?,
@@ -195,7 +199,7 @@ impl<'a> Parser<'a> {
         self.expect(")").map(|()| expr)
     }
 
-    /// So many hexadecimal digits behind `0x`.
+    /// Parses an ID: `0x` followed by exactly `digits` hexadecimal digits.
     fn id(&mut self, digits: usize) -> Parsed {
         let word = self.word();
         let is_id = |id: &&str| id.len() == digits && id.bytes().all(|it| it.is_ascii_hexdigit());
@@ -275,7 +279,7 @@ impl<'a> Parser<'a> {
         Ok(text)
     }
 
-    /// The name or number that comes next; empty if none does.
+    /// Returns the next name or number without consuming it, or an empty string if there is none.
     fn word(&self) -> &'a str {
         let mut words = self
             .rest
@@ -314,7 +318,7 @@ fn boolean(expr: Expr) -> Parsed {
     }
 }
 
-/// `SPAN_KIND_SERVER`, `STATUS_CODE_ERROR` and their like.
+/// Returns the value of an enum constant such as `SPAN_KIND_SERVER` or `STATUS_CODE_ERROR`.
 fn constant(word: &str) -> Option<Expr> {
     let (names, name) = match word.strip_prefix("SPAN_KIND_") {
         Some(kind) => (&KINDS[..], kind),

@@ -1,4 +1,4 @@
-//! What conditions can ask of a span and its events.
+//! The OTTL paths through which conditions read a span and its events.
 
 use takt_model::KINDS;
 use takt_policy::trace_state;
@@ -7,7 +7,7 @@ use takt_trace::{SpanColumns, Sparse};
 use super::value::Value::{self, Int, Rows};
 use crate::span::state;
 
-/// A span, and one of its events if that is the context.
+/// The span being evaluated and, in the event context, one of its events.
 #[derive(Clone, Copy)]
 pub(super) struct At<'a> {
     pub(super) columns: &'a SpanColumns,
@@ -16,10 +16,10 @@ pub(super) struct At<'a> {
 }
 
 pub(super) type Field = for<'a> fn(At<'a>) -> Value<'a>;
-/// One that has a key behind it: `attributes["a"]`.
+/// Reads a path that takes a key, such as `attributes["a"]`.
 pub(super) type Table = for<'a> fn(At<'a>, &str) -> Value<'a>;
 
-/// By their whole names.
+/// The paths without a key, by their fully qualified names.
 pub(super) const FIELDS: &[(&str, Field)] = &[
     ("span.name", |at| {
         at.columns.names.text(at.of(&at.columns.name)).into()
@@ -132,7 +132,7 @@ pub(super) fn is_root(at: At<'_>) -> Value<'_> {
     Value::Bool(at.of(&at.columns.parent_id).is_zero())
 }
 
-/// Ids are texts, also without `.string`: so is what `SpanID` and `TraceID` make.
+/// Returns the trace ID. IDs are strings even without `.string`, and so are the results of `SpanID` and `TraceID`.
 fn trace_id(at: At<'_>) -> Value<'_> {
     at.columns.traces.id[at.of(&at.columns.trace) as usize]
         .to_string()

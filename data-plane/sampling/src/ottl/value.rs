@@ -1,4 +1,4 @@
-//! Values, and how they compare and are reckoned with. Times and durations are nanoseconds.
+//! OTTL values, with their comparison and arithmetic. Times and durations are in nanoseconds.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -20,9 +20,9 @@ pub(super) enum Value<'a> {
     Text(Cow<'a, str>),
     List(Vec<Value<'a>>),
     Map(Vec<(String, Value<'a>)>),
-    /// So many events or links.
+    /// The events or links of a span. Only their number is available.
     Rows(usize),
-    /// Bytes, or too much: it is there, and nothing more can be asked of it.
+    /// Bytes, or a value that is too large to decode. It is not `nil`, but its contents cannot be read.
     Opaque,
 }
 
@@ -79,7 +79,7 @@ impl From<AnyValue> for Value<'_> {
 }
 
 impl<'a> Value<'a> {
-    /// The same without a copy of its text.
+    /// Clones the value, but borrows the contents of a string.
     pub(super) fn borrowed(&'a self) -> Self {
         match self {
             Self::Text(text) => (**text).into(),
@@ -95,7 +95,7 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// Lists and maps as JSON.
+    /// Formats the value as a string, using JSON for lists and maps.
     pub(super) fn text(&self) -> Option<Cow<'_, str>> {
         Some(match self {
             Self::Nil | Self::Rows(_) | Self::Opaque => return None,
@@ -117,7 +117,8 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// Numbers compare with numbers, and otherwise what has different types is unequal, as are maps.
+    /// Compares two values. Integers and floats are comparable with each other. Returns `None` for any other mix of
+    /// types, for maps, and for unequal lists.
     pub(super) fn order(&self, other: &Self) -> Option<Ordering> {
         match (self, other) {
             (Self::Nil, Self::Nil) => Some(Ordering::Equal),
@@ -137,7 +138,7 @@ impl<'a> Value<'a> {
         self.order(other).is_some_and(Ordering::is_eq)
     }
 
-    /// By `+`, `-`, `*` or `/`; none of what is no number, and for a division by zero.
+    /// Applies the operator `+`, `-`, `*` or `/`. Returns `None` if an operand is not a number, or on division by zero.
     pub(super) fn reckon(&self, sign: char, other: &Self) -> Option<Self> {
         if let (Self::Int(left), Self::Int(right)) = (self, other) {
             return Some(Self::Int(match sign {
@@ -156,7 +157,7 @@ impl<'a> Value<'a> {
         }))
     }
 
-    /// What stands at a key of a map, or at a place of a list.
+    /// Indexes a map by key, or a list by position.
     pub(super) fn at(self, key: &Self) -> Option<Self> {
         match (self, key) {
             (Self::Nil, _) => Some(Self::Nil),

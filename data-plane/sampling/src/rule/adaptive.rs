@@ -1,4 +1,4 @@
-//! Reads the rules that follow the traffic.
+//! Compiles the rules that adapt to the tenant's traffic.
 
 use takt_policy::sampling::Threshold;
 use takt_stored::adaptive_rule::Algorithm;
@@ -14,13 +14,14 @@ use crate::traffic::rates::{Goal, Key, Rates, Split};
 use crate::traffic::{Adaptive, Slot, Unit};
 
 const SECOND: u64 = 1_000_000_000;
-/// Over so long volumes are averaged where a rule has no word for it.
+/// Period over which volumes are averaged, for rules that have no setting for it.
 const HORIZON_NS: u64 = 60 * SECOND;
-/// Incidents come at once, so a search for them saves up its budget for so many seconds.
+/// Seconds of budget that an anomaly rule can save up, because incidents come in bursts.
 const SAVED_FOR_ANOMALIES: u64 = 60;
 
 impl Reader {
-    /// The algorithms of other samplers differ in goal, split and memory; here they are one with these three settings.
+    /// Compiles an adaptive rule. The algorithms of other samplers map to one algorithm with three parameters: the
+    /// target, how keys share it, and the averaging period.
     pub(super) fn adaptive(&mut self, rule: &AdaptiveRule, keep: &mut Keep) -> Result<(), String> {
         use Split::{Evenly, Logarithmically};
         let one_in = |traces: u64| Goal::Share(1.0 / traces.max(1) as f64);

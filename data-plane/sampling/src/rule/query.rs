@@ -1,4 +1,5 @@
-//! TraceQL in policies. Spans are asked as they come and not held, so a query is filters on single spans under `&&`, `||` and `!`.
+//! Compiles TraceQL queries in policies. The sampler evaluates each span on arrival and does not store it, so a query
+//! can only combine single-span filters with `&&`, `||` and `!`.
 
 use takt_traceql::{Filter, Intrinsic, Pipeline, SpansetOp, Spansets, Stage, What};
 
@@ -7,7 +8,7 @@ use crate::span::SpanTest;
 
 const FILTERS_ONLY: &str = "a sampling policy evaluates each span as it arrives, so it supports only filters combined with `&&`, `||` and `!`, not pipelines (`|`) or structural operators such as `>>`";
 
-/// Each operator between filters is a level of recursion.
+/// Maximum recursion depth. Each operator between filters adds one level.
 const MOST_LEVELS: usize = 64;
 
 impl Reader {
@@ -48,7 +49,7 @@ impl Reader {
     }
 }
 
-/// A query that is one filter.
+/// Compiles a query that consists of a single filter.
 pub(crate) fn of_one_span(text: &str) -> Result<SpanTest, String> {
     test(takt_traceql::parse_filter(text).map_err(|error| error.explain(text))?)
 }

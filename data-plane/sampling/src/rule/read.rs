@@ -1,4 +1,4 @@
-//! Rules as the control plane keeps them, made ready to be asked.
+//! Compiles rules from the form in which the control plane stores them.
 
 use std::collections::BTreeSet;
 
@@ -20,17 +20,17 @@ use crate::span::{Is, SpanTest, status};
 use crate::traffic::budget::Budget;
 use crate::traffic::{Adaptive, Slot, Unit};
 
-/// Reads the policies of a set; what they ask of single spans and what they remember is numbered.
+/// Compiles the policies of one set. Assigns an index to each span test, and a slot to each rule that has state.
 #[derive(Debug, Default)]
 pub(crate) struct Reader {
     pub(crate) probes: Probes,
     pub(crate) slots: BTreeSet<Slot>,
     pub(crate) watches_operations: bool,
-    /// The policy that is being read, and how many slots it has.
+    /// The ID of the policy being compiled, and the number of its slots so far.
     at: (u32, u32),
 }
 
-/// Refinery's field for how many spans a trace has.
+/// Refinery's field for the number of spans in a trace.
 const SPANS: &str = "?.NUM_DESCENDANTS";
 
 type Case = (Condition, Action);
@@ -78,7 +78,8 @@ impl Reader {
         let condition = self.keep(rule, &mut keep)?;
         keep.adaptive
             .extend(spans_per_second.map(|most| self.budget(Unit::Spans, most, None)));
-        // Who picks traces goes first. Budgets look at randomness, so nobody may go by what they leave.
+        // Rules that select traces run first. Budgets run last: they read the randomness, so no other rule may depend
+        // on their result.
         keep.adaptive.sort_by_key(|(_, rule)| match rule {
             Adaptive::Anomaly(_) => 0,
             Adaptive::Diversity(_) => 1,
@@ -88,7 +89,7 @@ impl Reader {
         Ok((condition, Action::Keep(keep)))
     }
 
-    /// Parts a rule into what it asks of a trace and how it keeps those that have it.
+    /// Splits a rule into its condition, which is returned, and its sampling steps, which are added to `keep`.
     fn keep(&mut self, rule: &Stored, keep: &mut Keep) -> Result<Condition, String> {
         match rule {
             Stored::And(rule) => {
@@ -306,7 +307,7 @@ fn spans(compare: &MatchCompare) -> Option<Condition> {
     })
 }
 
-/// Billionths, as a part of 1.
+/// Converts billionths to a fraction between 0 and 1.
 pub(super) fn of_one(billionths: u32) -> f64 {
     Share::of_billion(billionths).map_or(1.0, Share::of_one)
 }

@@ -1,8 +1,9 @@
-//! Keeps the traces that show what is unusual about an operation, for a while, and says why.
+//! Detects anomalies of operations, explains them, and keeps the traces that show them for a limited time.
 //!
-//! Each trace is one trial for each operation in it: was it slow, did it fail, did it leave out a call? A [`Watch`] tests whether that happens more
-//! often now than it usually does. Of all tests of a second, those count that pass the procedure of Benjamini and Hochberg (1995).
-//! Where that would keep more than the rule's share, a [`Quota`] chooses the most unusual (ADR 67).
+//! Each trace is one trial for each of its operations: was the operation slow, did it fail, did it omit a call? A
+//! [`Watch`] tests whether that happens more often than usual. The Benjamini-Hochberg procedure (1995) selects the
+//! significant results among all tests of a second. If more traces qualify than the rule's `max_share` allows, a
+//! [`Quota`] chooses the most unusual ones (ADR 67).
 
 mod baseline;
 mod histogram;
@@ -21,28 +22,28 @@ use quota::Quota;
 pub(super) const HOUR: u64 = 3600;
 const WEEK: u64 = 7 * 24 * HOUR;
 const BILLION: u64 = 1_000_000_000;
-/// So many operations of a tenant are watched, and so many patterns known; its rules share them evenly.
+/// Maximum numbers of operations and call patterns that are tracked per tenant. Its anomaly rules share them evenly.
 const MOST_OPERATIONS: usize = 2000;
 const MOST_PATTERNS: usize = 20_000;
-/// Bytes of a service's or span's name that are told.
+/// Maximum length of a service name or span name in a reported anomaly, in bytes.
 const NAME_BYTES: usize = 200;
-/// So many findings of a rule can be asked for.
+/// Maximum number of anomalies that are remembered per rule.
 const MOST_FOUND: usize = 100;
-/// In so many first seconds every pattern is new, and none is told of.
+/// Warm-up time in seconds. New call patterns are not reported during it, because at first all patterns are new.
 const FIRST_LOOK: u64 = 15 * 60;
-/// The score of the first traces that show something new: no incident that is under way must crowd them out.
+/// The score of the first traces that show something new. It is high so that an ongoing incident cannot crowd them out.
 const FIRST: f64 = 1e6;
 
 #[derive(Debug)]
 pub(crate) struct Detector(pub(crate) AnomalyRule);
 
-/// Something unusual, for which more traces are kept.
+/// An unusual behaviour of an operation, for which more traces are kept.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Anomaly {
     pub symptom: Symptom,
     pub service: String,
     pub operation: String,
-    /// The evidence, as a sentence.
+    /// A sentence that describes the evidence.
     pub why: String,
     /// Seconds since the Unix epoch.
     pub since: u64,
@@ -58,16 +59,16 @@ pub enum Symptom {
     NewPattern,
 }
 
-/// Service and span name of the operations that are watched.
+/// The service name and span name of each tracked operation.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Operations(BTreeMap<Operation, (String, String)>);
 
-/// What is usual, by one rule.
+/// The usual behaviour of operations and the known call patterns, as learned by one anomaly rule.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Baselines {
     series: BTreeMap<Operation, Series>,
     patterns: BTreeMap<u64, Pattern>,
-    /// The second of the first trace.
+    /// The Unix second in which the first call pattern was recorded.
     began: Option<u64>,
     pub(super) found: VecDeque<Anomaly>,
     #[serde(default)]
@@ -80,17 +81,17 @@ struct Pattern {
     new_until: u64,
 }
 
-/// What one trace shows of one operation.
+/// The behaviour of one operation in one trace.
 #[derive(Debug)]
 struct Trial {
     operation: Operation,
-    /// Of its longest span.
+    /// Duration of the operation's longest span.
     micros: u32,
     has_failed: bool,
     is_root: bool,
 }
 
-/// What one trace shows.
+/// The trials and the distinct call edges of one trace.
 struct Shown {
     trials: Vec<Trial>,
     edges: Vec<(Operation, Operation)>,
@@ -137,7 +138,8 @@ impl Detector {
         candidates.retain(|_| scores.next().is_some_and(|score| score > 0.0));
     }
 
-    /// How unusual a trace is, by its most unusual operation; 0 if it is not. At 1 it has lost as much time as makes a whole trace slow.
+    /// Returns the anomaly score of the trace's most unusual operation, or 0 if none is unusual. A latency score of 1
+    /// means that the excess time equals the duration above which the whole trace counts as slow.
     fn score(&self, baselines: &mut Baselines, now: u64, root: Operation, shown: &Shown) -> f64 {
         let whole = baselines.series.get(&root).and_then(Series::slow_from);
         let scores = shown.trials.iter().filter_map(|trial| {
@@ -152,7 +154,7 @@ impl Detector {
         scores.fold(0.0, f64::max)
     }
 
-    /// Raises alarms about the operations that were heard of in this second.
+    /// Tests the operations that occurred in this second, and raises alarms.
     fn test(&self, baselines: &mut Baselines, now: u64, names: &Operations) {
         let mut hypotheses = 0;
         let mut tests = Vec::new();
@@ -180,7 +182,7 @@ impl Detector {
         let discoveries = (1..=tests.len()).rfind(passes).unwrap_or(0);
         for (rank, (p_value, operation, symptom, about, watch)) in tests.into_iter().enumerate() {
             let is_significant = rank < discoveries && p_value < 1.0;
-            // Only a latency moves its own limit when it is learned.
+            // Suspend learning on weak evidence only for latency, because only there would learning raise the limit.
             let is_suspect = symptom == Symptom::Latency && watch.is_suspect(p_value);
             watch.suspect(now, is_significant || is_suspect);
             if watch.judge(self, now, is_significant) {
@@ -190,7 +192,8 @@ impl Detector {
         }
     }
 
-    /// The score of a trace such as nobody had seen for a week, until a short while ago; 0 of any other.
+    /// Records the trace's call pattern. Returns a positive score if the pattern appeared recently after at least a
+    /// week without it, or for the first time. Otherwise returns 0.
     fn novelty(
         &self,
         baselines: &mut Baselines,
@@ -259,7 +262,7 @@ impl Detector {
         self.0.detectors.contains(&detector.into())
     }
 
-    /// By how much something must exceed what is usual.
+    /// Returns the factor by which a value must exceed its baseline to count as unusual.
     fn factor(&self) -> f64 {
         1.0 + f64::from(self.0.min_change) / BILLION as f64
     }
@@ -269,7 +272,7 @@ impl Detector {
     }
 }
 
-/// `about` is as in [`Series::watches`].
+/// Describes the evidence for an anomaly. `about` is the detail that [`Series::watches`] returns.
 fn why(symptom: Symptom, about: u64, watch: &Watch, names: &Operations) -> String {
     let does = match symptom {
         Symptom::Latency => format!("takes longer than {:.1} ms", about as f64 / 1000.0),
@@ -304,7 +307,8 @@ impl Shown {
 
 impl Baselines {
     fn learn(&mut self, now: u64, shown: &Shown) {
-        // One operation that is slowed makes its callers slow, before that shows of them.
+        // Do not learn from a trace with a slowed operation. It slows its callers too, before their own tests detect
+        // that.
         let is_slowed = |trial: &Trial| {
             let series = self.series.get(&trial.operation);
             series.is_some_and(|series| series.is_slowed(now))
@@ -319,7 +323,8 @@ impl Baselines {
         }
     }
 
-    /// The hour of `then` is over. What was too rare to learn from makes room.
+    /// Ends the hour that contains `then`. Evicts stale entries and, if many operations are tracked, those that are too
+    /// rare to have a baseline.
     pub(super) fn close_hour(&mut self, then: u64, now: u64) {
         self.quota.close_hour();
         let is_full = self.series.len() >= MOST_OPERATIONS / 2;
@@ -333,7 +338,7 @@ impl Baselines {
 }
 
 impl Operations {
-    /// Learns what the operation of a span is called, while there is room.
+    /// Records the service name and span name of a span's operation, unless the table is full.
     pub(crate) fn note(&mut self, probed: &Probed<'_>, row: u32) {
         if self.0.len() < MOST_OPERATIONS {
             let columns = probed.columns;

@@ -1,4 +1,4 @@
-//! So many spans or bytes a second, as a bottom-k sample (Ting, "Adaptive Threshold Sampling", SIGMOD 2022).
+//! Limits the spans or bytes per second by bottom-k sampling (Ting, "Adaptive Threshold Sampling", SIGMOD 2022).
 
 use std::cmp::Reverse;
 
@@ -7,21 +7,23 @@ use takt_policy::sampling::Threshold;
 
 use super::{Candidate, Unit};
 
-/// Bottom-k gives a trace that does not fit no chance, and weights vary without bound where only one or two fit. With room for fewer than so
-/// many of the largest, each trace gets the same chance instead, and the budget holds on average.
+/// Bottom-k is used only if the largest trace fits into the allowance this many times. Otherwise all probabilities are
+/// scaled by the same factor, and the budget is met only on average. Bottom-k would give a trace that does not fit no
+/// chance, and its weights have unbounded variance if only one or two traces fit.
 const ROOM_FOR: f64 = 4.0;
-/// A second that is decided in parts has at least this much of its budget for each: no chance is 0.
+/// Minimum allowance, as a fraction of one second's budget. If a second is decided in several batches, each batch then
+/// still has a chance.
 const LEAST_PART: f64 = 1.0 / 16.0;
 
 #[derive(Debug)]
 pub(crate) struct Budget {
     unit: Unit,
     per_second: f64,
-    /// What one second may take, if those before it left enough.
+    /// The maximum that one second may spend, if earlier seconds have left enough.
     burst: f64,
 }
 
-/// What was left over, and when.
+/// The unspent budget, and the second in which it was last updated.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Allowance {
     left: f64,
@@ -65,8 +67,8 @@ impl Budget {
         };
     }
 
-    /// Spends from the highest randomness down. The threshold lies just above the first trace that does not fit: for each that does, it would be
-    /// the same whatever its own randomness were.
+    /// Admits traces in order of descending randomness, and returns the amount spent. The threshold is set just above
+    /// the first trace that does not fit, so it does not depend on the randomness of an admitted trace.
     fn bottom_k(&self, allowed: f64, candidates: &mut [Candidate<'_>]) -> f64 {
         let kept = candidates
             .iter()

@@ -1,4 +1,4 @@
-//! What policies did, by day in UTC.
+//! Counts of sampling decisions by policy and UTC day.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,14 +6,14 @@ use crate::Effect;
 
 const DAY: u64 = 24 * 3600;
 
-/// The traces that began on one day.
+/// Counts of the traces that began on one day.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Day {
-    /// Its midnight, in seconds since the Unix epoch.
+    /// The start of the day, in seconds since the Unix epoch.
     pub start: u64,
     pub traces: u64,
     pub kept: u64,
-    /// A trace counts for the one policy that decided, and for each shadow that would have.
+    /// A trace counts for the policy that decided on it, and for each shadow policy that would keep or drop it.
     pub policies: Vec<OfPolicy>,
 }
 
@@ -24,7 +24,7 @@ pub struct OfPolicy {
     pub traces: u64,
 }
 
-/// The last two with traffic, the newer first.
+/// The last two days that had traffic, the newer first.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Days([Day; 2]);
 
@@ -42,7 +42,7 @@ impl Days {
         &mut self.0[at.unwrap_or(0)]
     }
 
-    /// The day of a second and the one before.
+    /// Returns the counts for the day that contains `second` and for the day before.
     pub(super) fn until(&self, second: u64) -> Vec<Day> {
         let days = self
             .0
@@ -53,7 +53,7 @@ impl Days {
 }
 
 impl Day {
-    /// Counts what another sampler saw of the same day.
+    /// Adds another sampler's counts for the same day.
     pub fn join(&mut self, other: Self) {
         self.traces += other.traces;
         self.kept += other.kept;

@@ -1,4 +1,5 @@
-//! The first few traces of every kind in each window. Being first has nothing to do with randomness, so each stands for itself.
+//! Keeps the first few traces of each kind in each time window. The choice does not depend on randomness, so it adds no
+//! weight.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +20,7 @@ pub(crate) struct Diversity {
     pub(crate) per_window: u32,
 }
 
-/// How many of each kind were taken in a window.
+/// The number of traces of each kind that were seen in the current window.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Kinds {
     window: u64,
@@ -27,7 +28,8 @@ pub(super) struct Kinds {
 }
 
 impl Diversity {
-    /// Kinds for which there is no room are not kept: names with ids in them must not keep everything.
+    /// Removes all candidates but the first few of each kind. Once `room` kinds are tracked, new kinds are rejected, so
+    /// that span names that contain IDs cannot make the rule keep every trace.
     pub(super) fn narrow(
         &self,
         kinds: &mut Kinds,

@@ -1,4 +1,4 @@
-//! A rate for each key that follows the traffic: rare keys are kept whole, frequent ones share what is left.
+//! Adaptive sample rates by key. All traces of rare keys are kept, and frequent keys share the rest of the target.
 
 use std::collections::BTreeMap;
 
@@ -8,9 +8,9 @@ use super::{Candidate, Unit, faded};
 use crate::features::Features;
 use crate::hash::mix;
 
-/// The key of all for which there is no room.
+/// The key shared by all traces whose own key exceeds the limit on keys.
 const OVERFLOW: u64 = u64::MAX;
-/// A key is forgotten when less than this is left of its volume.
+/// A key is removed when its decayed volume falls below this value.
 const FADED_OUT: f64 = 0.05;
 
 #[derive(Debug)]
@@ -24,10 +24,10 @@ pub(crate) struct Rates {
     pub(crate) horizon: f64,
 }
 
-/// What makes traces alike.
+/// The properties by which traces are grouped.
 #[derive(Debug, Default)]
 pub(crate) struct Key {
-    /// By their numbers among the probes.
+    /// Indexes into `Probes::attributes`.
     pub(crate) attributes: Vec<usize>,
     pub(crate) with_root: bool,
     pub(crate) with_length: bool,
@@ -35,20 +35,20 @@ pub(crate) struct Key {
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Goal {
-    /// Of the volume, from 0 to 1.
+    /// A fraction of the volume, from 0 to 1.
     Share(f64),
     PerSecond(f64),
 }
 
-/// How keys share the goal.
+/// How the target is divided among the keys.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Split {
     Evenly,
-    /// By the logarithms of their volumes, as Refinery's dynamic samplers do.
+    /// In proportion to the logarithms of their volumes, as in Refinery's dynamic samplers.
     Logarithmically,
 }
 
-/// Fading sums: of the volume by key, and of the seconds in which it came.
+/// Exponentially decaying sums of each key's volume, and of the seconds over which it was measured.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Volumes {
     by_key: BTreeMap<u64, f64>,
@@ -67,7 +67,8 @@ impl Key {
 }
 
 impl Rates {
-    /// The traces that are decided count towards their own rates, so a burst or a new key is met in its first second.
+    /// Applies each key's sample rate to the candidates. Their own volume is counted first, so the rates react to a
+    /// burst or a new key within the same second.
     pub(super) fn narrow(
         &self,
         volumes: &mut Volumes,
@@ -92,7 +93,8 @@ impl Rates {
         }
     }
 
-    /// What a key of weight 1 may keep, by water-filling: what one key does not need goes to the others.
+    /// Returns the volume that a key of weight 1 may keep. Uses water-filling: what one key does not need goes to the
+    /// others.
     fn level(&self, volumes: &Volumes, samplers: u32) -> f64 {
         let mut ascending: Vec<f64> = volumes.by_key.values().copied().collect();
         ascending.sort_by(f64::total_cmp);

@@ -1,7 +1,7 @@
-//! How long the traces of each entry operation take until their root comes (ADR 68).
+//! Learns, for each entry operation, how long traces must wait for their root span (ADR 68).
 //!
-//! A root ends last, so a trace without one is known by the operation of its earliest span. One such trace of each operation is
-//! remembered after its decision; when its root comes late, those that follow wait as long.
+//! A root span ends last, so a trace without one is identified by the operation of its earliest span. One such trace
+//! per operation is watched after its decision. If its root arrives late, later traces of that operation wait as long.
 
 use std::collections::BTreeMap;
 
@@ -12,15 +12,15 @@ use super::anomaly::HOUR;
 use crate::decision::last_bits;
 use crate::features::Operation;
 
-/// So many operations of a tenant wait longer, and so many are watched for a late root.
+/// Maximum number of operations per tenant with a learned wait time, and also of those watched for a late root.
 const MOST: usize = 256;
 
-/// Times are seconds, of the log.
+/// A tenant's wait times by entry operation. Times are in seconds, by the timestamps of the arrivals log.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Waits {
     learned: BTreeMap<Operation, Wait>,
     watched: BTreeMap<Operation, Watched>,
-    /// How many late roots it has learned from.
+    /// The number of late roots from which a wait time was learned.
     #[serde(skip)]
     pub(crate) lessons: u64,
 }
@@ -28,14 +28,14 @@ pub(crate) struct Waits {
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct Wait {
     seconds: u64,
-    /// When a root last took at least half as long. An hour later the wait is forgotten.
+    /// The last time that a root took at least half of this wait time. The entry expires an hour later.
     confirmed: u64,
 }
 
 /// A trace that was decided without its root.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct Watched {
-    /// The last bits of its id.
+    /// The last 56 bits of the trace ID.
     trace: u64,
     began: u64,
 }
@@ -47,25 +47,27 @@ impl Wait {
 }
 
 impl Waits {
-    /// Until which age a trace waits for its root: a quarter more than the longest has taken.
+    /// Returns the age up to which a trace waits for its root: 25 % more than the longest observed delay, or 0 if none
+    /// is known.
     pub(crate) fn of(&self, entry: Operation, now: u64) -> u64 {
         let wait = self.learned.get(&entry).filter(|wait| wait.holds(now));
         wait.map_or(0, |wait| wait.seconds + wait.seconds / 4)
     }
 
-    /// Forgets the traces that began before a time, and what is no longer confirmed.
+    /// Removes expired wait times, and watched traces that are older than `longest` seconds.
     pub(crate) fn forget(&mut self, now: u64, longest: u64) {
         self.learned.retain(|_, wait| wait.holds(now));
         self.watched
             .retain(|_, it| now.abs_diff(it.began) <= longest);
     }
 
-    /// From now on no trace waits, until a root comes late again.
+    /// Removes all wait times, so no trace waits for its root until a root arrives late again.
     pub(crate) fn clear(&mut self) {
         self.learned.clear();
     }
 
-    /// A trace is decided without its root.
+    /// Watches a trace that was decided without its root, unless one is already watched for `entry` or the table is
+    /// full.
     pub(crate) fn watch(&mut self, entry: Operation, trace: TraceId, began: u64) {
         if self.watched.len() < MOST {
             let trace = last_bits(trace);
@@ -75,7 +77,8 @@ impl Waits {
         }
     }
 
-    /// A trace has waited until an age, and its root has come meanwhile.
+    /// Records that a held trace got its root by the age of `age` seconds. Renews the wait time if `age` is at least
+    /// half of it.
     pub(crate) fn confirm(&mut self, entry: Operation, age: u64, now: u64) {
         let wait = self.learned.get_mut(&entry);
         if let Some(wait) = wait.filter(|wait| 2 * age >= wait.seconds) {
@@ -83,7 +86,7 @@ impl Waits {
         }
     }
 
-    /// The root of a trace has come after its decision. Nobody waits for one that takes more than `longest`.
+    /// Learns a wait time from a watched trace whose root arrived after the decision. Ignores delays above `longest`.
     pub(crate) fn learn(&mut self, trace: TraceId, now: u64, longest: u64) {
         let trace = last_bits(trace);
         let found = self.watched.extract_if(.., |_, it| it.trace == trace);

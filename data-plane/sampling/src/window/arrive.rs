@@ -1,4 +1,4 @@
-//! The spans of one record: they wait with their traces, or have them decided at once (ADR 53).
+//! Processes arriving spans: adds them to their waiting traces, or decides on the traces immediately (ADR 53).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use super::{Arrival, Window};
 use crate::features::Probed;
 use crate::{Decision, Policies, Timing};
 
-/// The policies that a tenant's waiting traces began under, and last those of now.
+/// The policy sets under which a tenant's waiting traces began, followed by the current set if there is one.
 #[derive(Debug)]
 pub struct Sets {
     tenant: TenantId,
@@ -19,7 +19,7 @@ pub struct Sets {
     has_current: bool,
 }
 
-/// Records whose spans were asked what these want to know.
+/// Records whose spans have been evaluated for each policy set in [`Sets`].
 #[expect(missing_debug_implementations, reason = "it is made of closures")]
 pub struct Spans<'a> {
     sets: &'a Sets,
@@ -29,7 +29,8 @@ pub struct Spans<'a> {
 }
 
 impl Sets {
-    /// Takes as long as the policies' conditions do, and needs no window. Once `still` says no, the traces of these spans will be kept unjudged.
+    /// Evaluates the span tests of all sets. This can be slow, but needs no access to the window. If `still` returns
+    /// false, the traces of these spans are kept without applying the policies.
     #[must_use]
     pub fn probe<'a>(
         &'a self,
@@ -63,7 +64,8 @@ impl<'a> Spans<'a> {
 }
 
 impl Window {
-    /// What a tenant's next spans are to be probed for. There are no policies if they have gone since the spans were sent.
+    /// Returns the policy sets for which a tenant's next spans must be evaluated. `policies` is `None` if the tenant's
+    /// policies were removed after the spans were sent.
     #[must_use]
     pub fn sets(&self, tenant: &TenantId, policies: Option<&Arc<Policies>>) -> Sets {
         let waiting = self
@@ -80,8 +82,8 @@ impl Window {
         }
     }
 
-    /// Takes them in. What is due when a record came is decided without it. Returns the offsets of the records with spans that
-    /// [go ahead](Decision::ahead).
+    /// Adds records to the window. Traces that were due when a record arrived are decided without it. Returns the
+    /// offsets of the records that have spans to [copy immediately](Decision::ahead).
     pub fn arrive(&mut self, spans: &Spans<'_>) -> Vec<u64> {
         let tenant = &spans.sets.tenant;
         let mut ahead = Vec::new();
@@ -102,7 +104,8 @@ impl Window {
         ahead
     }
 
-    /// Adds spans to the traces that wait. Returns whether one of those is kept early, and the rows of all others.
+    /// Adds a record's spans to their waiting traces. Returns whether any of these traces is kept early, and the rows
+    /// that belong to traces that no longer wait, each with its decision.
     fn wait(&mut self, spans: &Spans<'_>, record: &Arrival) -> (bool, Vec<(u32, Decision)>) {
         let (tenant, columns) = (&spans.sets.tenant, spans.columns);
         let turn = self.enter(tenant, record.offset);
@@ -146,7 +149,8 @@ impl Window {
         )
     }
 
-    /// Decides those of the traces in a record that are sure to be kept. Returns whether any of them is kept early.
+    /// Decides on the traces in `touched` that are certain to be kept. Returns whether any trace in `touched` is kept
+    /// early, now or by a previous decision.
     fn keep_early(
         &mut self,
         tenant: &TenantId,
@@ -163,7 +167,7 @@ impl Window {
             if !trace.is_decided
                 && let Some(decision) = policies.early(trace, turn.second)
             {
-                // Of a trace that began with this record, nothing is left behind.
+                // A trace that began in this record has no earlier spans that still wait.
                 let from = if place < first_new { offset } else { 0 };
                 let early = Decision {
                     from: from.max(self.resumed.ahead),
@@ -187,7 +191,7 @@ impl Window {
                 let trace = columns.traces.id[columns.trace[row] as usize];
                 let before = traffic.progress();
                 traffic.waits.learn(trace, self.now.as_secs(), longest);
-                // It is written down with the next decisions, and a quiet tenant has none.
+                // Statistics are saved with the next decisions. An idle tenant has none, so add an empty list.
                 if traffic.progress() != before {
                     self.memory
                         .made
@@ -198,7 +202,8 @@ impl Window {
         }
     }
 
-    /// Revives dropped traces for what their late spans show. Returns whether any of the rows goes ahead.
+    /// Marks dropped traces for restoring if a policy keeps them because of their late spans. Returns whether any row
+    /// in `decided` is to be copied immediately.
     fn follow(&mut self, spans: &Spans<'_>, offset: u64, decided: &[(u32, Decision)]) -> bool {
         let (tenant, columns) = (&spans.sets.tenant, spans.columns);
         let mut goes_ahead = decided

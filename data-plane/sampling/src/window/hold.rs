@@ -1,6 +1,8 @@
-//! Traces that are due and lack their root: where roots are known to come later, they wait with the traces of a later second (ADR 68).
+//! Holds due traces that lack a root span. If such roots are known to arrive late, the trace waits with the traces of a
+//! later second (ADR 68).
 //!
-//! Their records are settled all the same, so that nobody waits with them. The spans that are passed over are copied in a pass of their own.
+//! The records of a held trace are still settled, so that it delays no other trace. A separate pass copies the spans
+//! that were skipped.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,7 +14,8 @@ use super::{Second, Turn, Window};
 use crate::features::{Features, Held};
 
 impl Window {
-    /// One past the last record of which no trace is held; none before the first is settled.
+    /// Returns the offset before which all records are settled and no trace is held, or `None` if no record is settled
+    /// yet.
     #[must_use]
     pub fn released(&self) -> Option<u64> {
         let batches = self.tenants.values().flat_map(|waiting| &waiting.batches);
@@ -20,18 +23,21 @@ impl Window {
         Some(held.fold(self.settled?, u64::min))
     }
 
-    /// From this record on, no decision leaves spans to the pass for held traces.
+    /// Returns the highest `held_until` of all decisions. From this offset on, the pass for held traces has nothing to
+    /// copy.
     #[must_use]
     pub fn held_until(&self) -> u64 {
         self.memory.held_until
     }
 
-    /// Traces that began before an offset are not held any more: somebody waits for their records to go.
+    /// Stops extending the holds of traces that began before the offset `before`, so that their records can be
+    /// discarded.
     pub fn hurry(&mut self, before: u64) {
         self.hurried = self.hurried.max(before);
     }
 
-    /// Ends the holds of tenants who no longer sample: their roots will not come this way.
+    /// Ends the holds of tenants for which `samples` returns false, because their roots will no longer reach the
+    /// sampler.
     pub fn release_unless(&mut self, samples: impl Fn(&TenantId) -> bool) {
         for tenant in self.tenants.keys().filter(|tenant| !samples(tenant)) {
             if let Some(traffic) = self.learned.get_mut(tenant) {
@@ -40,25 +46,25 @@ impl Window {
         }
     }
 
-    /// Whether a trace was due, and waits on for its root.
+    /// Returns whether a trace is past due and still waits for its root.
     #[must_use]
     pub fn is_held(&self, tenant: &TenantId, trace: TraceId) -> bool {
         let found = self.tenants.get(tenant).and_then(|it| it.find(trace));
         found.is_some_and(|trace| trace.held.is_some() && !trace.has_root)
     }
 
-    /// How many traces were held for the first time since this was asked last.
+    /// Returns the number of traces that were held for the first time since the last call.
     pub fn take_held(&mut self) -> u64 {
         std::mem::take(&mut self.held)
     }
 
-    /// Seconds from one in which traces begin to the one in which they are due.
+    /// Returns the number of seconds from the second in which a trace begins to the second in which it is due.
     fn round(&self) -> u64 {
         self.settings.wait.as_secs() + 1
     }
 
-    /// Tells before which record the spans of a trace may have been passed over, if it is decided now: by whether it is held, and
-    /// by its turn, as an earlier run may have held it.
+    /// Returns a function that computes `held_until` for a trace that is decided now. It takes whether the trace is
+    /// held, and the trace's turn, because the previous run may have held it.
     pub(super) fn passed_over(&self) -> impl Fn(bool, Turn) -> u64 + use<> {
         let (resumed, settled) = (self.resumed.due, self.settled.unwrap_or(0));
         move |is_held, turn| match is_held || turn.from < resumed {
@@ -67,18 +73,20 @@ impl Window {
         }
     }
 
-    /// Takes the traces out of a batch that wait another round.
+    /// Moves the traces that should wait longer for their root from `batch` to a later turn.
     pub(super) fn hold(&mut self, tenant: &TenantId, batch: &mut Batch) {
         let (round, turn) = (self.round(), batch.turn);
-        // Policies learn in the order of their sets, so none of an old one is decided after one of the next.
+        // Adaptive rules must see policy sets in order, so no trace of an old set may be decided after one of a newer
+        // set.
         let newest = self.tenants.get(tenant).and_then(|it| it.batches.back());
         let is_current = newest.is_none_or(|it| Arc::ptr_eq(&it.policies, &batch.policies));
-        // No decision is forgotten while a record waits that a restart would read again.
+        // Stop holding when the generation is full: decisions cannot be discarded while a record waits that a restart
+        // would read again.
         let may_hold = is_current && self.memory.recent.count < self.most_decisions();
         let Some(traffic) = self.learned.get(tenant).filter(|_| may_hold) else {
             return;
         };
-        // An earlier run has decided this second, and so has held what is left of it, or has read it later.
+        // If the previous run already decided this second, it held the remaining traces or read them later.
         let was_held = turn.second <= traffic.second() && turn.from < self.resumed.end;
         let goes_on = |trace: &mut Features| {
             let Held { from, waited, .. } = Held::of(trace, turn.from);
@@ -104,7 +112,8 @@ impl Window {
         self.bytes += waiting.bytes - before;
     }
 
-    /// The second that is open when another is due, whether a record has come in it or not.
+    /// Returns the turn that is open when `due` becomes due, and adds `tenant` to it. Creates the turn if no record has
+    /// arrived in it.
     fn turn_after(&mut self, due: Turn, tenant: &TenantId) -> Turn {
         let (round, read) = (self.round(), self.read.unwrap_or(0));
         let number = due.second + round;
@@ -128,7 +137,7 @@ impl Window {
         turn
     }
 
-    /// Notes what a batch that is decided says of how long roots take.
+    /// Updates the wait times for roots from a batch that is being decided.
     pub(super) fn watch_roots(&mut self, tenant: &TenantId, batch: &Batch) {
         let (round, longest) = (self.round(), self.settings.longest_wait.as_secs());
         let waits = &mut self.learned.entry(tenant.clone()).or_default().waits;

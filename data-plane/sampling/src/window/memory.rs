@@ -1,4 +1,5 @@
-//! Decisions, for the spans that are copied or come later. There are two generations, of which the older is forgotten as a whole.
+//! Remembers decisions for copying and for late spans. There are two generations, and the older one is discarded as a
+//! whole.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +9,7 @@ use takt_model::{TenantId, TraceId, UnixNano};
 
 use crate::{Decision, Timing};
 
-/// So many revived traces of a tenant wait for their earlier spans at most.
+/// Maximum number of traces per tenant that wait to be restored.
 const MOST_REVIVING: usize = 20_000;
 
 type Decisions = HashMap<TraceId, Decision, RandomState>;
@@ -19,13 +20,13 @@ pub type Made = BTreeMap<TenantId, Vec<(TraceId, Decision)>>;
 pub(super) struct Memory {
     pub(super) recent: Generation,
     pub(super) earlier: Generation,
-    /// What is not written down yet.
+    /// Decisions that have not been persisted yet.
     pub(super) made: Made,
     pub(super) reviving: BTreeMap<TenantId, BTreeMap<TraceId, Decision>>,
     pub(super) not_revived: u64,
-    /// The highest of all decisions.
+    /// The highest `held_until` of all decisions.
     pub(super) held_until: u64,
-    /// Traces that an earlier run has kept early, and whose second it has not decided.
+    /// Traces that the previous run kept early, but whose second it did not get to decide.
     unfinished: BTreeMap<TenantId, BTreeSet<TraceId>>,
 }
 
@@ -33,13 +34,14 @@ pub(super) struct Memory {
 pub(super) struct Generation {
     tenants: BTreeMap<TenantId, Decisions>,
     pub(super) count: usize,
-    /// When it began, where in the log of decisions, and how far arrivals were read then.
+    /// The generation's start time, its first offset in the log of decisions (`from`), and how far the arrivals log had
+    /// been read at that time (`read`).
     pub(super) since: UnixNano,
     pub(super) from: u64,
     pub(super) read: Option<u64>,
 }
 
-/// The decisions about the traces of a tenant.
+/// The remembered decisions of one tenant.
 #[derive(Debug, Clone, Copy)]
 pub struct Decided<'a>([Option<&'a Decisions>; 2]);
 
@@ -58,7 +60,8 @@ impl Memory {
         Decided([&self.recent, &self.earlier].map(|generation| generation.tenants.get(tenant)))
     }
 
-    /// The decision about a trace. An old decision is made anew, or it could be forgotten before the span is copied that asks.
+    /// Returns the decision for a trace. A decision of the older generation is recorded again, so that it is not
+    /// discarded before the new span is copied.
     pub(super) fn renew(&mut self, tenant: &TenantId, trace: TraceId) -> Option<Decision> {
         let [recent, earlier] = self
             .decided(tenant)
@@ -70,7 +73,7 @@ impl Memory {
         recent.or(earlier)
     }
 
-    /// Whether there is room for one more trace to be revived.
+    /// Returns whether another trace of the tenant can be queued for restoring, and counts the rejection if not.
     pub(super) fn admit_revival(&mut self, tenant: &TenantId) -> bool {
         let is_full = self
             .reviving
@@ -104,7 +107,8 @@ impl Memory {
         self.remember(tenant, decisions);
     }
 
-    /// Whether a trace that is decided has to wait all the same, for policies to learn from it. True once.
+    /// Returns whether a trace that the previous run kept early must wait again, so that adaptive rules count it.
+    /// Returns true only once per trace.
     pub(super) fn take_unfinished(&mut self, tenant: &TenantId, trace: TraceId) -> bool {
         let unfinished = self.unfinished.get_mut(tenant);
         unfinished.is_some_and(|traces| traces.remove(&trace))
@@ -128,7 +132,8 @@ impl Memory {
         self.recent.count += known.len() - before;
     }
 
-    /// Begins a generation. Up to `spared` decisions of the one that goes are made anew: those of the tenants who have fewest.
+    /// Starts a new generation and discards the oldest. Pending restores are recorded again, and so are up to `spared`
+    /// discarded decisions, starting with the tenants that have the fewest.
     pub(super) fn rotate(
         &mut self,
         (since, from, read): (UnixNano, u64, Option<u64>),

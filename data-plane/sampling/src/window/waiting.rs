@@ -1,4 +1,4 @@
-//! Traces that wait, in batches of those that are decided together.
+//! Waiting traces, grouped in batches that are decided together.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,24 +12,24 @@ use super::{TRACE_BYTES, Turn};
 use crate::Policies;
 use crate::features::{Features, Probed};
 
-/// The traces of one tenant that wait.
+/// The waiting traces of one tenant.
 #[derive(Debug, Default)]
 pub(super) struct Waiting {
     pub(super) batches: VecDeque<Batch>,
-    /// How many there were before the first of them.
+    /// The number of batches removed so far, which is also the number of the first batch in `batches`.
     gone: u32,
     pub(super) places: HashMap<TraceId, Place, RandomState>,
     pub(super) bytes: usize,
 }
 
-/// The number of a batch, and of a trace in it.
+/// The number of a batch, and the index of a trace in it.
 pub(super) type Place = (u32, u32);
 
-/// Traces that began in one second or were held until then, and the policies that they began under.
+/// Traces that began in the same second or were held until then, and the policy set under which they began.
 #[derive(Debug)]
 pub(super) struct Batch {
     pub(super) turn: Turn,
-    /// The first record of those that were held.
+    /// The lowest offset at which a held trace of this batch can have spans.
     pub(super) held_from: Option<u64>,
     pub(super) policies: Arc<Policies>,
     pub(super) traces: Vec<Features>,
@@ -60,7 +60,7 @@ impl Waiting {
                 traces: Vec::new(),
             }
         });
-        // A flood within one second must not take twice what is counted.
+        // Grow in small steps. With doubling, a burst within one second could use twice the accounted memory.
         if batch.traces.len() == batch.traces.capacity() {
             batch.traces.reserve_exact(batch.traces.len() / 8 + 4);
         }
@@ -74,7 +74,7 @@ impl Waiting {
         place
     }
 
-    /// Traces that begin from now on have no place before this.
+    /// Returns a position that is at or before that of every trace added later.
     pub(super) fn end(&self) -> Place {
         self.batches.back().map_or((self.gone, 0), |last| {
             self.place(self.batches.len() - 1, last.traces.len())
@@ -95,7 +95,7 @@ impl Waiting {
         Some(&self.batches[(batch - self.gone) as usize].traces[at as usize])
     }
 
-    /// A trace, with the policies that it began under, and when it is decided.
+    /// Returns the policy set, the turn and the features of the trace at a position.
     pub(super) fn get(&mut self, (batch, at): Place) -> (&Policies, Turn, &mut Features) {
         let batch = &mut self.batches[(batch - self.gone) as usize];
         (&batch.policies, batch.turn, &mut batch.traces[at as usize])

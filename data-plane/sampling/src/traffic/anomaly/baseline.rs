@@ -1,4 +1,4 @@
-//! What is usual for one operation: over its last hours, and at this hour of the two weeks before.
+//! The baseline of one operation: its behaviour in recent hours, and at the same hour of the two previous weeks.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,40 +10,43 @@ use super::{BILLION, Detector, FIRST, HOUR, Symptom, Trial, WEEK};
 use crate::features::Operation;
 use crate::traffic::faded;
 
-/// Nothing is usual before so many traces.
+/// Minimum number of traces for a baseline.
 const LEAST_TRIALS: f64 = 50.0;
-/// Seconds that make the present.
+/// Time constant in seconds with which recent evidence decays.
 const PRESENT: f64 = 30.0;
-/// What an hour leaves of the counts before it, if they are more than [`PLENTY`].
+/// Factor by which the baseline's counts decay each hour, once there are more than [`PLENTY`] trials.
 pub(super) const HOURLY: f64 = 0.8;
 const PLENTY: f64 = 2000.0;
-/// Durations beyond these quantiles are kept during an alarm, are evidence for one, and are kept without one. A trace has many
-/// operations and one root, so a root is kept when it is slow.
+/// Duration quantiles. Traces above `SLOWISH` are kept during an alarm, those above `SLOW` are evidence for an alarm,
+/// and those above `OUTLIER` are kept without one. A trace has many operations but one root, so for the root `SLOW` is
+/// enough.
 const SLOWISH: f64 = 0.9;
 const SLOW: f64 = 0.99;
 const OUTLIER: f64 = 0.999;
-/// So many calls of an operation are watched, and one is expected if it lacks in at most this share of traces.
+/// Maximum number of callees that are tracked per operation. A call is expected if it is missing from at most the
+/// fraction `SELDOM` of traces.
 const MOST_CALLS: usize = 16;
 const SELDOM: f64 = 0.05;
-/// Evidence that is far too weak for an alarm, and enough not to learn: more than one hit, and a bound on its chance below this. A rare
-/// operation needs minutes for an alarm, and would have learned its fault by then.
+/// Learning pauses if the p-value is below this limit and there are more than `LEAST_HITS` hits, although that is far
+/// too weak for an alarm. A rare operation needs minutes to raise an alarm, and by then its fault would be part of the
+/// baseline.
 const SUSPECT: f64 = 0.5;
 const LEAST_HITS: f64 = 1.5;
-/// So many examples an hour of an error or a missing call come before all else.
+/// Number of examples per hour of an error or a missing call that get the highest score.
 const FEW: u32 = 5;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Series {
-    /// When it was heard of last.
+    /// The Unix second in which the operation last occurred.
     pub(super) second: u64,
     durations: Histogram,
-    /// Microseconds, with the least effect that the rule asks for; none before it has learned.
+    /// Duration limits in microseconds, including the rule's minimum change. `None` until there is a baseline.
     limits: Option<Limits>,
     slow: Watch,
     failed: Watch,
     calls: BTreeMap<Operation, Watch>,
     this_hour: (Histogram, Count),
-    /// By hour of the week, the last two times.
+    /// The last two observations for each hour of the week.
     weekly: BTreeMap<u64, [Hour; 2]>,
 }
 
@@ -54,25 +57,25 @@ struct Limits {
     outlier: u64,
 }
 
-/// Microseconds at [`SLOW`], and the share that failed.
+/// The summary of one hour: the [`SLOW`] quantile in microseconds, and the fraction of trials that failed.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 struct Hour(u64, f64);
 
-/// How often something happens, usually and at present.
+/// Compares the recent frequency of one symptom with its usual frequency.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Watch {
     usual: Count,
-    /// The share that is expected now; none if nothing is.
+    /// The expected fraction of hits. `None` disables the test.
     expected: Option<f64>,
     present: Count,
-    /// In this second.
+    /// Whether the symptom occurred in the current second.
     #[serde(default)]
     is_hit: bool,
     #[serde(default)]
     suspect_since: Option<u64>,
     significant_since: Option<u64>,
     alarm_until: u64,
-    /// Traces that showed it during alarms, in this hour.
+    /// The number of traces in this hour that showed the symptom during an alarm.
     #[serde(default)]
     examples: u32,
 }
@@ -86,7 +89,7 @@ struct Count {
 type Edges = [(Operation, Operation)];
 
 impl Series {
-    /// Counts a trace as evidence.
+    /// Adds a trial to the recent evidence and to the counts of the current hour.
     pub(super) fn observe(&mut self, rule: &Detector, now: u64, trial: &Trial, edges: &Edges) {
         if self.second != now {
             self.turn_to(rule, now);
@@ -99,17 +102,18 @@ impl Series {
         });
     }
 
-    /// Whether it is slower than usual at present.
+    /// Returns whether the operation is currently significantly slower than its baseline.
     pub(super) fn is_slowed(&self, now: u64) -> bool {
         self.slow.significant_since.is_some() && !self.slow.is_learning(now)
     }
 
-    /// Microseconds.
+    /// Returns the duration in microseconds above which the operation counts as slow.
     pub(super) fn slow_from(&self) -> Option<u64> {
         self.limits.map(|limits| limits.slow)
     }
 
-    /// Counts it as what is usual, but for what stands out at present: a fault must not become its own baseline.
+    /// Adds a trial to the baseline, except for the symptoms that are currently suspect. A fault must not become its
+    /// own baseline.
     pub(super) fn learn(&mut self, now: u64, trial: &Trial, edges: &Edges) {
         if self.slow.is_learning(now) {
             self.durations.add(trial.micros);
@@ -149,7 +153,8 @@ impl Series {
         }
     }
 
-    /// Microseconds beyond [`SLOWISH`], if it shows what an alarm is about, or is an outlier by itself where nothing has to last; else 0.
+    /// Returns the microseconds by which a trial exceeds the [`SLOWISH`] limit, or 0 if the trial is not worth keeping.
+    /// It is worth keeping during a latency alarm, or as an outlier if the rule needs no confirmation period.
     pub(super) fn lost(&self, rule: &Detector, now: u64, trial: &Trial) -> u64 {
         let Some(limits) = self.limits else {
             return 0;
@@ -173,8 +178,8 @@ impl Series {
         }
     }
 
-    /// Counts it as an example for the alarms about errors and calls that it shows, and returns its score as such; 0 if it is none.
-    /// Such traces are all alike, so after the first few the n-th scores 1/n.
+    /// Counts a trial as an example for each active alarm about an error or a missing call that it shows. Returns its
+    /// score, or 0 if it shows none. Such traces are all alike, so after the first few the n-th scores 1/n.
     pub(super) fn example(&mut self, now: u64, trial: &Trial, edges: &Edges) -> f64 {
         let lacks = |callee: Operation| edges.binary_search(&(trial.operation, callee)).is_err();
         let shown = self.watches().filter(|(symptom, about, watch)| {
@@ -195,7 +200,8 @@ impl Series {
         scores.fold(0.0, f64::max)
     }
 
-    /// Each with what it is about: the microseconds beyond which a span is slow, nothing, the operation that is to be called.
+    /// Returns each watch with its symptom and a detail: the limit in microseconds for latency, 0 for errors, and the
+    /// callee for a missing call.
     pub(super) fn watches(&mut self) -> impl Iterator<Item = (Symptom, u64, &mut Watch)> {
         let limit = self.limits.map_or(0, |limits| limits.slow);
         let calls = self.calls.iter_mut();
@@ -207,10 +213,10 @@ impl Series {
         .chain(calls.map(|(callee, watch)| (Symptom::MissingCall, *callee, watch)))
     }
 
-    /// Lets evidence fade, and says what is expected in this second.
+    /// Advances to the second `now`: decays the recent evidence, and updates the limits and expected fractions.
     fn turn_to(&mut self, rule: &Detector, now: u64) {
         let left = faded(std::mem::replace(&mut self.second, now), now, PRESENT);
-        // What happened at this hour twice is usual; once is an incident.
+        // Behaviour that occurred at this hour in both weeks is normal. In one week only, it was an incident.
         let [last, before] = self
             .weekly
             .get(&hour_of_week(now))
@@ -246,7 +252,7 @@ impl Series {
         self.slow.usual.trials >= LEAST_TRIALS
     }
 
-    /// The hour that this second is in is over.
+    /// Ends the hour that contains `second`: saves its summary and decays the baseline.
     pub(super) fn close_hour(&mut self, second: u64) {
         let (durations, failed) = std::mem::take(&mut self.this_hour);
         if let Some(failed) = failed.share() {
@@ -269,7 +275,8 @@ fn hour_of_week(second: u64) -> u64 {
 }
 
 impl Watch {
-    /// How likely so many hits are at most, if their share is `factor` times what is expected: Chernoff's bound, exp(-n KL(present, expected)).
+    /// Returns an upper bound for the probability of so many recent hits, if their true fraction is `factor` times the
+    /// expected one. This is the Chernoff bound `exp(-n KL(present, expected))`.
     pub(super) fn p_value(&self, factor: f64) -> f64 {
         let Count { trials, hits } = self.present;
         let Some(expected) = self.expected.map(|share| share * factor) else {
@@ -292,18 +299,18 @@ impl Watch {
         p_value < SUSPECT && self.present.hits > LEAST_HITS
     }
 
-    /// Stops learning, or goes on with it.
+    /// Pauses learning if `is_suspect` is true, and resumes it otherwise.
     pub(super) fn suspect(&mut self, now: u64, is_suspect: bool) {
         self.suspect_since = is_suspect.then(|| self.suspect_since.unwrap_or(now));
     }
 
-    /// Takes in the result of its test; true if an alarm begins.
+    /// Records the result of the test. Returns whether an alarm starts.
     pub(super) fn judge(&mut self, rule: &Detector, now: u64, is_significant: bool) -> bool {
-        // A clock that was ahead leaves no alarm behind that lasts until then.
+        // Limit the alarm's end, in case the clock was ahead when the alarm started.
         self.alarm_until = self.alarm_until.min(now + rule.hold());
         self.significant_since = is_significant.then(|| self.significant_since.unwrap_or(now));
         let is_confirmed = |since| now.abs_diff(since) >= rule.0.confirm_ns / BILLION;
-        // Evidence outlasts what it is of by minutes.
+        // Require a hit in this second, because the evidence lasts for minutes after the anomaly has ended.
         let begins = self.is_hit
             && self.significant_since.is_some_and(is_confirmed)
             && now >= self.alarm_until + rule.0.cooldown_ns / BILLION;
@@ -313,7 +320,8 @@ impl Watch {
         begins
     }
 
-    /// What has stood out for an hour is how things are now.
+    /// Returns whether the baseline is updated. Behaviour that has been suspect for an hour is accepted as the new
+    /// normal.
     fn is_learning(&self, now: u64) -> bool {
         self.suspect_since
             .is_none_or(|since| now.abs_diff(since) >= HOUR)
@@ -342,7 +350,8 @@ impl Count {
         self.hits *= by;
     }
 
-    /// A standard deviation above Laplace's estimate: what few trials did not show is not thereby rare.
+    /// Returns Laplace's estimate of the hit fraction plus one standard deviation, because few trials cannot show that
+    /// something is rare. Returns `None` if there are too few trials.
     fn share(self) -> Option<f64> {
         let hits = self.hits + 1.0;
         (self.trials >= LEAST_TRIALS).then(|| (hits + hits.sqrt()) / (self.trials + 2.0))

@@ -1,4 +1,4 @@
-//! How numbers are distributed, in at most 124 counts.
+//! A log-linear histogram of `u32` values, with at most 124 buckets.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub(super) struct Histogram(BTreeMap<u32, f64>);
 
 impl Histogram {
-    /// The bits in which the values of a bucket differ.
+    /// Returns a mask of the bits that can differ within the bucket of `value`.
     fn low_bits(value: u32) -> u32 {
         u32::MAX.unbounded_shr(value.leading_zeros() + 3)
     }
@@ -22,12 +22,13 @@ impl Histogram {
         self.0.values_mut().for_each(|count| *count *= by);
     }
 
-    /// How many values are in the bucket of this one, or above.
+    /// Returns the total count of the bucket of `value` and all higher buckets.
     pub(super) fn at_least(&self, value: u32) -> f64 {
         self.0.range(value..).map(|(_, count)| count).sum()
     }
 
-    /// As if values were spread evenly over their bucket. Its bound may be a quarter too high, and much that is slow lies in between.
+    /// Estimates a quantile by linear interpolation within its bucket. The bucket's upper bound could be 25 % too high,
+    /// which would hide many slow spans.
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,

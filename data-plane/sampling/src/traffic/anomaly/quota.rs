@@ -1,29 +1,31 @@
-//! A share of all traces, for the most unusual of them (ADR 67).
+//! Limits an anomaly rule to a fraction of all traces, and prefers the most unusual ones (ADR 67).
 //!
-//! A trace is admitted if those of the last hours that scored as high, and what was overdrawn, fit into the share of those hours and a reserve.
-//! So an incident can spend hours' worth at once, and no more than that and the reserve is ever overdrawn. While nothing is overdrawn
-//! any trace is admitted: a long incident whose traces are all alike still has its share.
+//! A trace is admitted if the traces of recent hours with at least its score, plus the overdraft, fit into the quota of
+//! those hours plus a reserve. An incident can therefore spend several hours of quota at once, but the overdraft never
+//! exceeds that amount plus the reserve. Without an overdraft, any trace with a positive score is admitted, so a long
+//! incident whose traces all score the same still gets its quota.
 
 use serde::{Deserialize, Serialize};
 
 use super::baseline::HOURLY;
 use super::histogram::Histogram;
 
-/// Traces, for a tenant whose share is too few to show an incident.
+/// Number of traces allowed beyond the quota, for tenants whose quota is too small to show an incident.
 const RESERVE: f64 = 2000.0;
-/// A trace with this score may use half of the reserve, and a more unusual one more.
+/// The score at which a trace may use half of the reserve. Higher scores may use more.
 const HALF: f64 = 0.5;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Quota {
-    /// Of all traces, in [`steps`].
+    /// The scores of all traces, converted by [`steps`].
     scores: Histogram,
-    /// Traces that were admitted beyond the share.
+    /// The number of traces that were admitted beyond the quota.
     overdrawn: f64,
 }
 
 impl Quota {
-    /// Takes the scores of a second's traces, with 0 for those that are not wanted, and sets those to 0 for which there is no room.
+    /// Applies the quota to one second's traces, and sets the scores of those that do not fit to 0. `scores` must
+    /// include the traces that already score 0.
     pub(super) fn admit(&mut self, share: f64, samplers: u32, scores: &mut [f64]) {
         for score in &*scores {
             self.scores.add(steps(*score));
@@ -49,7 +51,7 @@ impl Quota {
     }
 }
 
-/// There are 1,024 to a score of 1. What is wanted at all ranks above what is not.
+/// Converts a score to an integer in units of 1/1,024. Rounds up, so that every positive score ranks above 0.
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
