@@ -24,12 +24,13 @@ use slices::{Extent, Slice, slices};
 
 /// Number of spans that a backtest reads by default.
 pub const DEFAULT_BACKTEST_SPANS: u64 = 4_000_000;
-/// Time after the start of a trace for which later blocks may have more of its spans. `SHORT_WAIT` applies instead while the
-/// undecided traces take more than `WAITING_BYTES`.
+/// Time after the start of a trace for which later blocks may have more of its spans. `SHORT_WAIT` applies instead
+/// while the undecided traces take more than `WAITING_BYTES`.
 const WAIT: Duration = Duration::from_mins(5);
 const SHORT_WAIT: Duration = Duration::from_secs(15);
 const WAITING_BYTES: usize = 32 << 20;
-/// Dropped traces outlast their retention by at least the time that a backtest takes to begin.
+/// Margin by which dropped traces are assumed to outlast their retention. It covers the time that a backtest takes to
+/// start.
 const GRACE: Duration = Duration::from_mins(1);
 const OPENED_AT_ONCE: usize = 8;
 
@@ -37,9 +38,9 @@ const OPENED_AT_ONCE: usize = 8;
 #[derive(Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Class {
     has_error: bool,
-    /// Service and name of the root.
+    /// Service name and span name of the root span.
     pub(crate) kind: (String, String),
-    /// One for each set.
+    /// One outcome for each policy set.
     pub(crate) outcomes: Vec<Outcome>,
     slice: usize,
 }
@@ -57,9 +58,9 @@ pub(crate) struct BacktestResult {
     classes: HashMap<Class, Sum>,
     /// For each slice, the number of traces that one of its traces represents.
     weights: Vec<f64>,
-    /// Which part of the spans was looked at.
+    /// The fraction of all spans that the backtest read.
     pub(crate) share: f64,
-    /// Traces that were left out: what was dropped beside them is gone.
+    /// The number of traces that were left out because the dropped traces of their time have expired.
     pub(crate) stale: u64,
 }
 
@@ -67,12 +68,12 @@ pub(crate) struct BacktestResult {
 struct BacktestRun {
     backtests: Vec<Backtest>,
     slices: Vec<Slice>,
-    /// What was decided before then is here only if it was kept.
+    /// Traces that were decided before this time are still stored only if they were kept.
     whole_since: UnixNano,
     stale: u64,
     waiting: HashMap<TraceId, (Class, Sum)>,
     classes: HashMap<Class, Sum>,
-    /// What the two have beyond their tables.
+    /// Bytes that the entries of `waiting` and `classes` have allocated on the heap.
     heap: usize,
 }
 
@@ -88,11 +89,11 @@ enum Spans<'a> {
     Stored(&'a Meta),
 }
 
-/// Evaluates `sets` on the traces that started in `window`: on all of them, or on about `most_spans` spans in slices of the window.
-/// `tell` turns the result into a report, on a worker thread.
+/// Evaluates `sets` on the traces that started in `window`: on all of them, or on about `most_spans` spans in slices of
+/// the window. `tell` turns the result into a report, on a worker thread.
 ///
 /// # Errors
-/// When some traces are not available in this cell, or a block cannot be read.
+/// Fails if some traces are not available in this cell, or a block cannot be read.
 pub(crate) async fn run_backtest<T: Send + 'static>(
     context: &RequestContext,
     tenant: &TenantId,
@@ -182,7 +183,8 @@ impl<'a> Piece<'a> {
         })
     }
 
-    /// By its index: one span with a wrong clock stretches the times in its meta over years.
+    /// Takes a stripe's time range from its index. In its metadata, one span with a wrong clock can stretch the range
+    /// over years.
     async fn stored(place: &'a RequestContext, meta: &'a Meta) -> Result<Option<Self>, Failure> {
         let opened = place.store().opened(meta).await?;
         let extent = Extent::new(opened.trace_starts(), opened.spans());
@@ -210,7 +212,7 @@ impl<'a> Piece<'a> {
                 return held.hold(run.memory()).map(|()| run);
             }
         };
-        // Only an index tells the size of a trace without all its columns.
+        // Without an index, the size of a trace is known only after reading all columns.
         let projection = opened.index().map_or(&Projection::All, |_| projection);
         for group in 0..opened.groups() {
             let columns =
@@ -232,7 +234,7 @@ impl BacktestResult {
         self.weights.len()
     }
 
-    /// Each class with the number of traces that it stands for.
+    /// Returns each class with the estimated number of traces that it represents.
     pub(crate) fn classes(&self) -> impl Iterator<Item = (&Class, f64)> {
         let weighed = |class: &Class, sum: &Sum| sum.traces as f64 * self.weights[class.slice];
         self.classes
@@ -246,7 +248,8 @@ impl BacktestResult {
         rounded(traces.map(|(_, traces)| traces).sum())
     }
 
-    /// Like [`traces`](Self::traces), with spans, bytes and errors. The patterns are those that the first set saw, and are not scaled up.
+    /// Estimates the traces, spans, bytes and errors for which `is` is true. The call patterns come from the first
+    /// policy set, and their number is not scaled up.
     pub(crate) fn counts(&self, is: impl Fn(&Class) -> bool) -> TraceCounts {
         let classes = || self.classes.iter().filter(|(class, _)| is(class));
         let total = |of: fn(&Sum) -> u64| {
@@ -270,13 +273,13 @@ impl From<BacktestRun> for BacktestResult {
         for (class, sum) in &run.classes {
             seen[class.slice] += sum.spans as f64;
         }
-        // No slice stands for fewer spans than it has.
+        // A slice represents at least the spans that were read from it.
         let each = run.slices.iter().zip(&seen);
         let each: Vec<(f64, f64)> = each
             .map(|(it, seen)| (it.stands_for.max(*seen), *seen))
             .collect();
         let all: f64 = each.iter().map(|(all, _)| all).sum();
-        // What is around one without traces is taken to be like all the rest.
+        // Assume that the traffic around an empty slice is like the rest.
         let known: f64 = each.iter().filter(|it| it.1 > 0.0).map(|it| it.0).sum();
         let weights = each.iter().map(|(own, seen)| own / seen * (all / known));
         Self {
@@ -338,7 +341,7 @@ impl BacktestRun {
                 continue;
             };
             let told = recorded_decisions(columns, ordinal).next();
-            // What was brought back is among the dropped ones as well.
+            // Skip the copy of a restored trace, because the original is still among the dropped traces.
             if told.is_some_and(|told| told.back.is_some()) {
                 continue;
             }
@@ -347,7 +350,7 @@ impl BacktestRun {
                 self.stale += 1;
                 continue;
             }
-            // As it was judged: schedules and budgets go by when it came.
+            // Prefer the time that the sampler recorded, because schedules and budgets depend on the arrival time.
             within.push((ordinal, judged.unwrap_or(start)));
             let summary = columns.summary(ordinal);
             let (class, sum) = self.waiting.entry(summary.id).or_default();
@@ -383,7 +386,7 @@ impl BacktestRun {
         }
     }
 
-    /// Decides about the traces that came before a time, and counts them.
+    /// Decides on the traces that arrived before `before`, and counts them by class.
     fn decided(mut self, before: UnixNano, handle: &QueryHandle) -> Result<Self, Failure> {
         let sets = self.backtests.len();
         for (id, outcome) in self.backtests.iter_mut().flat_map(|it| it.decide(before)) {

@@ -1,4 +1,5 @@
-//! Finds the sampling decision for a trace, in samplers, in live spans, and beside the trace filters of blocks (ADR 70).
+//! Finds the sampling decision for a trace, in samplers, in live spans, and beside the trace filters of blocks (ADR
+//! 70).
 
 use serde::Serialize;
 use takt_block::{Completeness, Decision, Verdict};
@@ -23,19 +24,20 @@ pub struct Decided {
     pub(crate) outcome: Outcome,
     #[serde(skip_serializing_if = "Option::is_none")]
     policy: Option<Named>,
-    /// Without its policy, which has a name here.
+    /// The verdict's policy ID is moved to `policy`, which adds the name.
     #[serde(flatten)]
     verdict: Verdict,
-    /// Its root is there, and the parent of each span. The index does not know that of every trace that lies in several places.
+    /// Whether the root and the parent of every span are present. The index cannot always tell for a trace that is
+    /// split over several blocks or segments.
     #[serde(skip_serializing_if = "Option::is_none")]
     complete: Option<bool>,
-    /// It was due without its root, and such roots have come late before.
+    /// Whether the trace is past due, but waits for a root span that is expected to arrive late.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     waits_for_root: bool,
-    /// Spans of it were refused; their sender may have sent them again.
+    /// Set if Takt rejected spans of the trace. The client may have sent them again.
     #[serde(skip_serializing_if = "Option::is_none")]
     refused: Option<Refused>,
-    /// What could not be looked at.
+    /// Notices about data that is missing from the result.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) missing: Vec<String>,
 }
@@ -61,7 +63,7 @@ struct Refused {
 #[derive(Debug, Serialize)]
 pub(crate) struct Named {
     id: u32,
-    /// None if it is gone.
+    /// `None` if the policy no longer exists.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) name: Option<String>,
 }
@@ -76,13 +78,14 @@ impl Named {
 /// The decisions that the indexes of one dataset record for a trace.
 #[derive(Debug, Default)]
 struct Indexed {
-    /// Of each live segment and block that has some; none where only the spans can tell.
+    /// One entry for each live segment and block that has spans of the trace. `None` if the spans must be read to find
+    /// the decision.
     parts: Vec<Option<Decision>>,
     missing: Vec<String>,
 }
 
 impl Indexed {
-    /// What all parts agree on, and whether they are the whole trace.
+    /// Returns the verdict if all parts agree on it, and whether the trace is complete if that is known.
     fn agreed(&self) -> Option<(Verdict, Option<bool>)> {
         let parts: Vec<Decision> = self.parts.iter().copied().collect::<Option<_>>()?;
         let first = parts.first()?;
@@ -97,10 +100,11 @@ impl Indexed {
     }
 }
 
-/// Returns the decision for a trace. Reads spans only if the trace was sampled in parts or is in a block without an index.
+/// Returns the decision for a trace. Reads spans only if the trace was sampled in parts or is in a block without an
+/// index.
 ///
 /// # Errors
-/// As [`explain()`].
+/// Fails in the same cases as [`explain()`].
 pub async fn find_decision(
     context: &RequestContext,
     tenants: &[TenantId],
@@ -140,8 +144,8 @@ pub async fn find_decision(
     Ok(decided)
 }
 
-/// Returns what samplers and distributors remember of a trace. Call it before reading spans, so that a trace that leaves a sampler
-/// in between is still found.
+/// Returns what samplers and distributors remember of a trace. Call it before reading spans, so that a trace that
+/// leaves a sampler in between is still found.
 pub(crate) async fn recent_decision(
     executor: &Executor,
     tenant: &TenantId,
@@ -219,7 +223,7 @@ async fn indexed_decisions(
     let (sources, running) = list_sources(context, tenants, always, Some(id)).await?;
     let mut parts = Vec::new();
     for meta in &sources.blocks {
-        // Without its decisions, the trace itself is read.
+        // If the block's decisions cannot be loaded, `None` makes the caller read the trace itself.
         let meta = context.store().with_filter(meta).await;
         parts.push(meta.ok().and_then(|meta| meta.decision(id)));
     }

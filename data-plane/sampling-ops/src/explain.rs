@@ -28,10 +28,10 @@ pub struct Explained {
     decided_at: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     trace: Option<Outline>,
-    /// Until when it can be read and brought back, in seconds since the Unix epoch.
+    /// The time until which a dropped trace can be read and restored, in seconds since the Unix epoch.
     #[serde(skip_serializing_if = "Option::is_none")]
     kept_until: Option<u64>,
-    /// What the policies of now make of it.
+    /// The votes of the current policies on the trace.
     policies: Vec<Opinion>,
 }
 
@@ -45,7 +45,7 @@ struct Outline {
     span_count: u32,
     error_count: u32,
     has_root: bool,
-    /// Spans that came after the decision, and those whose parent never came.
+    /// The number of spans that arrived after the decision.
     late_spans: usize,
     missing_parents: usize,
 }
@@ -55,9 +55,9 @@ struct Outline {
 struct Opinion {
     #[serde(flatten)]
     policy: Named,
-    /// `keep`, `drop`, `pass`, or `adapt`: it keeps as many as the other traffic allows.
+    /// `keep`, `drop`, `pass`, or `adapt` if the result depends on the other traffic.
     effect: &'static str,
-    /// So many traces like this one it keeps.
+    /// The fraction of such traces that the policy keeps.
     #[serde(skip_serializing_if = "Option::is_none")]
     share: Option<f64>,
     is_shadow: bool,
@@ -74,7 +74,7 @@ pub struct DetectedAnomaly {
 /// Explains why a trace was kept or dropped.
 ///
 /// # Errors
-/// When the caller has a label policy, or stored spans cannot be read.
+/// Fails if the caller has a label policy, or stored spans cannot be read.
 pub async fn explain(
     context: &RequestContext,
     tenants: &[TenantId],
@@ -97,7 +97,7 @@ pub async fn explain(
         missing.extend(read.missing);
         let Some(spans) = read.spans else { continue };
         missing.extend(read.is_held_back.then(|| HELD_BACK.to_owned()));
-        // Where dropped spans do not stay, only a sampler knows that there were some.
+        // If dropped spans are not retained, only the sampler knows that a part of the trace was dropped.
         let was_dropped = (explained.decided.outcome, outcome) == (Outcome::Dropped, Outcome::Kept)
             && recorded_decisions(&spans, 0).all(|told| told.back.is_none());
         let lacks = dropped_part_notice(&place, tenant, id, &[&spans]).await;
@@ -145,7 +145,7 @@ fn add_span_details(
 /// Returns the samplers' and distributors' statistics of a tenant's traffic.
 ///
 /// # Errors
-/// When the caller has a label policy, or the tenant has spans in another cell.
+/// Fails if the caller has a label policy, or the tenant has spans in another cell.
 pub async fn observed_traffic(
     context: &RequestContext,
     tenants: &[TenantId],
@@ -158,7 +158,7 @@ pub async fn observed_traffic(
 /// Returns the anomalies that the tenant's policies have detected, the newest first.
 ///
 /// # Errors
-/// As [`observed_traffic`].
+/// Fails in the same cases as [`observed_traffic`].
 pub async fn list_anomalies(
     context: &RequestContext,
     tenants: &[TenantId],
@@ -181,7 +181,7 @@ pub async fn list_anomalies(
 /// Returns the spans and bytes that the distributors rejected in the last hour, by reason.
 ///
 /// # Errors
-/// When the caller has a label policy.
+/// Fails if the caller has a label policy.
 pub async fn recent_rejections(
     context: &RequestContext,
     tenants: &[TenantId],

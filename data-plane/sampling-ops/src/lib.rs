@@ -1,7 +1,11 @@
-//! Operations on the results of tail sampling: explain a decision, backtest and recommend policies, restore dropped traces, and
-//! repair partly kept ones.
+//! Operations on the results of tail sampling: explain a decision, backtest and recommend policies, restore dropped
+//! traces, and repair partly kept ones.
 //!
 //! They read spans through `takt-query`. Only [`Restorer`] and [`repair_split_traces`] write.
+//!
+//! `takt-query-api` serves the operations over HTTP. The binary starts the background tasks, and connects
+//! [`recommend()`] to the admin API. Start reading at [`find_decision`], or at `backtest.rs` for backtests and
+//! recommendations.
 
 mod backtest;
 mod decision;
@@ -24,7 +28,8 @@ pub use repair::repair_split_traces;
 pub use restore::{Restored, Restorer};
 pub use simulate::{Simulated, simulate};
 
-/// Returns the only tenant of a request. Sampling decides on whole traces, so the caller must see all of the tenant's spans.
+/// Returns the only tenant of a request. Sampling decides on whole traces, so the caller must see all of the tenant's
+/// spans.
 fn single_tenant<'a>(
     context: &RequestContext,
     tenants: &'a [TenantId],

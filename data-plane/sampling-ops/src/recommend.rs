@@ -1,4 +1,5 @@
-//! Recommends sampling policies. One backtest evaluates all candidates as shadow policies beside the tenant's own (ADR 54).
+//! Recommends sampling policies. One backtest evaluates all candidates as shadow policies beside the tenant's own (ADR
+//! 54).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,14 +28,14 @@ const SLOW_ONE_IN: u64 = 50;
 struct Candidates {
     specs: Vec<PolicySpec>,
     own: usize,
-    /// Of all its policies.
+    /// The names of all of the tenant's policies, including shadow and head policies.
     names: Vec<String>,
 }
 
 /// Recommends policies for the tenant of `set`, based on the traces of the last day.
 ///
 /// # Errors
-/// When the backtest fails, or `set` uses an unsupported feature.
+/// Fails if the backtest fails, or `set` uses an unsupported feature.
 pub async fn recommend(
     executor: Executor,
     set: wire::PolicySet,
@@ -44,7 +45,7 @@ pub async fn recommend(
         .within(recommendations(context, set))
         .await;
     advice.map_err(|failure| match failure {
-        // Clients of the admin API tell refusals by their reason.
+        // Clients of the admin API tell errors apart by their reason code.
         Failure::Invalid(_) => {
             Reject::new(Code::Invalid, "QUERY_INVALID", failure.to_string()).status()
         }
@@ -120,7 +121,7 @@ impl Candidates {
         shadows.find_map(|(id, spec)| (spec.rule == of.rule).then_some(id))
     }
 
-    /// Tells of a trace whether a recommendation would keep or drop it.
+    /// Returns a predicate for the classes of traces that the recommendation's policies would keep or drop.
     fn concerns(&self, recommendation: Recommendation) -> impl Fn(&Class) -> bool + use<> {
         let policies = recommendation.policies();
         let shadows: Vec<_> = policies

@@ -1,7 +1,7 @@
 //! Repairs partly kept traces (ADR 62).
 //!
-//! If the owner of a trace changes while its spans arrive, two samplers each decide on a part. If one part is kept, the dropped part
-//! is restored. The scan compares the trace filters of blocks, and reads no spans.
+//! If the owner of a trace changes while its spans arrive, two samplers each decide on a part. If one part is kept, the
+//! dropped part is restored. The scan compares the trace filters of blocks, and reads no spans.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -155,7 +155,8 @@ async fn scan_tenant(
     Ok(compared)
 }
 
-/// Restores some traces of a dropped stripe. Returns false if the restore lock is taken, because a redaction can hold it for long.
+/// Restores some traces of a dropped stripe. Returns false if the restore lock is taken, because a redaction can hold
+/// it for long.
 async fn repair_stripe(
     restorer: &Restorer,
     dropped: &RequestContext,
@@ -180,15 +181,15 @@ async fn repair_stripe(
     Ok(true)
 }
 
-/// Merging blocks brings no new trace.
+/// Returns whether a block still has to be compared. A block that was merged from compared blocks has no new traces.
 fn is_new(meta: &Meta, compared: &Compared) -> bool {
     let replaces = &meta.takt.replaces;
     let is_merged = !replaces.is_empty() && replaces.iter().all(|it| compared.contains(it));
     !is_merged && !compared.contains(&meta.block)
 }
 
-/// Dropped blocks, each with the sorted [numbers](takt_block::TraceFilter::number) of its traces that are in a kept one too, where one of
-/// the two is new.
+/// Returns each dropped stripe with the sorted [numbers](takt_block::TraceFilter::number) of its traces that are also
+/// in a kept stripe. Skips the pairs in which neither stripe is new.
 fn in_both(blocks: &[Listed]) -> Vec<(Arc<Meta>, Vec<u64>)> {
     let (kept, dropped): (Vec<&Listed>, Vec<&Listed>) = blocks.iter().partition(|it| it.is_kept);
     let metas = |side: &[&Listed]| Vec::from_iter(side.iter().map(|it| Arc::clone(&it.meta)));

@@ -22,7 +22,7 @@ use takt_trace::{Projection, SpanColumns, reorder};
 
 use crate::single_tenant;
 
-/// The traces that late spans have kept within this time are restored to one block.
+/// Interval between restores of traces that were kept because of a late span. The traces of one interval share a block.
 const LATE_KEEP_INTERVAL: Duration = Duration::from_secs(5);
 const TENANTS_AT_ONCE: usize = 4;
 /// A block is written when its spans take this much memory.
@@ -56,7 +56,8 @@ pub struct Restorer {
 }
 
 impl Restorer {
-    /// `catalogue` is the one that `executor` reads, and `lanes` are the lanes of this process.
+    /// Creates a restorer. `catalogue` must be the one that `executor` reads, and `lanes` are the lanes of this
+    /// process.
     #[must_use]
     pub fn new(
         executor: &Executor,
@@ -81,7 +82,7 @@ impl Restorer {
     /// Restores traces at a user's request. Spans that are already kept are skipped.
     ///
     /// # Errors
-    /// When the caller has a label policy, or the store fails.
+    /// Fails if the caller has a label policy, or the store returns an error.
     pub async fn restore(
         &self,
         context: &RequestContext,
@@ -149,7 +150,8 @@ impl Restorer {
         }
     }
 
-    /// Returns the cause of a requested restore. If a policy restores the trace anyway, its spans get the weight of the late span.
+    /// Returns the cause of a requested restore. If a policy restores the trace anyway, its spans get the weight of the
+    /// late span.
     fn cause(&self, tenant: &TenantId, id: TraceId) -> Cause {
         let samplers = self.samplers().into_iter();
         let mut decisions = samplers.filter_map(|it| it.reader.status(tenant, id).1);
@@ -204,7 +206,7 @@ async fn spans_to_restore(
     let Some(place) = context.dropped() else {
         return Ok(None);
     };
-    // In this order: a span that goes to both places is kept first.
+    // Read the dropped spans first, because a span that goes to both datasets is written to the kept one first.
     let Some(dropped) = read_trace(&place, tenant, id, &Projection::All)
         .await?
         .complete()?
@@ -229,8 +231,8 @@ async fn spans_to_restore(
     Ok(why.restored(kept, dropped))
 }
 
-/// Writes a block, and withdraws it if another process has redacted its spans in the meantime. A redaction removes the dropped spans
-/// first, so either the redaction finds this block, or this function finds that the spans are gone.
+/// Writes a block, and withdraws it if another process has redacted its spans in the meantime. A redaction removes the
+/// dropped spans first, so either the redaction finds this block, or this function finds that the spans are gone.
 async fn write_block(
     context: &RequestContext,
     catalogue: &Catalogue,

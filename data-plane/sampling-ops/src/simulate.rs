@@ -20,7 +20,8 @@ use crate::single_tenant;
 
 /// Maximum number of root operations in a report.
 const MOST_KINDS: usize = 100;
-/// One trace in this many may have a decision that is older than `dropped_retention`, because senders can write trace states too.
+/// A backtest tolerates one trace in this many with a decision older than `dropped_retention`, because senders can
+/// write trace states too.
 const STALE_ONE_IN: u64 = 100;
 
 #[derive(Debug, Clone, Copy, Default, Serialize)]
@@ -55,18 +56,19 @@ struct Kind {
 #[serde(rename_all = "camelCase")]
 struct OfPolicy {
     name: String,
-    /// It is for SDKs, and not tried.
+    /// Whether this is a head sampling policy, which SDKs apply and the backtest ignores.
     is_head: bool,
-    /// It has a budget in money, and only the control plane knows what that buys.
+    /// Whether the policy has a monetary budget but no byte rate. Only the control plane can convert the budget to a
+    /// rate.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     is_unpriced: bool,
-    /// Of a shadow: how many it would keep or drop.
+    /// For a shadow policy, the number of traces that it would keep or drop.
     #[serde(skip_serializing_if = "Option::is_none")]
     would: Option<u64>,
     kept: u64,
-    /// Of those, what no other keeps.
+    /// The number of traces that only this policy keeps.
     alone: u64,
-    /// By its veto.
+    /// The number of traces that this policy drops explicitly.
     dropped: u64,
 }
 
@@ -74,16 +76,17 @@ struct OfPolicy {
 #[derive(Debug, Serialize)]
 pub struct Simulated {
     seen: Amount,
-    /// By the policies that were tried, and by those in force. Both begin with nothing learned.
+    /// The amounts that the proposed policies (`kept`) and the current policies (`now`) keep. Both start without
+    /// traffic statistics.
     kept: Amount,
     now: Amount,
     errors: Part,
-    /// The ways in which operations call each other.
+    /// The number of distinct call patterns.
     patterns: Patterns,
-    /// The most frequent ones first.
+    /// Counts by root operation, the most frequent first.
     kinds: Vec<Kind>,
     policies: Vec<OfPolicy>,
-    /// Which part of the spans was looked at, and in how many stretches of time.
+    /// The fraction of spans that was read, and (`stretches`) the number of time slices that it came from.
     share: f64,
     stretches: usize,
 }
@@ -91,7 +94,7 @@ pub struct Simulated {
 /// Backtests an encoded `PolicySet`. `within` is the time range, and the number of spans above which a sample is taken.
 ///
 /// # Errors
-/// When a policy is not supported, the caller has a label policy, or a block cannot be read.
+/// Fails if a policy is not supported, the caller has a label policy, or a block cannot be read.
 pub async fn simulate(
     context: &RequestContext,
     tenants: &[TenantId],
@@ -114,7 +117,7 @@ fn read(set: &[u8]) -> Result<(Policies, Vec<OfPolicy>), Invalid> {
             "a policy set can have at most {MAX_POLICIES} policies, {MAX_PATTERNS} regular expressions and {MAX_SET_BYTES} bytes"
         ))
     };
-    // Beside what is written of a policy, it has a few numbers.
+    // Allow for the few numeric fields that each policy has besides its spec.
     if set.len() > 2 * MAX_SET_BYTES {
         return Err(too_large());
     }
@@ -196,7 +199,7 @@ impl Simulated {
     }
 }
 
-/// The most frequent ones.
+/// Returns the counts of the most frequent root operations.
 fn kinds(tried: &BacktestResult) -> Vec<Kind> {
     let mut kinds = BTreeMap::<_, (f64, f64)>::new();
     for (class, traces) in tried.classes() {

@@ -1,39 +1,40 @@
 //! Chooses the slices of a time range that a backtest reads if the whole range has too many spans (ADR 71).
 //!
-//! Budgets need all traces of a second, and a block is read as a whole. The sample therefore consists of time slices, which are
-//! distributed like the spans. Each slice represents the spans that are nearest to it.
+//! Budgets need all traces of a second, and a block is read as a whole. The sample therefore consists of time slices,
+//! which are distributed like the spans. Each slice represents the spans that are nearest to it.
 
 use takt_model::{TimeRange, UnixNano};
 
 const MOST_SLICES: u32 = 48;
-/// When the traces of a block began is known by so many quantiles, of about so many traces.
+/// Number of quantiles that describe the start times of a block's traces. They are computed from at most
+/// `ENOUGH_TRACES` traces.
 const QUANTILES: usize = 64;
 const ENOUGH_TRACES: usize = 1024;
-/// So many at each end may be of clocks that are wrong, or of traces that came late.
+/// Number of quantiles to ignore at each end, because they may come from wrong clocks or late traces.
 const OUTLIERS: usize = 2;
 
-/// A block or a live segment.
+/// The time distribution and the size of a block or live segment.
 #[derive(Debug, Clone)]
 pub(super) struct Extent {
     quantiles: [UnixNano; QUANTILES],
     spans: u64,
-    /// What it takes to look at it, in spans.
+    /// The cost of processing the extent, in spans.
     effort: u64,
 }
 
-/// A time of which all traces are looked at.
+/// A time range in which the backtest evaluates all traces.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Slice {
     pub(super) times: TimeRange,
-    /// About so many spans are in it, or nearer to it than to another.
+    /// The estimated number of spans that are in this slice, or nearer to it than to any other.
     pub(super) stands_for: f64,
 }
 
 impl Extent {
-    /// A trace takes as much work as so many spans.
+    /// The cost of processing one trace, in spans.
     const TRACE_EFFORT: u64 = 10;
 
-    /// Of traces that began at these times; none without any.
+    /// Creates an extent from the start times of its traces. Returns `None` if there are none.
     pub(super) fn new(starts: &[u64], spans: u64) -> Option<Self> {
         let step = starts.len().checked_sub(1)? / ENOUGH_TRACES + 1;
         let mut some = Vec::from_iter(starts.iter().step_by(step));
@@ -46,7 +47,7 @@ impl Extent {
         })
     }
 
-    /// When nearly all of its traces began.
+    /// Returns the time range in which nearly all of the traces started.
     pub(super) fn times(&self) -> TimeRange {
         TimeRange {
             start: self.quantiles[OUTLIERS],
@@ -64,7 +65,7 @@ impl Extent {
     }
 }
 
-/// Times at which traces began, ascending, each with the spans up to it.
+/// A cumulative distribution: ascending start times, each with the number of spans up to that time.
 struct Spread(Vec<(UnixNano, f64)>);
 
 impl Spread {
@@ -83,13 +84,13 @@ impl Spread {
         Self(all)
     }
 
-    /// The spans of the times up to the first that is not `before`.
+    /// Returns the number of spans up to the first time for which `before` is false.
     fn spans(&self, before: impl Fn(UnixNano) -> bool) -> f64 {
         let before = &self.0[..self.0.partition_point(|(at, _)| before(*at))];
         before.last().map_or(0.0, |(_, spans)| *spans)
     }
 
-    /// The middles of so many parts with as many spans.
+    /// Divides the spans into `parts` equal parts, and returns the median time of each.
     fn moments(&self, parts: u32) -> Vec<UnixNano> {
         let each = self.spans(|_| true) / f64::from(parts);
         let middles = (0..parts).map(|part| (f64::from(part) + 0.5) * each);
@@ -98,8 +99,8 @@ impl Spread {
     }
 }
 
-/// Ascending and apart; none if all is looked at. The extents that overlap them take about `most` effort, or twice what one moment
-/// takes if that is more.
+/// Chooses disjoint slices in ascending order, or returns `None` if the whole window is to be read. The extents that
+/// overlap the slices cost about `most`, or twice the cost of a single point in time if that is more.
 pub(super) fn slices(
     mut extents: Vec<&Extent>,
     window: TimeRange,
@@ -117,7 +118,7 @@ pub(super) fn slices(
         let is_read = |it: &&Extent| moments.iter().any(|at| it.times().contains(*at));
         effort(extents.iter().copied().filter(is_read))
     };
-    // Half of the effort goes into the moments, and the rest widens them.
+    // Spend half of the budget on points in time, and the rest on widening them into slices.
     let mut each = (2..=MOST_SLICES).rev().map(|parts| usual.moments(parts));
     let moments = each.find(|moments| takes(moments) <= most / 2);
     let moments = moments.unwrap_or_else(|| usual.moments(1));
@@ -156,7 +157,7 @@ fn effort<'a>(extents: impl Iterator<Item = &'a Extent>) -> u64 {
     extents.map(|it| it.effort).fold(0, u64::saturating_add)
 }
 
-/// The time around a moment which none of the extents overlaps.
+/// Narrows `times` to the range around `moment` that no extent in `unread` overlaps.
 fn free(moment: UnixNano, unread: &[&Extent], mut times: TimeRange) -> TimeRange {
     for other in unread.iter().map(|it| it.times()) {
         if other.end < moment {
