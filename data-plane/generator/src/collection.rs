@@ -1,6 +1,7 @@
-//! Series at one moment, and the samples that Prometheus makes of them.
+//! Snapshots of series, and their expansion into Prometheus samples.
 //!
-//! The queue for remote write has them in this form, which has a set of labels once and not for each of its twenty series.
+//! The remote write queue stores this form, which has each label set once instead of once for each of about twenty
+//! series.
 
 use takt_model::format_float;
 
@@ -8,48 +9,49 @@ use crate::histogram::{Exemplar, Histogram};
 use crate::labels;
 use crate::series::{Entity, Layout, Metric, Point};
 
-/// Some of the series of one tenant and generator.
+/// A snapshot of some series of one tenant in one generator.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Collection {
     /// Milliseconds since the Unix epoch.
     #[prost(uint64, tag = "1")]
     pub(crate) at: u64,
-    /// When counters that are new were still 0. Without that sample, `rate` would miss their first spans.
+    /// Timestamp of the zero sample that precedes each new counter. Without that sample, `rate` would miss the first
+    /// spans.
     #[prost(uint64, tag = "2")]
     pub(crate) zero_at: u64,
     #[prost(message, required, tag = "3")]
     pub(crate) layout: Layout,
-    /// The labels that all have besides their own.
+    /// The labels that all series have in addition to their own.
     #[prost(string, tag = "4")]
     pub(crate) common: String,
     #[prost(message, repeated, tag = "5")]
     pub(crate) entities: Vec<Entity>,
 }
 
-/// One series of a point.
+/// A sample of one Prometheus series. A histogram point expands into several of them.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Sample<'a> {
-    /// What follows the name of the metric.
+    /// The suffix of the metric name, such as `_bucket`.
     pub(crate) suffix: &'static str,
-    /// Empty unless it is a classic bucket.
+    /// The `le` label of a classic bucket. Empty for other samples.
     pub(crate) upper_bound: &'a str,
-    /// Of a native histogram, the sum.
+    /// The sample's value, or the sum of a native histogram.
     pub(crate) value: f64,
     pub(crate) native: Option<&'a Histogram>,
     pub(crate) exemplars: &'a [Exemplar],
 }
 
-/// Makes samples of the points of one collection.
+/// Expands the points of one collection into samples.
 #[derive(Debug)]
 pub(crate) struct Expander<'a> {
     layout: &'a Layout,
-    /// As texts, of spans and of edges.
+    /// The formatted bucket bounds of span metrics and of service graph metrics.
     bounds: [Vec<String>; 2],
     takes_native: bool,
 }
 
 impl Collection {
-    /// Its own and the common ones, not in order.
+    /// Returns the entity's labels followed by the common labels. The result is not sorted.
     pub(crate) fn labels<'a>(
         &'a self,
         entity: &'a Entity,
@@ -57,7 +59,7 @@ impl Collection {
         labels::pairs(&entity.labels).chain(labels::pairs(&self.common))
     }
 
-    /// For a reader that does not take them, native histograms are classic ones.
+    /// Returns an expander. Unless `takes_native` is true, it writes native histograms as classic ones.
     pub(crate) fn expander(&self, takes_native: bool) -> Expander<'_> {
         let layout = &self.layout;
         let bounds = [&layout.of_spans, &layout.of_edges].map(|shape| {

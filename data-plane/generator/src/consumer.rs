@@ -1,4 +1,5 @@
-//! Follows the logs of one lane: counts, writes a checkpoint, and only then lets samples go and the logs forget.
+//! The generator task of one lane. It counts spans and writes a checkpoint, and only then queues samples and lets the
+//! logs discard records.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,33 +20,34 @@ use crate::state::Checkpoint;
 use crate::tenant::{milliseconds, whole_milliseconds};
 use crate::{Shared, State};
 
-/// How much is read in one go.
+/// Maximum number of bytes to read from a log at once.
 const BATCH_BYTES: usize = 4 << 20;
-/// How often time passes while nothing comes.
+/// Interval at which the generator advances its time while no records arrive.
 const TICK: Duration = Duration::from_millis(250);
-/// After a checkpoint that was refused.
+/// Delay before retrying a failed checkpoint.
 const RETRY: Duration = Duration::from_secs(1);
-/// So long one that stops goes on reading. What is left waits for the next.
+/// Time for which a generator keeps reading during shutdown. The next run reads the rest.
 const LAST_READ: Duration = Duration::from_secs(2);
 
-/// One for each lane.
+/// The metrics generator of one lane.
 #[derive(Debug)]
 pub struct Generator {
     shared: Arc<Shared>,
     state: Arc<Mutex<State>>,
     checkpoints: Taken,
     sources: Vec<Source>,
-    /// Of the last checkpoint.
+    /// The log offsets in the last checkpoint.
     offsets: BTreeMap<String, u64>,
     was_used: bool,
-    /// Since the last checkpoint. One is due then: after a crash, spans that have been shown would be counted by other overrides.
+    /// Whether overrides have changed since the last checkpoint. This forces a checkpoint, because a replay after a
+    /// crash would otherwise count already exposed spans under different overrides.
     is_reconfigured: bool,
-    /// What it follows now, and whether any tenant wants metrics by that.
+    /// The view in use, and (`is_used`) whether it enables metrics for any tenant.
     view: Arc<View>,
     is_used: bool,
-    /// Milliseconds by which its intervals are shifted, so that not all generators send at once.
+    /// Milliseconds by which the collection intervals are shifted, so that generators do not all send at once.
     phase: u64,
-    /// The number of the interval in which it has last saved.
+    /// The number of the collection interval in which the generator last saved its state.
     interval: u64,
     refused: Option<Instant>,
     passed: Instant,
@@ -54,23 +56,23 @@ pub struct Generator {
     unread: watch::Sender<u64>,
 }
 
-/// A generator as others have it.
+/// A handle for finishing a generator and reading its backlog.
 #[derive(Debug, Clone)]
 pub struct Handle {
     finishing: Tasks,
-    /// Closed when it has ended.
+    /// The number of unread records. The channel closes when the generator ends.
     unread: watch::Receiver<u64>,
 }
 
 #[derive(Debug)]
 struct Source {
     log: Arc<dyn Log>,
-    /// One past the last record that is counted, and when that came.
+    /// The offset after the last counted record, and (`received`) that record's arrival time.
     next: Offset,
     received: UnixNano,
-    /// Where it begins unless a checkpoint says that all records are wanted.
+    /// The earliest offset to read, unless the checkpoint shows that metrics were already enabled.
     recent: Offset,
-    /// Where the log ended at the start: an earlier run may have shown counts up to there.
+    /// The end of the log at startup. The previous run may have exposed counts up to this offset.
     shown: Offset,
     saved: watch::Sender<Offset>,
     forgotten: Offset,
@@ -78,13 +80,14 @@ struct Source {
 }
 
 impl Handle {
-    /// For logs that have ended: counts all that is left, sends that, and ends the generator.
+    /// Makes the generator count the remaining records, queue the final samples and end, and waits for that. Use it for
+    /// logs that get no more records.
     pub async fn finish(&self) {
         self.finishing.stop();
         let _ended = self.unread.clone().wait_for(|_| false).await.is_err();
     }
 
-    /// How many records it has yet to count.
+    /// Returns the number of records that the generator has yet to count.
     #[must_use]
     pub fn unread(&self) -> u64 {
         *self.unread.borrow()
@@ -127,7 +130,8 @@ impl Generator {
         (generator, handle)
     }
 
-    /// Follows a log that others read, too. From now on it forgets only what they and this generator are done with.
+    /// Adds a log that has other readers too. Wraps `taken.log`, so that it discards only the records that both they
+    /// and this generator have processed.
     pub fn share(&mut self, taken: &mut Taken) {
         let source = Source::new(taken, Offset(0));
         taken.log = Arc::new(Held {
@@ -139,17 +143,19 @@ impl Generator {
         self.sources.push(source);
     }
 
-    /// Follows a log that is its own. Where no generator has been at work, it begins no earlier than at `recent`.
+    /// Adds a log that only this generator reads. Unless a checkpoint shows that metrics were enabled, reading starts
+    /// no earlier than `recent`.
     pub fn own(&mut self, taken: &Taken, recent: Offset) {
         let source = Source::new(taken, recent);
         source.wishes.forget.store(u64::MAX, Ordering::Relaxed);
         self.sources.push(source);
     }
 
-    /// Counts until it is stopped, [finished](Handle::finish), or its checkpoints are another's.
+    /// Counts spans until `tasks` stop, the generator is [finished](Handle::finish), or its checkpoint log is fenced or
+    /// closed.
     ///
     /// # Errors
-    /// When a log of spans cannot be read.
+    /// Fails if a log of spans cannot be read.
     pub async fn run(mut self, tasks: Tasks) -> Result<(), ReadError> {
         self.recall().await;
         let mut ends: Vec<_> = self.sources.iter().map(|it| it.log.watch()).collect();
@@ -191,7 +197,7 @@ impl Generator {
         Ok(())
     }
 
-    /// Goes on from the last checkpoint.
+    /// Restores the series and the log offsets from the last checkpoint.
     async fn recall(&mut self) {
         let checkpoint = self.last_checkpoint().await.unwrap_or_else(|error| {
             tracing::error!(%error, "cannot read the metrics generator's last checkpoint (its saved counter values); counters restart at 0 and count only new spans");
@@ -225,9 +231,10 @@ impl Generator {
         takt_kit::blocking(move || Checkpoint::unpack(&last.body)).await
     }
 
-    /// Counts the next records of each log. Whether there were any.
+    /// Counts the next batch of each log. Returns whether there were any records.
     async fn read(&mut self) -> Result<bool, ReadError> {
-        // Before the view: a span that was sent after its tenant's override is behind these, or that is seen.
+        // Read the log ends before the view. A span sent after an override changed is then either beyond these ends, or
+        // the view has the change.
         let ends: Vec<Offset> = self
             .sources
             .iter()
@@ -276,7 +283,8 @@ impl Generator {
         Ok(has_read)
     }
 
-    /// Does what is due of a checkpoint, a collection and forgetting; all of it for the last time.
+    /// Writes a checkpoint and collects samples if that is due, then lets the logs discard saved records. `is_last`
+    /// forces a collection of all tenants.
     async fn save(&mut self, is_last: bool) -> Result<(), AppendError> {
         let now = self.shared.parts.clock.now();
         let interval = (milliseconds(now) + self.phase)
@@ -315,7 +323,7 @@ impl Generator {
         if error != AppendError::Full {
             return Err(error);
         }
-        // A full disk has to become emptier. Then a crash loses the count of what is forgotten.
+        // Release the records anyway, so that the full disk can drain. A crash then loses their counts.
         self.sources.iter().for_each(Source::release);
         Ok(())
     }
@@ -400,9 +408,9 @@ impl Source {
             .copied()
             .map(Offset);
         self.next = match counted {
-            // Its topic was made anew.
+            // The log's topic was recreated.
             Some(counted) if counted > end && self.log.is_shared() => mark,
-            // Or its last records had not been synced.
+            // The checkpoint can also be past the end because the log's last records were not synced.
             Some(counted) => counted.min(end).max(mark),
             None => mark,
         };
@@ -418,12 +426,13 @@ impl Source {
         self.release();
     }
 
-    /// Nothing that is counted will be read again.
+    /// Allows the log to discard all counted records.
     fn release(&self) {
         self.saved.send_replace(self.next);
     }
 
-    /// When that fails, the next checkpoint or wish tries again.
+    /// Discards the records that no reader needs any more. After a failure, the next attempt is made when that offset
+    /// advances.
     async fn forget(&mut self) {
         let wished = Offset(self.wishes.forget.load(Ordering::Relaxed));
         let before = wished.min(*self.saved.borrow());

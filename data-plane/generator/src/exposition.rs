@@ -1,4 +1,4 @@
-//! Series as text, for who scrapes them.
+//! Writes series in the text formats that Prometheus scrapes.
 
 use std::fmt::Write as _;
 
@@ -8,7 +8,7 @@ use crate::collection::Collection;
 use crate::labels::UPPER_BOUND;
 use crate::series::{Metric, Type};
 
-/// Neither has native histograms: those are written as classic ones.
+/// A text exposition format. Neither format supports native histograms, so these are written as classic ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
     /// Version 0.0.4.
@@ -27,7 +27,8 @@ impl Format {
     }
 }
 
-/// A piece for each metric and collection: all series of a metric have to stand together.
+/// Returns the text in chunks, one per metric and collection. The formats require all series of a metric to be
+/// adjacent.
 pub(crate) fn text(
     collections: Vec<Collection>,
     format: Format,

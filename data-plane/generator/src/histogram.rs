@@ -1,23 +1,24 @@
-//! Durations in buckets: classic ones with given bounds, and native ones that grow by a factor.
+//! Histograms of durations: classic ones with fixed bounds, and Prometheus' native ones with exponential bounds.
 //!
-//! The latter are Prometheus' "native histograms": of schema `n`, bucket `i` has what is above `b^(i-1)` up to `b^i`, with `b = 2^(2^-n)`.
+//! In a native histogram with schema `n`, bucket `i` covers the values above `b^(i-1)` up to `b^i`, where
+//! `b = 2^(2^-n)`.
 
 use std::collections::BTreeMap;
 
 use takt_model::TraceId;
 
-/// The coarsest and the finest that Prometheus takes.
+/// The native histogram schemas that Prometheus accepts, from the coarsest to the finest.
 const SCHEMAS: std::ops::RangeInclusive<i32> = -4..=8;
 
-/// How durations are counted. Counts of one shape mean nothing in another.
+/// The bucket configuration of a histogram. Counts cannot be carried over to a different shape.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Shape {
-    /// In seconds, rising. Each bucket has an exemplar, of native histograms too.
+    /// Ascending upper bounds in seconds. Exemplars are stored by these buckets, for native histograms too.
     #[prost(double, repeated, tag = "1")]
     pub(crate) bounds: Vec<f64>,
     #[prost(bool, tag = "2")]
     pub(crate) is_classic: bool,
-    /// That which a native histogram begins with, if one is made.
+    /// The initial schema of a native histogram. `None` if native histograms are disabled.
     #[prost(sint32, optional, tag = "3")]
     pub(crate) schema: Option<i32>,
     #[prost(uint64, tag = "4")]
@@ -26,22 +27,22 @@ pub(crate) struct Shape {
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Histogram {
-    /// For each bound and for what is above all; not cumulative.
+    /// One count for each bound, and one for the values above all bounds. The counts are not cumulative.
     #[prost(double, repeated, tag = "1")]
     pub(crate) counts: Vec<f64>,
-    /// At most one for each of those, in their order.
+    /// At most one exemplar for each entry of `counts`, in bucket order.
     #[prost(message, repeated, tag = "2")]
     pub(crate) exemplars: Vec<Exemplar>,
     #[prost(sint32, tag = "3")]
     pub(crate) schema: i32,
     #[prost(btree_map = "sint32, double", tag = "4")]
     pub(crate) native: BTreeMap<i32, f64>,
-    /// Of no duration, which no native bucket has.
+    /// The count of zero durations, which fit into no native bucket.
     #[prost(double, tag = "5")]
     pub(crate) zeros: f64,
 }
 
-/// The last span of a bucket.
+/// The span that was counted last in a bucket.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub(crate) struct Exemplar {
     #[prost(uint32, tag = "1")]
@@ -55,36 +56,36 @@ pub(crate) struct Exemplar {
     /// Milliseconds since the Unix epoch.
     #[prost(uint64, tag = "5")]
     pub(crate) at: u64,
-    /// Whether no collection has had it.
+    /// Whether the exemplar has not been collected yet.
     #[prost(bool, tag = "6")]
     pub(crate) is_new: bool,
 }
 
-/// The span or call that is counted.
+/// The trace, weight and time of the span or call that is being counted.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Observed {
     pub(crate) trace: TraceId,
-    /// How many it stands for.
+    /// The number of spans or calls that this one represents.
     pub(crate) weight: f64,
     /// Milliseconds since the Unix epoch.
     pub(crate) at: u64,
 }
 
 impl Shape {
-    /// The coarsest schema whose buckets grow by no more than a factor.
+    /// Returns the coarsest schema whose buckets grow by at most `factor`, or the finest schema if none does.
     pub(crate) fn schema_for(factor: f64) -> i32 {
         let mut schemas = SCHEMAS;
         let fits = schemas.find(|schema| 2f64.powi(-schema).exp2() <= factor);
         fits.unwrap_or(*SCHEMAS.end())
     }
 
-    /// How many series Prometheus makes of one histogram.
+    /// Returns the number of Prometheus series for one histogram.
     pub(crate) fn series(&self) -> u64 {
         u64::from(self.is_classic) * (self.bounds.len() as u64 + 3)
             + u64::from(self.schema.is_some())
     }
 
-    /// What one takes when all its buckets are in use.
+    /// Returns the estimated memory of a histogram in which all buckets are in use.
     pub(crate) fn bytes(&self) -> usize {
         let native = self.schema.map_or(0, |_| 20 * self.max_native_buckets);
         let classic = (self.bounds.len() + 1) * (size_of::<f64>() + size_of::<Exemplar>());
@@ -154,7 +155,7 @@ impl Histogram {
 }
 
 impl Exemplar {
-    /// As Tempo writes it: without leading zeros.
+    /// Returns the trace ID in hex without leading zeros, as Tempo writes it.
     pub(crate) fn trace(&self) -> String {
         let id = u128::from(self.trace_high) << 64 | u128::from(self.trace_low);
         TraceId(id.to_be_bytes()).short_hex()

@@ -1,4 +1,5 @@
-//! A log as its other readers have it: it forgets nothing that a generator would read again after a crash.
+//! Wraps a log for its other readers, so that they cannot discard records that the generator would replay after a
+//! crash.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,18 +12,18 @@ use tokio::sync::{Notify, watch};
 #[derive(Debug)]
 pub(crate) struct Held {
     pub(crate) log: Arc<dyn Log>,
-    /// The checkpoint has all before this.
+    /// The offset before which the generator's checkpoint covers all records.
     pub(crate) saved: watch::Receiver<Offset>,
     pub(crate) wishes: Arc<Wishes>,
     pub(crate) wake: Arc<Notify>,
 }
 
-/// What the others want of the generator, as offsets.
+/// Requests from a log's other readers to the generator, as offsets.
 #[derive(Debug, Default)]
 pub(crate) struct Wishes {
-    /// They need nothing before this; the generator lets the log forget it when it can.
+    /// The readers need no records before this offset. The generator discards them once it has saved their counts.
     pub(crate) forget: AtomicU64,
-    /// They wait for a checkpoint with all before this.
+    /// The readers wait for a checkpoint that covers all records before this offset.
     pub(crate) save: AtomicU64,
 }
 
@@ -36,7 +37,8 @@ impl Log for Held {
         self.log.forget(before.min(saved)).await
     }
 
-    /// Who asks for this wants those records gone.
+    /// Also waits for a checkpoint that covers the records before the returned offset, because the caller wants to
+    /// discard them.
     async fn part(&self) -> Result<Offset, AppendError> {
         let (to, mut saved) = (self.log.part().await?, self.saved.clone());
         self.wishes.save.fetch_max(to.0, Ordering::Relaxed);

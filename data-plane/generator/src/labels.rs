@@ -1,23 +1,25 @@
-//! A set of labels is one text, `name\0value\0…` in the order of the names: so it is built, hashed and compared without an allocation.
+//! Label sets, each stored as one string `name\0value\0…` sorted by name. They can be built, hashed and compared
+//! without allocating.
 
 use std::borrow::Cow;
 
 use takt_model::sanitised;
 
-/// Tells the series of one generator from those of the others.
+/// The label that distinguishes the series of different generators.
 pub(crate) const INSTANCE: &str = "__metrics_gen_instance";
 pub(crate) const NAME: &str = "__name__";
 pub(crate) const UPPER_BOUND: &str = "le";
-/// Where what passes a limit is counted.
+/// The label set of the series that counts everything that exceeds a limit.
 pub(crate) const OVERFLOW: &str = "metric_overflow\0true\0";
 pub(crate) const OVERFLOW_VALUE: &str = "__cardinality_overflow__";
-/// Longer ones are cut, as Tempo's are by default.
+/// Longer label values are truncated, as in Tempo by default.
 pub(crate) const MAX_VALUE_BYTES: usize = 2048;
 const MAX_NAME_BYTES: usize = 1024;
-/// A set that is longer passes a limit. Building it ends there, so a span costs no more whatever its resource has.
+/// Maximum size of a label set. A larger one is counted as overflow. Building a set stops at this size, which limits
+/// the cost of a span with a large resource.
 pub(crate) const MAX_BYTES: usize = 8 << 10;
 
-/// Adds a label behind the others. An empty value is no label.
+/// Appends a label, unless its value is empty or the set already exceeds [`MAX_BYTES`].
 #[inline]
 pub(crate) fn push(labels: &mut String, name: &str, value: &str) {
     if !value.is_empty() && labels.len() <= MAX_BYTES {
@@ -33,7 +35,7 @@ pub(crate) fn pairs(labels: &str) -> impl Iterator<Item = (&str, &str)> {
     std::iter::from_fn(move || Some((parts.next()?, parts.next()?)))
 }
 
-/// Bytes as the value of a label: UTF-8 without zeros, and not too long.
+/// Converts bytes to a label value: valid UTF-8 without NUL characters, of at most [`MAX_VALUE_BYTES`].
 #[inline]
 pub(crate) fn value(bytes: &[u8]) -> Cow<'_, str> {
     if bytes.len() <= MAX_VALUE_BYTES
@@ -42,14 +44,14 @@ pub(crate) fn value(bytes: &[u8]) -> Cow<'_, str> {
     {
         return Cow::Borrowed(text);
     }
-    // With all of the character at the cut.
+    // Include three more bytes, so that a character that crosses the limit is still valid.
     let begin = &bytes[..bytes.len().min(MAX_VALUE_BYTES + 3)];
     let mut text = String::from_utf8_lossy(begin).replace('\0', "\u{fffd}");
     text.truncate(text.floor_char_boundary(MAX_VALUE_BYTES));
     Cow::Owned(text)
 }
 
-/// To at most so many bytes, at the end of a character.
+/// Truncates `text` to at most `bytes` bytes, at a character boundary.
 #[inline]
 pub(crate) fn cut(text: &mut Cow<'_, str>, bytes: usize) {
     if text.len() > bytes {
@@ -57,7 +59,7 @@ pub(crate) fn cut(text: &mut Cow<'_, str>, bytes: usize) {
     }
 }
 
-/// The label for an attribute. One that is taken gets `__` before it.
+/// Converts an attribute name to a label name. Prepends `__` while the name is reserved or already in use.
 pub(crate) fn name(attribute: &str, is_taken: impl Fn(&str) -> bool) -> String {
     let mut name = sanitised(&attribute[..attribute.floor_char_boundary(MAX_NAME_BYTES)]);
     while !is_free_label(&name) || is_taken(&name) {
@@ -66,7 +68,7 @@ pub(crate) fn name(attribute: &str, is_taken: impl Fn(&str) -> bool) -> String {
     name
 }
 
-/// Whether it is the name of a label, and of none that Prometheus or every generator gives a meaning.
+/// Returns whether `name` is a valid label name that neither Prometheus nor the generator reserves.
 #[must_use]
 pub fn is_free_label(name: &str) -> bool {
     name.starts_with(|first: char| !first.is_ascii_digit())

@@ -1,15 +1,18 @@
-//! Metrics from spans, with Tempo's names: calls, latency and size of operations, the graph of services, and hosts (ADR 60).
+//! The metrics generator. It derives span metrics, service graphs and host info from spans, with Tempo's metric names
+//! (ADR 60).
 //!
 //! ```text
 //! arrivals, spans ──read──► Tenant: series ──checkpoint──► series ──then──► samples ──► remote write
 //!                                    └──► scrape
 //! ```
-//! - A [`Generator`] follows the logs of one lane. Spans count where they were acknowledged, so before a sampler drops any.
-//! - Its series and its offsets are written down as one record, and samples leave only after that: whenever a process dies, no span
-//!   counts twice and no counter goes back.
-//! - [`Generators`] is what those of one process share: memory, the queue for remote write, and who scrapes them.
+//! - A [`Generator`] reads the logs of one lane. It counts spans in the log in which they were acknowledged, before
+//!   sampling drops any.
+//! - A checkpoint stores the series and the log offsets in one record, and samples are sent only after it is written.
+//!   After a crash, no span is therefore counted twice and no counter decreases.
+//! - [`Generators`] has what the generators of one process share: the memory limit, the remote write queue and scrapes.
 //!
-//! Start reading at `tenant`, then `consumer`.
+//! `takt-lane` and `takt-placement` run the generators, and the binary runs the queue and serves scrapes. `takt-rules`
+//! reuses parts of [`remote_write`]. Start reading at `tenant.rs`, then `consumer.rs`.
 
 mod collection;
 mod consumer;
@@ -40,20 +43,21 @@ pub use metrics::Metrics;
 pub use scrape::Scrape;
 pub use state::State;
 
-/// What generators are told at start. What is made of whose spans is a [limit](takt_model::GeneratorLimits).
+/// Process-wide settings of the generators. Each tenant's [overrides](takt_model::GeneratorLimits) select its metrics.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// Between two checkpoints, and between two samples of a tenant who has no interval of their own.
+    /// Interval between checkpoints, and between the samples of a tenant that sets no interval of its own.
     pub collection_interval: Duration,
-    /// A series that no span has counted in for so long ends.
+    /// Time after which a series without new spans is removed.
     pub stale_duration: Duration,
-    /// On every series.
+    /// Labels that are added to every series.
     pub external_labels: BTreeMap<String, String>,
-    /// The label that names the tenant, if one does.
+    /// The name of a label for the tenant ID, if series should have one.
     pub tenant_label: Option<String>,
-    /// So long one half of a call waits for the other.
+    /// How long the client span or server span of a call waits for its counterpart.
     pub edge_wait: Duration,
-    /// For all generators of the process. A tenant's share grows only while it is smaller than what is left.
+    /// Memory limit for all generators of the process. A tenant's usage grows only while it is smaller than the free
+    /// memory.
     pub max_bytes: usize,
 }
 
@@ -70,17 +74,17 @@ impl Default for Settings {
     }
 }
 
-/// What they work with.
+/// The dependencies of the generators.
 #[derive(Debug)]
 pub struct Parts {
     pub view: ViewHandle,
     pub clock: Arc<dyn Clock>,
-    /// The way into a [`remote_write::Queue`], if there is one.
+    /// Appends to the [`remote_write::Queue`]. `None` if there is no queue.
     pub samples: Option<Arc<dyn Intake>>,
     pub metrics: Metrics,
 }
 
-/// The generators of one process. Clones are the same.
+/// The generators of one process. Clones share their state.
 #[derive(Debug, Clone)]
 pub struct Generators(Arc<Shared>);
 
@@ -101,16 +105,17 @@ impl Generators {
         }))
     }
 
-    /// One more, which goes on from the last of its `checkpoints`. No two may be the same `instance` at once: it is a label of its series.
+    /// Creates a generator that resumes from the last record in `checkpoints`. `instance` becomes a label of its
+    /// series, so it must be unique among running generators.
     #[must_use]
     pub fn add(&self, instance: &str, checkpoints: Taken) -> (Generator, Handle) {
         Generator::new(Arc::clone(&self.0), instance, checkpoints)
     }
 
-    /// A tenant's series as they are now, in pieces of text. Waits for locks: call it where a thread may wait.
+    /// Returns a tenant's current series as chunks of text. Blocks on locks, so call it on a thread that may block.
     ///
     /// # Errors
-    /// While all generators count again what an earlier run has shown.
+    /// Fails if all generators are still replaying spans that the previous run may have exposed.
     pub fn scrape(&self, tenant: &TenantId, format: Format) -> Result<Scrape, Reject> {
         self.0.scraped.begin(tenant, format)
     }

@@ -1,4 +1,4 @@
-//! What can be seen of generators from outside, by Tempo's names where it has one.
+//! The generator's own operational metrics. They use Tempo's names where Tempo has an equivalent.
 
 use std::sync::atomic::AtomicU64;
 
@@ -67,7 +67,7 @@ takt_kit::metrics! {
         #[metric("tempo_metrics_generator_registry_active_series", "Active series generated from spans")]
         series: Family<Tenant, Gauge>,
         names: TenantNames<String>,
-        /// The memory is shared by this, too.
+        /// The generators also read this gauge to enforce their shared memory limit.
         #[metric(
             "takt_generator_memory_bytes",
             "Memory reserved for series and incomplete service graph edges, limited by `metrics_generator.max_memory`"
@@ -92,7 +92,7 @@ takt_kit::metrics! {
     }
 }
 
-/// Those of one tenant.
+/// The operational metrics of one tenant.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Counters {
     pub(crate) bytes: Counter,

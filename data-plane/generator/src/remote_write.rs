@@ -1,8 +1,9 @@
-//! Brings samples from a log on this machine's disk to who takes them by Prometheus' remote write.
+//! Sends samples from a queue on the local disk to Prometheus remote write endpoints.
 //!
-//! Each tenant has a line of its own to each endpoint, in which requests go one after the other: so samples of a series come in
-//! their order, and a tenant or an endpoint that is refused holds up no other. Where the lines stand is noted in the log. After a
-//! crash the requests of the last seconds go again, which a receiver passes over or refuses.
+//! Each pair of tenant and endpoint has its own *line*, which sends one request at a time. The samples of a series
+//! therefore arrive in order, and a failing tenant or endpoint delays no other. The position of each line is saved in
+//! the queue's log. After a crash, the requests of the last seconds are sent again, and the receiver ignores or rejects
+//! them.
 
 mod encode;
 mod send;
@@ -33,33 +34,33 @@ use crate::{Metrics, metrics};
 
 const VERSION: HeaderName = HeaderName::from_static("x-prometheus-remote-write-version");
 const BATCH_BYTES: usize = 4 << 20;
-/// How often it is noted where the lines stand.
+/// Interval at which the positions of the lines are saved.
 const NOTE_EVERY: Duration = Duration::from_secs(1);
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
-/// A receiver may ask for so long a pause.
+/// The longest `Retry-After` delay that is honoured.
 const PAUSE_MOST: Duration = Duration::from_secs(60);
-/// So long a process that stops goes on sending. What is left goes at its next start.
+/// Maximum time for which the queue keeps sending during shutdown. The rest is sent after the next start.
 const LAST_SEND: Duration = Duration::from_secs(5);
-/// Between two warnings of one endpoint.
+/// Minimum interval between warnings about one endpoint.
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
-/// Who takes samples.
+/// A remote write receiver.
 #[derive(Debug, Clone)]
 pub struct Endpoint {
-    /// It is known by this in metrics, and after a restart.
+    /// Identifies the endpoint in metrics and in the saved progress.
     pub name: String,
     pub url: Url,
     pub version: Version,
     pub authorization: Option<HeaderValue>,
-    /// In its place for some tenants, by their names.
+    /// `Authorization` values by tenant ID. They take precedence over `authorization`.
     pub of_tenants: BTreeMap<String, HeaderValue>,
-    /// Trusted besides those of the system.
+    /// CA certificates to trust in addition to the system's.
     pub authorities: Vec<Certificate>,
-    /// Of one request.
+    /// Timeout of one request.
     pub timeout: Duration,
 }
 
-/// Of the protocol.
+/// The version of the remote write protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Version {
     One,
@@ -85,34 +86,34 @@ impl Version {
     }
 }
 
-/// One for each process.
+/// The remote write queue of a process.
 #[derive(Debug)]
 pub struct Queue {
     taken: Taken,
     senders: Vec<Arc<Sender>>,
     max_bytes: usize,
     metrics: Metrics,
-    /// Those with requests that wait. Each has one attempt under way.
+    /// The lines that have pending requests. Each has one attempt in progress.
     lines: BTreeMap<Key, Line>,
-    /// The records from the first that waits on, with their bytes, and the sum of those.
+    /// The offset and size of each record from the oldest pending one on, and the sum of these sizes.
     held: (VecDeque<(Offset, usize)>, usize),
-    /// One past the last record that is in its lines.
+    /// The offset after the last record that was added to the lines.
     next: Offset,
-    /// As the last run left it, and as it was noted last.
+    /// The progress that the previous run saved, and (`noted`) the progress that was saved last.
     earlier: Progress,
     noted: Progress,
-    /// For each endpoint.
+    /// One warning throttle for each endpoint.
     warnings: Vec<Throttle>,
 }
 
-/// The number of an endpoint, and a tenant.
+/// The index of an endpoint, and a tenant.
 type Key = (usize, TenantId);
 type Attempts = FuturesUnordered<BoxFuture<'static, (Key, Offset, Result<(), Failure>)>>;
 
 #[derive(Debug)]
 struct Line {
     records: VecDeque<Offset>,
-    /// Before the next attempt; none unless the last has failed.
+    /// Delay before the next attempt. Zero unless the last attempt failed and is retried.
     pause: Duration,
     backoff: Backoff,
 }
@@ -127,19 +128,19 @@ impl Default for Line {
     }
 }
 
-/// All before `next` is done with, but for what the lines have that are `behind`.
+/// The saved position of the queue. All records before `next` are finished, except on the lines listed in `behind`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Progress {
     next: u64,
-    /// By endpoint and tenant, the first record that waits.
+    /// The offset of the first pending record, by endpoint and tenant.
     behind: BTreeMap<String, BTreeMap<String, u64>>,
 }
 
 impl Queue {
-    /// Over a log that holds no more than `max_bytes`: then the oldest samples go.
+    /// Creates a queue on the log in `taken`. When the queue exceeds `max_bytes`, it drops the oldest samples.
     ///
     /// # Errors
-    /// When this machine has no roots to trust, so that there is no TLS.
+    /// Fails if TLS cannot be set up, for example because the machine has no root certificates.
     pub fn new(
         taken: Taken,
         endpoints: Vec<Endpoint>,
@@ -175,10 +176,10 @@ impl Queue {
         })
     }
 
-    /// Sends until stopped, and then what receivers take at once.
+    /// Sends requests until `tasks` stop, and then for a few more seconds while receivers accept them.
     ///
     /// # Errors
-    /// Never; the type is what [`Tasks::spawn`] takes.
+    /// Never fails. The return type is the one that [`Tasks::spawn`] requires.
     pub async fn run(mut self, tasks: Tasks) -> Result<(), Infallible> {
         let (mut end, mut attempts) = (self.taken.log.watch(), Attempts::new());
         let (mut tick, mut stopped) = (interval(NOTE_EVERY), None::<Instant>);
@@ -204,7 +205,7 @@ impl Queue {
         Ok(())
     }
 
-    /// Puts the next records into their lines.
+    /// Reads the next batch of records and adds them to their lines.
     async fn line_up(&mut self, end: Offset, attempts: &mut Attempts) {
         let batch = match self.taken.log.read(self.next, BATCH_BYTES).await {
             Ok(batch) => batch,
@@ -234,10 +235,10 @@ impl Queue {
         }
     }
 
-    /// Takes what has become of an attempt, and begins the next one of its line.
+    /// Handles the result of an attempt, and starts the next attempt of its line.
     fn settle(&mut self, key: Key, offset: Offset, sent: Result<(), Failure>, attempts: &Attempts) {
         let mut line = self.lines.remove(&key).unwrap_or_default();
-        // Otherwise it was dropped meanwhile.
+        // If the record is no longer at the front, `trim` dropped it during the attempt.
         if line.records.front() == Some(&offset) {
             let outcome;
             (outcome, line.pause) = match &sent {
@@ -282,7 +283,8 @@ impl Queue {
             .inc_by(requests as u64);
     }
 
-    /// Lets go of what is done with, and of the oldest that there is no room for. Returns the first record that stays.
+    /// Removes finished records, and drops the oldest ones while the queue is too large. Returns the first remaining
+    /// offset.
     fn trim(&mut self) -> Offset {
         let fronts = self.lines.values().filter_map(|line| line.records.front());
         let (waiting, (held, bytes)) = (fronts.min().copied().unwrap_or(self.next), &mut self.held);
@@ -304,7 +306,7 @@ impl Queue {
         first
     }
 
-    /// Writes down where the lines stand, if that has changed.
+    /// Trims the queue, updates its gauges, and saves the positions of the lines if they have changed.
     async fn note(&mut self) {
         let first = self.trim();
         let mut progress = Progress {

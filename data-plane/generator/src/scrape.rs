@@ -1,4 +1,5 @@
-//! Scrapes under way. Each has a copy of its tenant's series for as long as its client takes, so a tenant has few.
+//! Tracks running scrapes. Each keeps a copy of its tenant's series until the client has read it, so their number per
+//! tenant is limited.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,20 +11,21 @@ use takt_model::TenantId;
 
 use crate::{Format, State, exposition};
 
-/// One more ends the oldest, whose client has most likely stopped reading.
+/// Maximum number of concurrent scrapes per tenant. A further one aborts the oldest, whose client has most likely
+/// stopped reading.
 const AT_ONCE: usize = 4;
 
-/// What is left of a scrape's text; none when it was ended.
+/// The unread text of a scrape. `None` if the scrape was aborted.
 type Rest = Mutex<Option<Box<dyn Iterator<Item = String> + Send>>>;
 
 #[derive(Debug, Default)]
 pub(crate) struct Scraped {
     states: Mutex<Vec<Weak<Mutex<State>>>>,
-    /// The oldest first.
+    /// The running scrapes of each tenant, the oldest first.
     scrapes: Mutex<BTreeMap<TenantId, Vec<Weak<Rest>>>>,
 }
 
-/// Pieces of text, or an error where it was ended for later ones.
+/// An iterator over the text chunks of a scrape. Yields an error if newer scrapes have aborted it.
 #[derive(derive_more::Debug)]
 #[debug("Scrape {{ .. }}")]
 pub struct Scrape(Arc<Rest>);
@@ -43,7 +45,7 @@ impl Scraped {
             .filter_map(Weak::upgrade)
             .collect();
         let has_any = !states.is_empty();
-        // Their counters would seem to go back.
+        // Skip generators that are still replaying, because their counters would appear to decrease.
         states.retain(|state| state.lock().is_current);
         if has_any && states.is_empty() {
             let text = "the metrics generator is still processing spans from before the last restart; try again shortly";
@@ -54,7 +56,7 @@ impl Scraped {
             .flat_map(|state| state.lock().snapshot(tenant));
         let text = exposition::text(pieces.collect(), format);
         let scrape = Scrape(Arc::new(Mutex::new(Some(Box::new(text)))));
-        // Not while series are copied: this lock is of all generators.
+        // Take this lock only after copying the series, because all generators share it.
         let mut scrapes = self.scrapes.lock();
         scrapes.retain(|_, all| {
             all.retain(|it| it.strong_count() > 0);

@@ -1,6 +1,6 @@
-//! The series of one tenant, by their labels, within the tenant's limits.
+//! Stores one tenant's series by label set, and enforces the tenant's cardinality limits.
 //!
-//! What is here is saved as it is, so the numbers of fields and metrics are never given another meaning.
+//! These types are saved in checkpoints, so never change the meaning of a field tag or metric number.
 
 use hashbrown::{HashMap, HashSet, HashTable};
 use takt_trace::dict::hash;
@@ -9,7 +9,7 @@ use crate::histogram::{Histogram, Observed, Shape};
 use crate::labels;
 use crate::metrics::Counters;
 
-/// What an entity takes besides its labels and points: its place in the list and in the index.
+/// Estimated memory of an entity's entries in the list and the index, without its labels and points.
 const ENTITY_BYTES: usize = 2 * size_of::<Entity>();
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
@@ -27,7 +27,7 @@ pub(crate) enum Metric {
     HostInfo = 10,
 }
 
-/// With the numbers of remote write 2.0.
+/// A metric type. The discriminants are those of remote write 2.0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Type {
     Counter = 1,
@@ -40,7 +40,7 @@ impl Metric {
         (0..).map_while(|number| Self::try_from(number).ok())
     }
 
-    /// Its name unless a tenant gives it another, its type, and what it says.
+    /// Returns the metric's default name, its type and its help text.
     pub(crate) fn about(self) -> (&'static str, Type, &'static str) {
         use Type::{Counter, Gauge, Histogram};
         match self {
@@ -104,7 +104,7 @@ impl Metric {
     }
 }
 
-/// What it takes to read a tenant's series.
+/// The histogram shapes and configurable names that are needed to interpret a tenant's series.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Layout {
     #[prost(message, required, tag = "1")]
@@ -113,13 +113,13 @@ pub(crate) struct Layout {
     pub(crate) of_edges: Shape,
     #[prost(string, tag = "3")]
     pub(crate) host_metric: String,
-    /// Of exemplars.
+    /// The name of the trace ID label in exemplars.
     #[prost(string, tag = "4")]
     pub(crate) trace_label: String,
 }
 
 impl Layout {
-    /// None unless it is a histogram.
+    /// Returns the shape of a histogram metric, or `None` for other types.
     #[inline]
     pub(crate) fn shape(&self, metric: Metric) -> Option<&Shape> {
         match metric {
@@ -135,7 +135,7 @@ impl Layout {
         }
     }
 
-    /// The series and the bytes of one point.
+    /// Returns the number of Prometheus series and the estimated bytes for one point of `metric`.
     pub(crate) fn cost(&self, metric: Metric) -> (u64, usize) {
         let shape = self.shape(metric);
         (
@@ -145,7 +145,7 @@ impl Layout {
     }
 }
 
-/// A set of labels, and the metrics that have it.
+/// A label set, with one point for each metric that uses it.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Entity {
     #[prost(string, tag = "1")]
@@ -158,7 +158,7 @@ pub(crate) struct Entity {
 pub(crate) struct Point {
     #[prost(enumeration = "Metric", tag = "1")]
     pub(crate) metric: i32,
-    /// Of a histogram, the sum.
+    /// The value of a counter or gauge, or the sum of a histogram.
     #[prost(double, tag = "2")]
     pub(crate) value: f64,
     #[prost(message, optional, boxed, tag = "3")]
@@ -166,15 +166,15 @@ pub(crate) struct Point {
     /// Milliseconds since the Unix epoch.
     #[prost(uint64, tag = "4")]
     pub(crate) updated: u64,
-    /// Whether no collection has had it.
+    /// Whether the point has never been collected.
     #[prost(bool, tag = "5")]
     pub(crate) is_new: bool,
-    /// Whether none has had it as it is. Then it is not stale, however long ago its spans came.
+    /// Whether the point has changed since the last collection. Such a point is not stale, however old its spans are.
     #[prost(bool, tag = "6")]
     pub(crate) has_changed: bool,
 }
 
-/// How far a table may grow; 0 is no bound.
+/// The cardinality limits of a table. 0 means unlimited.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Bounds {
     pub(crate) series: u64,
@@ -186,19 +186,19 @@ pub(crate) struct Bounds {
 pub(crate) struct Table {
     pub(crate) layout: Layout,
     pub(crate) bounds: Bounds,
-    /// Nothing is added while it takes as many bytes.
+    /// Memory limit in bytes. Once the table reaches it, only overflow series are added.
     pub(crate) room: usize,
     pub(crate) counters: Counters,
     entities: Vec<Entity>,
     index: HashTable<usize>,
-    /// The hashes of each label's values, where those are bounded.
+    /// The hashes of each label's values, if the number of values per label is limited.
     values: HashMap<String, HashSet<u64>>,
     series: u64,
     bytes: usize,
 }
 
 impl Table {
-    /// It has to be [pruned](Self::retain) before it is used.
+    /// Creates a table from saved entities. Call [`retain`](Self::retain) before using it, to build the index.
     pub(crate) fn new(layout: Layout, entities: Vec<Entity>, counters: Counters) -> Self {
         Self {
             layout,
@@ -212,7 +212,7 @@ impl Table {
         &self.entities
     }
 
-    /// As Prometheus counts them.
+    /// Returns the number of series as Prometheus counts them.
     pub(crate) fn series(&self) -> u64 {
         self.series
     }
@@ -221,7 +221,8 @@ impl Table {
         self.bytes
     }
 
-    /// Adds to counters, sets gauges, and puts seconds into histograms, of one set of labels.
+    /// Applies `updates` to the metrics of one label set: adds to counters, sets gauges, and records seconds in
+    /// histograms.
     pub(crate) fn record(&mut self, labels: &str, updates: &[(Metric, f64)], of: Observed) {
         let (mut found, mut bounded) = (self.find(labels), None);
         let is_info = updates
@@ -254,7 +255,8 @@ impl Table {
         }
     }
 
-    /// Keeps the points for which `keep` says so. Whether any is gone.
+    /// Keeps the points for which `keep` returns true, and rebuilds the index. Returns whether the number of series
+    /// changed.
     pub(crate) fn retain(&mut self, mut keep: impl FnMut(&mut Point) -> bool) -> bool {
         let (entities, before) = (std::mem::take(&mut self.entities), self.series);
         (self.index, self.values) = Default::default();
@@ -276,7 +278,7 @@ impl Table {
         self.series != before
     }
 
-    /// A collection has had everything.
+    /// Marks all points and exemplars as collected. Returns whether any of them was new or changed.
     pub(crate) fn collected(&mut self) -> bool {
         let mut had_news = false;
         for point in self.entities.iter_mut().flat_map(|it| &mut it.points) {
@@ -298,7 +300,8 @@ impl Table {
         points.position(|point| point.metric == metric as i32)
     }
 
-    /// The labels without the values that are one too many, if there are any.
+    /// Replaces each value that exceeds its label's cardinality limit with the overflow value. Returns `None` if there
+    /// is none, or if the label set is too long.
     fn bounded(&self, labels: &str) -> Option<String> {
         let is_too_many = |(name, value): (&str, &str)| {
             self.values.get(name).is_some_and(|known| {
@@ -330,7 +333,7 @@ impl Table {
             && labels.len() <= labels::MAX_BYTES
     }
 
-    /// Its point is there whatever the bounds are.
+    /// Returns the indexes of the overflow entity and of its point for `metric`. Creates them regardless of the limits.
     fn overflow(&mut self, metric: Metric) -> (usize, usize) {
         self.counters.series_limited.inc();
         let at = self
@@ -351,7 +354,7 @@ impl Table {
         self.enter()
     }
 
-    /// Makes the last entity one that is found.
+    /// Adds the last entity to the index, and returns its position.
     fn enter(&mut self) -> usize {
         let hash_of = |at: &usize| hash(self.entities[*at].labels.as_bytes());
         let at = self.entities.len() - 1;

@@ -1,4 +1,4 @@
-//! All that one generator has counted, and its checkpoint: one protobuf message, packed by zstd.
+//! The state of one generator, and its checkpoint format: one protobuf message compressed with zstd.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write as _};
@@ -12,23 +12,23 @@ use crate::collection::Collection;
 use crate::tenant::{Saved, Tenant, milliseconds};
 use crate::{Format, Metrics, Settings, exposition, labels};
 
-/// Labels repeat themselves, so the fastest does nearly as well as any.
+/// Labels are very repetitive, so this fast level compresses nearly as well as higher ones.
 const ZSTD_LEVEL: i32 = 1;
 
-/// The series of all tenants, as far as the logs of one lane are read.
+/// The series of all tenants, computed from the records of one lane that were read so far.
 #[derive(Debug)]
 pub struct State {
     instance: String,
     settings: Settings,
     metrics: Metrics,
     tenants: BTreeMap<TenantId, Entry>,
-    /// Since the last checkpoint.
+    /// Whether the state has changed since the last checkpoint.
     pub(crate) has_changed: bool,
-    /// Whether it has counted all that an earlier run may have shown.
+    /// Whether the generator has counted all records that the previous run may have exposed.
     pub(crate) is_current: bool,
 }
 
-/// A tenant, and what the gauges of the process have of it.
+/// A tenant's state, and the series and bytes that it has added to the process-wide gauges.
 #[derive(Debug)]
 struct Entry {
     tenant: Tenant,
@@ -38,10 +38,10 @@ struct Entry {
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Checkpoint {
-    /// By the id of each log, one past its last record that is counted.
+    /// The offset after the last counted record, by log ID.
     #[prost(btree_map = "string, uint64", tag = "1")]
     pub(crate) offsets: BTreeMap<String, u64>,
-    /// Otherwise no tenant wanted metrics then, and what came after may not be wanted either.
+    /// Whether any tenant had metrics enabled at the checkpoint. If not, the next run may skip later records.
     #[prost(bool, tag = "2")]
     pub(crate) is_used: bool,
     #[prost(message, repeated, tag = "3")]
@@ -55,7 +55,7 @@ impl Checkpoint {
 }
 
 impl State {
-    /// Without any series. They will have `instance` as a label.
+    /// Creates a state without series. All series get `instance` as a label.
     #[must_use]
     pub fn new(instance: &str, settings: Settings, metrics: Metrics) -> Self {
         Self {
@@ -76,7 +76,8 @@ impl State {
         }
     }
 
-    /// Counts the spans of a record, if their tenant wants that. Those of a copy were counted where it is copied from.
+    /// Counts the spans of a record if its tenant has metrics enabled. Skips records copied from another log, which
+    /// were counted there.
     pub fn count(&mut self, record: &Record, view: &View) {
         if record.origin.is_some() {
             return;
@@ -130,7 +131,8 @@ impl State {
         }
     }
 
-    /// Follows the overrides of tenants that have series. Whether any are other than they were.
+    /// Applies the view's overrides to the known tenants, and removes those whose metrics are disabled or
+    /// misconfigured. Returns whether anything changed.
     pub(crate) fn configure(&mut self, view: &View) -> bool {
         let mut is_other = false;
         self.tenants.retain(|id, entry| {
@@ -148,7 +150,7 @@ impl State {
         is_other
     }
 
-    /// All that came before `now` has been counted.
+    /// Advances the time. All records that arrived before `now` must have been counted.
     pub(crate) fn pass(&mut self, now: UnixNano) {
         for entry in self.tenants.values_mut() {
             self.has_changed |= entry.tenant.pass(milliseconds(now));
@@ -156,7 +158,7 @@ impl State {
         }
     }
 
-    /// No more spans will come.
+    /// Expires all waiting service graph edges, because no more spans will arrive.
     pub(crate) fn finish(&mut self) {
         self.tenants
             .values_mut()
@@ -169,7 +171,8 @@ impl State {
         tenants.any(|entry| entry.tenant.is_due(milliseconds(now), phase))
     }
 
-    /// Collects the tenants that are due in a `phase`, or all. Returns records for the queue, if there is one.
+    /// Collects the tenants that are due with the given `phase`, or all tenants if it is `None`. Returns the records
+    /// for the remote write queue if `has_queue` is true.
     pub(crate) fn collect(
         &mut self,
         now: UnixNano,
@@ -205,13 +208,14 @@ impl State {
         entry.flat_map(|entry| entry.tenant.pieces()).collect()
     }
 
-    /// A tenant's series as they would be scraped.
+    /// Returns a tenant's series in an exposition format.
     #[must_use]
     pub fn text(&self, tenant: &TenantId, format: Format) -> String {
         exposition::text(self.snapshot(tenant), format).collect()
     }
 
-    /// A checkpoint with all tenants. Messages that follow each other are read as one, so only one tenant is copied at a time.
+    /// Encodes a checkpoint with all tenants. Concatenated protobuf messages decode as one, so only one tenant is
+    /// copied at a time.
     pub(crate) fn pack(&self, head: &Checkpoint) -> io::Result<Vec<u8>> {
         let mut packed = zstd::Encoder::new(Vec::new(), ZSTD_LEVEL)?;
         packed.write_all(&head.encode_to_vec())?;
@@ -235,7 +239,7 @@ impl Entry {
         self.set_gauges((self.tenant.series().0.cast_signed(), bytes));
     }
 
-    /// By differences: the gauges are of all generators.
+    /// Updates the gauges by the difference from the last update, because all generators share them.
     fn set_gauges(&mut self, now: (i64, i64)) {
         let before = std::mem::replace(&mut self.gauged, now);
         self.tenant.series().1.series.inc_by(now.0 - before.0);

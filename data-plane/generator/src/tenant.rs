@@ -1,4 +1,4 @@
-//! What is made of one tenant's spans: records and times in, series out.
+//! Turns the spans of one tenant into series. The inputs are journal records and the current time.
 
 mod attributes;
 mod filter;
@@ -28,35 +28,37 @@ use crate::metrics::Counters;
 use crate::series::{Entity, Layout, Point, Table};
 use crate::{Settings, labels};
 
-/// So many records are remembered at most, to know them when their client sends them again.
+/// Maximum number of request hashes that are remembered to detect client retries.
 const MAX_REMEMBERED: usize = 1 << 16;
-/// And so many whatever other tenants have left of the memory.
+/// Number of request hashes that are remembered even if other tenants have used up the memory.
 const MIN_REMEMBERED: usize = 1 << 10;
 const REMEMBERED_BYTES: usize = 32;
-/// Milliseconds between two looks for halves whose wait is over.
+/// Milliseconds between checks for expired halves of service graph edges.
 const EXPIRE_EVERY: u64 = 1000;
 /// A time that is this many milliseconds ahead of the log came from a wrong clock.
 const MAX_AHEAD: u64 = 24 * 3600 * 1000;
-/// A collection is cut after so many samples, or bytes of labels that are written out: that is one request of remote write.
+/// A collection is split after this many samples, or `PIECE_BYTES` of expanded labels. Each piece becomes one remote
+/// write request.
 const PIECE_SAMPLES: u64 = 2000;
 const PIECE_BYTES: u64 = 1 << 20;
 
 #[derive(Debug)]
 pub(crate) struct Tenant {
     plan: Plan,
-    /// The labels that all its series have.
+    /// The labels that all series of the tenant have.
     common: String,
     table: Table,
     waiting: Waiting,
     names: Names,
     remembered: Remembered,
-    /// How far its log has come, when halves were looked at, and the last collection: milliseconds since the Unix epoch.
+    /// The log's current time, the last expiry check (`expired`) and the last collection (`collected`), in milliseconds
+    /// since the Unix epoch.
     now: u64,
     expired: u64,
     collected: u64,
 }
 
-/// All of it that outlasts a process.
+/// The state of a tenant as it is saved in a checkpoint.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Saved {
     #[prost(string, tag = "1")]
@@ -67,7 +69,7 @@ pub(crate) struct Saved {
     entities: Vec<Entity>,
     #[prost(message, repeated, tag = "4")]
     halves: Vec<Half>,
-    /// Hashes of records, and when each came.
+    /// Hashes of recent requests. `records_came` has their arrival times.
     #[prost(fixed64, repeated, tag = "5")]
     records: Vec<u64>,
     #[prost(uint64, repeated, tag = "6")]
@@ -80,18 +82,21 @@ pub(crate) struct Saved {
     names: Learned,
 }
 
-/// A client that has heard no answer sends the same bytes again, and the journal may have both.
+/// Hashes of recent requests, to skip duplicates. A client that got no response sends the same bytes again, and the
+/// journal may contain both copies.
 #[derive(Debug, Default)]
 struct Remembered {
     hashes: HashSet<u64>,
-    /// With when they came, the oldest first.
+    /// The hashes with their arrival times, the oldest first.
     in_order: VecDeque<(u64, u64)>,
     most: usize,
 }
 
 impl Tenant {
+    /// Restores a tenant from `saved`, and applies its overrides.
+    ///
     /// # Errors
-    /// When an override cannot be read, though it was checked.
+    /// Fails if an override cannot be parsed, although it passed validation.
     pub(crate) fn new(
         saved: Saved,
         limits: &GeneratorLimits,
@@ -138,10 +143,11 @@ impl Tenant {
         }
     }
 
-    /// Series go on wherever they mean the same as before. Whether anything has changed.
+    /// Applies new overrides. Keeps the series whose metric is still enabled and has the same shape. Returns whether
+    /// the overrides changed.
     ///
     /// # Errors
-    /// As [`new`](Self::new).
+    /// Fails in the same cases as [`new`](Self::new).
     pub(crate) fn configure(
         &mut self,
         limits: &GeneratorLimits,
@@ -168,7 +174,7 @@ impl Tenant {
         }
     }
 
-    /// Counts the spans of a record. It grows while it takes less than what is `left` of the memory.
+    /// Counts the spans of a record. The tenant's memory grows only while it is smaller than `left`, the free memory.
     pub(crate) fn count(&mut self, record: &Record, max_attribute_bytes: usize, left: usize) {
         let (request, received) = (&record.body[..], record.received);
         let at = milliseconds(received);
@@ -181,7 +187,7 @@ impl Tenant {
             self.table.counters.repeated_requests.inc();
             return;
         }
-        // An earlier one of this tenant may have sent samples until now.
+        // A previous instance of this tenant's state may have sent samples up to this time.
         if self.collected == 0 {
             self.collected = at;
         }
@@ -248,7 +254,8 @@ impl Tenant {
         counters.skipped_requests.inc_by(has_skipped.into());
     }
 
-    /// What it takes and what is `left` move as it grows, and meet half way. No part of it takes the room of another.
+    /// Divides the tenant's memory budget into fixed fractions, so that no component can starve another. The budget is
+    /// the mean of the tenant's usage and the free memory `left`, which is where the two meet as the tenant grows.
     fn share_out(&mut self, left: usize) {
         let part = self.bytes().midpoint(left) / 16;
         (self.table.room, self.waiting.room) = (10 * part, 4 * part);
@@ -256,22 +263,23 @@ impl Tenant {
         self.remembered.most = (part / REMEMBERED_BYTES).clamp(MIN_REMEMBERED, MAX_REMEMBERED);
     }
 
-    /// All that came before `now` has been counted. Whether that has changed anything.
+    /// Advances the time, and expires old state. All records that arrived before `now` must have been counted. Returns
+    /// whether edges or learned names changed.
     pub(crate) fn pass(&mut self, now: u64) -> bool {
-        // Not the later of the two: a clock that was wrong for a moment would stop all waits from ending.
+        // Do not take the maximum. After a clock that was briefly ahead, nothing would expire any more.
         self.now = now;
         let has_forgotten = self.names.pass(now);
         if now.abs_diff(self.expired) < EXPIRE_EVERY {
             return has_forgotten;
         }
         self.expired = now;
-        // Later than that, its spans are not counted anyway.
+        // The spans of a later duplicate are outside the ingestion slack, so they are not counted anyway.
         self.remembered
             .forget(now.saturating_sub(2 * whole_milliseconds(self.plan.slack)));
         self.expire(now) || has_forgotten
     }
 
-    /// No more spans will come.
+    /// Expires all waiting edges, because no more spans will arrive.
     pub(crate) fn finish(&mut self) {
         self.expire(u64::MAX);
     }
@@ -281,13 +289,15 @@ impl Tenant {
         graph.is_some_and(|graph| graph.expire(now, &mut self.waiting, &mut self.table))
     }
 
-    /// Whether a collection is due at `now`. Those of one `phase` come at the same moments, and share a checkpoint.
+    /// Returns whether a collection is due at `now`. Tenants with the same interval and `phase` are due together, and
+    /// share a checkpoint.
     pub(crate) fn is_due(&self, now: u64, phase: u64) -> bool {
         let interval = whole_milliseconds(self.plan.interval).max(1);
         (now + phase) / interval != (self.collected + phase) / interval
     }
 
-    /// Ends series that are stale, and hands the others out if they are to be sent. Whether that has changed anything.
+    /// Removes stale series, and passes the others to `out` unless the tenant has disabled collection. Returns whether
+    /// the series changed.
     pub(crate) fn collect(
         &mut self,
         now: u64,
@@ -314,7 +324,7 @@ impl Tenant {
         self.table.collected() || has_changed
     }
 
-    /// Copies of its series, of no time yet.
+    /// Returns copies of the series in request-sized pieces, without timestamps.
     pub(crate) fn pieces(&self) -> impl Iterator<Item = Collection> {
         let (layout, mut rest) = (&self.table.layout, self.table.entities());
         std::iter::from_fn(move || {
@@ -340,7 +350,7 @@ impl Tenant {
         })
     }
 
-    /// Whether forgetting it would change nothing.
+    /// Returns whether the tenant has no state, and can therefore be removed.
     pub(crate) fn is_empty(&self) -> bool {
         self.bytes() == 0
     }
@@ -349,14 +359,14 @@ impl Tenant {
         self.table.bytes() + self.waiting.bytes() + self.names.bytes() + self.remembered.bytes()
     }
 
-    /// As Prometheus counts them, and the gauge that they are told by.
+    /// Returns the number of Prometheus series, and the tenant's metrics, which include the gauge for that number.
     pub(crate) fn series(&self) -> (u64, &Counters) {
         (self.table.series(), &self.table.counters)
     }
 }
 
 impl Remembered {
-    /// Whether it is new.
+    /// Adds a hash, and returns whether it is new.
     fn insert(&mut self, hash: u64, came: u64) -> bool {
         let is_new = self.hashes.insert(hash);
         if is_new {
@@ -366,7 +376,7 @@ impl Remembered {
         is_new
     }
 
-    /// Those that came `before`, and the oldest of too many.
+    /// Removes the hashes that arrived before `before`, and the oldest ones above the limit.
     fn forget(&mut self, before: u64) {
         while let Some((hash, came)) = self.in_order.front()
             && (*came < before || self.in_order.len() > self.most)
@@ -381,7 +391,7 @@ impl Remembered {
     }
 }
 
-/// Since the Unix epoch.
+/// Returns the milliseconds since the Unix epoch.
 pub(crate) fn milliseconds(time: UnixNano) -> u64 {
     time.0 / 1_000_000
 }

@@ -1,6 +1,6 @@
-//! A collection as the protobuf of remote write, by the numbers of Prometheus' specifications 1.0 and 2.0.
+//! Encodes a collection as remote write protobuf, with the field numbers of Prometheus' specifications 1.0 and 2.0.
 //!
-//! Labels are most of a request, and are written straight from where they lie.
+//! Labels make up most of a request, so they are written directly, without intermediate messages.
 
 use prost::Message as _;
 use prost::encoding::{message, uint32};
@@ -13,7 +13,7 @@ use crate::histogram::{Exemplar, Histogram};
 use crate::labels::{NAME, UPPER_BOUND};
 use crate::series::{Point, Type};
 
-/// What Prometheus' clients take for none.
+/// The default width of the zero bucket in Prometheus' client libraries.
 const ZERO_THRESHOLD: f64 = 2.938_735_877_055_719e-39;
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -24,7 +24,7 @@ struct Value {
     timestamp: u64,
 }
 
-/// An exemplar but for its labels.
+/// An exemplar without its labels.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Example {
     #[prost(double, tag = "2")]
@@ -33,7 +33,7 @@ struct Example {
     timestamp: u64,
 }
 
-/// With counts that need not be whole.
+/// A native histogram with floating-point counts.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Native {
     #[prost(double, optional, tag = "2")]
@@ -54,7 +54,7 @@ struct Native {
     timestamp: u64,
 }
 
-/// Buckets in a row, and how many are left out before them.
+/// A run of consecutive buckets, and the gap before it.
 #[derive(Clone, PartialEq, prost::Message)]
 struct BucketSpan {
     #[prost(sint32, tag = "1")]
@@ -101,13 +101,13 @@ impl WriteRequest {
 struct Writer<'a> {
     collection: &'a Collection,
     version: Version,
-    /// Of 2.0: each text once, the empty one first.
+    /// The symbol table of version 2.0. It contains each string once, starting with the empty string.
     symbols: Dict,
     request: Vec<u8>,
     series: Vec<u8>,
 }
 
-/// Not packed yet.
+/// Encodes a collection as an uncompressed request body.
 pub(super) fn request(collection: &Collection, version: Version) -> Vec<u8> {
     let mut writer = Writer {
         collection,
@@ -224,7 +224,7 @@ impl Writer<'_> {
         self.series = series;
     }
 
-    /// As field 1, of a series or an exemplar.
+    /// Appends labels as field 1 of a series or an exemplar.
     fn labels<'l>(&mut self, out: &mut Vec<u8>, labels: impl Iterator<Item = (&'l str, &'l str)>) {
         if self.version == Version::Two {
             let texts = labels.flat_map(<[&str; 2]>::from);

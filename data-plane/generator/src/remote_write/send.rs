@@ -1,4 +1,4 @@
-//! One attempt to bring one record of the queue to one endpoint.
+//! Makes one attempt to send a record of the queue to an endpoint.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,12 +16,14 @@ use tokio::sync::Semaphore;
 use super::{Endpoint, Version, encode};
 use crate::collection::Collection;
 
-/// To one endpoint, each of another tenant.
+/// Maximum number of concurrent requests to one endpoint. Each is for a different tenant.
 const AT_ONCE: usize = 16;
 const TENANT: HeaderName = HeaderName::from_static("x-scope-orgid");
-/// A receiver of 1.0 may take a request of 2.0 for an empty one. It does not answer with this.
+/// A response header of version 2.0. A 1.0 receiver may accept a 2.0 request as an empty one, but does not send this
+/// header.
 const WRITTEN: &str = "x-prometheus-remote-write-samples-written";
-/// Statuses that mean that the request itself is wrong. An operator can fix the cause of any other status, so those are retried.
+/// Statuses that mean that the request itself is wrong. An operator can fix the cause of any other status, so those are
+/// retried.
 const INVALID_REQUEST: [StatusCode; 4] = [
     StatusCode::BAD_REQUEST,
     StatusCode::CONFLICT,
@@ -41,7 +43,7 @@ pub(super) struct Sender {
 /// Why a request was not delivered.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Failure {
-    /// With how long the receiver wants to be left alone.
+    /// A temporary failure, with the delay that the receiver requested before a retry.
     #[error("{0}")]
     ForNow(String, Duration),
     #[error("{0}")]
@@ -73,7 +75,7 @@ pub enum SendError {
 /// Sends a request once. The caller decides which errors to retry.
 ///
 /// # Errors
-/// When there is no response, or its status is not 2xx.
+/// Fails if there is no response, or its status is not 2xx.
 pub async fn send_once(request: RequestBuilder) -> Result<Response, SendError> {
     let mut response = request.send().await.map_err(SendError::NoResponse)?;
     let status = response.status();
@@ -162,7 +164,8 @@ impl Sender {
         .await
     }
 
-    /// Those of the tenant's override come before the endpoint's, but for what the protocol needs.
+    /// Returns the request headers. The tenant's override takes precedence over the endpoint's headers, but not over
+    /// those that the protocol requires.
     fn headers(&self, tenant: &TenantId) -> HeaderMap {
         let mut headers = HeaderMap::new();
         if tenant.as_str() != TenantId::SINGLE {

@@ -1,4 +1,4 @@
-//! The few attributes that metrics ask for, picked from a span and its resource in one walk over each.
+//! Extracts the few attributes that metrics need, in one pass over each span and resource.
 
 use std::borrow::Cow;
 
@@ -10,18 +10,18 @@ use takt_trace::walk::{self, AnyValue, Head};
 
 use crate::labels::{self, MAX_VALUE_BYTES};
 
-/// What lies deeper in an array or a map is written as `null`.
+/// Maximum nesting depth of arrays and maps. Deeper values are written as `null`.
 const MAX_DEPTH: usize = 8;
 
-/// The names that are asked for.
+/// The names of the attributes to extract.
 #[derive(Debug, Default)]
 pub(super) struct Keys {
     names: Dict,
-    /// The [`bit`] of each: most attributes are passed over without a hash.
+    /// A filter with the [`bit`] of each name. It rejects most other attributes without hashing them.
     bits: u128,
 }
 
-/// One of them.
+/// The index of a name in [`Keys`].
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Key(usize);
 
@@ -34,31 +34,31 @@ pub(super) enum Type {
     Other,
 }
 
-/// The value of an attribute, as a label has it.
+/// An attribute value, formatted as a label value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Value<'a> {
     pub(super) text: Cow<'a, str>,
     pub(super) kind: Type,
 }
 
-/// What a span or a resource has of the keys.
+/// The values that one span or resource has for the [`Keys`].
 #[derive(Debug)]
 pub(super) struct Values<'a> {
     all: Vec<Option<Value<'a>>>,
-    /// Texts are cut to so many bytes, as the stored ones are: a label has no value that a query would not find.
+    /// Strings are truncated to this many bytes, like stored attributes, so that a query can find every label value.
     longest: usize,
 }
 
-/// All that is known of one span.
+/// A span with its extracted attributes and those of its resource.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Span<'s, 'a> {
     pub(super) head: &'s Head<'a>,
     pub(super) name: &'s str,
     pub(super) own: &'s Values<'a>,
     pub(super) resource: &'s Values<'a>,
-    /// Of its message.
+    /// Size of the span's protobuf message.
     pub(super) bytes: usize,
-    /// When it came, in milliseconds since the Unix epoch.
+    /// Arrival time, in milliseconds since the Unix epoch.
     pub(super) at: u64,
 }
 
@@ -74,7 +74,7 @@ impl Keys {
 }
 
 impl<'a> Values<'a> {
-    /// With the tenant's `max_attribute_bytes`, where 0 is no bound.
+    /// Creates an empty set with the tenant's `max_attribute_bytes`, where 0 means unlimited.
     pub(super) fn new(max_attribute_bytes: usize) -> Self {
         Self {
             all: Vec::new(),
@@ -85,13 +85,13 @@ impl<'a> Values<'a> {
         }
     }
 
-    /// Forgets what it had.
+    /// Removes all values, and makes a slot for each of `keys`.
     pub(super) fn clear(&mut self, keys: &Keys) {
         self.all.fill(None);
         self.all.resize(keys.names.len(), None);
     }
 
-    /// Keeps an attribute if it is asked for. Of two with one key the first stands.
+    /// Stores an attribute if its name is in `keys`. If a name occurs twice, the first value wins.
     #[inline]
     pub(super) fn offer(&mut self, keys: &Keys, (name, encoded): (&[u8], &'a [u8])) {
         if keys.bits & bit(name) != 0
@@ -102,7 +102,7 @@ impl<'a> Values<'a> {
         }
     }
 
-    /// Of any attribute.
+    /// Decodes and truncates any attribute value, without storing it.
     #[inline]
     pub(super) fn value<'v>(&self, encoded: &'v [u8]) -> Option<Value<'v>> {
         let mut value = Value::of(encoded)?;
@@ -117,7 +117,7 @@ impl<'a> Values<'a> {
         self.all[key.0].as_ref()
     }
 
-    /// Empty where it has none.
+    /// Returns the value of `key`, or an empty string if it is missing.
     #[inline]
     pub(super) fn text(&self, key: Key) -> &str {
         self.get(key).map_or("", |value| &value.text)
@@ -145,20 +145,20 @@ impl<'a> Value<'a> {
 }
 
 impl<'s> Span<'s, '_> {
-    /// That of the resource, or else its own; empty where neither has one.
+    /// Returns the resource's value of `key`, or else the span's, or else an empty string.
     #[inline]
     pub(super) fn text(&self, key: Key) -> &'s str {
         let value = self.resource.get(key).or_else(|| self.own.get(key));
         value.map_or("", |value| &value.text)
     }
 
-    /// The first that is not empty.
+    /// Returns the first non-empty value among `keys`, or an empty string.
     pub(super) fn first(&self, keys: &[Key]) -> &'s str {
         let mut texts = keys.iter().map(|key| self.text(*key));
         texts.find(|text| !text.is_empty()).unwrap_or_default()
     }
 
-    /// As OTLP calls it.
+    /// Returns the OTLP name of the span kind.
     pub(super) fn kind(&self) -> &'static str {
         match self.head.kind {
             1 => "SPAN_KIND_INTERNAL",
@@ -170,7 +170,7 @@ impl<'s> Span<'s, '_> {
         }
     }
 
-    /// As OTLP calls it.
+    /// Returns the OTLP name of the status code.
     pub(super) fn status(&self) -> &'static str {
         match self.head.status {
             1 => "STATUS_CODE_OK",
@@ -180,13 +180,13 @@ impl<'s> Span<'s, '_> {
     }
 }
 
-/// One of 128, by the length and the last byte: names of one convention begin alike.
+/// Maps a name to one of 128 bits by its length and last byte. The names of one semantic convention share their prefix.
 #[inline]
 fn bit(name: &[u8]) -> u128 {
     1 << ((name.len() * 23 + usize::from(name.last().copied().unwrap_or_default())) % 128)
 }
 
-/// Between two times in nanoseconds; none if the second is the earlier.
+/// Returns the seconds between two times in nanoseconds, or 0 if `to` is before `from`.
 pub(super) fn seconds(from: u64, to: u64) -> f64 {
     to.saturating_sub(from) as f64 / 1e9
 }
@@ -195,7 +195,7 @@ fn base64(bytes: &[u8]) -> String {
     STANDARD.encode(&bytes[..bytes.len().min(MAX_VALUE_BYTES / 4 * 3)])
 }
 
-/// Stops soon after it is too long for a label.
+/// Appends a value as JSON. Stops soon after `out` becomes too long for a label value.
 fn json(out: &mut String, encoded: &[u8], depth: usize) {
     let quoted = |text: &str| serde_json::Value::from(text).to_string();
     let mut nested = |brackets: [char; 2],

@@ -1,7 +1,8 @@
-//! Tempo's `filter_policies`: which spans a processor counts.
+//! Tempo's `filter_policies`, which select the spans that a processor counts.
 //!
-//! Tenants write these themselves, and all tenants of a lane wait for one generator. So regular expressions have an allowance of
-//! processor time that grows with the bytes that come; a span that needs one beyond it is not counted.
+//! Tenants write these policies themselves, and all tenants of a lane share one generator. Regular expressions
+//! therefore have a CPU time budget that grows with the received bytes. While the budget is exhausted, spans that need
+//! a match are not counted.
 
 use std::cell::Cell;
 
@@ -13,23 +14,24 @@ use takt_model::{FilterPolicy, MatchType, PolicyMatch, format_float};
 
 use super::attributes::{Key, Keys, Span, Type};
 
-/// As much as an override may take to be accepted.
+/// Size limit of a compiled regular expression, the same as in the validation of overrides.
 const REGEX_BYTES: usize = 1 << 20;
-/// Nanoseconds that may be taken at once, and that each byte of a request earns: ten times what all else costs.
+/// The maximum CPU budget in nanoseconds. Each received byte earns `EARNED_BY_BYTE`, about ten times the cost of all
+/// other processing.
 const BURST: i64 = 500_000_000;
 const EARNED_BY_BYTE: i64 = 20;
-/// Nanoseconds of one match that cost nothing: looking at the clock takes some.
+/// Nanoseconds per match that are not charged, to allow for reading the clock.
 const FREE: i64 = 5000;
 
-/// Each policy is some conditions, which all have to hold.
+/// The filter policies of one processor. A policy matches a span if all of its conditions do.
 #[derive(Debug, Default)]
 pub(super) struct Filter {
     exclude: Vec<Vec<Condition>>,
     include_any: Vec<Vec<Condition>>,
     include: Vec<Vec<Condition>>,
-    /// Nanoseconds of the allowance; more than [`BURST`] are a debt.
+    /// Nanoseconds spent from the budget. Above [`BURST`], the budget is exhausted.
     spent: Cell<i64>,
-    /// Since that was asked last.
+    /// The number of spans skipped for lack of budget since the last `take_unjudged`.
     unjudged: Cell<u64>,
 }
 
@@ -37,7 +39,7 @@ pub(super) struct Filter {
 struct Condition {
     subject: Subject,
     test: Test,
-    /// What is known of the present resource, if it is about that.
+    /// The cached result for the current resource, if the condition is on a resource attribute.
     known: Cell<Option<bool>>,
 }
 
@@ -53,7 +55,7 @@ enum Subject {
 #[derive(Debug)]
 enum Test {
     Equals(Type, String),
-    /// Anywhere in a string.
+    /// The regular expression matches anywhere in a string value.
     Matches(Regex),
 }
 
@@ -72,7 +74,7 @@ impl Filter {
         Ok(filter)
     }
 
-    /// The spans of another resource follow, in so many bytes.
+    /// Starts a new resource: clears the cached results, and earns budget for the `bytes` of its spans.
     pub(super) fn begin(&self, bytes: usize) {
         let earned = i64::try_from(bytes).unwrap_or_default() * EARNED_BY_BYTE;
         self.spent.update(|spent| (spent - earned).max(0));
@@ -105,7 +107,7 @@ impl Filter {
         keeps && is_judged.get()
     }
 
-    /// How many spans it has not kept for want of time, since this was asked last.
+    /// Returns the number of spans that were skipped for lack of CPU budget since the last call.
     pub(super) fn take_unjudged(&self) -> u64 {
         self.unjudged.take()
     }
@@ -141,7 +143,8 @@ fn conditions(policy: &PolicyMatch, keys: &mut Keys) -> Result<Vec<Condition>, S
 }
 
 impl Condition {
-    /// None where there is no time to find out.
+    /// Returns whether the span satisfies the condition, or `None` if that needs a regular expression and the budget is
+    /// exhausted.
     fn holds(&self, span: &Span<'_, '_>, spent: &Cell<i64>) -> Option<bool> {
         if let Some(known) = self.known.get() {
             return Some(known);

@@ -1,6 +1,8 @@
-//! `service-graphs`: a client's span and the server's span under it are one call, an edge between their services.
+//! The `service-graphs` processor. A client span and its child server span are the two *halves* of one call, an edge
+//! between their services.
 //!
-//! The half that comes first waits for the other. A database sends no spans, nor does a user: those are known from one half.
+//! The half that arrives first waits for the other. Databases and users send no spans, so their edges come from one
+//! half.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,26 +21,27 @@ use crate::labels;
 use crate::series::{Metric, Table};
 
 const DATABASE: [&str; 4] = ["db.namespace", "db.name", "db.system", "db.system.name"];
-/// So many servers wait for one client at most: they are looked through.
+/// Maximum number of halves that wait for the same call, because they are searched linearly.
 const MAX_OF_CALL: usize = 256;
 const VIRTUAL: &str = "virtual_node";
 
 #[derive(Debug)]
 pub(super) struct GraphPlan {
     metrics: Vec<Metric>,
-    /// In the order of their names.
+    /// Sorted by label name.
     labels: Vec<(String, Source)>,
     dimensions: Vec<(String, Key)>,
     pub(super) filter: Filter,
     multiplier: Multiplier,
     service: Key,
-    /// Of a server whose span has the id of its client's, as Zipkin has them.
+    /// The attribute that marks a server span with the same ID as its client span, as in Zipkin.
     shared: Key,
     peer: Vec<Key>,
     database: Vec<Key>,
-    /// What a database is called by before its own name: `peer.service`, `server.address`, and the network's peer with its port.
+    /// The attributes that name a database in preference to its own name: `peer.service`, `server.address`, and the
+    /// network peer's address and port.
     host: [Key; 4],
-    /// Milliseconds.
+    /// How long a half waits for the other, in milliseconds.
     wait: u64,
 }
 
@@ -47,7 +50,7 @@ enum Source {
     Client,
     Server,
     Connection,
-    /// Which side has no span.
+    /// The side of the call that has no span: `client` or `server`.
     Virtual,
     /// An attribute of the server, or else of the client.
     Either(String),
@@ -55,14 +58,14 @@ enum Source {
     OfServer(String),
 }
 
-/// One side of a call. It is saved as it is.
+/// The client side or the server side of a call. Checkpoints store this message.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Half {
     #[prost(fixed64, tag = "1")]
     trace_high: u64,
     #[prost(fixed64, tag = "2")]
     trace_low: u64,
-    /// The id of the client's span.
+    /// The ID of the client span.
     #[prost(fixed64, tag = "3")]
     call: u64,
     #[prost(bool, tag = "4")]
@@ -71,15 +74,15 @@ pub(crate) struct Half {
     is_message: bool,
     #[prost(bool, tag = "6")]
     has_failed: bool,
-    /// It only waits to take the other half with it.
+    /// Whether the filter rejected the span. Such a half waits only to discard the other half too.
     #[prost(bool, tag = "7")]
     is_filtered: bool,
     #[prost(string, tag = "8")]
     service: String,
-    /// What it calls the other side.
+    /// The name that this span's attributes give to the other side.
     #[prost(string, tag = "9")]
     peer: String,
-    /// As a set of labels, by the names of the attributes.
+    /// The dimension values, encoded as a label set with the attribute names as keys.
     #[prost(string, tag = "10")]
     dimensions: String,
     /// Nanoseconds since the Unix epoch.
@@ -89,31 +92,31 @@ pub(crate) struct Half {
     end: u64,
     #[prost(double, tag = "13")]
     weight: f64,
-    /// Milliseconds since the Unix epoch.
+    /// Arrival time, in milliseconds since the Unix epoch.
     #[prost(uint64, tag = "14")]
     came: u64,
-    /// Whether it has met another half.
+    /// Whether the half has been paired at least once.
     #[prost(bool, tag = "15")]
     is_matched: bool,
 }
 
-/// The halves that wait.
+/// The halves that wait for their counterpart.
 #[derive(Debug, Default)]
 pub(super) struct Waiting {
-    /// None is added while they take as many bytes.
+    /// Memory limit in bytes. Once it is reached, new halves are dropped.
     pub(super) room: usize,
     halves: HashTable<Half>,
     bytes: usize,
 }
 
-/// Those of a half, in the order of their names: there may be hundreds, and each is looked for.
+/// The dimensions of a half, sorted by name for binary search. There may be hundreds, and each is looked up.
 type Dimensions<'a> = Vec<(&'a str, &'a str)>;
 
-/// A call, as much as is known of it.
+/// A call with one or both of its halves.
 struct Edge<'a> {
     client: Option<&'a Half>,
     server: Option<&'a Half>,
-    /// Of the side without a span.
+    /// The name of the side that has no span.
     peer: &'a str,
     connection: &'static str,
     at: u64,
@@ -179,7 +182,8 @@ impl GraphPlan {
         })
     }
 
-    /// `scratch` is anybody's afterwards.
+    /// Records the edges that a span completes, or stores it to wait for its counterpart. Overwrites the buffer
+    /// `scratch`.
     pub(super) fn count(
         &self,
         span: &Span<'_, '_>,
@@ -217,7 +221,8 @@ impl GraphPlan {
         }
     }
 
-    /// Ends the wait of those for which it is over. Whether there were any.
+    /// Removes the halves whose wait is over. An unmatched client that names its peer becomes an edge to a virtual
+    /// node. Returns whether any half was removed.
     pub(super) fn expire(&self, now: u64, waiting: &mut Waiting, table: &mut Table) -> bool {
         let (before, mut scratch) = (waiting.halves.len(), String::new());
         let latest = now.saturating_add(super::MAX_AHEAD);
@@ -283,7 +288,7 @@ impl GraphPlan {
         })
     }
 
-    /// What the database is called, if the span is a call to one.
+    /// Returns the name of the database, if the span is a call to one.
     fn database(&self, span: &Span<'_, '_>, half: &Half) -> Option<String> {
         let name =
             Some(span.first(&self.database)).filter(|it| !it.is_empty() && !half.is_server)?;
@@ -340,7 +345,7 @@ impl GraphPlan {
 }
 
 impl<'a> Edge<'a> {
-    /// With a virtual node on its other side.
+    /// Creates an edge between `half` and a virtual node.
     fn of(half: &'a Half, at: u64) -> Self {
         Self {
             client: Some(half).filter(|it| !it.is_server),
@@ -351,7 +356,7 @@ impl<'a> Edge<'a> {
         }
     }
 
-    /// With the half that it lacks.
+    /// Returns the edge with `other` as its missing half.
     fn with(&self, other: &'a Half) -> Self {
         let (client, server) = (self.client.unwrap_or(other), self.server.unwrap_or(other));
         let is_message = client.is_message || server.is_message;
@@ -382,7 +387,8 @@ impl<'a> Edge<'a> {
         }
     }
 
-    /// Seconds from the producer's end to the consumer's start, if they are any.
+    /// Returns the seconds from the producer's end to the consumer's start, if this is a message and that time is
+    /// positive.
     fn in_queue(&self) -> Option<f64> {
         let waited = seconds(self.client?.end, self.server?.start);
         (self.connection == "messaging_system" && waited > 0.0).then_some(waited)
@@ -399,7 +405,8 @@ impl Half {
         all
     }
 
-    /// A message may have more consumers.
+    /// Returns whether the half keeps waiting. A producer does so even after a match, because a message can have more
+    /// consumers.
     fn waits(&self) -> bool {
         !self.is_matched || self.is_message && !self.is_server
     }
@@ -420,7 +427,7 @@ impl Half {
         ))
     }
 
-    /// A hash table is half empty at times.
+    /// Returns the estimated memory, allowing for a hash table that is half empty.
     fn bytes(&self) -> usize {
         2 * size_of::<Self>() + self.service.len() + self.peer.len() + self.dimensions.len()
     }
@@ -435,7 +442,7 @@ impl Waiting {
         self.halves.iter()
     }
 
-    /// False where too many of its call wait.
+    /// Adds a half. Returns false if too many halves of the same call already wait.
     pub(super) fn put(&mut self, half: Half) -> bool {
         let has_room = self.halves.iter_hash(half.hash()).count() < MAX_OF_CALL;
         if has_room {
@@ -445,7 +452,8 @@ impl Waiting {
         has_room
     }
 
-    /// Shows `each` the other sides of a call: all its servers, or its client. Whether there are any.
+    /// Calls `each` for the waiting counterparts of `half`: all servers of a client, or the client of a server. Returns
+    /// whether there were any.
     fn meet(&mut self, half: &Half, mut each: impl FnMut(&Half)) -> bool {
         let is_other = |it: &Half| it.key() == half.key() && it.is_server != half.is_server;
         let mut has_met = false;

@@ -1,7 +1,8 @@
-//! Span names without the parts that vary (ADR 73).
+//! Replaces the variable parts of span names with placeholders (ADR 73).
 //!
-//! Words that look like ids go by a rule, from the first span on. Others are learned from traffic: a *place* is what stands after the same
-//! words in names of as many words of one service, and it varies while many different words come there.
+//! Fixed rules replace words that look like IDs, from the first span on. Other variable words are learned from traffic.
+//! A *place* is a word position, identified by the service, the number of words in the name, and the preceding words. A
+//! place is variable while many different words occur in it.
 
 use std::borrow::Cow;
 use std::hash::BuildHasher as _;
@@ -11,38 +12,40 @@ use hashbrown::HashMap;
 
 const PLACEHOLDER: &str = "<_>";
 const UUID_BYTES: usize = 36;
-/// A place begins to vary with one word more than these in a period, and goes on while each has more than half as many.
+/// A place becomes variable with more than this many distinct words in one period. It stays variable while each period
+/// has more than half as many.
 const MOST_WORDS: usize = 100;
-/// In milliseconds. As long as a series stays by default, so a place that does not vary has few of them.
+/// Length of a period in milliseconds. It equals the default time until a series is stale, so a place that is not
+/// variable has few series.
 const PERIOD: u64 = 15 * 60 * 1000;
-/// Of a name, no more words are looked at.
+/// Maximum number of words per name that are used for learning.
 const LONGEST: usize = 32;
 const SEPARATORS: &[u8] = b" \t\n/.:;,=?&()'\"";
-/// With the slack of its table and of its list.
+/// Estimated memory of a place and of a word, including unused capacity.
 const PLACE_BYTES: usize = 2 * size_of::<(u64, Place)>();
 const WORD_BYTES: usize = 2 * size_of::<u32>();
 
-/// What one tenant's names have taught.
+/// The places learned from one tenant's span names.
 #[derive(Debug, Default)]
 pub(super) struct Names {
     places: HashMap<u64, Place>,
-    /// Counted from the Unix epoch.
+    /// The number of the current period since the Unix epoch.
     period: u64,
     bytes: usize,
-    /// No place is added while it takes as many bytes.
+    /// Memory limit in bytes. Once it is reached, no places are added.
     pub(super) room: usize,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct Place {
-    /// Hashes of those that came in this period, in order; one more than [`MOST_WORDS`] at most.
+    /// Sorted hashes of the words seen in this period. There are at most [`MOST_WORDS`] + 1.
     #[prost(fixed32, repeated, tag = "1")]
     words: Vec<u32>,
     #[prost(bool, tag = "2")]
     varies: bool,
 }
 
-/// [`Names`] in a checkpoint: spans that are counted again after a crash get the names that they had.
+/// The checkpoint form of [`Names`]. It ensures that spans replayed after a crash get the same names again.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Learned {
     #[prost(map = "fixed64, message", tag = "1")]
@@ -73,10 +76,11 @@ impl Names {
         self.bytes
     }
 
-    /// It is `now`, in milliseconds since the Unix epoch. Whether that has changed anything.
+    /// Starts a new period if `now` (Unix milliseconds) is in one. Returns whether that changed any place.
     pub(super) fn pass(&mut self, now: u64) -> bool {
         let period = now / PERIOD;
-        // Two logs are not read to the same moment; further back, a clock was wrong.
+        // Tolerate the previous period, because two logs are not read up to the same time. A larger step back means
+        // that a clock was wrong.
         if period == self.period || period + 1 == self.period {
             return false;
         }
@@ -90,7 +94,8 @@ impl Names {
         had_any
     }
 
-    /// A name with placeholders for what varies; it learns from it, too. The first word stays unless it looks like an id.
+    /// Learns from a span name, and returns it with placeholders for its variable words. The first word is replaced
+    /// only if it looks like an ID.
     pub(super) fn clustered<'a>(&mut self, service: &str, name: &'a str) -> Cow<'a, str> {
         let name = without_ids(name);
         let (hasher, mut clustered, mut copied) = (FixedState::default(), String::new(), 0);
@@ -108,7 +113,7 @@ impl Names {
         }
     }
 
-    /// Notes a word at a place.
+    /// Records a word at a place, and returns whether the place is variable.
     fn varies(&mut self, place: u64, word: u64) -> bool {
         let place = match self.places.get_mut(&place) {
             Some(place) => place,
@@ -121,7 +126,7 @@ impl Names {
         let word = (word >> 32) as u32;
         if place.words.len() <= MOST_WORDS
             && let Err(at) = place.words.binary_search(&word)
-            // One that varies has to show that it still does, whatever fills the room.
+            // A variable place records words even at the memory limit, because it needs them to stay variable.
             && (self.bytes < self.room || place.varies)
         {
             place.words.insert(at, word);
@@ -138,7 +143,7 @@ impl Place {
     }
 }
 
-/// Each with where it begins.
+/// Returns the first words of a name, each with its byte offset.
 fn words(name: &str) -> impl Iterator<Item = (usize, &str)> {
     let parts = name.as_bytes().split(|it| SEPARATORS.contains(it));
     let parts = parts.scan(0, |next, part| {
@@ -148,7 +153,7 @@ fn words(name: &str) -> impl Iterator<Item = (usize, &str)> {
     parts.filter(|(_, word)| !word.is_empty()).take(LONGEST)
 }
 
-/// With a placeholder for each UUID, and for each word that is a number or looks like an id.
+/// Replaces each UUID, number and ID-like word with a placeholder.
 fn without_ids(name: &str) -> Cow<'_, str> {
     let (mut clustered, mut copied, mut at) = (String::new(), 0, 0);
     while at < name.len() {
@@ -182,7 +187,7 @@ fn begins_with_uuid(text: &[u8]) -> bool {
         .is_some_and(|it| it.iter().enumerate().all(fits))
 }
 
-/// Not `v2`, `oauth2` or `sha256`.
+/// Returns whether a word is a number or looks like an ID. Words such as `v2`, `oauth2` and `sha256` do not.
 fn is_id(word: &[u8]) -> bool {
     let digits = word.iter().filter(|it| it.is_ascii_digit()).count();
     let is_hex = word.iter().all(u8::is_ascii_hexdigit);

@@ -1,4 +1,4 @@
-//! A tenant's overrides, as what is to be done with each span.
+//! Compiles a tenant's overrides into a plan for processing its spans.
 
 use std::str::FromStr;
 use std::time::Duration;
@@ -16,9 +16,9 @@ use crate::histogram::Shape;
 use crate::labels;
 use crate::series::{Bounds, Layout, Metric};
 
-/// Also where a tenant sets no bound.
+/// Upper limit for the buckets of a native histogram. It also applies if the tenant sets no limit.
 const MAX_NATIVE_BUCKETS: u64 = 1024;
-/// No span stands for more: after one of 2^53, a counter would not see the next.
+/// Maximum weight of a span. After a weight of 2^53, an `f64` counter would no longer register single spans.
 const MAX_WEIGHT: f64 = (1u64 << 24) as f64;
 
 #[derive(Debug)]
@@ -28,7 +28,7 @@ pub(super) struct Plan {
     pub(super) spans: Option<SpanMetrics>,
     pub(super) graph: Option<GraphPlan>,
     pub(super) hosts: Option<HostInfo>,
-    /// All that are made.
+    /// The enabled metrics of all processors.
     pub(super) metrics: Vec<Metric>,
     pub(super) layout: Layout,
     pub(super) bounds: Bounds,
@@ -46,17 +46,19 @@ pub(super) struct Section<'a> {
     common: &'a str,
 }
 
-/// How many spans one stands for, where its sender has sampled.
+/// Computes the weight of a span that its sender has sampled: the number of spans that it represents.
 #[derive(Debug)]
 pub(super) struct Multiplier {
     by_trace_state: bool,
-    /// The attribute with the probability.
+    /// The attribute that contains the sampling probability.
     key: Option<Key>,
 }
 
 impl Plan {
+    /// Compiles a tenant's overrides.
+    ///
     /// # Errors
-    /// When an override cannot be read, though it was checked.
+    /// Fails if an override cannot be parsed, although it passed validation.
     pub(super) fn new(
         limits: &GeneratorLimits,
         settings: &Settings,
@@ -114,7 +116,7 @@ impl Plan {
     }
 }
 
-/// Those of each processor.
+/// Returns the enabled metrics of the span metrics, service graph and host info processors, in this order.
 fn metrics(all: Section<'_>, spans: Section<'_>, graph: Section<'_>) -> [Vec<Metric>; 3] {
     use Metric::{
         Calls, ClientSeconds, ConnectionInfo, FailedRequests, HostInfo, Latency, MessagingSeconds,
@@ -198,7 +200,7 @@ impl<'a> Section<'a> {
         parse_duration(self.text(name)).ok()
     }
 
-    /// The labels that no attribute may become: the common ones, and some of a processor's `own`.
+    /// Returns the label names that attributes must not use: those of the common labels, and the processor's `own`.
     pub(super) fn taken(self, own: &[&str]) -> Vec<String> {
         let common = labels::pairs(self.common).map(|(name, _)| name);
         common

@@ -26,9 +26,9 @@ const IDENTITY: [&str; 3] = ["service.namespace", "service.name", "service.insta
 
 #[derive(Debug)]
 pub(super) struct SpanMetrics {
-    /// Of each span.
+    /// The metrics that each span updates.
     metrics: Vec<Metric>,
-    /// In the order of their names.
+    /// Sorted by label name.
     labels: Vec<(String, Source)>,
     pub(super) filter: Filter,
     multiplier: Multiplier,
@@ -36,11 +36,11 @@ pub(super) struct SpanMetrics {
     clustering: Option<Clustering>,
 }
 
-/// Of span names.
+/// The settings for replacing the variable parts of span names.
 #[derive(Debug, Clone, Copy)]
 struct Clustering {
     service: Key,
-    /// Then it is only counted how many would change.
+    /// If true, names stay unchanged, and a metric counts the spans whose name would change.
     is_dry_run: bool,
 }
 
@@ -53,9 +53,9 @@ enum Source {
     Message,
     Resource(Key),
     Attribute(Key),
-    /// The namespace, if there is one, and the service.
+    /// `namespace/service`, or only the service if there is no namespace.
     Job(Key, Key),
-    /// Those that are not empty.
+    /// The non-empty values of the attributes, joined by the separator.
     Joined(Vec<Key>, String),
 }
 
@@ -140,7 +140,7 @@ impl SpanMetrics {
         })
     }
 
-    /// Whether it was counted. `scratch` is anybody's afterwards.
+    /// Counts a span, and returns false if the filter rejected it. Overwrites the buffer `scratch`.
     pub(super) fn count(
         &self,
         span: &Span<'_, '_>,
@@ -199,7 +199,8 @@ impl SpanMetrics {
         }
     }
 
-    /// Tells of the resource of a `batch`, of which `span` has been counted.
+    /// Records `traces_target_info` for the resource of `batch`, if that metric is enabled. `span` is a counted span of
+    /// the batch.
     pub(super) fn describe(
         &self,
         batch: &[u8],
@@ -311,7 +312,7 @@ fn cut(mut text: Cow<'_, str>) -> Cow<'_, str> {
     text
 }
 
-/// A gauge has neither a weight nor exemplars.
+/// Returns a placeholder observation for a gauge, which has neither a weight nor exemplars.
 fn info(at: u64) -> Observed {
     Observed {
         trace: TraceId::default(),
