@@ -1,7 +1,7 @@
-//! Generates takt-wire, takt-stored and the messages of the Rust SDK from api/proto without protoc.
+//! Generates `takt-wire`, `takt-stored` and the messages of the Rust SDK from `api/proto`, without `protoc`.
 //!
-//! The output is committed: building Takt needs no code generation, and a change of the contract
-//! shows as a change of code. A test fails when the committed output is not what the protos say.
+//! The output is committed, so building Takt needs no code generation, and an API change shows up as a code change.
+//! The Makefile runs the `codegen` binary to update the output or to check that it is current. Start at [`generate`].
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -13,7 +13,7 @@ use prost::Message as _;
 mod methods;
 mod sdk;
 
-/// `tempopb.trace.v1` and its neighbours are OTLP under another name, so they are OTLP's types.
+/// Maps Tempo's renamed copies of the OTLP packages to the OTLP types.
 const OTLP: [(&str, &str); 3] = [
     (
         ".tempopb.common.v1",
@@ -29,17 +29,17 @@ const OTLP: [(&str, &str); 3] = [
     ),
 ];
 
-/// Messages without a JSON form here: Tempo writes ids of spans in base64, OTLP in hex, and
-/// `takt_trace::encode` does it Tempo's way.
+/// Messages for which no JSON code is generated. Tempo writes span IDs in base64 and OTLP writes them in hex, so
+/// `takt_trace::encode` implements Tempo's form.
 const NO_JSON: [&str; 2] = [".tempopb.Trace", ".tempopb.TraceByIDResponse"];
 
-/// Fields that are passed on without copying.
+/// Fields that are generated as `Bytes`, so that they can be passed on without copying.
 const SHARED: [&str; 2] = [
     ".takt.control.v1.RowChange.row",
     ".takt.ingest.v1.AppendRequest.spans",
 ];
 
-/// What the control log keeps: the one file of takt-stored, where the domain finds it without gRPC.
+/// Generated file with the messages of the control log. It goes to `takt-stored`, so that the domain needs no gRPC.
 const STORED: &str = "takt.control.log.v1.rs";
 
 /// The generated file of the admin API.
@@ -51,15 +51,15 @@ pub fn workspace() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
-/// The generated files by name.
+/// Returns the contents of all generated files, by name.
 ///
 /// # Errors
-/// When a proto is not legal.
+/// Fails if a proto file does not compile.
 pub fn generate(workspace: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
     let root = workspace.join("api/proto");
     let mut protos = Vec::new();
     list_protos(&root, &mut protos)?;
-    // The names of refusals are for clients; the server has each where it refuses.
+    // Only clients need the enum of error reasons. The server names each reason where it returns the error.
     protos.retain(|proto| !proto.ends_with("reasons.proto"));
     let mut files = protox::compile(&protos, [&root]).context("the protos do not compile")?;
     let out = tempfile::tempdir()?;
@@ -81,7 +81,7 @@ pub fn generate(workspace: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
     builder.compile_fds(files.clone())?;
     fs::copy(clients.path().join(ADMIN), out.path().join(ADMIN))?;
 
-    // Comments of our own contracts are the help of `takt ctl` and what reflection shows.
+    // Keep the comments of Takt's own protos: `takt ctl` shows them as help, and gRPC reflection serves them.
     for file in files
         .file
         .iter_mut()
@@ -100,13 +100,13 @@ pub fn generate(workspace: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
         json.extern_path(proto, rust);
     }
     json.build(&[".tempopb"])?;
-    // SDKs take a rate that is left out for an error, and not for 0.
+    // Emit default values too: Jaeger SDKs treat a missing rate as an error, not as 0.
     json.emit_fields().build(&[".jaeger"])?;
 
     let mut generated = read(out.path())?;
     generated.retain(|_, text| !text.is_empty());
     if let Some(stored) = generated.get_mut(STORED) {
-        // The generator leaves `Eq` out of what holds lists of messages. There are no floats in the log.
+        // prost does not derive `Eq` for messages that contain lists of messages. The log has no floats, so add it.
         let text = String::from_utf8_lossy(stored);
         let text = text.replace(
             "(Clone, PartialEq, ::prost",
@@ -123,10 +123,10 @@ pub fn generate(workspace: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
     Ok(generated)
 }
 
-/// Replaces the committed files.
+/// Regenerates the committed files, and deletes those that are no longer generated.
 ///
 /// # Errors
-/// When the protos are not legal or the directory cannot be written.
+/// Fails if the protos do not compile or a file cannot be written.
 pub fn write(workspace: &Path) -> Result<()> {
     let generated = generate(workspace)?;
     let committed = committed(workspace)?;
@@ -137,7 +137,7 @@ pub fn write(workspace: &Path) -> Result<()> {
         fs::remove_file(target(workspace, stale))?;
     }
     for (name, bytes) in generated {
-        // Cargo builds again what was touched.
+        // Skip unchanged files, or Cargo would rebuild their crates.
         if committed.get(&name) != Some(&bytes) {
             fs::write(target(workspace, &name), bytes)?;
         }
@@ -148,7 +148,7 @@ pub fn write(workspace: &Path) -> Result<()> {
 /// Compares the committed files with what would be generated.
 ///
 /// # Errors
-/// When they differ; the message names the files and the way out.
+/// Fails if they differ. The message lists the files and says how to regenerate them.
 pub fn check(workspace: &Path) -> Result<()> {
     let committed = committed(workspace)?;
     let generated = generate(workspace)?;
@@ -169,7 +169,7 @@ pub fn check(workspace: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Where a generated file stands.
+/// Returns the path at which the generated file `name` is committed.
 fn target(workspace: &Path, name: &str) -> PathBuf {
     let directory = match name {
         STORED => "api/stored/src/gen",

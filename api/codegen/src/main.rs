@@ -1,5 +1,7 @@
-//! `cargo build --workspace --bin codegen` builds it (`-p` would select other features and rebuild the world).
-//! Without arguments it writes `src/gen` of api/wire, api/stored and sdk-clients/rust; `--check` only compares.
+//! Regenerates `src/gen` in `api/wire`, `api/stored` and `sdk-clients/rust`. With `--check`, it only compares.
+//!
+//! The Makefile runs this program, and `lib.rs` has the logic. Build it with `cargo build --workspace --bin codegen`:
+//! `-p` would select other features and rebuild all dependencies.
 
 use anyhow::Result;
 use clap::Parser;

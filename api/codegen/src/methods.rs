@@ -1,5 +1,6 @@
-//! Methods as enums, so that who matches on them hears of every new one; those of the control plane by their requests, too, so
-//! that a request says where it goes and what comes back.
+//! Generates enums of the gRPC methods, so that a new method breaks every exhaustive `match`.
+//!
+//! For the control plane, it also generates `MethodRequest`, which maps a request type to its method and response.
 
 use std::fmt::Write as _;
 
@@ -8,7 +9,7 @@ use prost_types::{FileDescriptorProto, FileDescriptorSet, MethodDescriptorProto}
 
 const CONTROL: [&str; 2] = ["takt.admin.v1", "takt.control.v1"];
 const DATA: [&str; 3] = ["jaeger.api_v2", "takt.query.v1", "tempopb"];
-/// A request with one of these fields changes something.
+/// Field names that mark a request as a mutation.
 const CHANGE: [&str; 2] = ["change", "command_id"];
 
 struct Method {
@@ -16,9 +17,9 @@ struct Method {
     path: String,
     request: String,
     response: String,
-    /// Its requests come as a stream.
+    /// Whether the method is client-streaming.
     listens: bool,
-    /// Which of [`CHANGE`] its request begins with.
+    /// The [`CHANGE`] field that the request has, if any.
     change: Option<&'static str>,
 }
 
@@ -77,7 +78,7 @@ pub trait MethodRequest: prost::Message + Default + 'static {
 }
 ";
 
-/// An enum of methods, with its implementation left open.
+/// Writes an enum of `methods`, and leaves its `impl` block open for the caller to extend.
 fn enumerate(text: &mut String, name: &str, whose: &str, methods: &[Method]) -> Result<()> {
     let lines = |line: &dyn Fn(&Method) -> String| methods.iter().map(line).collect::<String>();
     writeln!(
@@ -117,7 +118,7 @@ impl {name} {{
     Ok(())
 }
 
-/// A method of the enum that says yes or no.
+/// Writes a boolean method of the enum. `head` contains its doc comment and its signature up to the name.
 fn predicate(
     text: &mut String,
     methods: &[Method],
@@ -166,12 +167,12 @@ fn list(files: &FileDescriptorSet, packages: &[&str]) -> Vec<Method> {
     methods
 }
 
-/// `.takt.admin.v1.Change` as it is called in `takt-wire`.
+/// Converts a proto name such as `.takt.admin.v1.Change` to its Rust path in `takt-wire`.
 fn rust_path(message: &str) -> String {
     format!("crate{}", message.replace('.', "::"))
 }
 
-/// Requests stand in the file of their service.
+/// Returns the [`CHANGE`] field of the method's request. Looks for the request only in the service's own file.
 fn change(file: &FileDescriptorProto, method: &MethodDescriptorProto) -> Option<&'static str> {
     let wanted = method.input_type().rsplit('.').next().unwrap_or_default();
     let request = file

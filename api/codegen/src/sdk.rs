@@ -1,5 +1,6 @@
-//! What the Rust SDK has of the contract: the messages of the admin API, and for each request where it goes and which
-//! conventions it follows. No clients of tonic: one generic call serves all methods, and compiles in less time.
+//! Generates the Rust SDK's admin API messages, and trait impls that give each request's path and conventions.
+//!
+//! It generates no tonic clients: one generic call serves all methods and compiles faster.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -11,9 +12,9 @@ use prost_types::{
     DescriptorProto, FieldDescriptorProto, FileDescriptorSet, MethodDescriptorProto,
 };
 
-/// Names of the SDK's files begin with it.
+/// Directory of the SDK's generated files. It is also the prefix of their names.
 pub(crate) const DIRECTORY: &str = "sdk-clients/rust/src/gen/";
-/// Text in fields of these names lets its holder in, and is left out of `Debug`.
+/// Names of string fields that contain credentials. The generated `Debug` impls omit them.
 const SECRET: [&str; 3] = ["secret", "token", "code_verifier"];
 
 /// Messages by their full names.
@@ -37,7 +38,7 @@ pub(crate) fn generate(workspace: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
         .build_server(false)
         .btree_map(".")
         .skip_debug(with_secrets.keys())
-        // Programs that match on a reason still compile when there is one more.
+        // Adding a reason must not break programs that match on this enum.
         .enum_attribute(".takt.reasons.v1.Reason", "#[non_exhaustive]")
         .compile_fds(files.clone())?;
     let mut generated = crate::read(out.path())?;
@@ -123,7 +124,7 @@ fn implement(
     Ok(writeln!(text, "}}\nimpl crate::{kind} for {name} {{}}")?)
 }
 
-/// The items of a page are its first field.
+/// Writes the `Paged` impl of a list request. The first field of the response must contain the items.
 fn paged(text: &mut String, method: &MethodDescriptorProto, page: &DescriptorProto) -> Result<()> {
     let items = page.field.first();
     let items = items
@@ -174,7 +175,7 @@ fn has(message: &DescriptorProto, field: &str) -> bool {
     message.field.iter().any(|it| it.name() == field)
 }
 
-/// `.takt.admin.v1.Change` as the SDK's generated module calls it.
+/// Converts a proto name such as `.takt.admin.v1.Change` to its path in the SDK's generated module.
 fn rust_path(message: &str) -> String {
     message.trim_start_matches(".takt.").replace('.', "::")
 }
