@@ -1,4 +1,4 @@
-//! The life of alerts: pending, firing, resolved, forgotten.
+//! The life cycle of alerts: pending, firing, resolved and finally removed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use takt_model::rules::AlertRule;
 use crate::group::Failure;
 use crate::labels::Labels;
 
-/// How long a resolved alert is told again, for an Alertmanager that was away.
+/// How long a resolved alert is resent, in case an Alertmanager was unavailable.
 const RESOLVED_FOR: Duration = Duration::from_secs(15 * 60);
 
 /// The alerts of one rule, one for each set of labels.
@@ -19,22 +19,22 @@ pub struct Alerts(pub(crate) BTreeMap<Labels, Alert>);
 #[derive(Debug, Clone, PartialEq)]
 pub struct Alert {
     pub annotations: BTreeMap<String, String>,
-    /// Of the last evaluation that found the series.
+    /// The value from the last evaluation that returned the series.
     pub value: f64,
-    /// Since when the series is there.
+    /// The time at which the series appeared.
     pub active_at: UnixNano,
     pub phase: Phase,
-    /// The evaluation of which a notice was last handed over.
+    /// The evaluation time at which a notification was last queued.
     pub(crate) sent_at: Option<UnixNano>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
-    /// The series is there, and not yet for long enough.
+    /// The series exists, but not yet for the rule's `for` duration.
     Pending,
     Firing {
         since: UnixNano,
-        /// When the series went away, while `keep_firing_for` holds the alert.
+        /// The time at which the series disappeared, if `keep_firing_for` keeps the alert firing.
         missing_since: Option<UnixNano>,
     },
     Resolved {
@@ -43,19 +43,19 @@ pub enum Phase {
     },
 }
 
-/// What an Alertmanager is told of an alert.
+/// A notification about one alert for Alertmanager.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Notice {
     pub labels: Labels,
     pub annotations: BTreeMap<String, String>,
     pub starts_at: UnixNano,
-    /// When it ended, or until when the notice holds unless another follows.
+    /// The time at which the alert was resolved, or at which it expires unless another notification follows.
     pub ends_at: UnixNano,
-    /// The query, to lead back to it.
+    /// The rule's query, for the link in `generatorURL`.
     pub expr: String,
 }
 
-/// When notices are repeated, and for how long one holds.
+/// How often notifications are resent, and how long each one is valid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Pace {
     pub resend_after: Duration,
@@ -63,10 +63,10 @@ pub struct Pace {
 }
 
 impl Alerts {
-    /// Takes every alert one step, by the series found at `at`.
+    /// Updates all alerts with the series that the query returned at `at`.
     ///
     /// # Errors
-    /// When two series make the same alert; nothing has changed then.
+    /// Fails if two series result in the same alert labels. The alerts are then unchanged.
     pub fn evaluate(
         &mut self,
         rule: &AlertRule,
@@ -92,7 +92,7 @@ impl Alerts {
         Ok(())
     }
 
-    /// The notices to hand over at `at`. [`mark_sent`](Self::mark_sent) when that was done.
+    /// Returns the notifications that are due at `at`. Call [`mark_sent`](Self::mark_sent) after queueing them.
     #[must_use]
     pub fn due(&self, expr: &str, at: UnixNano, pace: Pace) -> Vec<Notice> {
         let due = self.0.iter().filter(|(_, alert)| alert.is_due(at, pace));
@@ -105,7 +105,7 @@ impl Alerts {
         due.for_each(|alert| alert.sent_at = Some(at));
     }
 
-    /// The rule goes: whatever fires is resolved.
+    /// Resolves the firing alerts and removes the pending ones, because the rule is being removed.
     pub fn close(&mut self, at: UnixNano) {
         self.0.retain(|_, alert| match alert.phase {
             Phase::Pending => false,
@@ -118,7 +118,7 @@ impl Alerts {
         });
     }
 
-    /// Every alert but those that are resolved.
+    /// Returns the pending and firing alerts.
     pub fn active(&self) -> impl Iterator<Item = (&Labels, &Alert)> {
         self.0
             .iter()
@@ -148,7 +148,8 @@ impl Alert {
         }
     }
 
-    /// False when it is to be forgotten.
+    /// Applies one evaluation to the alert. `found` is set if the query returned its series. Returns false if the alert
+    /// should be removed.
     fn step(&mut self, rule: &AlertRule, at: UnixNano, found: Option<Self>) -> bool {
         match (self.phase, found) {
             (Phase::Pending, None) => return false,
@@ -225,7 +226,7 @@ impl Alert {
     }
 }
 
-/// Those of the series, those of the rule over them, and the name of the alert.
+/// Returns an alert's labels: those of the series, overridden by those of the rule, and `alertname`.
 fn labels_of(rule: &AlertRule, series: &Labels, value: f64) -> Labels {
     let own = rule
         .labels

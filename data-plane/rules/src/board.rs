@@ -17,7 +17,7 @@ const COPY_VALID_FOR: Duration = Duration::from_secs(120);
 /// A group's tenant and name.
 pub type Key = (TenantId, String);
 
-/// The groups as they are after their latest evaluation. Clones share them.
+/// The state of all groups after their latest evaluation. Clones share the state.
 #[derive(Debug, Clone, Default)]
 pub struct Board(Arc<RwLock<Contents>>);
 
@@ -27,7 +27,7 @@ pub(crate) struct Contents {
     pub(crate) version: Version,
     /// Whether this process's ruler writes the groups now.
     pub(crate) is_active: bool,
-    /// The last time at which the groups were an active ruler's, by that ruler's clock.
+    /// The last time at which this state was current on an active ruler, by that ruler's clock.
     pub(crate) current_at: UnixNano,
     /// The last contact with an active ruler.
     confirmed: Option<Instant>,

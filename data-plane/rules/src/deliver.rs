@@ -1,4 +1,4 @@
-//! Bounded queues with one courier each: what is in a queue is delivered, or counted as lost.
+//! Bounded delivery queues, each with one sender task (a *courier*). Every queued item is delivered or counted as lost.
 
 pub(crate) mod alertmanager;
 pub(crate) mod remote_write;
@@ -24,10 +24,10 @@ use crate::metrics::{Queue as QueueLabel, QueueMetrics};
 use crate::settings::{Endpoint, Settings};
 
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
-/// Most things in one request.
+/// Maximum number of items in one request.
 const REQUEST_ITEMS_MAX: usize = 500;
 
-/// The way to an endpoint: what is said there, and how.
+/// An endpoint's name and URL, with the headers and the body encoder for its requests.
 pub(crate) struct Route<T> {
     pub(crate) name: String,
     pub(crate) url: Url,
@@ -37,7 +37,7 @@ pub(crate) struct Route<T> {
 
 type Encode<T> = Box<dyn Fn(&[T]) -> Vec<u8> + Send + Sync>;
 
-/// Where deliveries are handed in.
+/// The producer side of a delivery queue.
 #[derive(Debug)]
 pub(crate) struct Queue<T> {
     name: String,
@@ -47,7 +47,7 @@ pub(crate) struct Queue<T> {
     waiting: Gauge,
 }
 
-/// There is no room now.
+/// The error for a full queue. Contains the queue's name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Full(pub(crate) String);
 
@@ -55,15 +55,16 @@ pub(crate) struct Full(pub(crate) String);
 pub(crate) struct Parcel<T> {
     pub(crate) tenant: TenantId,
     pub(crate) items: Vec<T>,
-    /// The room it takes, until it is delivered or lost.
+    /// Reserves queue capacity for the items until they are delivered or lost.
     _room: OwnedSemaphorePermit,
 }
 
 impl<T: Send + Sync + fmt::Debug + 'static> Queue<T> {
-    /// Opens a queue whose courier runs in `tasks`. When they stop, it tries once more to deliver what waits.
+    /// Creates a queue and spawns its courier in `tasks`. When they stop, the courier makes one last attempt to deliver
+    /// the queued items.
     ///
     /// # Errors
-    /// When this machine has no roots to trust, so that there is no TLS.
+    /// Fails if TLS cannot be set up, for example because the machine has no root certificates.
     pub(crate) fn open(
         mut route: Route<T>,
         endpoint: &Endpoint,
@@ -94,7 +95,7 @@ impl<T: Send + Sync + fmt::Debug + 'static> Queue<T> {
 }
 
 impl<T> Queue<T> {
-    /// A queue and its other end.
+    /// Creates a queue and its receiver, without a courier.
     pub(crate) fn pair(
         name: &str,
         capacity: usize,
@@ -114,10 +115,10 @@ impl<T> Queue<T> {
         (queue, parcels)
     }
 
-    /// Hands in, all or nothing.
+    /// Queues all of `items`, or none of them.
     ///
     /// # Errors
-    /// When there is no room.
+    /// Fails if the queue does not have enough free capacity.
     pub(crate) fn offer(&self, tenant: &TenantId, items: Vec<T>) -> Result<(), Full> {
         let count = items.len();
         if count == 0 {
@@ -140,7 +141,7 @@ impl<T> Queue<T> {
         Ok(())
     }
 
-    /// Counts what could not be handed in and will not be again.
+    /// Counts items as lost that could not be queued and will not be offered again.
     pub(crate) fn lose(&self, count: usize) {
         self.lost.inc_by(count as u64);
     }
@@ -179,7 +180,7 @@ impl<T: Send + Sync + 'static> Courier<T> {
         Ok(())
     }
 
-    /// Sends, again and again where that can help, until the deadline; once only when the process stops.
+    /// Sends one request, and retries temporary failures until the deadline. A failure during shutdown is not retried.
     async fn deliver(&self, tenant: &TenantId, items: &[T], tasks: &Tasks) {
         let count = items.len() as u64;
         let body = Bytes::from((self.route.encode)(items));
@@ -203,7 +204,7 @@ impl<T: Send + Sync + 'static> Courier<T> {
                 );
                 return;
             };
-            // Woken early when the process stops: one more attempt, then it is given up.
+            // Shutdown ends the wait early, for one last attempt.
             let _stopped_or_waited = timeout_at(next, tasks.stopped()).await;
             self.retries.inc();
         }

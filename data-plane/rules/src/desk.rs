@@ -1,4 +1,4 @@
-//! Evaluates one group at one moment: asks, hands the answers to the rules, hands on what follows.
+//! Evaluates one group at one time: runs its queries, applies the results to the rules, and queues alerts and samples.
 
 use takt_kit::Tasks;
 use takt_model::rules::{Purpose, Rule};
@@ -15,10 +15,10 @@ use crate::ruler::Parts;
 use crate::schedule::Timing;
 use crate::settings::Settings;
 
-/// A notice holds until this many more should have followed it.
+/// A notification is valid for at least this many resend periods.
 const VALID_FOR_NOTICES: u32 = 4;
 
-/// What every evaluation uses.
+/// The settings, dependencies and delivery queues that all evaluations share.
 #[derive(Debug)]
 pub(crate) struct Desk<E> {
     pub(crate) settings: Settings,
@@ -105,7 +105,8 @@ impl<E: Evaluator> Desk<E> {
         });
     }
 
-    /// Queues the due alerts of one rule. They are dated by the latest scheduled time, however long the evaluation took.
+    /// Queues the due alerts of one rule. They are dated by the latest scheduled time, however long the evaluation
+    /// took.
     ///
     /// If any queue is full, the alerts stay due for all queues. Alertmanager merges the duplicates.
     fn notify(
@@ -162,7 +163,8 @@ impl<E: Evaluator> Desk<E> {
         Ok(())
     }
 
-    /// Asks about one moment, and takes the rule there.
+    /// Runs the rule's query for the time `at`, and applies the result to the rule's state. Returns the samples to
+    /// write.
     async fn ask(
         &self,
         key: &Key,
@@ -199,7 +201,8 @@ impl<E: Evaluator> Desk<E> {
         }
     }
 
-    /// Hands over what is left of rules that went. It does not come again: what finds no room is lost.
+    /// Queues the final notifications and samples of removed rules. They are offered only once, so they are lost if a
+    /// queue is full.
     pub(crate) fn deliver_last(&self, tenant: &TenantId, output: Output) {
         for queue in &self.notices {
             offer_last(queue, tenant, output.notices.clone());

@@ -1,16 +1,16 @@
-//! Who answers queries.
+//! The interface through which the ruler runs queries.
 
 use std::error::Error;
 use std::future::Future;
 
 use takt_model::{TenantId, TimeRange};
 
-/// Answers a metrics query with one value for each series.
+/// Runs a TraceQL metrics query, and returns one value for each series.
 pub trait Evaluator: Send + Sync + 'static {
-    /// Looks at the spans of `window`, both ends included.
+    /// Evaluates `query` on the spans in `window`, including both ends.
     ///
     /// # Errors
-    /// When there is no answer, or none that is whole.
+    /// Fails if the query fails or its result is partial.
     fn instant(
         &self,
         tenant: &TenantId,
@@ -22,17 +22,17 @@ pub trait Evaluator: Send + Sync + 'static {
 /// One series and its value.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Sample {
-    /// As TraceQL names them, values as text.
+    /// Pairs of a TraceQL attribute name and its value as a string.
     pub labels: Vec<(String, String)>,
     pub value: f64,
 }
 
-/// Why a query has no answer a rule may rely on.
+/// The reason why a query has no result that a rule can rely on.
 #[derive(Debug, thiserror::Error)]
 pub enum EvaluationError {
     #[error(transparent)]
     Failed(Box<dyn Error + Send + Sync>),
-    /// Nothing is concluded from a part: what is missing could be what matters.
+    /// The result is partial. Rules do not use it, because the missing data could change the outcome.
     #[error("the query result is partial: {0}")]
     Partial(String),
 }

@@ -1,4 +1,4 @@
-//! A group of rules with their state: what an answer changes, and what follows from it.
+//! A rule group with its state. Applies query results to the rules, and produces notifications and samples.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::evaluator::{EvaluationError, Sample};
 use crate::labels::Labels;
 use crate::record::{Point, Recorded};
 
-/// The rules of a group, and where they stand.
+/// The rules of a group, and the state of each.
 #[derive(Debug, Clone)]
 pub struct Group {
     spec: Arc<RuleGroup>,
@@ -19,12 +19,12 @@ pub struct Group {
     standings: Vec<Standing>,
 }
 
-/// Where one rule stands.
+/// The state and health of one rule.
 #[derive(Debug, Clone)]
 pub struct Standing {
     pub state: State,
     pub health: Health,
-    /// Whether the state holds what the rule remembers of the time before it was first asked.
+    /// Whether the past evaluations on which the rule's state depends have been replayed.
     pub replayed: bool,
     /// The time of the latest evaluation that the state includes.
     pub applied_until: Option<UnixNano>,
@@ -36,16 +36,16 @@ pub enum State {
     Recorded(Recorded),
 }
 
-/// How the last evaluation of a rule went.
+/// The outcome of a rule's last evaluation.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Health {
-    /// `None` before the first one.
+    /// `None` before the first evaluation.
     pub evaluated_at: Option<UnixNano>,
     pub took: Duration,
     pub error: Option<String>,
 }
 
-/// Why an evaluation came to nothing.
+/// The reason why a rule evaluation failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
     #[error(transparent)]
@@ -67,15 +67,15 @@ pub enum Failure {
     QueueFull(String),
 }
 
-/// The moment of an evaluation.
+/// The times of one evaluation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Tick {
     pub at: UnixNano,
-    /// The end of the window that was asked about: recorded points are of this moment.
+    /// The end of the queried window. Recorded samples get this timestamp.
     pub window_end: UnixNano,
 }
 
-/// What is left to deliver of rules that went.
+/// The final notifications and samples of removed rules.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Output {
     pub notices: Vec<Notice>,
@@ -94,7 +94,7 @@ impl Group {
         &self.spec
     }
 
-    /// Every rule, and where it stands.
+    /// Returns each rule with its state.
     pub fn rules(&self) -> impl Iterator<Item = (&Rule, &Standing)> {
         self.spec.rules.iter().zip(&self.standings)
     }
@@ -103,10 +103,11 @@ impl Group {
         &mut self.standings[index]
     }
 
-    /// Takes the answer to the query of rule `index`. What it gives is to be written.
+    /// Applies a query result to the rule at `index`. Returns the samples to write, which are empty for an alerting
+    /// rule.
     ///
     /// # Errors
-    /// When the rule cannot use the answer; its state stands as it was.
+    /// Fails if the result has too many series, or two with the same labels. The rule's state is then unchanged.
     pub fn evaluate(
         &mut self,
         index: usize,
@@ -147,7 +148,8 @@ impl Group {
         }
     }
 
-    /// The notices of rule `index` to hand over at `at`; [`mark_sent`](Self::mark_sent) when that was done.
+    /// Returns the notifications of the rule at `index` that are due at `at`. Call [`mark_sent`](Self::mark_sent) after
+    /// queueing them.
     #[must_use]
     pub fn due(&self, index: usize, at: UnixNano, pace: Pace) -> Vec<Notice> {
         match &self.standings[index].state {
@@ -162,7 +164,8 @@ impl Group {
         }
     }
 
-    /// Takes over another definition. Rules that stay the same stand as they stood; those that went are closed.
+    /// Replaces the group's definition. Unchanged rules keep their state. Returns the final output of the rules that
+    /// were changed or removed.
     pub fn adopt(&mut self, spec: Arc<RuleGroup>, at: UnixNano, pace: Pace) -> Output {
         let old = std::mem::replace(self, Self::new(spec));
         let mut gone: Vec<_> = old.spec.rules.iter().zip(old.standings).collect();
@@ -174,7 +177,7 @@ impl Group {
         close(gone, at, pace)
     }
 
-    /// The group goes: what fires is resolved, recorded series end.
+    /// Ends the group: resolves its firing alerts and marks its recorded series as stale.
     #[must_use]
     pub fn close(self, at: UnixNano, pace: Pace) -> Output {
         close(self.spec.rules.iter().zip(self.standings), at, pace)

@@ -1,5 +1,5 @@
-//! `/prometheus/api/v1/rules` and `/alerts`, in Prometheus' shape: a Grafana data source of type
-//! Prometheus at `…/prometheus` shows the rules and their alerts.
+//! Serves `/prometheus/api/v1/rules` and `/alerts` in Prometheus' format, so that a Prometheus data source in Grafana
+//! with the URL `…/prometheus` shows the rules and their alerts.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,7 +35,7 @@ struct Pages {
     multitenancy: bool,
 }
 
-/// The status pages of the rules on `board`.
+/// Returns the routes that list the rules and alerts on `board`.
 pub fn router(board: Board, view: ViewHandle, multitenancy: bool) -> Router {
     Router::new()
         .route("/prometheus/api/v1/rules", get(rules))
@@ -127,7 +127,7 @@ impl Pages {
     }
 }
 
-/// Which rules are asked for. No names are all names.
+/// The filters of a request for rules. An empty list of names matches all names.
 #[derive(Debug)]
 struct Choice<'a> {
     alerting: bool,
@@ -158,7 +158,8 @@ impl<'a> Choice<'a> {
         })
     }
 
-    /// A group with those of its rules that are asked for; nothing if there are none.
+    /// Returns a group as JSON with the rules that match the filters, or `None` if the filters exclude it or all its
+    /// rules.
     fn group(&self, shown: &Shown) -> Option<Value> {
         let spec = shown.group.spec();
         let among = |names: &[&str], name: &str| names.is_empty() || names.contains(&name);
@@ -178,7 +179,7 @@ impl<'a> Choice<'a> {
         let took: Duration = healths().map(|health| health.took).sum();
         Some(json!({
             "name": spec.name,
-            // Prometheus' groups are in files; these are not.
+            // Prometheus reports the rule file here. Takt's groups come from overrides.
             "file": "overrides",
             "interval": shown.interval.as_secs_f64(),
             "limit": spec.series_max(),
@@ -261,7 +262,7 @@ fn alert_page((labels, alert): (&Labels, &Alert)) -> Value {
     page
 }
 
-/// Go's zero time stands for never.
+/// Formats a time as RFC 3339. `None` becomes Go's zero time, which means "never".
 fn moment(moment: Option<UnixNano>) -> String {
     moment.map_or_else(|| "0001-01-01T00:00:00Z".to_owned(), rfc3339)
 }

@@ -1,4 +1,4 @@
-//! Labels as Prometheus has them, made of the labels TraceQL gives a series.
+//! Prometheus labels, converted from the attributes of a TraceQL series.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -7,15 +7,15 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use takt_model::rules::label_name;
 
-/// The label that is the name of a metric.
+/// The label that contains the metric name.
 pub(crate) const METRIC: &str = "__name__";
 
-/// Names and values: sorted, each name once, no value empty.
+/// A label set, sorted by name. Names are unique, and no value is empty.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 pub struct Labels(BTreeMap<String, String>);
 
 impl Labels {
-    /// From the attributes of a series: `resource.service.name` becomes `resource_service_name`.
+    /// Converts the attributes of a series to labels: `resource.service.name` becomes `resource_service_name`.
     ///
     /// Values of attributes that end up with one name are joined by `;`, as OpenTelemetry's
     /// translation to Prometheus does. The name of the metric is left out.
@@ -47,7 +47,7 @@ impl Labels {
         self.0.get(name).map(String::as_str)
     }
 
-    /// Replaces a label; an empty value takes it away.
+    /// Sets a label, or removes it if `value` is empty.
     #[must_use]
     pub fn with(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         let (name, value) = (name.into(), value.into());

@@ -1,15 +1,16 @@
-//! Alerts and recorded series: TraceQL metrics queries asked on a schedule.
+//! The ruler: evaluates alerting and recording rules, which are TraceQL metrics queries that run on a schedule.
 //!
-//! Which rules there are is decided in the control plane and comes with the view
-//! ([`takt_model::rules`]). What happens to an answer is pure and knows neither a clock nor a
-//! network: [`Alerts`] go from pending to firing to resolved, [`Recorded`] series are written and
-//! marked stale, a [`Group`] holds the state of its rules. Around it, the [`Ruler`] asks an
-//! [`Evaluator`] at aligned moments and puts what came of it into bounded queues, and a courier for
-//! each queue brings it to an Alertmanager or writes it by Prometheus' remote write.
+//! The control plane stores the rules, and the view delivers them ([`takt_model::rules`]). The logic that handles query
+//! results uses no clock or network: [`Alerts`] go from pending to firing to resolved, [`Recorded`] series are written
+//! and marked stale, and a [`Group`] stores the state of its rules. The [`Ruler`] calls an [`Evaluator`] at aligned
+//! times and puts the output into bounded queues. One task per queue sends it to an Alertmanager or by Prometheus
+//! remote write.
 //!
 //! The state of all groups is on the [`Board`]. Other processes and later runs continue from a [`Snapshot`] of it
 //! (ADR 81). Without one, the ruler rebuilds the state by querying the recent past. `docs/adr/0017-rules.md` lists the
 //! differences from Prometheus.
+//!
+//! The binary runs the ruler (`src/serve/rules.rs`). Start reading at [`Ruler::run`].
 
 mod alert;
 mod board;

@@ -1,4 +1,4 @@
-//! What can be seen of rules from outside.
+//! The ruler's own operational metrics.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;

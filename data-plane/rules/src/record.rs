@@ -1,4 +1,4 @@
-//! Recorded series: a point for each evaluation, and a mark where a series ends.
+//! Recording rules: one sample per series for each evaluation, and a staleness marker when a series ends.
 
 use std::collections::BTreeSet;
 
@@ -8,27 +8,28 @@ use takt_model::rules::RecordRule;
 use crate::group::Failure;
 use crate::labels::{Labels, METRIC};
 
-/// The value that tells Prometheus that a series has ended: one of the many bit patterns that are not a number.
+/// Prometheus' staleness marker, a special NaN that ends a series.
 pub const STALE: f64 = f64::from_bits(0x7ff0_0000_0000_0002);
 
-/// The series a rule wrote last.
+/// The series that a rule wrote in its last evaluation.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Recorded(pub(crate) BTreeSet<Labels>);
 
 /// One value of one series.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Point {
-    /// The name of the metric among them.
+    /// The labels of the series, including the metric name.
     pub labels: Labels,
     pub at: UnixNano,
     pub value: f64,
 }
 
 impl Recorded {
-    /// The points to write for the series found at `at`: their values, then the ends of those that went.
+    /// Returns the samples for the series found at `at`, followed by staleness markers for the series that have
+    /// disappeared.
     ///
     /// # Errors
-    /// When two series get the same labels; nothing has changed then.
+    /// Fails if two series get the same labels. The state is then unchanged.
     pub fn evaluate(
         &mut self,
         rule: &RecordRule,
@@ -50,7 +51,7 @@ impl Recorded {
         Ok(points)
     }
 
-    /// The rule goes: all its series end.
+    /// Returns staleness markers for all series, because the rule is being removed.
     pub fn close(&mut self, at: UnixNano) -> Vec<Point> {
         let gone = std::mem::take(&mut self.0);
         gone.iter().map(|labels| stale(labels, at)).collect()

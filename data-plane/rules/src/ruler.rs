@@ -25,12 +25,12 @@ use crate::metrics::Metrics;
 use crate::schedule::Timing;
 use crate::settings::Settings;
 
-/// How long a change of the rules waits at most.
+/// Interval at which the ruler checks the view for changed rules.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Inherited state that is further in the future than this comes from a wrong clock.
 const MAX_CLOCK_SKEW: Duration = Duration::from_secs(60);
 
-/// What a ruler needs.
+/// The dependencies of a ruler.
 #[derive(Debug)]
 pub struct Parts<E> {
     pub evaluator: E,
@@ -73,10 +73,10 @@ struct Slot {
 }
 
 impl<E: Evaluator> Ruler<E> {
-    /// Opens the queues; their couriers run in `tasks`.
+    /// Creates a ruler, and spawns the sender tasks of its delivery queues in `tasks`.
     ///
     /// # Errors
-    /// When TLS cannot be set up.
+    /// Fails if TLS cannot be set up.
     pub fn new(settings: Settings, parts: Parts<E>, tasks: &Tasks) -> Result<Self, reqwest::Error> {
         parts.board.expect_ruler();
         let desk = Desk::new(settings, parts, tasks)?;
@@ -193,8 +193,8 @@ impl<'a, E: Evaluator> Term<'a, E> {
         desk.parts.metrics.groups.set(groups);
     }
 
-    /// A group is due within one interval, unless the clock was set back. Its state then lies in the future, so it
-    /// starts again.
+    /// Resets the groups that are due more than one interval from now. This happens only if the clock was set back, and
+    /// their state then lies in the future.
     fn follow_clock(&mut self, now: UnixNano) {
         for (key, slot) in &mut self.slots {
             if !slot.is_running && slot.due > now.plus(slot.timing.interval) {
@@ -253,7 +253,7 @@ impl<E: Evaluator> Drop for Term<'_, E> {
     }
 }
 
-/// The groups of every tenant whose rules are evaluated.
+/// Returns the groups to evaluate: those of all active and suspended tenants, or of the single tenant.
 fn wanted(view: &View, multitenancy: bool) -> BTreeMap<Key, Definition> {
     let of = |tenant: &TenantId| {
         let list = view.limits(tenant).rules.clone();

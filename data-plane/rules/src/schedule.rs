@@ -1,4 +1,5 @@
-//! When rules are evaluated: at whole multiples of their interval since 1970, whoever evaluates them.
+//! The evaluation schedule. Groups run at multiples of their interval since the Unix epoch, so all rulers use the same
+//! times.
 
 use std::time::Duration;
 
@@ -7,10 +8,10 @@ use takt_model::{TimeRange, UnixNano};
 
 use crate::settings::Settings;
 
-/// Most moments of the past at which a rule is asked to find its state again.
+/// Maximum number of past evaluations that are replayed to rebuild a rule's state.
 const REPLAYS_MAX: u64 = 60;
 
-/// The times of one group, defaults filled in.
+/// The schedule settings of one group, with defaults applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Timing {
     pub(crate) interval: Duration,
@@ -28,12 +29,12 @@ impl Timing {
         }
     }
 
-    /// The first moment after `now` at which the group is evaluated.
+    /// Returns the first scheduled time after `now`.
     pub(crate) fn after(self, now: UnixNano) -> UnixNano {
         self.at_or_before(now).plus(self.interval)
     }
 
-    /// The moment to evaluate after `last`, and how many before it came and went unused.
+    /// Returns the time to evaluate after `last`, and the number of scheduled times that are skipped to reach it.
     pub(crate) fn next(self, last: UnixNano, now: UnixNano) -> (UnixNano, u64) {
         let next = last.plus(self.interval);
         let newest = self.at_or_before(now);
@@ -43,7 +44,7 @@ impl Timing {
         (newest, nanos(newest.since(next)) / self.step())
     }
 
-    /// What a query at `at` looks at: after the start of the window, to its end.
+    /// Returns the time range of the query for `at`. It excludes the start of the window and includes its end.
     pub(crate) fn range(self, at: UnixNano) -> TimeRange {
         let end = at.minus(self.offset);
         TimeRange {
@@ -52,8 +53,8 @@ impl Timing {
         }
     }
 
-    /// The moments before `at` whose answers tell what state a rule is in, oldest first: as far back as
-    /// the rule remembers. Few enough to ask at once; a long memory is looked at in larger steps.
+    /// Returns the times before `at` to replay in order to rebuild a rule's state, oldest first. They cover the rule's
+    /// `for` plus `keep_firing_for`. For a long period, the step grows so that there are at most [`REPLAYS_MAX`] times.
     pub(crate) fn replay(self, rule: &Rule, at: UnixNano) -> impl Iterator<Item = UnixNano> {
         let memory = match &rule.purpose {
             Purpose::Alert(alert) => alert.hold.saturating_add(alert.keep_firing),

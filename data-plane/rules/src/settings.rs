@@ -1,4 +1,4 @@
-//! How rules are evaluated, and where what comes of them goes.
+//! Settings for evaluating rules and delivering their output.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,33 +10,34 @@ use reqwest::Url;
 pub struct Settings {
     /// Whether requests name their tenant, and every tenant of the view has rules.
     pub multitenancy: bool,
-    /// For groups that do not say `interval`.
+    /// Default for groups that do not set `interval`.
     pub evaluation_interval: Duration,
-    /// For groups that do not say `query_offset`.
+    /// Default for groups that do not set `query_offset`.
     pub query_offset: Duration,
     /// How long one query may take.
     pub evaluation_timeout: Duration,
-    /// Groups that are evaluated at once.
+    /// Maximum number of groups that are evaluated at once.
     pub concurrency: usize,
-    /// How long after a notice the next one of the same alert follows.
+    /// Minimum time before a notification about the same alert is resent.
     pub resend_delay: Duration,
     /// Maximum time until another process replaces a failed ruler. Alertmanager must not expire an alert within it.
     pub max_failover: Duration,
-    /// Where people reach this server.
+    /// The URL at which users reach this server. Alerts link to it.
     pub external_url: Url,
-    /// Alertmanagers by the name of their delivery queue. Each one gets every alert. Without any, alerts are shown and not sent.
+    /// Alertmanagers by the name of their delivery queue. Each one gets every alert. Without any, alerts are shown and
+    /// not sent.
     pub alertmanagers: BTreeMap<String, Endpoint>,
-    /// Without it, rules that record fail.
+    /// The endpoint for recorded samples. Without one, recording rules fail.
     pub remote_write: Option<Endpoint>,
     /// How long one request to an endpoint may take.
     pub request_timeout: Duration,
-    /// How long a delivery is tried again.
+    /// How long a failed delivery is retried.
     pub retry_for: Duration,
-    /// Most notices, and most points, that may wait to be delivered.
+    /// Maximum number of notifications or samples in each delivery queue.
     pub queue_capacity: usize,
 }
 
-/// Where to deliver, and as whom.
+/// The URL and credentials of an Alertmanager or a remote write receiver.
 #[derive(Debug, Clone)]
 pub struct Endpoint {
     pub url: Url,

@@ -1,4 +1,4 @@
-//! `POST /api/v2/alerts`: JSON, as an Alertmanager takes it.
+//! Encodes alerts as JSON for Alertmanager's `POST /api/v2/alerts`.
 
 use std::collections::BTreeMap;
 
@@ -47,14 +47,14 @@ fn encode(notices: &[Notice], external_url: &Url) -> Vec<u8> {
     serde_json::to_vec(&alerts).expect("texts and maps of texts are JSON")
 }
 
-/// Where the query can be asked.
+/// Returns the URL of Takt's metrics API for the query `expr`.
 fn query_url(external_url: &Url, expr: &str) -> String {
     let mut url = below(external_url, &["api", "metrics", "query_range"]);
     url.query_pairs_mut().append_pair("q", expr);
     url.to_string()
 }
 
-/// A path below another.
+/// Appends path segments to a URL.
 fn below(base: &Url, path: &[&str]) -> Url {
     let mut url = base.clone();
     url.path_segments_mut()
