@@ -1,14 +1,15 @@
 //! The critical path of a trace: the sequence of spans that determines how long its root span takes.
 //!
-//! The algorithm follows CRISP (Zhang et al., USENIX ATC 2022). It walks backwards from the end of the root span. At each moment, the
-//! current span was last waiting for the child that finished most recently. The path enters that child, and returns to the parent at
-//! the child's start. The part of a child that lies outside its parent is ignored.
+//! The algorithm follows CRISP (Zhang et al., USENIX ATC 2022). It walks backwards from the end of the root span. At
+//! each moment, the current span was last waiting for the child that finished most recently. The path enters that
+//! child, and returns to the parent at the child's start. The part of a child that lies outside its parent is ignored.
 
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
 
 use crate::span_tree::SpanTree;
 
-/// Two children count as sequential if they overlap by at most the parent's duration divided by this number. This allows for clock skew.
+/// Two children count as sequential if they overlap by at most the parent's duration divided by this number. This
+/// allows for clock skew.
 const OVERLAP_DIVISOR: u64 = 100;
 
 /// A period in which a span itself, and none of its children, is on the critical path.

@@ -1,11 +1,10 @@
-//! Two traces compared: which spans match, what changed in them, and what that amounts to.
+//! Compares two traces: matches their spans, lists the changes, and summarizes them.
 //!
-//! Pure. Spans match by service, name and kind; of several candidates the one under a like parent
-//! comes first, then the earliest. The documents have the keys and the vocabulary of Tempo's
-//! `POST /api/v2/traces/diff`.
+//! Spans match by service, name and kind. Among several candidates, one whose parent also matches is preferred, then
+//! the first in tree order. The output has the keys and vocabulary of Tempo's `POST /api/v2/traces/diff`.
 //!
-//! Reading order: [`document`] (what comes out), [`normalize`] (a trace as a tree of comparable
-//! spans), [`matching`] (the patch), [`summary`] (what the patch amounts to).
+//! Reading order: [`document`] (the output types), [`normalize`] (a trace as a tree of comparable spans), [`matching`]
+//! (the patch), [`summary`] (the summary of the patch).
 
 mod document;
 mod matching;
@@ -22,23 +21,24 @@ pub use document::Format;
 use document::{Composed, Omitted};
 use normalize::Side;
 
-/// A patch up to this size is attached to a composed answer; a larger one is only measured.
+/// Maximum size of the patch in a composed response. For a larger patch, the response has only its size.
 const PATCH_BYTES: usize = 64 << 10;
 
-/// Why two traces are not compared.
+/// The reason why two traces cannot be compared.
 #[derive(Debug, thiserror::Error)]
 pub enum Refusal {
-    /// Every reported span carries its path from the root, so depth costs memory squared.
+    /// The spans are nested too deeply. Each reported span includes its path from the root, so memory grows with the
+    /// square of the depth.
     #[error("the spans of the traces are nested too deeply to be compared")]
     TooDeep,
     #[error("cannot encode the trace comparison as JSON: {0}")]
     Json(#[from] serde_json::Error),
 }
 
-/// Compares two traces and writes the document that `format` names as JSON.
+/// Compares two traces, and returns the document that `format` selects as JSON.
 ///
 /// # Errors
-/// When the traces are too deep.
+/// Fails if the spans of a trace are nested too deeply.
 pub fn diff(base: &Trace, compare: &Trace, format: Format) -> Result<Vec<u8>, Refusal> {
     let base = normalize::trace(base, Side::Base)?;
     let compare = normalize::trace(compare, Side::Compare)?;

@@ -1,4 +1,5 @@
-//! `q` of trace by id: the spans that match a filter, and as much of the tree around them as asked for.
+//! The `q` parameter of trace by ID: selects the spans that match a filter, and optionally their ancestors and
+//! descendants.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -16,13 +17,13 @@ use crate::Error;
 #[derive(Debug, Clone, PartialEq)]
 pub struct SpanFilter {
     filter: Filter,
-    /// How far above a match spans are kept; `None` is up to the root.
+    /// How many levels of ancestors of a matching span to keep.
     pub ancestors: Depth,
-    /// How far below.
+    /// How many levels of descendants of a matching span to keep.
     pub descendants: Depth,
 }
 
-/// A number of generations.
+/// A number of levels in the span tree.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Depth {
     AtMost(u32),
@@ -40,7 +41,7 @@ impl Depth {
     }
 }
 
-/// Why a text cannot filter the spans of one trace.
+/// The reason why a query cannot be used to filter the spans of one trace.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unfit {
     #[error("failed to parse TraceQL spanset filter: {0}")]
@@ -53,16 +54,16 @@ pub enum Unfit {
     Scope(String),
 }
 
-/// What is stored was cut to its limits when it came.
+/// No limits are needed, because stored spans were already truncated at ingestion.
 const KEEP_ALL: DecodeLimits = DecodeLimits {
     max_attribute_bytes: 0,
 };
 
 impl SpanFilter {
-    /// Reads one spanset filter that asks of each span nothing but itself.
+    /// Parses a single spanset filter that depends only on the fields of each span itself.
     ///
     /// # Errors
-    /// When it is none.
+    /// Fails if `query` is not one valid filter, or uses a field of the trace or of other spans.
     pub fn parse(query: &str) -> Result<Self, Unfit> {
         let filter = one_filter(takt_traceql::parse(query).map_err(Unfit::Query)?)?;
         let mut unfit = None;
@@ -79,7 +80,7 @@ impl SpanFilter {
         }
     }
 
-    /// The spans to keep of an assembled trace, or `None` when that is all of them.
+    /// Filters an encoded trace. Returns the encoded result, or `None` if all spans are kept.
     pub(crate) fn apply(
         &self,
         proto: &[u8],
@@ -129,7 +130,7 @@ impl SpanFilter {
     }
 }
 
-/// The filter that is the whole query; hints do no harm.
+/// Extracts the filter from a query that consists of one filter. Query hints are ignored.
 fn one_filter(query: Query) -> Result<Filter, Unfit> {
     let Body::Search(Pipeline { mut stages }) = query.body else {
         return Err(Unfit::NotOneFilter("a metrics query"));
@@ -146,7 +147,7 @@ fn one_filter(query: Query) -> Result<Filter, Unfit> {
     }
 }
 
-/// What needs more than the span at hand.
+/// Returns an error if `field` needs data from outside the span itself.
 fn refusal(field: &Field) -> Option<Unfit> {
     if field.parent {
         return Some(Unfit::Scope(field.to_string()));
@@ -186,8 +187,8 @@ enum Towards {
     Children,
 }
 
-/// Keeps what is within `depth` generations of a match, breadth first, so that each span is reached by
-/// its shortest way and cycles end. Spans go by their ids here: where two have the same, both are kin.
+/// Marks the ancestors or descendants within `depth` levels of a match as kept. The search is breadth-first, so it
+/// reaches each span by the shortest path and ends on cycles. If spans share an ID, all of them count as relatives.
 fn keep_around(
     columns: &SpanColumns,
     matched: &[u32],
@@ -214,7 +215,7 @@ fn keep_around(
         if !depth.reaches(generation) {
             continue;
         }
-        // Removed, so that every id is followed once, the first time on the shortest way.
+        // Remove the entry, so that each ID is followed only once, on the shortest path.
         for row in spans.remove(&id).unwrap_or_default() {
             kept[row as usize] = true;
             queue.push_back((next[row as usize], generation + 1));

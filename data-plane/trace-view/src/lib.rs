@@ -1,5 +1,8 @@
-//! What is done with a trace once it is whole: filtered, pruned, compared, put in a form that suits
-//! language models. Pure.
+//! Transformations and analyses of assembled traces: filtering, pruning, diffs, critical paths, latency comparisons,
+//! and compact formats for the console and for language models. The crate does no I/O.
+//!
+//! `takt-query` and `takt-query-api` call it after they have read the spans. The modules are largely independent. Start
+//! reading at [`View`] for trace by ID, or at [`span_tree`] for the analyses.
 
 pub mod analysis;
 pub mod critical_path;
@@ -19,7 +22,7 @@ use takt_wire::tempopb::Trace;
 use filter::SpanFilter;
 use pruning::{Pruned, Pruning};
 
-/// Why a trace cannot be looked at.
+/// The reason why a view of a trace could not be computed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("cannot decode stored spans: {0}")]
@@ -28,7 +31,7 @@ pub enum Error {
     Stopped(#[from] Stopped),
 }
 
-/// Which part of a trace is asked for, and how much detail.
+/// The filter and pruning that a request applies to a trace.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct View {
     pub filter: Option<SpanFilter>,
@@ -41,10 +44,11 @@ impl View {
         self.filter.is_none() && self.pruning.is_none()
     }
 
-    /// The trace as asked for, and why that is not all of it.
+    /// Applies the view to an encoded trace. Returns the result, and messages that explain why spans are missing from
+    /// it.
     ///
     /// # Errors
-    /// When it does not decode, or `keep_going` says no.
+    /// Fails if the trace cannot be decoded, or `keep_going` returns false.
     pub fn of(
         &self,
         mut proto: Vec<u8>,
@@ -78,10 +82,10 @@ impl View {
     }
 }
 
-/// The spans of an assembled trace.
+/// Decodes an assembled trace.
 ///
 /// # Errors
-/// When it does not decode.
+/// Fails if `proto` is not a valid `Trace` message.
 pub fn decoded(proto: &[u8]) -> Result<Trace, Error> {
     Trace::decode(proto).map_err(|error| Error::Encoding(error.to_string()))
 }

@@ -1,5 +1,5 @@
-//! Answers for language models (`application/vnd.grafana.llm`): the same facts in fewer words. Ids are
-//! hex, attribute values are plain JSON, a trace is services with scopes with spans.
+//! Compact responses for language models (`application/vnd.grafana.llm`). IDs are in hex, attribute values are plain
+//! JSON, and spans are grouped by service and scope.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use takt_wire::tempopb::{
 
 use super::value::{attributes, hex, object};
 
-/// A trace as version 2 of trace by id answers it.
+/// The response of version 2 of trace by ID.
 #[derive(Debug, Serialize)]
 pub struct Found<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -102,7 +102,7 @@ struct Status<'a> {
     message: &'a str,
 }
 
-/// The trace with metrics and status around it; `None` when there is nothing to tell of.
+/// Builds the response for a trace. Returns `None` if the trace has no spans and `message` is empty.
 #[must_use]
 pub fn found<'a>(
     trace: &'a Wire,
@@ -223,12 +223,12 @@ fn plain(list: &[KeyValue]) -> Map<String, Json> {
     object(&attributes(list), hex)
 }
 
-/// As text, because JavaScript's numbers do not hold nanoseconds; absent when zero.
+/// Formats a timestamp as a string, because JavaScript numbers would round it. Returns `None` for zero.
 fn moment(nanos: u64) -> Option<String> {
     (nanos > 0).then(|| nanos.to_string())
 }
 
-/// Zero for a span that ends before it starts.
+/// Returns a duration in milliseconds, or zero if `end` is before `start`.
 #[expect(
     clippy::cast_precision_loss,
     reason = "a duration in milliseconds keeps its microseconds for centuries"
@@ -237,7 +237,7 @@ fn millis(start: u64, end: u64) -> f64 {
     end.saturating_sub(start) as f64 / 1e6
 }
 
-/// The values of a tag by their type.
+/// The values of a tag, grouped by type.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TagValues<'a> {
@@ -276,7 +276,7 @@ fn metadata_metrics(metrics: &MetadataMetrics) -> Option<Json> {
     )
 }
 
-/// Numbers that are not zero, unless all are.
+/// Returns a JSON object with the nonzero `numbers` and the `additional` metrics, or `None` if there are none.
 fn metrics_of(numbers: &[(&str, u64)], additional: &BTreeMap<String, i64>) -> Option<Json> {
     let mut metrics: Map<String, Json> = numbers
         .iter()

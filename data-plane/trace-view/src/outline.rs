@@ -1,4 +1,5 @@
-//! A trace as columns: who called whom, when and for how long, without attributes. A console draws a hundred thousand spans of it.
+//! A columnar outline of a trace, with the tree and timing of its spans but no attributes. It is compact enough for the
+//! console to draw 100,000 spans.
 
 use std::collections::HashMap;
 use std::fmt::Write as _;
@@ -12,33 +13,34 @@ use crate::value::service;
 
 const NONE: u32 = u32::MAX;
 
-/// Row `i` of each column is span `i`. Parents stand before their children, and children in the order in which they began.
+/// The spans of a trace as columns, in which row `i` is span `i`. Parents come before their children, and siblings are
+/// ordered by start time.
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Outline<'a> {
-    /// When the first span began, in Unix nanoseconds; a text, because JavaScript would round the number.
+    /// The start of the first span in Unix nanoseconds. It is a string because JavaScript would round the number.
     began: String,
     services: Vec<&'a str>,
     names: Vec<&'a str>,
-    /// Sixteen hexadecimal digits for each span, without anything between.
+    /// The concatenated span IDs, with 16 hexadecimal digits each.
     ids: String,
-    /// The row of the parent; -1 if it is not there.
+    /// The row of the parent, or -1 if the parent is missing.
     parent: Vec<i64>,
     /// Nanoseconds since the trace began.
     start: Vec<u64>,
-    /// Nanoseconds.
+    /// Durations in nanoseconds.
     took: Vec<u64>,
-    /// Places in `services`.
+    /// Indexes into `services`.
     service: Vec<u32>,
-    /// Places in `names`.
+    /// Indexes into `names`.
     name: Vec<u32>,
-    /// As OTLP counts them.
+    /// OTLP span kind numbers.
     kind: Vec<i32>,
     /// Rows whose status is an error.
     failed: Vec<usize>,
 }
 
-/// A span on its way to its row.
+/// A span with links to its first child and next sibling, before it is assigned a row.
 struct Found<'a> {
     span: &'a Span,
     service: u32,
@@ -46,7 +48,7 @@ struct Found<'a> {
     next: u32,
 }
 
-/// Texts, each with its place.
+/// A string table that assigns an index to each distinct string.
 #[derive(Default)]
 struct Texts<'a> {
     all: Vec<&'a str>,
@@ -126,7 +128,7 @@ impl<'a> Outline<'a> {
     }
 }
 
-/// Ties children to their parents, in the order in which they began, and says who has none.
+/// Links each span to its first child and next sibling, and returns the roots. `found` must be sorted by start time.
 fn link(found: &mut [Found<'_>]) -> Vec<usize> {
     let mut rows: HashMap<&[u8], usize> = HashMap::with_capacity(found.len());
     for (at, one) in found.iter().enumerate() {
@@ -141,7 +143,7 @@ fn link(found: &mut [Found<'_>]) -> Vec<usize> {
             parent.filter(|parent| *parent != at)
         })
         .collect();
-    // The last one first: each goes before those that are there.
+    // Iterate in reverse, because each child is inserted at the front of its parent's list.
     for (at, parent) in parents.into_iter().enumerate().rev() {
         match parent {
             Some(parent) => {
@@ -155,8 +157,8 @@ fn link(found: &mut [Found<'_>]) -> Vec<usize> {
     roots
 }
 
-/// Every span with the row of its parent, parents first. Spans that call each other in a circle have no beginning; the first of
-/// them stands for one.
+/// Returns the index of each span with the row of its parent, in depth-first order. A cycle has no root, so the
+/// earliest span that is still unvisited becomes one.
 fn in_rows(found: &[Found<'_>], roots: &[usize]) -> Vec<(usize, i64)> {
     let mut rows = Vec::with_capacity(found.len());
     let mut seen = vec![false; found.len()];

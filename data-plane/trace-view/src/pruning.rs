@@ -1,9 +1,9 @@
-//! Span pruning: many like leaves of a trace become one summary span, in the manner and with the
-//! attribute names of OpenTelemetry's `spanpruningprocessor`.
+//! Span pruning: replaces many similar leaf spans with one summary span, with the behaviour and attribute names of
+//! OpenTelemetry's `spanpruningprocessor`.
 //!
-//! Leaves are alike when their name, kind, status, trace state, the attributes named by the
-//! caller, and the name of their parent are. Parents all of whose children went may follow, up to
-//! a given height. A summary carries on the longest of its spans, with the statistics of all.
+//! Leaves are similar if they have the same name, kind, status, trace state, parent name and values of the `group_by`
+//! attributes. Parents whose children were all pruned can be pruned too, up to a given height. A summary is a copy of
+//! the longest span in its group, with the statistics of the whole group.
 
 mod glob;
 mod tree;
@@ -20,12 +20,12 @@ use tree::Tree;
 
 pub use glob::Glob;
 
-/// What may be pruned.
+/// The settings for pruning a trace.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Pruning {
     /// Attributes whose values must be the same within a group.
     pub group_by: Vec<Glob>,
-    /// Smaller groups stay as they are.
+    /// Minimum number of similar leaves for a summary.
     pub min_spans: usize,
     /// How many levels above the leaves may be pruned; `None` is any number.
     pub max_parent_depth: Option<u32>,
@@ -41,11 +41,11 @@ impl Default for Pruning {
     }
 }
 
-/// What became of a trace.
+/// The result of pruning a trace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Pruned {
     Nothing,
-    /// It has a summary in it already, and summaries of summaries would be wrong.
+    /// The trace already contains a summary span. It is left unchanged, because summaries of summaries would be wrong.
     Before,
     Now,
 }
@@ -55,9 +55,9 @@ const IS_SUMMARY: &str = "aggregation.is_summary";
 /// Upper bounds of the histogram's buckets, in milliseconds; one more bucket has no bound.
 const BUCKETS_MS: [i64; 11] = [5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000];
 
-/// Spans that become one.
+/// Spans that are replaced by one summary.
 struct Group {
-    /// Places in [`Tree::spans`], in the order of the trace.
+    /// Indexes into [`Tree::spans`], in the order of the trace.
     members: Vec<usize>,
 }
 
@@ -150,12 +150,12 @@ impl<'a> Key<'a> {
     }
 }
 
-/// A value and its type as text: `1` and `"1"` are not the same, nor are `1` and `1.0`.
+/// Formats an attribute's value with its type, so that `1`, `"1"` and `1.0` all differ.
 fn text(attribute: &KeyValue) -> String {
     format!("{:?}", Plain::of(attribute.value.as_ref()))
 }
 
-/// Groups of at least `least` spans with one key, in the order of their first spans.
+/// Groups spans by key. Returns the groups with at least `least` spans, in the order of their first spans.
 fn alike<K: Ord>(
     spans: impl IntoIterator<Item = usize>,
     key: impl Fn(usize) -> K,
@@ -187,7 +187,7 @@ fn is_summary(span: &Span) -> bool {
     })
 }
 
-/// Where a scope's spans are: which resource, which scope in it.
+/// The indexes of a resource in the trace and of a scope in that resource.
 type Place = (usize, usize);
 
 fn spans(trace: &Trace) -> Vec<(Place, &Span)> {
@@ -200,7 +200,8 @@ fn spans(trace: &Trace) -> Vec<(Place, &Span)> {
     spans
 }
 
-/// The summaries, each with the scope it goes to; from the top down, because a summary's parent may be one too.
+/// Builds the summary spans, each with the scope that it belongs to. Works from the top down, because a summary's
+/// parent can be a summary too.
 fn summaries(tree: &Tree<'_>, levels: &[Vec<Group>]) -> Vec<(Place, Span)> {
     let mut used: HashSet<&[u8]> = (0..tree.len())
         .map(|at| tree.span(at).span_id.as_slice())
@@ -231,7 +232,7 @@ fn summaries(tree: &Tree<'_>, levels: &[Vec<Group>]) -> Vec<(Place, Span)> {
     summaries
 }
 
-/// The first of the longest.
+/// Returns the index of the group's longest span. In a tie, the first one wins.
 fn longest(tree: &Tree<'_>, group: &Group) -> usize {
     let mut longest = group.members[0];
     for at in &group.members {
@@ -242,7 +243,7 @@ fn longest(tree: &Tree<'_>, group: &Group) -> usize {
     longest
 }
 
-/// Nanoseconds; none for a span that ends before it starts.
+/// Returns the duration in nanoseconds, or 0 for a span that ends before it starts.
 fn duration(span: &Span) -> i64 {
     let nanos = span
         .end_time_unix_nano
@@ -250,7 +251,7 @@ fn duration(span: &Span) -> i64 {
     i64::try_from(nanos).unwrap_or(i64::MAX)
 }
 
-/// Gives a summary the times and statistics of all its spans.
+/// Sets a summary's start, end and `aggregation.*` attributes from the spans that it replaces.
 fn describe<'a>(summary: &mut Span, spans: impl Iterator<Item = &'a Span> + Clone) {
     let durations: Vec<i64> = spans.clone().map(duration).collect();
     let count = i64::try_from(durations.len()).unwrap_or(i64::MAX);
@@ -297,7 +298,7 @@ fn list(values: impl IntoIterator<Item = Value>) -> Value {
     Value::ArrayValue(ArrayValue { values })
 }
 
-/// Sets an attribute, in the place of one with the same key.
+/// Sets an attribute, replacing any with the same key.
 fn put(attributes: &mut Vec<KeyValue>, key: &str, value: Value) {
     attributes.retain(|attribute| attribute.key != key);
     attributes.push(KeyValue {
@@ -307,7 +308,7 @@ fn put(attributes: &mut Vec<KeyValue>, key: &str, value: Value) {
     });
 }
 
-/// Takes the spans that are `gone` out (by their place in the trace) and puts the summaries in.
+/// Removes the spans whose indexes are in `gone`, adds the summaries, and removes empty scopes and resources.
 fn replace(trace: &mut Trace, gone: &HashSet<usize>, summaries: Vec<(Place, Span)>) {
     let mut at = 0;
     for scope in trace

@@ -1,7 +1,9 @@
 //! Compares two samples of traces, and attributes the added latency to services.
 //!
-//! 1. [`profile`] reduces each trace to the time that it spent in each operation, and in each gap between a caller and a callee.
-//! 2. [`request_types`] groups the traces. Traces are compared only within a group, so a changed mix of requests is no slowdown.
+//! 1. [`profile`] reduces each trace to the time that it spent in each operation, and in each gap between a caller and
+//!    a callee.
+//! 2. [`request_types`] groups the traces. Traces are compared only within a group, so a changed mix of requests is no
+//!    slowdown.
 //! 3. [`measure`] tests each *part* of the system: the operations of one service, or the gaps between two services.
 //! 4. [`causes`] assigns the parts that changed to services, and ranks the services.
 //!
@@ -20,7 +22,8 @@ pub use causes::{Cause, Change, Contribution, Example, Usage};
 pub use profile::TraceProfile;
 use request_types::RequestType;
 
-/// With fewer comparable traces on either side, the result is [`Verdict::InsufficientData`]. Outliers count as comparable.
+/// With fewer comparable traces on either side, the result is [`Verdict::InsufficientData`]. Outliers count as
+/// comparable.
 const MIN_TRACES: usize = 10;
 /// The target for the probability of reporting any change between two samples of the same traffic.
 const FALSE_ALARM_RATE: f64 = 0.01;
@@ -266,7 +269,7 @@ fn mean_duration(traces: &[&TraceProfile]) -> f64 {
     ratio(durations.sum(), weight(traces))
 }
 
-/// Divides, and returns zero for a mean of nothing.
+/// Returns `sum / count`, or zero if `count` is not positive.
 fn ratio(sum: f64, count: f64) -> f64 {
     if count > 0.0 && sum != 0.0 {
         sum / count

@@ -62,8 +62,8 @@ impl<'a> TimedSpan<'a> {
 
 /// A forest of spans. Every method identifies a span by its index in the list that the tree was built from.
 ///
-/// A span whose parent is missing is a root. A cycle is broken at one of its spans, which becomes a root. If several spans have the
-/// same ID, the earliest is the parent of the spans that name this ID.
+/// A span whose parent is missing is a root. A cycle is broken at one of its spans, which becomes a root. If several
+/// spans have the same ID, the earliest is the parent of the spans that name this ID.
 #[derive(Debug)]
 pub struct SpanTree<'a> {
     spans: Vec<TimedSpan<'a>>,
@@ -147,9 +147,11 @@ impl<'a> SpanTree<'a> {
         })
     }
 
-    /// Moves each server span of another service into its caller's span, if it fits there. Its descendants move with it.
+    /// Moves each server span of another service into its caller's span, if it fits there. Its descendants move with
+    /// it.
     ///
-    /// A synchronous call cannot start before its request or end after its response, so such a difference comes from the clocks.
+    /// A synchronous call cannot start before its request or end after its response, so such a difference comes from
+    /// the clocks.
     pub(crate) fn correct_clock_skew(&mut self) {
         let mut offsets = vec![0_i64; self.spans.len()];
         for &index in &self.top_down {

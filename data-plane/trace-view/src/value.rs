@@ -1,4 +1,4 @@
-//! Attribute values as plain JSON: what OTLP wraps, unwrapped.
+//! Converts OTLP attribute values to plain values and JSON.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
 use serde_json::{Map, Value as Json};
 use takt_model::format_float;
 
-/// An attribute's value. Equal are values that mean the same: `1` and `1.0`, NaN and NaN.
+/// An attribute value. Numbers compare by value, so `1` equals `1.0`, and NaN equals NaN.
 #[derive(Debug, Clone)]
 pub(crate) enum Plain {
     Nothing,
@@ -40,7 +40,7 @@ impl Plain {
         }
     }
 
-    /// A number, whole or not.
+    /// Returns an integer or float as `f64`, and `None` for other types.
     #[expect(
         clippy::cast_precision_loss,
         reason = "only used where a tolerance is allowed, or beside a float"
@@ -53,7 +53,8 @@ impl Plain {
         }
     }
 
-    /// As JSON; `bytes` says how bytes are written. JSON has no word for numbers that are not finite, so they become text.
+    /// Converts the value to JSON, using `bytes` to format byte strings. NaN and infinities become strings, because
+    /// JSON cannot represent them.
     pub(crate) fn json(&self, bytes: fn(&[u8]) -> String) -> Json {
         match self {
             Self::Nothing => Json::Null,
@@ -87,7 +88,7 @@ impl PartialEq for Plain {
     }
 }
 
-/// Attributes by key; of a key that comes twice, the last.
+/// Returns the attributes by key. If a key occurs twice, the last value wins.
 pub(crate) fn attributes(attributes: &[KeyValue]) -> BTreeMap<String, Plain> {
     attributes
         .iter()
@@ -104,12 +105,12 @@ pub(crate) fn object(
         .collect()
 }
 
-/// Lower-case hex.
+/// Encodes bytes as lower-case hex.
 pub(crate) fn hex(bytes: &[u8]) -> String {
     const_hex::encode(bytes)
 }
 
-/// The name of the service of a resource; empty if it has none.
+/// Returns the `service.name` attribute, or an empty string if it is missing or not a string.
 pub(crate) fn service(attributes: &[KeyValue]) -> &str {
     let found = attributes
         .iter()

@@ -66,7 +66,8 @@ fn words(statement: &str) -> Vec<&str> {
         };
         let (token, after) = rest.split_at(length);
         let is_kept = match first {
-            // Double quotes enclose identifiers as well as values. The first value of a MongoDB command is its collection.
+            // Double quotes enclose identifiers as well as values. The first value of a MongoDB command is its
+            // collection.
             '"' => !is_value || words.len() == 1,
             _ => is_word(first) && !first.is_ascii_digit(),
         };

@@ -32,7 +32,8 @@ pub(super) fn warning(tree: &SpanTree<'_>) -> Option<String> {
     })
 }
 
-/// Returns the part of each span that follows the end of its parent, and each span whose parent is missing. No period is empty.
+/// Returns the part of each span that follows the end of its parent, and each span whose parent is missing. No period
+/// is empty.
 fn detached_periods(tree: &SpanTree<'_>) -> Vec<Segment> {
     let spans = tree.spans();
     let root = tree.root();

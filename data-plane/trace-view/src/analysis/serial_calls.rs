@@ -12,9 +12,11 @@ use crate::span_tree::{SpanTree, TimedSpan};
 
 /// Fewer repetitions are common in healthy code, for example as retries.
 const MIN_CALLS: usize = 5;
-/// A call still counts as serial if it overlaps a neighbor by its duration divided by this number. This allows for rounded timestamps.
+/// A call still counts as serial if it overlaps a neighbor by its duration divided by this number. This allows for
+/// rounded timestamps.
 const OVERLAP_DIVISOR: u64 = 10;
-/// A group is not worth a hint if its time on the critical path is less than the root span's duration divided by this number.
+/// A group is not worth a hint if its time on the critical path is less than the root span's duration divided by this
+/// number.
 const RELEVANCE_DIVISOR: u64 = 20;
 
 /// Children of one span that have the same service, name and [`CallTarget`], and that do not overlap.
@@ -30,7 +32,8 @@ pub(super) struct SerialCalls<'a> {
     span_ids: Vec<String>,
 }
 
-/// Returns the groups of serial calls, the longest first. `spans` and `critical_nanos` are in the order of the tree's spans.
+/// Returns the groups of serial calls, the longest first. `spans` and `critical_nanos` are in the order of the tree's
+/// spans.
 pub(super) fn find<'a>(
     tree: &SpanTree<'a>,
     spans: &[&'a Span],

@@ -1,8 +1,8 @@
 //! Adds up the LLM tokens of a trace.
 //!
-//! Instrumentation often reports the same tokens several times: an agent's span has the sum of its model calls, or a framework and a
-//! client library each wrap the same call. So a subtree counts as the larger of two numbers: its root's own count, and the sum of its
-//! child subtrees.
+//! Instrumentation often reports the same tokens several times: an agent's span has the sum of its model calls, or a
+//! framework and a client library each wrap the same call. So a subtree counts as the larger of two numbers: its root's
+//! own count, and the sum of its child subtrees.
 
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::trace::v1::Span;

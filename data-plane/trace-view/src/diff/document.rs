@@ -1,4 +1,4 @@
-//! The documents, field for field as they are written.
+//! The JSON documents of a trace comparison. The types mirror their fields.
 
 use std::collections::BTreeSet;
 use takt_model::named;
@@ -8,14 +8,14 @@ use serde_json::Value as Json;
 use serde_json::value::RawValue;
 
 named! {
-    /// Which document is asked for.
+    /// The output format of a comparison.
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
     pub enum Format {
         /// The summary, and the patch if it is small.
         Composed => "trace-summary-v0-composed",
-        /// Every change.
+        /// A list of all changes.
         Patch => "trace-patch-v0",
-        /// What the changes amount to.
+        /// A summary of the changes.
         Summary => "trace-summary-v0-native",
     }
 }
@@ -54,7 +54,7 @@ pub(super) struct Stats {
     pub(super) attribute_changes: usize,
     /// Events are not compared; the field is part of the format.
     pub(super) event_changes: usize,
-    /// Never: a list that is cut would lie.
+    /// Always false, because a truncated list would be misleading.
     pub(super) truncated: bool,
 }
 
@@ -67,7 +67,7 @@ pub(super) struct Modified {
 
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct SpanRef {
-    /// Which child, from the root down, counted from zero.
+    /// The zero-based child index at each level, from the root down to the span.
     pub(super) path: Vec<u32>,
     pub(super) service: String,
     pub(super) name: String,
@@ -163,7 +163,7 @@ pub(super) struct Summary {
     pub(super) warnings: Vec<Warning>,
     /// All services in which anything changed.
     pub(super) changed_services: BTreeSet<String>,
-    /// Those of them with changed spans, or with a sum of durations that drifted.
+    /// The services with changed spans, or with a significant change in their total span duration.
     pub(super) services: Vec<Service>,
 }
 
@@ -182,7 +182,7 @@ pub(super) struct TraceSummary {
     pub(super) sum_span_duration_ms: i64,
 }
 
-/// Directions, not judgements.
+/// The direction of each change, without a judgement of whether it is good or bad.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Signals {
@@ -193,13 +193,13 @@ pub(super) struct Signals {
     pub(super) structure: &'static str,
 }
 
-/// How far the traces can be compared at all.
+/// Measures of how comparable the two traces are.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Trust {
-    /// Matched spans by the spans of the larger trace.
+    /// The number of matched spans divided by the span count of the larger trace.
     pub(super) matched_span_ratio: f64,
-    /// Matched spans by the spans of the smaller trace.
+    /// The number of matched spans divided by the span count of the smaller trace.
     pub(super) structure_overlap: f64,
 }
 

@@ -1,4 +1,4 @@
-//! Which spans match, and what changed in those that do.
+//! Matches the spans of two traces, and lists the changes in matched spans.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -63,7 +63,7 @@ fn count(modified: &[Modified], counts: impl Fn(&Target) -> bool) -> usize {
     changes.filter(|change| counts(&change.target)).count()
 }
 
-/// For every span of `compare` the span of `base` that matches it.
+/// Returns, for each span of `compare`, the index of the matching span of `base`.
 fn partners<'a>(base: &Normal<'a>, compare: &Normal<'a>) -> Vec<Option<usize>> {
     let mut candidates = HashMap::<Identity<'a>, Candidates<'a>>::new();
     for (at, span) in base.spans.iter().enumerate() {
@@ -77,8 +77,8 @@ fn partners<'a>(base: &Normal<'a>, compare: &Normal<'a>) -> Vec<Option<usize>> {
     compare.spans.iter().map(find).collect()
 }
 
-/// The spans of one identity that have no partner yet, in order. All queues hold what `taken` says
-/// is gone until they come across it, so that a thousand like spans do not cost a million steps.
+/// The base spans with one identity, in order. A matched span is added to `taken`, and the queues skip it when they
+/// reach it. This avoids quadratic time for many similar spans.
 #[derive(Debug, Default)]
 struct Candidates<'a> {
     all: Queue,
@@ -100,7 +100,7 @@ impl<'a> Candidates<'a> {
         }
     }
 
-    /// One under a like parent, or else the first.
+    /// Takes the first unmatched span whose parent has the identity `parent`, or else the first unmatched span.
     fn take(&mut self, parent: Option<Identity<'a>>) -> Option<usize> {
         let alike = parent
             .and_then(|parent| self.by_parent.get_mut(&parent))
@@ -209,7 +209,7 @@ fn base64(bytes: &[u8]) -> String {
     base64::engine::general_purpose::STANDARD.encode(bytes)
 }
 
-/// Both sides' warnings; what would be said twice is said once.
+/// Merges the warnings of both traces. A warning that does not name its trace is included only once.
 fn merged(base: &[Warning], compare: &[Warning]) -> Vec<Warning> {
     let mut all: Vec<Warning> = Vec::new();
     for warning in base.iter().chain(compare) {

@@ -1,4 +1,4 @@
-//! A trace as a tree of comparable spans, in an order that does not depend on how it arrived.
+//! Converts a trace to a tree of comparable spans, in an order that does not depend on the order of arrival.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -11,7 +11,7 @@ use super::document::{Meta, SpanRef, Warning};
 use crate::value::{self, Plain, hex, service};
 
 takt_model::named! {
-    /// Which of the two traces, for the words of a warning.
+    /// One of the two compared traces, as warnings name it.
     #[derive(Debug, Clone, Copy)]
     pub(super) enum Side {
         Base => "base",
@@ -23,7 +23,7 @@ takt_model::named! {
 #[derive(Debug, Default)]
 pub(super) struct Normal<'a> {
     pub(super) meta: Meta,
-    /// Parents before their children, children by start.
+    /// In depth-first order, with siblings ordered by start time.
     pub(super) spans: Vec<NormalSpan<'a>>,
     pub(super) warnings: Vec<Warning>,
 }
@@ -31,9 +31,9 @@ pub(super) struct Normal<'a> {
 #[derive(Debug)]
 pub(super) struct NormalSpan<'a> {
     pub(super) identity: Identity<'a>,
-    /// The parent's place in [`Normal::spans`].
+    /// The parent's index in [`Normal::spans`].
     pub(super) parent: Option<usize>,
-    /// Which child of its parent, or which of the roots.
+    /// The span's position among its siblings, or among the roots.
     index: u32,
     pub(super) start: u64,
     pub(super) end: u64,
@@ -43,7 +43,7 @@ pub(super) struct NormalSpan<'a> {
     pub(super) attributes: BTreeMap<String, Plain>,
 }
 
-/// What makes two spans the same piece of work.
+/// The fields by which spans are matched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Identity<'a> {
     pub(super) service: &'a str,
@@ -56,7 +56,7 @@ impl<'a> Normal<'a> {
         span.parent.map(|parent| self.spans[parent].identity)
     }
 
-    /// Which child, from the root down to the span at `at`.
+    /// Returns the child index at each level, from the root down to the span at `at`.
     pub(super) fn path(&self, at: usize) -> Vec<u32> {
         let mut path: Vec<u32> = std::iter::successors(Some(at), |at| self.spans[*at].parent)
             .map(|at| self.spans[at].index)
@@ -76,10 +76,10 @@ impl<'a> Normal<'a> {
     }
 }
 
-/// Numbers in all paths of a trace together; more are refused.
+/// Maximum total length of the paths of all spans in a trace. A trace above this limit is rejected.
 const MOST_STEPS: usize = 16 << 20;
 
-/// A span as it came, with the service of its resource.
+/// An OTLP span with its identity.
 #[derive(Clone, Copy)]
 struct Raw<'a> {
     span: &'a Span,
@@ -143,8 +143,8 @@ fn name<const N: usize>(names: &[&'static str; N], number: i32) -> &'static str 
         .unwrap_or("unknown")
 }
 
-/// Lays the spans out, parents first. Spans whose parent is not there are roots; so are, after all
-/// others, spans that can only be reached through a cycle. Of spans with one id the first one reached counts.
+/// Adds the spans to `normal` in depth-first order. A span whose parent is missing is a root. Spans that are reachable
+/// only through a cycle come last, under further roots. If spans share an ID, only the first one reached is added.
 fn walk<'a>(spans: &[Raw<'a>], normal: &mut Normal<'a>) -> Result<(), Refusal> {
     let known: HashMap<&[u8], ()> = spans.iter().map(|raw| (id(raw), ())).collect();
     let mut children = HashMap::<&[u8], Vec<Raw<'a>>>::new();
@@ -182,7 +182,7 @@ struct Layout<'a> {
     /// Children by the id of their parent, in their order.
     children: HashMap<&'a [u8], Vec<Raw<'a>>>,
     placed: HashMap<&'a [u8], ()>,
-    /// The lengths of all paths so far.
+    /// The total length of all paths so far.
     steps: usize,
 }
 
@@ -195,7 +195,7 @@ struct Level<'a> {
 }
 
 impl<'a> Layout<'a> {
-    /// Lays out `root` and everything below it, unless it was reached before.
+    /// Adds `root` and its descendants. Returns false if a span with its ID was already added.
     fn descend(
         &mut self,
         root: Raw<'a>,
@@ -262,7 +262,7 @@ impl<'a> Layout<'a> {
     }
 }
 
-/// `None` without a start (which OTLP requires), or when the end is before it.
+/// Returns the duration in nanoseconds, or `None` if the span has no start (which OTLP requires) or ends before it.
 fn duration(span: &Span) -> Option<i64> {
     let (start, end) = (span.start_time_unix_nano, span.end_time_unix_nano);
     let nanos = end.checked_sub(start)?;
@@ -272,7 +272,7 @@ fn duration(span: &Span) -> Option<i64> {
 fn warnings(spans: &[Raw<'_>], side: Side) -> Vec<Warning> {
     let side = side.name();
     let mut warnings = Vec::new();
-    // A name with an id in it matches nothing of another run.
+    // A span name that contains an ID will not match any span of the other trace.
     let token = regex::Regex::new(r"(?i-u)\b(?:[0-9]{6,}|[0-9a-f][0-9a-f-]{7,})\b")
         .expect("the pattern is a constant");
     if let Some(Raw { identity, .. }) = spans.iter().find(|raw| token.is_match(raw.identity.name)) {

@@ -1,4 +1,4 @@
-//! What a patch amounts to: directions, sums and the services in which something changed.
+//! Summarizes a patch: the direction of each change, totals, and the services that changed.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -135,7 +135,7 @@ fn trust(patch: &Patch) -> Trust {
     }
 }
 
-/// Of nothing, everything matches.
+/// Returns `part / whole`, or 1 if `whole` is 0.
 #[expect(clippy::cast_precision_loss, reason = "a ratio for the eye")]
 fn ratio(part: usize, whole: usize) -> f64 {
     if whole == 0 {
@@ -145,7 +145,7 @@ fn ratio(part: usize, whole: usize) -> f64 {
     }
 }
 
-/// Services whose spans hang together differently, whatever the order of siblings.
+/// Returns the services whose parent-child relations differ between the traces. The order of siblings is ignored.
 fn restructured(base: &Normal<'_>, compare: &Normal<'_>) -> BTreeSet<String> {
     let (before, after) = (structure(base), structure(compare));
     let services = before.keys().chain(after.keys());
@@ -155,7 +155,7 @@ fn restructured(base: &Normal<'_>, compare: &Normal<'_>) -> BTreeSet<String> {
         .collect()
 }
 
-/// How often each kind of span stands under each kind of parent.
+/// The number of spans for each pair of span identity and parent identity.
 type Structure<'a> = BTreeMap<(Identity<'a>, Option<Identity<'a>>), usize>;
 
 fn structure<'a>(trace: &Normal<'a>) -> BTreeMap<String, Structure<'a>> {
@@ -169,7 +169,8 @@ fn structure<'a>(trace: &Normal<'a>) -> BTreeMap<String, Structure<'a>> {
     services
 }
 
-/// What matching found, by service. Errors that come and go in one trace do not cancel out here.
+/// Counts the modified, added and removed spans by service. New and resolved errors are counted separately, so they do
+/// not cancel out.
 fn churn(patch: &Patch) -> BTreeMap<String, Service> {
     let mut services = BTreeMap::<String, Service>::new();
     for modified in &patch.modified {
@@ -202,7 +203,7 @@ fn churn(patch: &Patch) -> BTreeMap<String, Service> {
     services
 }
 
-/// Services with churn or drift, the largest change of durations first.
+/// Returns the services with changed spans or a changed total duration, the largest change of duration first.
 fn services(
     churn: &BTreeMap<String, Service>,
     before: &BTreeMap<String, i64>,
@@ -230,7 +231,8 @@ fn services(
     services
 }
 
-/// Every span a little slower is seen in the sum, though no single one is: at least a millisecond and a twentieth.
+/// Returns whether a total duration changed by at least 1 ms and 5 %. This detects many small changes that are each
+/// within the tolerance.
 fn drifted(base: i64, delta: i64) -> bool {
     let delta = delta.unsigned_abs();
     delta >= NANOS.unsigned_abs() && delta >= base.unsigned_abs().div_ceil(20)

@@ -1,15 +1,15 @@
-//! Which differences between two runs of the same work are noise.
+//! Tolerances below which a difference between two traces counts as noise.
 
 use crate::value::Plain;
 
-/// A duration differs when it does so by more than a millisecond and a fifth of the larger one.
+/// Returns whether two durations differ by more than 1 ms plus 20 % of the larger one.
 pub(super) fn duration_differs(a: i64, b: i64) -> bool {
     const FLOOR_NANOS: u64 = 1_000_000;
     let (a, b) = (a.unsigned_abs(), b.unsigned_abs());
     a.abs_diff(b) > FLOOR_NANOS.saturating_add(a.max(b) / 5)
 }
 
-/// Attributes differ when they are not equal; sizes and counts from the list below may be 5 % apart.
+/// Returns whether two attribute values differ. Numbers of the attributes in [`MAGNITUDES`] have a tolerance of 5 %.
 pub(super) fn attribute_differs(key: &str, a: &Plain, b: &Plain) -> bool {
     if MAGNITUDES.contains(&key)
         && let (Some(a), Some(b)) = (a.number(), b.number())
@@ -26,8 +26,8 @@ fn near(a: f64, b: f64) -> bool {
     (a - b).abs() <= 0.05 * a.abs().max(b.abs())
 }
 
-/// Keys of OpenTelemetry's semantic conventions, also deprecated ones, whose numbers are sizes,
-/// counts or times that vary between runs. The list is part of the format, not a matter of taste.
+/// Keys of OpenTelemetry's semantic conventions, including deprecated ones, for sizes, counts and times that vary
+/// between runs. The diff format defines this list, so do not change it freely.
 const MAGNITUDES: [&str; 24] = [
     "app.jank.period",
     "file.size",

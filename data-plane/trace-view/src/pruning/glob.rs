@@ -2,7 +2,8 @@
 
 use regex::Regex;
 
-/// `*` stands for any text, `?` for one character, `[…]` and `[!…]` for one of a set, `\` takes what follows as it is.
+/// A glob pattern. `*` matches any text, `?` one character, `[…]` one character in a set, and `[!…]` one outside it.
+/// `\` escapes the next character.
 #[derive(Debug, Clone)]
 pub struct Glob {
     text: String,
@@ -10,8 +11,10 @@ pub struct Glob {
 }
 
 impl Glob {
+    /// Compiles a pattern.
+    ///
     /// # Errors
-    /// When a set is not closed, or nothing follows a `\`.
+    /// Fails if a set is unclosed or invalid, or the pattern ends with an unescaped `\`.
     pub fn parse(text: &str) -> Result<Self, String> {
         let mut pattern = String::from("^(?s:");
         let mut rest = text.chars();
@@ -41,7 +44,7 @@ impl Glob {
     }
 }
 
-/// The rest of a set as a class of a regular expression.
+/// Converts the rest of a set, after its `[`, to a regex character class. Returns `None` if the set is not closed.
 fn set(rest: &mut std::str::Chars<'_>) -> Option<String> {
     let mut class = String::from("[");
     let mut first = true;

@@ -1,4 +1,4 @@
-//! Who is whose parent among the spans of one trace.
+//! The parent-child relations between the spans of one trace.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -6,7 +6,8 @@ use opentelemetry_proto::tonic::trace::v1::Span;
 
 use super::Place;
 
-/// The spans in the order of the trace, linked. Of spans with one id the first is the parent of all that name it.
+/// The spans in the order of the trace, linked to their parents and children. If spans share an ID, the first one gets
+/// all children.
 pub(super) struct Tree<'a> {
     spans: Vec<(Place, &'a Span)>,
     parents: Vec<Option<usize>>,
@@ -57,7 +58,7 @@ impl<'a> Tree<'a> {
         (0..self.len()).filter(|at| self.children[*at].is_empty())
     }
 
-    /// Parents of `members` that have a parent themselves and whose children are all `pruned`.
+    /// Returns the parents of `members` that are neither roots nor pruned, and whose children are all `pruned`.
     pub(super) fn parents_left_without_children<'m>(
         &self,
         members: impl Iterator<Item = &'m usize>,
@@ -74,7 +75,7 @@ impl<'a> Tree<'a> {
     }
 }
 
-/// Roots name no parent, or one of zeros.
+/// Returns whether an ID is neither empty nor all zeros, as the parent ID of a root is.
 fn is_set(id: &[u8]) -> bool {
     id.iter().any(|byte| *byte != 0)
 }

@@ -9,7 +9,8 @@ use super::profile::Part;
 use super::statistics::Shift;
 use super::{Pair, ratio};
 
-/// A test with a higher p-value is no evidence. A service needs one test with a much lower p-value to be reported at all.
+/// A test with a higher p-value is no evidence. A service needs one test with a much lower p-value to be reported at
+/// all.
 const MAX_SUPPORTING_P_VALUE: f64 = 0.05;
 /// A caller is blamed for a gap if its other parts slowed down by at least this fraction of the gap's own slowdown.
 const CALLER_BLAME: f64 = 1.0 / 3.0;
@@ -129,10 +130,11 @@ impl<'a> Finding<'_, 'a> {
     }
 }
 
-/// Returns the services with any evidence of a slowdown, the most likely cause first. `requests` is the weight of the current sample.
+/// Returns the services with any evidence of a slowdown, the most likely cause first. `requests` is the weight of the
+/// current sample.
 ///
-/// The order is by added time multiplied by the logarithm of the slowdown factor. Of two services that add the same time, one that
-/// became 20 times slower is a more likely cause than one that drifted by 20 %.
+/// The order is by added time multiplied by the logarithm of the slowdown factor. Of two services that add the same
+/// time, one that became 20 times slower is a more likely cause than one that drifted by 20 %.
 pub(super) fn rank<'a>(parts: &[PartChange<'a>], requests: f64) -> Vec<Cause<'a>> {
     let mut by_service = BTreeMap::<&str, Vec<Finding<'_, 'a>>>::new();
     for finding in parts.iter().flat_map(findings) {
@@ -168,8 +170,8 @@ fn findings<'m, 'a>(measured: &'m PartChange<'a>) -> impl Iterator<Item = Findin
 
 /// Returns the service to blame for a finding.
 ///
-/// A slower gap can be the fault of either end. It belongs to the callee, unless the caller's other parts slowed down as well, and
-/// clearly more than those of the callee.
+/// A slower gap can be the fault of either end. It belongs to the callee, unless the caller's other parts slowed down
+/// as well, and clearly more than those of the callee.
 fn responsible_service<'a>(finding: &Finding<'_, 'a>, parts: &[PartChange<'a>]) -> &'a str {
     let callee = finding.measured.part.service;
     let (Some(caller), Change::SlowerCalls) = (finding.measured.part.caller, finding.change) else {
@@ -241,7 +243,8 @@ fn by_excess<'m, 'a: 'm>(all: impl Iterator<Item = &'m TraceExcess<'a>>) -> Vec<
     traces
 }
 
-/// Returns the traces around the point where half of the total excess is reached. Unlike the slowest traces, these are no outliers.
+/// Returns the traces around the point where half of the total excess is reached. Unlike the slowest traces, these are
+/// no outliers.
 fn representative<'m, 'a>(traces: &'m [TraceExcess<'a>]) -> &'m [TraceExcess<'a>] {
     let slower = &traces[..traces.partition_point(|it| it.nanos > 0.0)];
     let excess = |it: &TraceExcess<'_>| it.trace.weight * it.nanos;

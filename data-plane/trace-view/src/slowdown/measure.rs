@@ -9,7 +9,8 @@ use super::request_types::RequestType;
 use super::statistics::{Moments, Shift, permutation_test, t_test};
 use super::{Pair, weight};
 
-/// This fraction of the median request is added to a time before its logarithm is taken, so that changes of tiny spans count little.
+/// This fraction of the median request is added to a time before its logarithm is taken, so that changes of tiny spans
+/// count little.
 const RESOLUTION: f64 = 0.01;
 
 /// The measurements of one part.
@@ -175,7 +176,8 @@ impl<'a> Observations<'a> {
     }
 }
 
-/// Returns the times of a trace in one part, and the times that the same calls take on average in both samples together.
+/// Returns the times of a trace in one part, and the times that the same calls take on average in both samples
+/// together.
 fn actual_and_usual(trace: &TraceProfile, part: Part<'_>, totals: &Totals<'_>) -> (Times, Times) {
     let (mut actual, mut usual) = (Times::default(), Times::default());
     let first = trace.components.partition_point(|it| it.part() < part);

@@ -153,7 +153,8 @@ impl TraceProfile {
 
 /// Returns the span of another service that `index` calls, if `index` is the client span of that call.
 ///
-/// The self time of a client span is the gap between caller and callee: the network, connection pools, queues and serialization.
+/// The self time of a client span is the gap between caller and callee: the network, connection pools, queues and
+/// serialization.
 fn callee<'t, 'a>(tree: &'t SpanTree<'a>, index: usize) -> Option<&'t TimedSpan<'a>> {
     let (spans, children) = (tree.spans(), tree.children(index));
     let span = &spans[index];

@@ -64,8 +64,9 @@ pub(super) fn group(samples: Pair<&[TraceProfile]>) -> Vec<RequestType<'_>> {
 
 /// Returns the root operations that serve several types of request, as those of proxies and gateways do.
 ///
-/// Such a root has a name that says nothing (an HTTP method, or the only name in its service), and its traces start with different
-/// calls. Only the baseline counts, because a new first call in the current sample is a change to report.
+/// Such a root has a name that says nothing (an HTTP method, or the only name in its service), and its traces start
+/// with different calls. Only the baseline counts, because a new first call in the current sample is a change to
+/// report.
 fn catch_all_roots(baseline: &[TraceProfile]) -> BTreeSet<&Operation> {
     let mut names = BTreeMap::<&str, BTreeSet<&str>>::new();
     let mut first_calls = BTreeMap::<&Operation, BTreeSet<&Operation>>::new();

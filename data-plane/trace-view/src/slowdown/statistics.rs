@@ -50,7 +50,8 @@ const NO_SHIFT: Shift = Shift {
     p_value: 0.5,
 };
 
-/// Returns the strata that have values on both sides, each with the inverse variance of its difference of means as its weight.
+/// Returns the strata that have values on both sides, each with the inverse variance of its difference of means as its
+/// weight.
 fn weighted(strata: &[Pair<Moments>]) -> impl Iterator<Item = (f64, &Pair<Moments>)> {
     let strata = strata.iter();
     let complete = strata.filter(|it| it.baseline.weight > 0.0 && it.current.weight > 0.0);
@@ -62,7 +63,8 @@ fn weighted(strata: &[Pair<Moments>]) -> impl Iterator<Item = (f64, &Pair<Moment
     })
 }
 
-/// Returns the weighted mean of the differences, and the sum of the weights. Returns `None` if no stratum has both sides.
+/// Returns the weighted mean of the differences, and the sum of the weights. Returns `None` if no stratum has both
+/// sides.
 fn mean_difference(strata: &[Pair<Moments>]) -> Option<(f64, f64)> {
     let (mut sum, mut total) = (0.0, 0.0);
     for (weight, stratum) in weighted(strata) {
@@ -74,8 +76,8 @@ fn mean_difference(strata: &[Pair<Moments>]) -> Option<(f64, f64)> {
 
 /// Tests logarithms of times with Welch's t-test.
 ///
-/// The variances are moderated by a prior (Smyth, 2004). A large change then shows in very few traces, but a few values that agree by
-/// chance prove nothing.
+/// The variances are moderated by a prior (Smyth, 2004). A large change then shows in very few traces, but a few values
+/// that agree by chance prove nothing.
 pub(super) fn t_test(strata: &[Pair<Moments>]) -> Shift {
     let Some((difference, total)) = mean_difference(strata) else {
         return NO_SHIFT;
