@@ -1,7 +1,7 @@
 //! The `tail_sampling` processor of the OpenTelemetry Collector, as of v0.165.
 //!
-//! [`read`] and [`write`](mod@write) go word for word, and know Grafana's two types as well. Importing and exporting make up for where the Collector
-//! means something else by the same words.
+//! [`read`] and [`write`](mod@write) translate literally, and also support Grafana's two additional policy types.
+//! `import` and `export` compensate for settings that have a different meaning in the Collector.
 
 mod export;
 mod import;
@@ -17,7 +17,7 @@ use crate::remarks::Remarks;
 pub use export::to_collector;
 pub(crate) use import::import;
 
-/// What differs, in whichever direction a rule goes.
+/// Adds a remark if `rule` behaves differently in Takt and the Collector. Applies to both import and export.
 fn remark(rule: &Rule, remarks: &mut Remarks) {
     remarks.say(match rule {
         Rule::Probabilistic(rule) if rule.hash_salt.is_some() => "with `hash_salt`, Takt and the Collector keep the same traces, but metrics cannot be weighted by the sample rate",
@@ -36,7 +36,7 @@ Rule::RateLimiting(_) | Rule::Composite(_) => "when traffic exceeds the budget, 
     });
 }
 
-/// What Grafana's `diversity` does, which has no settings.
+/// Returns the equivalent of Grafana's `diversity` policy, which has no settings.
 fn usual_diversity() -> DiversityRule {
     let attributes = [
         "service.name",

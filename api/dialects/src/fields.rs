@@ -1,4 +1,4 @@
-//! Objects that are read field by field, so that none is overlooked, and numbers in the units of others.
+//! Strict reading of JSON objects, which rejects unknown fields, and conversion of units.
 
 use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
@@ -6,10 +6,10 @@ use serde_json::{Map, Value, json};
 
 use crate::remarks::{Error, Result};
 
-/// Shares are billionths.
+/// 100%, in the billionths in which fractions are stored.
 pub(crate) const WHOLE: u32 = 1_000_000_000;
 pub(crate) const PERCENT: u32 = WHOLE / 100;
-/// Durations are nanoseconds.
+/// One millisecond, in the nanoseconds in which durations are stored.
 pub(crate) const MILLISECOND: u32 = 1_000_000;
 pub(crate) const SECOND: u64 = 1_000_000_000;
 
@@ -40,11 +40,11 @@ field_types! {
     Value => "a value",
 }
 
-/// Those that have not been read yet.
+/// The fields of a JSON object that have not been read yet.
 pub(crate) struct Fields(Map<String, Value>);
 
 impl Fields {
-    /// A field that `read` does not ask for is an error.
+    /// Calls `read` on the fields of `object`, and fails if it leaves a field unread.
     pub(crate) fn read<T>(object: &Value, read: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         let mut fields = match object {
             Value::Null => Self(Map::new()),
@@ -93,7 +93,7 @@ impl Fields {
         read.map_err(|error| error.in_field(name))
     }
 
-    /// A number times `unit`. To programs in Go, 0 is the same as nothing.
+    /// Reads a number and multiplies it by `unit`. Returns `None` for 0, which Go programs treat as unset.
     pub(crate) fn positive<T: TryFrom<u64>>(&mut self, name: &str, unit: u32) -> Result<Option<T>> {
         let number: f64 = self.or_default(name)?;
         match rounded(number * f64::from(unit)).and_then(|whole| whole.try_into().ok()) {
@@ -104,7 +104,7 @@ impl Fields {
         }
     }
 
-    /// A percentage; more than 100 is all.
+    /// Reads a percentage as billionths, capped at 100%.
     pub(crate) fn share(&mut self, name: &str) -> Result<u32> {
         Ok(at_most_whole(self.positive(name, PERCENT)?.unwrap_or(0)))
     }
@@ -123,7 +123,7 @@ pub(crate) fn rounded(number: f64) -> Option<u64> {
     (0.0..1e19).contains(&number).then(|| number.round() as u64)
 }
 
-/// Without a point where that can be.
+/// Returns `number / unit` as JSON: an integer if it divides evenly, and otherwise a float.
 pub(crate) fn in_units(number: impl Into<u64>, unit: u32) -> Value {
     match (number.into(), u64::from(unit)) {
         (number, unit) if number % unit == 0 => json!(number / unit),
@@ -131,7 +131,7 @@ pub(crate) fn in_units(number: impl Into<u64>, unit: u32) -> Value {
     }
 }
 
-/// An object without the fields that are null or an empty list.
+/// Removes the fields of `object` that are null or an empty list.
 pub(crate) fn tidy(mut object: Value) -> Value {
     if let Value::Object(fields) = &mut object {
         fields.retain(|_, value| !value.is_null() && *value != json!([]));
@@ -139,7 +139,7 @@ pub(crate) fn tidy(mut object: Value) -> Value {
     object
 }
 
-/// A text, number or flag as text.
+/// Converts a JSON string, number or boolean to a string.
 pub(crate) fn plain(value: &Value) -> Result<String> {
     match value {
         Value::String(text) => Ok(text.clone()),

@@ -1,7 +1,8 @@
-//! `type` and `body` of policies in Grafana's `/adaptive-traces/api/v1`.
+//! Converts between rules and the `type` and `body` of policies in Grafana's `/adaptive-traces/api/v1`.
 //!
-//! A body comes back as it was written, but for what a rule has no place for: fields that say their default, `policy_order`, and the
-//! names of policies within `and`, `not` and `drop`. The control plane also sorts `values` and `status_codes`, and fills in `error_mode`.
+//! A round trip preserves a body, except for what a rule cannot store: fields set to their default, `policy_order`,
+//! and the names of policies inside `and`, `not` and `drop`. The control plane also sorts `values` and `status_codes`,
+//! and fills in `error_mode`.
 
 use serde_json::{Value, json};
 use takt_stored::PolicyRule;
@@ -9,13 +10,18 @@ use takt_stored::PolicyRule;
 use crate::collector::{read, write};
 use crate::{Error, set};
 
+/// Converts a Grafana policy type and body to a rule.
+///
 /// # Errors
-/// When Grafana has no such type, or the body is not one of that type.
+/// Fails if the type is unknown, or the body is invalid for that type.
 pub fn rule(kind: &str, body: &Value) -> Result<PolicyRule, Error> {
     read::rule(kind, body).map(set::wrapped)
 }
 
-/// A rule that Grafana has no words for gets an empty body, which [`rule`] refuses, so that writing it back cannot change it.
+/// Converts a rule to a Grafana policy type and body.
+///
+/// A rule that Grafana cannot express gets an empty body. [`rule`] rejects that, so a client that writes it back
+/// cannot change the policy.
 #[must_use]
 pub fn body(rule: &PolicyRule) -> (&'static str, Value) {
     let Some(rule) = &rule.rule else {

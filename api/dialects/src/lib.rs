@@ -1,7 +1,11 @@
-//! Sampling policies in the words of others: the OpenTelemetry Collector's `tail_sampling`, Refinery's rules, Grafana's Adaptive Traces.
+//! Translates sampling policies to and from other formats: the OpenTelemetry Collector's `tail_sampling`, Refinery's
+//! rules and Grafana's Adaptive Traces.
 //!
-//! Nothing is left out silently: what decides differently is a remark, what has no counterpart or is not known is an error. Whether a
-//! policy is within bounds is for the control plane to say.
+//! Nothing is omitted silently. A difference in behavior produces a remark, and an unknown or untranslatable setting
+//! produces an error. The control plane, not this crate, checks that a policy is within Takt's limits.
+//!
+//! The command line and the control plane's server call this crate. Start at [`import`], [`to_collector`] and
+//! [`to_refinery`].
 
 mod collector;
 mod fields;
@@ -20,7 +24,7 @@ pub use remarks::{Error, Translated};
 /// Reads a Collector's `tail_sampling` or Refinery's rules, alone or anywhere within a larger document.
 ///
 /// # Errors
-/// When there is not exactly one of them, or it says something that is not known or has no counterpart.
+/// Fails if the document does not have exactly one sampler, or if a setting is unknown or has no equivalent in Takt.
 pub fn import(document: &Value) -> Result<Translated<Vec<PolicySpec>>, Error> {
     match &samplers(document, "")[..] {
         [(_, rules)] if rules["Samplers"].is_object() => refinery::import(rules),
@@ -40,7 +44,7 @@ pub fn import(document: &Value) -> Result<Translated<Vec<PolicySpec>>, Error> {
     }
 }
 
-/// A remark on each processor beside the one at `path` that lets only a part of the traces through.
+/// Returns a remark for each `probabilistic_sampler` or `filter` processor next to the processor at `path`.
 fn other_samplers(document: &Value, path: &str) -> Vec<String> {
     let parent = path.rsplit_once('.').map_or("", |(parent, _)| parent);
     let processors = document.pointer(&parent.replace('.', "/"));
@@ -62,7 +66,7 @@ fn other_samplers(document: &Value, path: &str) -> Vec<String> {
     names.filter(drops).map(remark).collect()
 }
 
-/// With their paths.
+/// Finds all Refinery rule sets and `tail_sampling` processors in `value`, and returns them with their dotted paths.
 fn samplers<'a>(value: &'a Value, path: &str) -> Vec<(String, &'a Value)> {
     let inner: Vec<(String, &Value)> = match value {
         _ if value["Samplers"].is_object() => return vec![(path.to_owned(), value)],

@@ -1,4 +1,4 @@
-//! Refinery's rules, version 2: ordered, the first that matches decides, and what none matches is kept.
+//! Refinery's rules format, version 2. The first matching rule decides, and a trace that matches no rule is kept.
 
 mod condition;
 mod export;
@@ -8,7 +8,7 @@ mod sampler;
 pub use export::to_refinery;
 pub(crate) use import::import;
 
-/// The environment that stands for all that are not named.
+/// Name of Refinery's fallback environment, which applies to all environments that have no sampler of their own.
 const DEFAULT: &str = "__default__";
 
 const OTHER_TRACES: &str =

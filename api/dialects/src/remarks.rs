@@ -1,10 +1,10 @@
-//! What a translation tells people.
+//! The errors and remarks that a translation reports to the user.
 
 use std::fmt::Display;
 
 use serde_json::Value;
 
-/// Why something cannot be translated: where it stands, and what to do.
+/// A translation failure, with its location in the input and a message that says what to do.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Error {
@@ -15,17 +15,17 @@ pub struct Error {
     field: Option<String>,
 }
 
-/// Policies in other words.
+/// The result of a translation.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Translated<T> {
     pub value: T,
-    /// The ways in which they decide differently.
+    /// Descriptions of how the translated policies behave differently from the originals.
     pub remarks: Vec<String>,
 }
 
 pub(crate) type Result<T> = std::result::Result<T, Error>;
 
-/// Each remark once, with the policies that it is about.
+/// Collects remarks without duplicates, each with the names of the policies that it applies to.
 #[derive(Default)]
 pub(crate) struct Remarks {
     said: Vec<(String, Vec<String>)>,
@@ -54,7 +54,8 @@ impl Error {
         self
     }
 
-    /// Records the object that contains the fault, unless a more exact location is known. An empty object is not distinctive.
+    /// Records the object that contains the fault, unless a more exact location is known. An empty object is not
+    /// distinctive.
     pub(crate) fn in_object(mut self, object: &Value) -> Self {
         if self.object.is_none() && object.as_object().is_some_and(|fields| !fields.is_empty()) {
             self.object = Some(object.clone());
@@ -79,7 +80,7 @@ impl Remarks {
         }
     }
 
-    /// Remarks and errors of `translate` carry this name.
+    /// Runs `translate`, and labels its remarks and errors with `name`.
     pub(crate) fn about<T>(
         &mut self,
         name: &str,

@@ -1,4 +1,4 @@
-//! What is the same for all dialects: names on the way in, and on the way out which policies count.
+//! Logic that all formats share: naming imported policies, and choosing the policies to export.
 
 use std::collections::BTreeSet;
 
@@ -10,15 +10,15 @@ use takt_stored::{AlwaysSampleRule, PolicyRule, PolicySpec};
 use crate::remarks::{Error, Remarks, Result};
 
 pub(crate) const ALWAYS: Rule = Rule::AlwaysSample(AlwaysSampleRule {});
-/// The control plane takes 128; the rest is room for a number.
+/// Maximum length of a name before its numeric suffix. The control plane allows 128 bytes in total.
 const NAME_BYTES: usize = 120;
 
-/// Those that are taken.
+/// The names that are already in use.
 #[derive(Default)]
 pub(crate) struct Names(BTreeSet<String>);
 
 impl Names {
-    /// The nearest name that the control plane takes.
+    /// Returns a unique name, based on `wanted`, that the control plane accepts.
     pub(crate) fn give(&mut self, wanted: &str) -> String {
         let short = wanted[..wanted.floor_char_boundary(NAME_BYTES)].replace(char::is_control, " ");
         let mut stem = short.trim().to_owned();
@@ -51,7 +51,7 @@ pub(crate) fn said(rule: Option<&PolicyRule>) -> Result<&Rule> {
     rule.ok_or_else(|| Error::new("a policy rule is empty: give it a type, such as `latency`"))
 }
 
-/// The rules that must all hold, however `and` is nested.
+/// Flattens nested `and` rules into one list of rules that must all match.
 pub(crate) fn flattened(rules: &[PolicyRule]) -> Result<Vec<&Rule>> {
     let mut all = Vec::new();
     for rule in rules {
@@ -63,7 +63,8 @@ pub(crate) fn flattened(rules: &[PolicyRule]) -> Result<Vec<&Rule>> {
     Ok(all)
 }
 
-/// Translates the policies that decide at the tail. A veto that cannot be said is left out, which loses no trace.
+/// Translates the policies that affect tail sampling. Omits a drop policy that cannot be translated, with a remark,
+/// because that loses no traces.
 pub(crate) fn export<T>(
     specs: &[PolicySpec],
     remarks: &mut Remarks,

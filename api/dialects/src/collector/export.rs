@@ -1,4 +1,4 @@
-//! A processor that does what policies do.
+//! Exports sampling policies as a `tail_sampling` processor.
 
 use serde_json::{Value, json};
 use takt_stored::policy_rule::Rule;
@@ -9,10 +9,10 @@ use crate::fields::{MILLISECOND, PERCENT, WHOLE, at_most_whole};
 use crate::remarks::{Remarks, Result, Translated};
 use crate::set::{self, flattened, kind, no_counterpart, said, wrapped};
 
-/// The `processors` of a Collector's configuration.
+/// Translates policies to the `processors` section of a Collector configuration.
 ///
 /// # Errors
-/// When a policy keeps traces in a way that the Collector has no words for.
+/// Fails if a policy keeps traces in a way that the Collector cannot express.
 pub fn to_collector(specs: &[PolicySpec]) -> Result<Translated<Value>> {
     let mut remarks = Remarks::default();
     let policies = set::export(specs, &mut remarks, |spec, rule, remarks| {
@@ -45,7 +45,7 @@ fn with_budgets(spec: &PolicySpec, rule: &Rule, remarks: &mut Remarks) -> Rule {
     }
 }
 
-/// The same within what the Collector takes: whole numbers, and few ways to nest.
+/// Rewrites `rule` to fit the Collector, which accepts only whole numbers and limited nesting.
 fn fitted(rule: &Rule, remarks: &mut Remarks) -> Result<Rule> {
     let mut rule = rule.clone();
     match &mut rule {
@@ -59,7 +59,7 @@ fn fitted(rule: &Rule, remarks: &mut Remarks) -> Result<Rule> {
         Rule::NumericAttribute(rule) if [rule.min_value, rule.max_value].contains(&Some(0)) => {
             return Ok(in_ottl(rule));
         }
-        // Nothing fails in Takt; the Collector would give up on the trace.
+        // Conditions never fail in Takt. By default, the Collector stops evaluating a trace on an error.
         Rule::OttlCondition(rule) if rule.error_mode == 0 => {
             rule.set_error_mode(stored::OttlErrorMode::Ignore)
         }
@@ -77,7 +77,7 @@ fn fitted(rule: &Rule, remarks: &mut Remarks) -> Result<Rule> {
 
 fn all(rules: &[PolicyRule], remarks: &mut Remarks) -> Result<Vec<PolicyRule>> {
     let mut rules = flattened(rules)?;
-    // There a budget is spent on whatever the rules before it let through.
+    // Put rate limits last: the Collector charges a limit for every trace that the earlier rules let through.
     rules.sort_by_key(|rule| matches!(rule, Rule::RateLimiting(_) | Rule::BytesLimiting(_)));
     rules
         .iter()
@@ -103,7 +103,7 @@ fn inverted(rule: Rule) -> Rule {
     Rule::Not(Box::new(stored::NotRule { policy }))
 }
 
-/// The Collector's `numeric_attribute` takes a bound of 0 for none.
+/// Expresses `rule` in OTTL, because the Collector's `numeric_attribute` treats a threshold of 0 as unset.
 fn in_ottl(rule: &NumericAttributeRule) -> Rule {
     let conditions = ["span", "resource"].map(|owner| {
         let attribute = format!("{owner}.attributes[{}]", json!(rule.key));

@@ -1,4 +1,4 @@
-//! Policies that do what a processor does.
+//! Imports a `tail_sampling` processor as sampling policies.
 
 use serde_json::Value;
 use takt_stored::policy_rule::Rule;
@@ -9,7 +9,7 @@ use crate::fields::{WHOLE, at_most_whole};
 use crate::remarks::{Error, Remarks, Result, Translated};
 use crate::set::{Names, spec};
 
-/// The Collector's `decision_wait` where none is given.
+/// The Collector's default `decision_wait`.
 const USUAL_WAIT: &str = "30s";
 
 pub(crate) fn import(processor: &Value) -> Result<Translated<Vec<PolicySpec>>> {
@@ -44,7 +44,7 @@ pub(crate) fn import(processor: &Value) -> Result<Translated<Vec<PolicySpec>>> {
     Ok(remarks.on(specs))
 }
 
-/// Where a policy does not do what its author may think.
+/// Adds remarks on settings that may not do what the policy's author expects.
 fn remark_on_words(policy: &Value, remarks: &mut Remarks) {
     let body = &policy[policy["type"].as_str().unwrap_or_default()];
     if body["invert_match"] == true {
@@ -108,7 +108,8 @@ fn condition(rule: &mut PolicyRule) -> Result<&mut PolicyRule> {
     }
 }
 
-/// The Collector gives a part without a share an even one of the whole, and lets the parts come to more than that.
+/// Assigns each part its fraction of the budget. As in the Collector, a part without an allocation gets `1 / parts`.
+/// If the fractions exceed 100%, which the Collector allows, they are scaled down and the budget is scaled up.
 fn allocate(rule: &mut CompositeRule, remarks: &mut Remarks) {
     let whole = u64::from(WHOLE);
     let even = whole / rule.parts.len().max(1) as u64;

@@ -1,4 +1,4 @@
-//! A type and its settings as a rule, word for word.
+//! Converts a Collector policy's type and settings literally to a rule.
 
 use serde_json::Value;
 use takt_stored::policy_rule::Rule;
@@ -9,7 +9,7 @@ use crate::fields::{Fields, MILLISECOND, plain};
 use crate::remarks::{Error, Result};
 use crate::set::{ALWAYS, Names, wrapped};
 
-/// A name, a type, and settings under the name of the type.
+/// Reads a policy's name and rule. The settings are in the field that is named after the policy's `type`.
 pub(super) fn policy(policy: &Value) -> Result<(String, Rule)> {
     let name = plain(&policy["name"]).unwrap_or_default();
     let rule = Fields::read(policy, |of| {
@@ -124,7 +124,7 @@ fn several(of: &mut Fields, name: &str) -> Result<Vec<PolicyRule>> {
 }
 
 fn composite(of: &mut Fields) -> Result<stored::CompositeRule> {
-    // The Collector takes this field, and asks the parts in the order in which they are written.
+    // The Collector accepts this field but ignores it: it evaluates sub-policies in the order they are written.
     of.take("policy_order");
     let shares: Vec<(String, u32)> = of.each("rate_allocation", |allocation| {
         Fields::read(allocation, |of| {
@@ -147,7 +147,7 @@ fn composite(of: &mut Fields) -> Result<stored::CompositeRule> {
     })
 }
 
-/// The settings are Takt's own.
+/// Reads a `diversity` policy. Its settings are a Takt extension; without them it behaves like Grafana's.
 fn diversity(of: &mut Fields) -> Result<stored::DiversityRule> {
     let Some(fingerprint) = of.optional("fingerprint")? else {
         return Ok(usual_diversity());
@@ -160,7 +160,7 @@ fn diversity(of: &mut Fields) -> Result<stored::DiversityRule> {
     })
 }
 
-/// The number of an enum's value; 0 if nothing is said.
+/// Converts the name of an enum value, given without `prefix`, to its protobuf number. Returns 0 for null.
 fn word<T: Into<i32>>(word: &Value, prefix: &str, named: fn(&str) -> Option<T>) -> Result<i32> {
     if word.is_null() {
         return Ok(0);

@@ -1,4 +1,4 @@
-//! A rule as a type and its settings, word for word.
+//! Converts a rule literally to a Collector policy's type and settings.
 
 use serde_json::{Value, json};
 use takt_stored::policy_rule::Rule;

@@ -1,4 +1,4 @@
-//! Conditions, in both directions.
+//! Imports and exports the conditions of Refinery's rules.
 
 use serde_json::{Value, json};
 use takt_policy::rule::OPERATORS;
@@ -13,7 +13,7 @@ const DATATYPES: [(&str, Datatype); 4] = [
     ("float", Datatype::Decimal),
     ("bool", Datatype::Boolean),
 ];
-/// How fields begin that Honeycomb adds to spans, and Takt does not.
+/// Prefixes of the fields that Honeycomb adds to spans and Takt does not.
 const ADDED: [&str; 7] = [
     "meta.",
     "trace.trace_id",
@@ -45,7 +45,7 @@ pub(super) fn read(of: &mut Fields, remarks: &mut Remarks) -> Result<MatchCompar
         (_, value) => plain(value).map(|value| vec![value]),
     };
     match (operator, said) {
-        // Only this `!=` holds of a field that is not there.
+        // In Refinery, `!=` matches a missing field only with the `string` datatype.
         (Operator::NotEqual, Some(Datatype::String)) => operator = Operator::NotIn,
         (Operator::HasRootSpan, _) => fields.clear(),
         _ => {}
@@ -77,7 +77,7 @@ pub(super) fn write(compare: &MatchCompare, remarks: &mut Remarks) -> Value {
     };
     let datatype = match (operator, datatype) {
         (Operator::Equal, _) if is_text => Some("string"),
-        // As a `string`, a field that is not there would be compared, too.
+        // With the `string` datatype, Refinery would also compare a missing field.
         (_, Datatype::String) | (Operator::In | Operator::NotIn, Datatype::Boolean) => None,
         _ => name(&DATATYPES, datatype),
     };

@@ -1,4 +1,7 @@
-//! Policies, of which any may keep a trace, as rules of which the first decides: vetoes, then from the highest share to the lowest.
+//! Exports sampling policies as Refinery rules.
+//!
+//! In Takt any policy can keep a trace, but in Refinery the first matching rule decides. So the export puts drop
+//! policies first, and then the others from the highest sample rate to the lowest.
 
 use serde_json::{Value, json};
 use takt_stored::adaptive_rule::Algorithm;
@@ -12,12 +15,12 @@ use crate::fields::{MILLISECOND, in_units, tidy};
 use crate::remarks::{Error, Remarks, Result, Translated};
 use crate::set::{self, flattened, kind, no_counterpart};
 
-/// Where the rules of a policy stand.
+/// Sort key for a policy's rules in the exported list.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Place {
     Veto,
     OneIn(u64),
-    /// How much it keeps is not known, so it has no place among shares.
+    /// The policy has no fixed sample rate, so it goes after those that have one.
     Last,
 }
 
@@ -27,10 +30,10 @@ struct Rules {
     rules: Vec<Value>,
 }
 
-/// A file of rules, for the environment `__default__`.
+/// Translates policies to a Refinery rules file for the environment `__default__`.
 ///
 /// # Errors
-/// When a policy keeps traces in a way that Refinery has no words for, or no order of rules keeps what the policies keep.
+/// Fails if Refinery cannot express a policy, or if no order of rules keeps the traces that the policies keep.
 pub fn to_refinery(specs: &[PolicySpec]) -> Result<Translated<Value>> {
     let mut remarks = Remarks::default();
     let mut all = set::export(specs, &mut remarks, policy)?;
@@ -129,11 +132,11 @@ fn policy(spec: &PolicySpec, rule: &Rule, remarks: &mut Remarks) -> Result<Rules
     })
 }
 
-/// Refinery has no way to say that no span has something.
+/// Translates `rule` to Refinery conditions. Fails for `invert_match`, because Refinery cannot express "no span has".
 fn conditions(rule: &Rule, remarks: &mut Remarks) -> Result<Vec<Value>> {
     let (field, asked) = match rule {
         Rule::StatusCode(rule) => {
-            // OTLP counts from 0.
+            // OTLP's status codes start at 0, and the stored enum starts at 1.
             let codes = rule.status_codes().map(|code| i32::from(code) - 1);
             ("status_code", vec![("in", codes.collect())])
         }
@@ -207,7 +210,7 @@ fn cases(rule: &FirstMatchRule, remarks: &mut Remarks) -> Result<Vec<Value>> {
 
 fn action(action: Option<&MatchAction>, remarks: &mut Remarks) -> Result<Value> {
     Ok(match action.and_then(|action| action.action.as_ref()) {
-        // All other policies were asked before.
+        // `Pass` can drop the trace, because Refinery has already evaluated all other policies.
         None | Some(Action::Pass(_) | Action::Drop(_)) => json!({ "Drop": true }),
         Some(Action::Keep(_)) => rate(1, remarks),
         Some(Action::KeepOneIn(one_in)) => rate(*one_in, remarks),

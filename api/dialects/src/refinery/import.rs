@@ -1,4 +1,4 @@
-//! A policy for each environment.
+//! Imports Refinery's rules as one sampling policy for each environment.
 
 use serde_json::{Map, Value};
 use takt_stored::match_action::Action;
@@ -35,7 +35,7 @@ pub(crate) fn import(rules: &Value) -> Result<Translated<Vec<PolicySpec>>> {
         } else {
             environment
         });
-        // A trace is of one environment, and policies would all be asked.
+        // Refinery applies only the sampler of a trace's environment, but Takt would evaluate all policies.
         let shadow = samplers.len() > 1 && environment != DEFAULT;
         let rule = remarks.about(&name, |remarks| {
             if shadow {

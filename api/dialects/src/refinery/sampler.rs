@@ -1,4 +1,4 @@
-//! Samplers without rules, in both directions.
+//! Imports and exports Refinery's samplers, except for `RulesBasedSampler`.
 
 use serde_json::{Value, json};
 use takt_stored::adaptive_rule::Algorithm;
@@ -176,7 +176,7 @@ pub(super) fn write(rule: &AdaptiveRule, remarks: &mut Remarks) -> Result<Value>
     Ok(json!({ kind: settings }))
 }
 
-/// The nearest rate that keeps no less.
+/// Converts a fraction in billionths to the nearest "1 in N" rate that keeps at least as many traces.
 pub(super) fn one_in(share: u32, remarks: &mut Remarks) -> u64 {
     let one_in = WHOLE / share.clamp(1, WHOLE);
     if WHOLE / one_in != share {
