@@ -1,4 +1,4 @@
-//! Reads a request's body: no further than its bound, no longer than its time, and never unaccounted for.
+//! Reads HTTP bodies with a size limit, a timeout and memory accounting.
 
 use std::time::Duration;
 
@@ -6,26 +6,27 @@ use bytes::{Bytes, BytesMut};
 use http_body::Body;
 use http_body_util::BodyExt as _;
 
-/// Why there is no whole body.
+/// The reason why a body could not be read completely.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Unread<E> {
     TooLarge,
     Slow,
     /// The connection broke.
     Broken,
-    /// There is no room for it.
+    /// The caller's `hold` callback did not grant memory for the body.
     Held(E),
 }
 
-/// So much of a refused request is thrown away, and for so long.
+/// Maximum number of bytes that `discard` reads from a rejected request.
 const DISCARDED: usize = 4 << 20;
 const DISCARDED_WITHIN: Duration = Duration::from_secs(1);
 
-/// The whole body, if it is at most `limit` bytes and arrives within `time`. `hold` is told how many there are before they are
-/// kept, and may refuse.
+/// Reads a whole body of at most `limit` bytes within `time`.
+///
+/// Before it buffers a chunk, it calls `hold` with the new total size, so that the caller can reserve memory.
 ///
 /// # Errors
-/// See [`Unread`].
+/// Fails if the body is too large or too slow, the connection breaks, or `hold` fails. See [`Unread`].
 pub async fn read_body<E>(
     body: impl Body<Data = Bytes>,
     limit: usize,
@@ -37,8 +38,10 @@ pub async fn read_body<E>(
         .unwrap_or(Err(Unread::Slow))
 }
 
-/// Throws away what is left of a body, if that does not take long. Over HTTP/2 a refusal may come before it has been sent, and
-/// some clients (curl 7) then tell of a broken stream and not of the refusal.
+/// Discards the rest of a body, for up to one second or 4 MiB.
+///
+/// Over HTTP/2, the server can reject a request before the client has sent its body. Some clients (curl 7) then report
+/// a broken stream instead of the rejection.
 pub async fn discard(body: impl Body<Data = Bytes>) {
     let rest = async {
         let (mut body, mut bytes) = (std::pin::pin!(body), 0);
@@ -49,7 +52,7 @@ pub async fn discard(body: impl Body<Data = Bytes>) {
             }
         }
     };
-    // What takes longer breaks off.
+    // After the timeout, the rest of the body stays unread.
     let _ = tokio::time::timeout(DISCARDED_WITHIN, rest).await;
 }
 
@@ -75,7 +78,7 @@ async fn read_untimed<E>(
             first = data;
             continue;
         }
-        // A second piece: from here on everything is copied into one.
+        // A body of one chunk is not copied. From the second chunk on, all chunks are copied into one buffer.
         if !first.is_empty() {
             whole.extend_from_slice(&std::mem::take(&mut first));
         }

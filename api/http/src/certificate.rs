@@ -1,19 +1,19 @@
-//! Who a client is by its certificate. That it is genuine was TLS's question.
+//! Identifies a client by the names in its certificate, which the TLS handshake has already verified.
 
 use x509_parser::prelude::{FromDer as _, GeneralName, X509Certificate};
 
 use crate::Peer;
 
-/// What follows from a client's certificate.
+/// Maps a name in a client certificate to a value, such as the client's permissions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CertificateRule<T> {
-    /// A URI, DNS name or `CN=…` of the certificate; `*` at the end stands for anything.
+    /// A URI, DNS name or `CN=…` of the certificate. A trailing `*` matches any suffix.
     pub name: String,
     pub gives: T,
 }
 
 impl Peer {
-    /// What the first rule gives that fits, and the name it fits: the most exact ones are tried first.
+    /// Returns the peer's most specific name that matches a rule, and the value of the first rule that it matches.
     pub fn given<'a, T>(&'a self, rules: &'a [CertificateRule<T>]) -> Option<(&'a str, &'a T)> {
         self.names.iter().find_map(|name| {
             let fits = |rule: &&CertificateRule<T>| match rule.name.strip_suffix('*') {
@@ -26,8 +26,9 @@ impl Peer {
     }
 }
 
-/// URIs, DNS names and the common name of a certificate (DER), in this order; none if it is none. What is not written as its kind is
-/// left out, so that none can pass for another.
+/// Returns the URIs, DNS names and common names of a DER certificate, in this order.
+///
+/// Omits malformed names, so that one kind of name cannot pose as another. Returns nothing if `der` does not parse.
 #[must_use]
 pub fn certificate_names(der: &[u8]) -> Vec<String> {
     let Ok((_, certificate)) = X509Certificate::from_der(der) else {
@@ -48,7 +49,7 @@ pub fn certificate_names(der: &[u8]) -> Vec<String> {
     uris.chain(hosts).chain(subject).collect()
 }
 
-/// As `spiffe:`, <https://www.rfc-editor.org/rfc/rfc3986#section-3.1>.
+/// Whether `uri` starts with a scheme such as `spiffe:` (<https://www.rfc-editor.org/rfc/rfc3986#section-3.1>).
 fn has_scheme(uri: &str) -> bool {
     let legal = |c: char| c.is_ascii_alphanumeric() || "+-.".contains(c);
     let scheme = uri.split_once(':').map_or("", |(scheme, _)| scheme);

@@ -1,4 +1,4 @@
-//! One connection, from its first byte to its last answer.
+//! Serves one connection: the TLS handshake, HTTP/1 or HTTP/2, and closing.
 
 use std::convert::Infallible;
 use std::error::Error;
@@ -21,7 +21,7 @@ use crate::{Peer, Settings, certificate_names};
 
 const MAX_STREAMS: u32 = 256;
 const MAX_HEADER_BYTES: u32 = 16 << 10;
-/// What a stream may send ahead of being read.
+/// HTTP/2 flow-control window of one stream, in bytes.
 const STREAM_WINDOW: u32 = 256 << 10;
 const HTTP1_BUFFER: usize = 128 << 10;
 const PING_INTERVAL: Duration = Duration::from_secs(30);
@@ -42,11 +42,11 @@ pub(crate) enum TlsMismatch {
     Missing,
 }
 
-/// Serves one connection until it ends, is silent for too long, or its last request is answered after `tasks` stop or
-/// its place turns out to be for others.
+/// Serves one connection until it closes or is idle for too long. If `tasks` stop, or the client's credentials have
+/// too many connections, it closes the connection after the requests in progress.
 ///
 /// # Errors
-/// When only one side uses TLS. Other failures are routine, and are logged at the debug level.
+/// Fails if only one side uses TLS. Other failures are routine, and are logged at the debug level.
 pub(crate) async fn serve<S, B>(
     stream: TcpStream,
     mut peer: Peer,
@@ -60,7 +60,7 @@ where
     S::Future: Send,
     B: Body<Error: Into<Box<dyn Error + Send + Sync>>, Data: Send> + Send + 'static,
 {
-    // Answers are small and awaited; a failure only costs latency.
+    // Responses are small and clients wait for them. If this call fails, only latency suffers.
     let _ = stream.set_nodelay(true);
     let (reader, writer) = stream.into_split();
     let reader = SharedReader::new(reader);
@@ -148,7 +148,7 @@ async fn speak<S, B>(
             connection.await
         }
     };
-    // Clients that vanish are everyday; what matters of a request is counted where it is answered.
+    // Clients often disconnect abruptly. The request handlers count the failures that matter.
     if let Err(error) = ended {
         tracing::debug!(%error, "connection ended early");
     }
@@ -174,7 +174,7 @@ fn protocol(settings: &Settings, tasks: &Tasks) -> auto::Builder<Spawner> {
     builder
 }
 
-/// Lets HTTP/2 streams run as tasks of ours.
+/// An executor that makes `hyper` run HTTP/2 streams in a [`Tasks`] group.
 #[derive(Debug, Clone)]
 struct Spawner(Tasks);
 

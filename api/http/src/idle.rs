@@ -1,4 +1,4 @@
-//! Ends a connection whose other side has said nothing for too long.
+//! Closes connections on which the client has sent nothing for too long.
 
 use std::io;
 use std::pin::Pin;
@@ -8,7 +8,8 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::time::{Instant, Sleep};
 
-/// Whoever has sent so much speaks HTTP: it is the length of the HTTP/2 preface, and less than any HTTP/1 request has.
+/// Number of bytes after which a client counts as speaking HTTP. It is the length of the HTTP/2 preface, and shorter
+/// than an HTTP/1.1 request.
 const BEGUN: usize = 24;
 
 /// A stream that fails a read once nothing has arrived for too long.
@@ -19,16 +20,17 @@ const BEGUN: usize = 24;
 pub(crate) struct ClientStream<S> {
     pub(crate) stream: S,
     patience: Duration,
-    /// The connection may be silent once it has begun.
+    /// Whether the timeout stops applying once the client has sent `BEGUN` bytes.
     may_wait: bool,
     begun: usize,
     last_read: Instant,
-    /// Set to some time after `last_read`, and moved only when it fires: a read costs no timer.
+    /// The idle timer. It is moved forward only when it fires, so that a read does not have to reset it.
     alarm: Pin<Box<Sleep>>,
 }
 
 impl<S> ClientStream<S> {
-    /// `idle` is how long a connection may be silent, `first` how long before it has begun where `idle` is no bound.
+    /// Wraps `stream` with the timeout `idle`. If that is `None`, the timeout is `first` and applies only until the
+    /// client has sent `BEGUN` bytes.
     pub(crate) fn new(stream: S, first: Duration, idle: Option<Duration>) -> Self {
         let patience = idle.unwrap_or(first);
         Self {

@@ -1,4 +1,4 @@
-//! An answer that takes its time ends when whoever asked may no longer have it.
+//! Ends a long-running response when the caller is no longer authorized to receive it.
 
 use std::error::Error;
 use std::pin::Pin;
@@ -10,16 +10,18 @@ use http_body::{Body, Frame, SizeHint};
 
 type BoxError = Box<dyn Error + Send + Sync>;
 
-/// What is handed over is sent, however slowly somebody reads: so no more than this at once.
+/// Maximum size of a data frame. Once passed to the server, a frame is sent in full, however slowly the client reads.
 const PIECE: usize = 256 << 10;
 
-/// A body up to the moment when its end is there: then with the trailers that this comes to, and broken off without any.
+/// A response body that stops early when the future `end` completes.
+///
+/// If `end` returns trailers, the body ends with them. Otherwise it fails with an error.
 #[derive(derive_more::Debug)]
 #[debug("Lasting {{ .. }}")]
 pub struct Lasting<B> {
-    /// `None` once it has ended early.
+    /// The inner body, or `None` after an early end.
     body: Option<B>,
-    /// What is left of a long frame.
+    /// The unsent part of a frame that is larger than `PIECE`.
     rest: Bytes,
     end: Pin<Box<dyn Future<Output = Option<HeaderMap>> + Send>>,
 }
@@ -46,7 +48,7 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Body for Lasting<B> {
         let Some(going_on) = body else {
             return Poll::Ready(None);
         };
-        // First, or a stream that always has something to say would never hear of it.
+        // Poll `end` first, or a body that always has data ready would never be stopped.
         let Poll::Ready(trailers) = end.as_mut().poll(context) else {
             if rest.is_empty() {
                 let frame = std::task::ready!(Pin::new(going_on).poll_frame(context));

@@ -1,7 +1,10 @@
-//! The HTTP server behind every port that clients reach.
+//! The HTTP server behind every port that clients connect to.
 //!
-//! Every wait has an end and every buffer a bound: connections, handshakes, heads of requests, silence. What a
-//! request costs beyond its head is the business of whoever answers it.
+//! It limits connections, TLS handshakes, request headers and idle time. Each request handler must limit the resources
+//! that a request uses beyond its headers, for example with [`read_body`].
+//!
+//! Start at [`serve`], which the binary and the receivers call. The gateway and the control plane identify clients by
+//! their [`Peer`].
 
 mod body;
 mod certificate;
@@ -35,26 +38,26 @@ pub use lasting::Lasting;
 use places::{Place, Places};
 pub use tls::{Acceptor, Clients, Tls, TlsError};
 
-/// How long to wait when the machine has no more connections to give.
+/// Delay after `accept` fails, for example because the process has run out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
-/// The bounds of one port, and what is counted there.
+/// The limits, TLS configuration and metrics of one port.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// So many are open at once; the next one is closed at once.
+    /// Maximum number of open connections. A further one is closed at once, unless `asks_who` frees a slot for it.
     pub max_connections: usize,
-    /// And so many from one address. Behind a proxy, all may have the same.
+    /// Maximum number of open connections from one IP address. Behind a proxy, all clients may have the same address.
     pub max_of_one_address: usize,
-    /// Requests have credentials: where no more may connect, those go first who have shown none.
+    /// Whether requests carry credentials. If so, a new connection at a limit evicts the oldest unauthenticated one.
     pub asks_who: bool,
-    /// How long a TLS handshake may take, the first bytes, and the head of a request.
+    /// Timeout for the TLS handshake, for the first bytes of a connection, and for the headers of a request.
     pub read_timeout: Duration,
-    /// How long a client may say nothing at all. Without it, as long as an answer takes.
+    /// How long a client may send nothing. With `None`, it can wait silently for as long as a response takes.
     pub idle_timeout: Option<Duration>,
-    /// What one HTTP/2 connection may send ahead of being read, in bytes. Larger is faster over long distances.
+    /// HTTP/2 flow-control window of one connection, in bytes. A larger window is faster on high-latency links.
     pub connection_window: u32,
-    /// Without it, connections are not encrypted.
+    /// The TLS configuration, or `None` for unencrypted connections.
     pub tls: Option<Acceptor>,
     pub open: Gauge,
     pub refused: Counter,
@@ -76,17 +79,18 @@ impl Default for Settings {
     }
 }
 
-/// Who is at the other end of a connection, as far as the connection tells.
+/// The client of a connection, identified by its IP address and certificate.
 #[derive(Debug, Clone)]
 pub struct Peer {
     pub address: IpAddr,
-    /// Those of the certificate that it showed and proved, the most exact first: URIs, DNS names, `CN=` and a common name.
+    /// Names in the client's verified certificate, most specific first: URIs, DNS names, then `CN=` and the common
+    /// name.
     pub names: Arc<[String]>,
     place: Option<Arc<Place>>,
 }
 
 impl Peer {
-    /// One that takes nobody's place.
+    /// Creates a peer that occupies no connection slot.
     #[must_use]
     pub fn new(address: IpAddr, names: impl IntoIterator<Item = String>) -> Self {
         Self {
@@ -97,7 +101,8 @@ impl Peer {
         }
     }
 
-    /// Whether those who show these credentials may have one more connection. If not, it ends with the answer.
+    /// Counts the connection as authenticated with `credential`. Returns `false` if these credentials have too many
+    /// connections, in which case the server closes this one after the response.
     #[must_use]
     pub fn may_stay(&self, credential: Credential) -> bool {
         let place = self.place.as_ref();
@@ -105,10 +110,12 @@ impl Peer {
     }
 }
 
-/// Serves until `tasks` stop; connections then finish what they have begun. `answering` makes what answers one connection.
+/// Accepts connections until `tasks` stop. Open connections then finish their requests in progress.
+///
+/// `answering` creates the service for each connection.
 ///
 /// # Errors
-/// Never; the type is what [`Tasks::spawn`] takes.
+/// Never fails. It returns a `Result` because [`Tasks::spawn`] requires one.
 pub async fn serve<S, B>(
     listener: TcpListener,
     settings: Settings,
@@ -128,7 +135,7 @@ where
             port.0.refused.inc();
             continue;
         };
-        // A panic ends its connection and no other.
+        // Use a child group, so that a panic ends only this connection.
         let group = tasks.child();
         let (port, own, stranger) = (
             Arc::clone(&port),
@@ -157,7 +164,7 @@ where
     Ok(())
 }
 
-/// The next connection; `None` when it is time to stop.
+/// Accepts the next connection. Returns `None` when `tasks` stop.
 async fn next(listener: &TcpListener, tasks: &Tasks) -> Option<(TcpStream, IpAddr)> {
     loop {
         let accepted = tokio::select! {

@@ -1,8 +1,8 @@
 //! Lingering close (RFC 9112, section 9.6).
 //!
-//! If a server closes a socket while the client is still sending, the kernel resets the connection. A client that writes its whole
-//! request before it reads then gets a broken pipe instead of the response. So the server closes only its sending side at first, and
-//! discards input until the client closes too.
+//! If a server closes a socket while the client is still sending, the kernel resets the connection. A client that
+//! writes its whole request before it reads then gets a broken pipe instead of the response. So the server closes only
+//! its sending side at first, and discards input until the client closes too.
 
 use std::io;
 use std::pin::Pin;

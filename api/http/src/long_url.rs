@@ -1,5 +1,7 @@
-//! What a client is told whose URL is too long. `hyper` refuses it before anybody is asked, with an answer that
-//! has no body and cannot be changed but on its way out.
+//! Adds an explanation to the response for a URL that is too long.
+//!
+//! `hyper` rejects such a request before any handler runs. Its response has no body, and can be changed only as it is
+//! written to the socket.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -9,17 +11,19 @@ use tokio::io::AsyncWrite;
 
 use crate::idle::ClientStream;
 
-/// Its end is that of the connection.
+/// The replacement response. It has no `content-length`, so its body ends when the connection closes.
 const HELPFUL: &[u8] = b"HTTP/1.1 414 URI Too Long\r\nconnection: close\r\ncontent-type: text/plain; charset=utf-8\r\n\r\n\
     the URL is longer than 65534 bytes; POST longer queries as a form (application/x-www-form-urlencoded) with the same parameters\n";
 
-/// Nothing else here answers 414; a piece of some body would not end like a head.
+/// Whether `bytes` is the empty 414 response of `hyper`. No handler returns 414, and a chunk of a body would not end
+/// like a header section.
 fn is_silent(bytes: &[u8]) -> bool {
     bytes.starts_with(b"HTTP/1.1 414 ") && bytes.ends_with(b"\r\n\r\n")
 }
 
 impl<S: AsyncWrite + Unpin> ClientStream<S> {
-    /// It is the last answer of a connection, and short: what does not fit at once is not worth a state.
+    /// Writes `HELPFUL` instead of `silent`. A partial write is not resumed, because the response is short and is the
+    /// last on its connection.
     fn poll_help(&mut self, cx: &mut Context<'_>, silent: &[u8]) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write(cx, HELPFUL);
         written.map_ok(|_| silent.len())

@@ -1,4 +1,4 @@
-//! Who may be connected at once.
+//! Limits the number of open connections in total, per IP address and per credential.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::Hash;
@@ -13,10 +13,10 @@ use tokio::sync::Notify;
 
 use crate::Settings;
 
-/// One place in so many is kept for credentials that have few.
+/// One in this many connection slots is reserved for credentials that have less than their fair share.
 const KEPT: usize = 8;
 
-/// So many connections, and fewer from one address or with the same credentials: nobody takes all.
+/// The connection slots of one port. No single address or credential can occupy all of them.
 #[derive(Debug, Clone)]
 pub(crate) struct Places {
     most: usize,
@@ -32,24 +32,24 @@ struct Taken {
     all: usize,
     by_address: HashMap<IpAddr, usize>,
     by_credential: HashMap<Credential, usize>,
-    /// The oldest first, and some that are none any more.
+    /// Unauthenticated connections, oldest first. Entries that have since authenticated or closed are removed lazily.
     strangers: VecDeque<Arc<Stranger>>,
 }
 
-/// A connection of which nobody knows whose it is.
+/// The eviction state of a connection, which can be evicted until it authenticates.
 #[derive(Debug)]
 pub(crate) struct Stranger {
     address: IpAddr,
-    /// Credentials were shown, or the connection is over.
+    /// Set once the connection has authenticated, closed or been evicted.
     is_none: AtomicBool,
     evicted: Notify,
 }
 
-/// Given back when dropped.
+/// The slot of one connection. Dropping it frees the slot.
 #[derive(Debug)]
 pub(crate) struct Place {
     places: Places,
-    /// Those of the first request that had some; `None` if they have too many places already.
+    /// Credentials of the first authenticated request, or `None` if they already had too many connections.
     credential: OnceLock<Option<Credential>>,
     refused: Notify,
     pub(crate) stranger: Arc<Stranger>,
@@ -66,8 +66,8 @@ impl Places {
         }
     }
 
-    /// Where all places are taken, the one goes that has said for the longest time that it is nobody: else silence would shut a
-    /// port.
+    /// Acquires a slot for a new connection. At a limit, it evicts the oldest unauthenticated connection, so that
+    /// silent clients cannot block the port. Returns `None` if there is none to evict.
     pub(crate) fn take(&self, address: IpAddr) -> Option<Place> {
         let mut taken = self.taken.lock();
         let theirs = taken.by_address.get(&address).copied().unwrap_or_default();
@@ -97,7 +97,8 @@ impl Places {
         })
     }
 
-    /// Those who have their share get another place only while the last ones are free, of all and of this address.
+    /// Counts a connection for `credential`. Returns `None` if the credential already has its fair share and only
+    /// reserved slots are left, either in total or for `address`.
     fn count(&self, address: IpAddr, credential: Credential) -> Option<Credential> {
         let mut taken = self.taken.lock();
         let theirs = taken.by_credential.get(&credential).copied();
@@ -114,7 +115,7 @@ impl Places {
 }
 
 impl Taken {
-    /// Ends the connection of the oldest stranger, of one address or of all. False if there is none.
+    /// Evicts the oldest unauthenticated connection, only from `address` if given. Returns `false` if there is none.
     fn evict(&mut self, address: Option<IpAddr>) -> bool {
         let is_there = |stranger: &&Arc<Stranger>| {
             stranger.is_one() && address.is_none_or(|address| address == stranger.address)
@@ -133,14 +134,15 @@ impl Stranger {
         !self.is_none.load(Ordering::Relaxed)
     }
 
-    /// Returns when somebody else gets the place.
+    /// Completes when the connection is evicted.
     pub(crate) async fn evicted(&self) {
         self.evicted.notified().await;
     }
 }
 
 impl Place {
-    /// Whether the credentials of a request may have this place. If not, the connection ends with the answer.
+    /// Marks the connection as authenticated, and returns whether its first credentials may keep the slot. If not, the
+    /// connection closes after the response.
     pub(crate) fn is_for(&self, credential: Credential) -> bool {
         self.stranger.is_none.store(true, Ordering::Relaxed);
         let counted = self
@@ -152,13 +154,13 @@ impl Place {
         counted.is_some()
     }
 
-    /// Returns when it turns out to be nobody's.
+    /// Completes when `is_for` has denied the slot to the connection's credentials.
     pub(crate) async fn refused(&self) {
         self.refused.notified().await;
     }
 }
 
-/// One less of them; nobody is kept who has none.
+/// Decrements the count of `key`, and removes the entry at zero.
 fn leave<K: Eq + Hash>(by: &mut HashMap<K, usize>, key: K) {
     match by.get(&key).copied() {
         Some(theirs) if theirs > 1 => by.insert(key, theirs - 1),

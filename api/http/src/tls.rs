@@ -1,4 +1,4 @@
-//! Encrypted connections, by rustls.
+//! Server-side TLS with rustls.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
 use tokio_rustls::TlsAcceptor;
 
-/// Who listens, and whom they trust, as PEM.
+/// The server's certificate chain and private key in PEM format, and its policy for client certificates.
 #[derive(Clone, derive_more::Debug)]
 #[debug("Tls {{ clients: {clients:?}, .. }}")]
 pub struct Tls {
@@ -18,11 +18,11 @@ pub struct Tls {
     pub clients: Clients,
 }
 
-/// Whether those who connect show a certificate, signed by one of these authorities, as PEM.
+/// Whether clients must present a certificate. The bytes are the trusted CA certificates in PEM format.
 #[derive(Clone)]
 pub enum Clients {
     Unasked,
-    /// They may; one that nobody of these signed ends the connection.
+    /// A certificate is optional, but one that none of these CAs signed fails the handshake.
     Asked(Vec<u8>),
     Required(Vec<u8>),
 }
@@ -37,7 +37,7 @@ impl std::fmt::Debug for Clients {
     }
 }
 
-/// Why connections cannot be encrypted as asked.
+/// An invalid TLS configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     #[error("cannot parse the {0} as PEM")]
@@ -59,10 +59,10 @@ const AUTHORITIES: &str = "client CA certificates";
 pub struct Acceptor(pub(crate) TlsAcceptor);
 
 impl Acceptor {
-    /// For connections that then speak one of `protocols`.
+    /// Creates an acceptor that offers `protocols` through ALPN.
     ///
     /// # Errors
-    /// When certificates or keys are not what they should be.
+    /// Fails if a certificate or the private key is missing or invalid.
     pub fn new(tls: &Tls, protocols: &[&[u8]]) -> Result<Self, TlsError> {
         let mut config = config(tls)?;
         config.alpn_protocols = protocols.iter().map(|name| name.to_vec()).collect();
