@@ -1,8 +1,8 @@
-//! Work that waits for a lock, a disk or a processor, kept off the threads of the runtime.
+//! Runs work that blocks on a lock, the disk or the CPU outside the async runtime's threads.
 
 use tokio::task::JoinHandle;
 
-/// Runs `work` on a thread that may wait. If it panics, so does the caller.
+/// Runs `work` on the blocking thread pool. If it panics, so does the caller.
 pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     match spawn_blocking(work).await {
         Ok(done) => done,
@@ -10,7 +10,7 @@ pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
     }
 }
 
-/// As tokio's, but a simulation keeps it on its one thread.
+/// Calls `tokio::task::spawn_blocking`, except in a simulation, where `work` runs on the simulation's only thread.
 pub fn spawn_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> JoinHandle<T> {

@@ -1,4 +1,4 @@
-//! One bound on memory, shared by those who hold a lot of it.
+//! A memory limit that several components share.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -13,14 +13,14 @@ struct Inner {
     used: AtomicUsize,
 }
 
-/// Bytes taken from a [`Budget`]; given back when dropped.
+/// Bytes reserved from a [`Budget`]. Dropping the reservation releases them.
 #[derive(Debug)]
 pub struct Reservation {
     budget: Budget,
     bytes: usize,
 }
 
-/// There is not enough left.
+/// The error for a reservation that would exceed the memory budget.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("memory budget of {limit} bytes is exhausted: {used} in use, {asked} more requested")]
 pub struct Exhausted {
@@ -48,10 +48,10 @@ impl Budget {
         self.0.used.load(Ordering::Relaxed)
     }
 
-    /// Takes `bytes`, or nothing.
+    /// Reserves `bytes`.
     ///
     /// # Errors
-    /// When fewer are left.
+    /// Fails, and reserves nothing, if fewer bytes are free.
     pub fn reserve(&self, bytes: usize) -> Result<Reservation, Exhausted> {
         let mut reservation = Reservation {
             budget: self.clone(),
@@ -68,10 +68,10 @@ impl Reservation {
         self.bytes
     }
 
-    /// Takes `more` bytes on top, or nothing.
+    /// Adds `more` bytes to the reservation.
     ///
     /// # Errors
-    /// When fewer are left; what was held before stays held.
+    /// Fails if fewer bytes are free. The reservation is then unchanged.
     pub fn grow(&mut self, more: usize) -> Result<(), Exhausted> {
         let inner = &self.budget.0;
         inner
@@ -88,8 +88,8 @@ impl Reservation {
         Ok(())
     }
 
-    /// Holds exactly `bytes` from now on, even past the limit: for what is in memory already
-    /// and only has to be accounted for. Whoever grows this way must look at [`Budget::used`] first.
+    /// Sets the reservation to `bytes`, even beyond the limit, to account for memory that is already allocated.
+    /// A caller that grows this way must check [`Budget::used`] first.
     pub fn set(&mut self, bytes: usize) {
         let used = &self.budget.0.used;
         if bytes >= self.bytes {

@@ -1,4 +1,4 @@
-//! The clock as an argument, and what threads take of processors.
+//! A wall clock that tests can replace, and the CPU time of threads.
 
 use std::fmt;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use rustix::time::{ClockId, clock_gettime};
 use takt_model::UnixNano;
 
-/// Where the time comes from. Production passes [`SystemClock`], tests a [`ManualClock`].
+/// A source of wall-clock time. Production passes [`SystemClock`], tests a [`ManualClock`].
 pub trait Clock: Send + Sync + fmt::Debug + 'static {
     fn now(&self) -> UnixNano;
 }
@@ -30,10 +30,10 @@ impl Clock for SystemClock {
     }
 }
 
-/// How long the thread that calls had a processor since it began.
+/// Returns the CPU time that the calling thread has used since it started.
 #[must_use]
 pub fn thread_time() -> Duration {
-    // It is never negative.
+    // The conversion cannot fail, because CPU time is never negative.
     Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
 }
 
@@ -47,7 +47,7 @@ impl ManualClock {
         Self(Arc::new(AtomicU64::new(moment.0)))
     }
 
-    /// Moves it there, which may be back.
+    /// Sets the time, which may move it backwards.
     pub fn set(&self, moment: UnixNano) {
         self.0.store(moment.0, Ordering::Relaxed);
     }

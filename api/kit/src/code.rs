@@ -1,10 +1,10 @@
-//! What kind of "no": one closed set, one mapping to gRPC and one to HTTP.
+//! Error codes for API responses, and their mapping to gRPC and HTTP statuses.
 
 use std::time::Duration;
 
 use tonic_types::{ErrorDetails, StatusExt as _};
 
-/// The kinds of refusal and failure.
+/// The category of a rejected or failed request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Code {
     Invalid,
@@ -12,7 +12,7 @@ pub enum Code {
     Denied,
     NotFound,
     Conflict,
-    /// A rate, a queue or a budget is full; later it may not be.
+    /// A rate limit, queue or budget is exhausted. A later retry may succeed.
     Exhausted,
     Unavailable,
     Internal,
@@ -48,17 +48,17 @@ impl Code {
     }
 }
 
-/// A "no" on its way to a caller: what kind, why in words, why as a stable reason, and whether to try again.
+/// An error response to a caller, with a code, a stable reason, a message and an optional retry delay.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Reject {
     pub code: Code,
-    /// Stable, upper case: `TENANT_UNKNOWN`. Programs match on it.
+    /// Stable upper-case identifier for programs to match on, such as `TENANT_UNKNOWN`.
     pub reason: &'static str,
     pub message: String,
-    /// Present when a retry can help, with how long to wait first.
+    /// How long to wait before a retry. Set only if a retry can help.
     pub retry_after: Option<Duration>,
-    /// The field of the request that is at fault, if it is one.
+    /// The request field that caused the error, if any.
     pub field: Option<&'static str>,
 }
 
@@ -86,8 +86,8 @@ impl Reject {
         self
     }
 
-    /// As a gRPC status with `ErrorInfo`, with `RetryInfo` when a retry can help, and with `BadRequest` when a
-    /// field is at fault.
+    /// Converts the error to a gRPC status with `ErrorInfo`, plus `RetryInfo` if `retry_after` is set and `BadRequest`
+    /// if `field` is set.
     #[must_use]
     pub fn status(&self) -> tonic::Status {
         let mut details =
@@ -101,7 +101,7 @@ impl Reject {
         tonic::Status::with_error_details(self.code.grpc(), self.message.clone(), details)
     }
 
-    /// As the end of a gRPC answer that has begun.
+    /// Converts the error to trailers, to end a gRPC response that has already started.
     #[must_use]
     pub fn trailers(&self) -> Option<http::HeaderMap> {
         let mut trailers = http::HeaderMap::new();
@@ -117,7 +117,7 @@ pub fn retry_after(headers: &http::HeaderMap) -> Option<Duration> {
     seconds.parse().ok().map(Duration::from_secs)
 }
 
-/// The last of an error's sources: what went wrong, without what it was done for.
+/// Returns the message of the root cause of `error`, which is the last in its chain of sources.
 #[must_use]
 pub fn cause(error: &dyn std::error::Error) -> String {
     error.source().map_or_else(|| error.to_string(), cause)

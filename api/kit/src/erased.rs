@@ -1,4 +1,4 @@
-//! A shared value that costs the compiler nothing to send.
+//! A type-erased `Arc` that reduces compile times.
 
 use std::any::Any;
 use std::fmt;
@@ -6,10 +6,10 @@ use std::marker::PhantomData;
 use std::ops::Deref;
 use std::sync::Arc;
 
-/// An `Arc<T>` that is known to be `Send` and `Sync` without a look at `T`.
+/// An `Arc<T>` that the compiler knows to be `Send` and `Sync` without inspecting `T`.
 ///
-/// The compiler proves both of everything that a future holds, and again for every method of a service. For a
-/// handle with a Raft node behind it, that took most of the time of whoever used it.
+/// The compiler proves both traits for everything that a future holds, and does so again for every method of a
+/// service. For a large type, such as a handle to a Raft node, those proofs can dominate compile time.
 pub struct Erased<T> {
     value: Arc<dyn Any + Send + Sync>,
     of: PhantomData<fn() -> T>,

@@ -1,13 +1,13 @@
-//! Files that are replaced whole.
+//! Atomic, durable replacement of files.
 
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
-/// Replaces a file by what `write` makes of an empty one. A crash leaves the old or the new one, never half of one.
+/// Atomically replaces the file at `path` with what `write` writes. A crash leaves either the old or the new file.
 ///
 /// # Errors
-/// When the disk refuses; the old file stands then.
+/// Fails on an I/O error. If that occurs before the rename, the old file is unchanged.
 pub fn replace(path: &Path, write: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
     let beside = path.with_extension("new");
     let mut file = File::create(&beside)?;
@@ -16,10 +16,10 @@ pub fn replace(path: &Path, write: impl FnOnce(&mut File) -> io::Result<()>) -> 
     rename(&beside, path)
 }
 
-/// Gives a file that is synced another name in its directory, for good.
+/// Renames an already synced file within its directory, and syncs the directory to make the rename durable.
 ///
 /// # Errors
-/// When the disk refuses.
+/// Fails on an I/O error.
 pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
     fs::rename(from, to)?;
     match to.parent() {

@@ -1,4 +1,4 @@
-//! Fresh ids. Like the clock, they come from here so that the rest stays reproducible.
+//! Generates random IDs and seeds. They all come from this module, so that simulations are reproducible.
 
 use std::hash::{BuildHasher as _, RandomState};
 
@@ -7,7 +7,7 @@ use uuid::{Builder, Uuid};
 
 use crate::Clock;
 
-/// A block id nobody has used: a UUID of version 7, so blocks list in the order they were made.
+/// Returns a new block ID. It is a version 7 UUID, so blocks sort by creation time.
 #[must_use]
 pub fn block(clock: &dyn Clock) -> BlockId {
     let [random @ .., _, _, _, _, _, _] = random().into_bytes();
@@ -15,13 +15,13 @@ pub fn block(clock: &dyn Clock) -> BlockId {
     BlockId(Builder::from_unix_timestamp_millis(millis, &random).into_uuid())
 }
 
-/// A name that nothing else has: for commands, and for logs.
+/// Returns a random UUID, for example to identify a command or a journal.
 #[must_use]
 pub fn random() -> Uuid {
     Uuid::from_u64_pair(seed(), seed())
 }
 
-/// A number nobody can foretell, to start a reproducible random sequence from. Simulations pass their own.
+/// Returns an unpredictable seed for a random number generator. In a simulation, it derives from the simulation's seed.
 #[must_use]
 pub fn seed() -> u64 {
     #[cfg(debug_assertions)]

@@ -1,7 +1,7 @@
-//! What every process needs: tasks that stop together, a clock that tests can hold, a memory budget,
-//! and one closed set of status codes with their mapping to gRPC and HTTP.
+//! Runtime utilities: task groups, a replaceable clock, memory budgets, rate limiters and API error codes.
 //!
-//! This is the only crate that may look at the machine's clock or spawn a task.
+//! Most crates of both planes that do I/O use it. Other crates must read the system clock and spawn tasks only through
+//! this one. The modules are largely independent; start with [`Tasks`] and [`Reject`].
 
 mod backoff;
 mod blocking;

@@ -1,7 +1,7 @@
 //! Conditions of this process that an operator must fix.
 //!
 //! A component reports a problem here for as long as it lasts. The log, the `takt_problems` metric, `/ready`,
-//! `takt doctor` and Attention all show it from this one list.
+//! `takt doctor` and the console's Attention page all show it from this one list.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

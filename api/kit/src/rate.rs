@@ -1,5 +1,7 @@
-//! Token buckets, one for each tenant or caller. The limits come with every call, because they change while running.
-//! They fill by a clock that nobody can set: one that steps back would keep every writer out for as long.
+//! Token-bucket rate limiting, with one bucket for each tenant or caller.
+//!
+//! Every call passes the limits, because they can change at runtime. Buckets refill by the monotonic clock: a wall
+//! clock that jumped back would block all writers for the length of the jump.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -8,12 +10,12 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// How much of something may pass: bytes or requests.
+/// A rate limit, in bytes or requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rate {
     pub per_second: u64,
     pub burst: u64,
-    /// What may pass at once when the bucket is full, even if that is more than it holds.
+    /// Maximum amount of one request. An amount between `burst` and this passes only when the bucket is full.
     pub largest: u64,
 }
 
@@ -27,8 +29,10 @@ impl Rate {
         }
     }
 
-    /// What each of some processes lets pass, so that together they let pass this. What is too large for the part of one may
-    /// pass nevertheless, and is paid for afterwards.
+    /// Divides the rate and the burst evenly among `processes`.
+    ///
+    /// `largest` is not divided, so a request that exceeds one process's burst can still pass and leave the bucket in
+    /// debt.
     #[must_use]
     pub fn shared_by(self, processes: u64) -> Self {
         let part = |all: u64| (all / processes.max(1)).max(all.min(1));
@@ -40,26 +44,25 @@ impl Rate {
     }
 }
 
-/// Why something may not pass now.
+/// The reason why the rate limiter rejected a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Refused {
-    /// It is larger than the bucket: no waiting helps.
+    /// The amount exceeds [`Rate::largest`], so a retry cannot succeed.
     LargerThanBurst,
-    /// The bucket does not hold enough at the moment.
+    /// The bucket does not have enough tokens now.
     TooFast,
 }
 
-/// The buckets of all `K`.
+/// A token bucket for each key.
 ///
-/// A bucket that is full again says nothing and is forgotten, so what is kept is bounded by who
-/// sent lately, not by who ever sent.
+/// Buckets that have refilled are removed, so memory use depends only on the number of recently active keys.
 #[derive(Debug)]
 pub struct RateLimiter<K>(Mutex<Buckets<K>>);
 
 #[derive(Debug)]
 struct Buckets<K> {
     by_key: HashMap<K, Bucket>,
-    /// Full buckets are looked for when there are this many.
+    /// Number of buckets at which the next sweep removes the full ones.
     sweep_at: usize,
 }
 
@@ -82,11 +85,11 @@ impl<K> Default for RateLimiter<K> {
 }
 
 impl<K: Eq + Hash + Clone> RateLimiter<K> {
-    /// Takes `amount` from a bucket, or nothing of it. What is owed is taken in any case, even
-    /// when the bucket does not hold so much.
+    /// Takes `amount` tokens from the bucket of `key`, either all or none. First it deducts `owed` unconditionally,
+    /// which can leave the bucket in debt.
     ///
     /// # Errors
-    /// When the bucket does not hold so much, now or ever.
+    /// Fails if the bucket has too few tokens, or if `amount` exceeds [`Rate::largest`].
     pub fn take(
         &self,
         key: &K,
@@ -106,17 +109,17 @@ impl<K: Eq + Hash + Clone> RateLimiter<K> {
         taken
     }
 
-    /// Whether a bucket holds `amount`, which stays there.
+    /// Checks whether `amount` would pass, without taking any tokens.
     ///
     /// # Errors
-    /// As [`Self::take`].
+    /// Fails in the same cases as [`Self::take`].
     pub fn check(&self, key: &K, amount: u64, rate: Rate, now: Instant) -> Result<(), Refused> {
         let known = self.0.lock().by_key.get(key).copied();
         let mut bucket = known.unwrap_or_else(|| Bucket::full(rate, now));
         bucket.take(amount, 0, rate, now)
     }
 
-    /// Puts back what was taken for something that did not pass after all.
+    /// Refunds the tokens of a request that was rejected after it had passed this limiter.
     pub fn give_back(&self, key: &K, amount: u64) {
         if let Some(bucket) = self.0.lock().by_key.get_mut(key) {
             bucket.give_back(amount);
@@ -176,7 +179,7 @@ impl Bucket {
     }
 }
 
-/// Lets one thing pass in each interval, such as a warning of what goes on failing.
+/// Allows one event per interval, such as a warning about a persistent failure.
 #[derive(Debug)]
 pub struct Throttle {
     interval: Duration,
@@ -190,7 +193,7 @@ impl Throttle {
         Self { interval, passed }
     }
 
-    /// True the first time, and again when the interval is over.
+    /// Returns `true` on the first call, and then at most once per interval.
     pub fn passes(&self) -> bool {
         let mut passed = self.passed.lock();
         let is_due = passed.is_none_or(|at| at.elapsed() >= self.interval);

@@ -1,11 +1,10 @@
-//! One bound on memory, shared by tenants.
+//! A memory limit that tenants share fairly.
 //!
-//! A tenant alone may take everything but a reserve. From then on the tenants with work under way have
-//! equal shares, and one more share waits for who comes next: within its share a tenant takes whatever is
-//! free, beyond it only what leaves the reserve untouched. So one that holds much gets no more while
-//! others ask, and what it gives back goes to them.
+//! The fair share is the limit divided by the number of active tenants plus one, which leaves a share for the next
+//! tenant. Within its share, a tenant can use any free memory. Beyond its share, it must leave a reserve free. So a
+//! single tenant can use everything but the reserve, and under contention the memory that it releases goes to others.
 //!
-//! The same holds within a tenant for those who come with different credentials.
+//! The same rule applies within a tenant to callers with different credentials.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,14 +15,14 @@ use takt_model::TenantId;
 
 use crate::Exhausted;
 
-/// One part in so many is kept for callers of a tenant that hold little.
+/// `limit / KEPT_WITHIN` more bytes are reserved for credentials that use less than their fair share.
 const KEPT_WITHIN: usize = 8;
 
-/// The same for all that comes with the same credentials.
+/// An opaque key that is equal for all requests with the same credentials.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Credential(pub u64);
 
-/// A number of bytes that tenants may hold together. Clones share it.
+/// A memory budget that is divided fairly among tenants. Clones share it.
 #[derive(Debug, Clone)]
 pub struct Shares(Arc<Inner>);
 
@@ -37,7 +36,7 @@ struct Inner {
 #[derive(Debug, Default)]
 struct Held {
     bytes: usize,
-    /// Those with work under way, or with memory that was not given back yet.
+    /// The tenants that have work in progress or memory that is not yet released.
     tenants: BTreeMap<TenantId, Tenant>,
 }
 
@@ -53,7 +52,7 @@ struct Holding {
     seats: usize,
 }
 
-/// Counts a piece of a tenant's work as under way.
+/// A guard that counts a tenant, and optionally a credential, as active until it is dropped.
 #[derive(Debug)]
 pub struct Seat {
     shares: Shares,
@@ -61,21 +60,21 @@ pub struct Seat {
     credential: Option<Credential>,
 }
 
-/// Bytes that a tenant holds; given back when dropped.
+/// Bytes reserved for a tenant. Dropping the reservation releases them.
 #[derive(Debug)]
 pub struct Share {
     seat: Arc<Seat>,
     bytes: usize,
 }
 
-/// Whose share it is.
+/// Whether a tenant or a credential has exceeded its fair share.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Whose {
     Tenant,
     Credentials,
 }
 
-/// Why there is no more for somebody now. Later there may be.
+/// The reason why a reservation cannot grow now. A later attempt may succeed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
     #[error(transparent)]
@@ -100,7 +99,7 @@ impl fmt::Display for Whose {
 }
 
 impl Shares {
-    /// `reserve` is what a tenant leaves free for others once it has its share.
+    /// Creates a budget of `limit` bytes. A tenant that exceeds its fair share must leave `reserve` bytes free.
     #[must_use]
     pub fn new(limit: usize, reserve: usize) -> Self {
         Self(Arc::new(Inner {
@@ -120,7 +119,7 @@ impl Shares {
         self.0.held.lock().bytes
     }
 
-    /// A place for a piece of a tenant's work, and for whom of its callers that is, if they had to say it.
+    /// Registers work of `tenant` as in progress. `credential` identifies the caller, if it had to authenticate.
     #[must_use]
     pub fn enter(&self, tenant: TenantId, credential: Option<Credential>) -> Arc<Seat> {
         let mut held = self.0.held.lock();
@@ -149,7 +148,7 @@ impl Seat {
         self.credential
     }
 
-    /// Nothing yet.
+    /// Creates an empty reservation.
     #[must_use]
     pub fn share(self: &Arc<Self>) -> Share {
         Share {
@@ -186,10 +185,11 @@ impl Share {
         self.bytes
     }
 
-    /// Takes `more` bytes on top, or nothing.
+    /// Adds `more` bytes to the reservation.
     ///
     /// # Errors
-    /// When the caller, the tenant, or all together would hold too much; what was held before stays held.
+    /// Fails if the credential, the tenant or all tenants together would use too much. The reservation is then
+    /// unchanged.
     pub fn grow(&mut self, more: usize) -> Result<(), Refused> {
         let Inner {
             limit,
@@ -225,7 +225,7 @@ impl Share {
         Ok(())
     }
 
-    /// Gives bytes back.
+    /// Releases `less` bytes.
     pub fn shrink(&mut self, less: usize) {
         let mut held = self.seat.shares.0.held.lock();
         held.bytes -= less;
@@ -241,7 +241,7 @@ impl Share {
 }
 
 impl Holding {
-    /// Within their share they take whatever is free, beyond it only what is `left` when others have theirs.
+    /// Checks that `more` bytes fit either within the fair `share` or in `left`, the free memory outside the reserve.
     fn may_grow(
         &self,
         more: usize,

@@ -1,6 +1,6 @@
-//! What a simulation needs so that its seed decides everything: ids that follow from it, and no other threads.
+//! Makes simulations deterministic: IDs derive from a seed, and blocking work stays on the current thread.
 //!
-//! Only a build with debug assertions has it.
+//! This module exists only in builds with debug assertions.
 
 use std::cell::Cell;
 
@@ -8,7 +8,8 @@ thread_local! {
     static STATE: Cell<Option<u64>> = const { Cell::new(None) };
 }
 
-/// From now on the [ids](crate::ids) of this thread follow from a seed, and its [blocking](crate::blocking()) work stays on it.
+/// Starts a simulation on this thread. Its [IDs](crate::ids) then derive from `seed`, and its
+/// [blocking](crate::blocking()) work stays on this thread.
 pub fn begin(seed: u64) {
     STATE.set(Some(seed));
 }
@@ -17,7 +18,7 @@ pub(crate) fn is_on() -> bool {
     STATE.get().is_some()
 }
 
-/// The next number of splitmix64.
+/// Returns the next number of the splitmix64 sequence, or `None` outside a simulation.
 pub(crate) fn draw() -> Option<u64> {
     let state = STATE.get()?.wrapping_add(0x9e37_79b9_7f4a_7c15);
     STATE.set(Some(state));

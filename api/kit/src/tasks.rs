@@ -16,8 +16,8 @@ use tracing::{Instrument as _, error_span};
 
 /// A group of running tasks. Clones are the same group; [`Tasks::child`] makes a group inside it.
 ///
-/// A task that fails or panics is logged once and stops its group: nothing goes on without it. What serves
-/// one client runs in a child of its own, which ends alone.
+/// A task that fails or panics is logged once and stops its whole group. Work for a single client therefore runs in
+/// its own child group, which can stop alone.
 #[derive(Debug, Clone, Default)]
 pub struct Tasks {
     tracker: TaskTracker,
@@ -26,7 +26,7 @@ pub struct Tasks {
 }
 
 impl Tasks {
-    /// A group that stops when this one does, and can be stopped alone. Both drain together.
+    /// Creates a group that stops when this one does, and can also be stopped alone. Both drain together.
     #[must_use]
     pub fn child(&self) -> Self {
         Self {
@@ -92,8 +92,8 @@ impl Tasks {
         self.token.clone().cancelled_owned()
     }
 
-    /// Waits until every task of the whole tree has ended, at most `budget`; says every two seconds who is still busy.
-    /// Returns the names of those that did not make it.
+    /// Waits up to `budget` for all tasks of this group, its parents and its children, and logs the running ones every
+    /// two seconds. Returns the names of the tasks that did not end in time.
     pub async fn drain(&self, budget: Duration) -> Vec<&'static str> {
         self.tracker.close();
         let wait = async {

@@ -1,7 +1,7 @@
-//! Tenants as a label of metrics.
+//! Limits the cardinality of the tenant label in metrics.
 //!
-//! It is the one label that could grow without end, for anybody can name a tenant: after [`MAX_TENANTS`]
-//! names the rest are counted together as [`OTHER`]. Who has a name keeps it, so no counter goes back.
+//! Clients choose tenant IDs, so the label could grow without limit. After [`MAX_TENANTS`] tenants, the rest are
+//! counted together as [`OTHER`]. A tenant never loses its label value, so no counter resets.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -9,12 +9,12 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 use takt_model::TenantId;
 
-/// How many tenants are counted by name.
+/// Maximum number of tenants that get their own label value.
 pub const MAX_TENANTS: usize = 4096;
-/// The name the others are counted under; no tenant can have it.
+/// Label value for all further tenants. It is not a valid tenant ID.
 pub const OTHER: &str = "<other>";
 
-/// Gives tenants names in metrics, at most [`MAX_TENANTS`] of them. Clones share them.
+/// Caches the metrics `M` of up to [`MAX_TENANTS`] tenants. Clones share the cache.
 #[derive(Debug, Clone)]
 pub struct TenantNames<M>(Arc<RwLock<HashMap<TenantId, M>>>);
 
@@ -25,7 +25,7 @@ impl<M> Default for TenantNames<M> {
 }
 
 impl<M: Clone> TenantNames<M> {
-    /// The counters of a tenant, made on its first visit from its name in metrics.
+    /// Returns the metrics of `tenant`. If they are not cached, `make` creates them from the label value.
     pub fn get(&self, tenant: &TenantId, make: impl FnOnce(&str) -> M) -> M {
         if let Some(known) = self.0.read().get(tenant) {
             return known.clone();
