@@ -1,7 +1,7 @@
 //! The formats in which blocks are written.
 
 crate::named! {
-    /// In which format a tenant's blocks are written.
+    /// The format in which a tenant's blocks are written.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
     pub enum BlockFormat {
         #[default]

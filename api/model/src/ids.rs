@@ -1,4 +1,4 @@
-//! Ids that cannot hold an illegal value.
+//! Typed IDs of tenants, traces, spans, blocks and nodes.
 
 use std::str::FromStr;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ macro_rules! debug_with_name {
     };
 }
 
-/// Why a text is not an id.
+/// The reason why a string is not a valid ID.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum IdError {
     #[error("tenant id is empty")]
@@ -44,9 +44,9 @@ pub enum IdError {
     Node(String),
 }
 
-/// A tenant: `[A-Za-z0-9!\-_.*'()]`, 1 to 150 bytes, neither `.` nor `..` (the rules of Tempo).
+/// A valid tenant ID. As in Tempo, it has 1 to 150 bytes from `[A-Za-z0-9!\-_.*'()]`, and is neither `.` nor `..`.
 ///
-/// Cheap to clone: the text is shared.
+/// Clones are cheap, because they share the string.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display, Serialize, Deserialize)]
 #[serde(try_from = "String")]
 pub struct TenantId(Arc<str>);
@@ -60,11 +60,13 @@ impl TryFrom<String> for TenantId {
 
 impl TenantId {
     pub const MAX_BYTES: usize = 150;
-    /// Who everybody is when multi-tenancy is off.
+    /// ID of the only tenant when multi-tenancy is off.
     pub const SINGLE: &'static str = "single-tenant";
 
+    /// Validates `text` as a tenant ID.
+    ///
     /// # Errors
-    /// When the text breaks one of the rules above.
+    /// Fails if `text` is empty, too long, `.` or `..`, or has an unsupported character.
     pub fn new(text: &str) -> Result<Self, IdError> {
         if text.is_empty() {
             return Err(IdError::TenantEmpty);
@@ -107,7 +109,7 @@ impl FromStr for TenantId {
     }
 }
 
-/// 128 bits that name a trace. 64-bit ids are padded with zeros on the left.
+/// A 128-bit trace ID. 64-bit IDs are padded with zeros on the left.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Display)]
 #[display("{:032x}", u128::from_be_bytes(self.0))]
 pub struct TraceId(pub [u8; 16]);
@@ -116,7 +118,7 @@ impl TraceId {
     /// Parses 1 to 32 hex digits of any case; shorter ids are padded on the left (Tempo's rule for lookups).
     ///
     /// # Errors
-    /// When the text is empty, too long or not hex.
+    /// Fails if the text is empty, too long or not hex.
     pub fn parse(text: &str) -> Result<Self, IdError> {
         if text.is_empty() {
             return Err(IdError::TraceEmpty);
@@ -138,7 +140,7 @@ impl TraceId {
         Ok(Self(number.to_be_bytes()))
     }
 
-    /// Without leading zeros, as Tempo's search shows ids.
+    /// Returns the ID in hex without leading zeros, as in Tempo's search results.
     #[must_use]
     pub fn short_hex(&self) -> String {
         format!("{:x}", u128::from_be_bytes(self.0))
@@ -149,9 +151,10 @@ impl TraceId {
         self.0 == [0; 16]
     }
 
-    /// The place of the id in a hash table. Ids are random in their low half by the W3C rules, but some
-    /// are 64 bits long and others made up; the halves are mixed so that neither equal halves nor
-    /// counted ids fall into one place.
+    /// Returns a 64-bit hash of the ID, for hash tables and sharding.
+    ///
+    /// W3C trace IDs have a random low half, but real IDs can be sequential, only 64 bits long, or have equal halves.
+    /// The hash mixes both halves, so that such IDs are spread evenly too.
     #[must_use]
     #[expect(
         clippy::cast_possible_truncation,
@@ -167,7 +170,7 @@ impl TraceId {
 
 debug_with_name!(TraceId);
 
-/// 64 bits that name a span within its trace; zero means "none".
+/// A 64-bit span ID, unique within its trace. Zero means "none".
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Display)]
 #[display("{:016x}", u64::from_be_bytes(self.0))]
 pub struct SpanId(pub [u8; 8]);
@@ -181,7 +184,7 @@ impl SpanId {
 
 debug_with_name!(SpanId);
 
-/// Names a block for ever; a UUID in its canonical lower-case form.
+/// The permanent ID of a block: a UUID, displayed in its canonical lower-case form.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display, Serialize, Deserialize)]
 #[serde(try_from = "String")]
 pub struct BlockId(pub Uuid);
@@ -194,7 +197,7 @@ impl TryFrom<String> for BlockId {
 }
 
 impl BlockId {
-    /// Whether another program has made it, which is Tempo: Takt's ids are of version 7.
+    /// Whether another program, in practice Tempo, created the block: its ID is a standard UUID but not of version 7.
     #[must_use]
     pub fn is_foreign(self) -> bool {
         self.0.get_variant() == uuid::Variant::RFC4122 && self.0.get_version_num() != 7
@@ -212,7 +215,7 @@ impl FromStr for BlockId {
     }
 }
 
-/// A member of the control plane or the data plane.
+/// The ID of a node of the control plane or the data plane.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
 pub struct NodeId(pub u64);
 
@@ -225,11 +228,11 @@ impl FromStr for NodeId {
     }
 }
 
-/// How many events of the control log have been applied.
+/// A position in the control log: the number of events that have been applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Display)]
 pub struct Revision(pub u64);
 
-/// A leader's reign in the control plane.
+/// A Raft term of the control plane, which has at most one leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Term(pub u64);
 

@@ -42,18 +42,20 @@ impl Topic {
     pub const SPOOL: Self = Self("spool");
 }
 
-/// A new journal in a bucket stores nothing for this long. A more recent listing therefore has every journal with an acknowledged span.
+/// How long a listing of the journals in a bucket stays valid.
+///
+/// A new journal stores nothing for this long, so a more recent listing has every journal with an acknowledged span.
 pub const LISTING_HOLDS: Duration = Duration::from_secs(3);
 
-/// The name of a journal in a bucket. It has either the spans of one process, as in `takt-3.1798221600000.0`, or the checkpoints of a
-/// Kafka partition, as in `build.tempo.0.7`.
+/// The name of a journal in a bucket. The journal stores either the spans of one process, as in
+/// `takt-3.1798221600000.0`, or the checkpoints of a Kafka partition, as in `build.tempo.0.7`.
 #[derive(Debug, Display, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[display("{node}.{began}.{slot}")]
 pub struct Name {
     pub node: String,
-    /// Milliseconds since the Unix epoch.
+    /// Start time in milliseconds since the Unix epoch, or 0 for a Kafka partition.
     pub began: u64,
-    /// Distinguishes the journals of a node that are open at the same time.
+    /// Distinguishes the journals of a node that are open at the same time. For Kafka, it is the partition number.
     pub slot: u32,
 }
 
@@ -84,7 +86,7 @@ impl Name {
         }
     }
 
-    /// Returns `None` for the journal of a process.
+    /// Returns the kind of work whose checkpoints this journal stores, or `None` for the journal of a process.
     #[must_use]
     pub fn duty(&self) -> Option<Duty> {
         let (duty, _) = self.node.split_once('.').filter(|_| self.began == 0)?;

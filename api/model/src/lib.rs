@@ -1,7 +1,7 @@
-//! The words both planes share: ids, units, limits, rules, time ranges and the syntax of regular expressions.
+//! Basic types that both planes share: IDs, units, tenant limits, alerting rules, time ranges and RE2 expressions.
 //!
-//! Ids are newtypes whose constructors are the only way in, so a `TenantId` that exists is legal.
-//! Nothing here does I/O, knows a clock or depends on another of our crates.
+//! Almost every crate uses this one. It does no I/O, reads no clock and depends on no other Takt crate. Start with
+//! [`TenantId`], which is validated on construction, and [`Limits`].
 
 mod block_format;
 mod ids;

@@ -1,8 +1,8 @@
-//! What one tenant may do: Tempo's per-tenant limits with Tempo's names and defaults.
+//! Per-tenant limits and overrides, based on Tempo's names and defaults.
 //!
-//! [`Limits`] are the effective values the data plane enforces. [`OverridesPatch`] is what an
-//! operator wrote: only the named fields; every other field inherits from the layer below
-//! (Tempo replaces the whole entry instead; see ADR 0007).
+//! [`Limits`] are the effective values that the data plane enforces. An [`OverridesPatch`] has only the fields that an
+//! operator set, and every other field inherits from the layer below. (Tempo replaces the whole entry instead; see
+//! ADR 0007.)
 
 mod cost;
 mod keep;
@@ -24,7 +24,7 @@ pub use recorded::check::{
 pub use recorded::generator::GeneratorLimits;
 pub use routing::{MAX_CELL_BYTES, Route, Routes, is_cell_name};
 
-/// Why an override cannot stand.
+/// An unknown override name or an invalid value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LimitError {
     #[error("unknown override `{0}`; the closest names are {near}; list all with `takt ctl overrides list-override-fields`", near = near(.0, names()))]
@@ -35,7 +35,7 @@ pub enum LimitError {
     Zero { name: &'static str },
 }
 
-/// How many names are proposed for one that is none.
+/// Number of suggestions for an unknown name.
 const NEAR: usize = 3;
 
 fn names() -> impl Iterator<Item = &'static str> {
@@ -43,7 +43,7 @@ fn names() -> impl Iterator<Item = &'static str> {
     limits.chain(recorded::all().map(|field| field.name))
 }
 
-/// The known names that look most like this one; what holds it, or is held by it, before anything else.
+/// Lists the `known` names that are most similar to `name`, for an error message. Substring matches rank first.
 #[must_use]
 pub fn near<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> String {
     let mut names: Vec<_> = known
@@ -65,9 +65,9 @@ macro_rules! limits {
         #[derive(Debug, Clone, PartialEq)]
         pub struct Limits {
             $( $(#[doc = $doc])+ pub $field: $type, )+
-            /// Which metrics are made from its spans, and how.
+            /// Settings of the metrics generator.
             pub generator: GeneratorLimits,
-            /// The names of those that get copies of its spans.
+            /// Names of the forwarders that receive copies of the tenant's spans.
             pub forwarders: Vec<String>,
         }
 
@@ -75,7 +75,7 @@ macro_rules! limits {
             fn default() -> Self { Self { $( $field: $default, )+ generator: GeneratorLimits::default(), forwarders: Vec::new() } }
         }
 
-        /// The fields an operator named; `None` inherits.
+        /// The overrides that an operator has set. A field that is `None` inherits its value.
         #[derive(Debug, Clone, PartialEq, Default)]
         pub struct OverridesPatch {
             $( pub $field: Option<$type>, )+
@@ -83,7 +83,7 @@ macro_rules! limits {
             pub recorded: BTreeMap<&'static str, String>,
         }
 
-        /// One line of documentation a limit.
+        /// Name, unit and documentation of each typed limit.
         const FIELDS: &[Field] = &[ $( Field {
             name: $name,
             unit: $kind.unit,
@@ -94,10 +94,10 @@ macro_rules! limits {
         }, )+ ];
 
         impl OverridesPatch {
-            /// Sets a field from Tempo's dotted name and a text.
+            /// Parses `value` and sets the override with the dotted `name`, such as `ingestion.rate_limit_bytes`.
             ///
             /// # Errors
-            /// When no field has that name, or the text is not a value for it.
+            /// Fails if the name is unknown or the value is invalid.
             pub fn set(&mut self, name: &str, value: &str) -> Result<(), LimitError> {
                 match name {
                     $( $name => {
@@ -118,10 +118,10 @@ macro_rules! limits {
                 }
             }
 
-            /// Forgets a field, so that it inherits again.
+            /// Removes an override, so that the field inherits its value again.
             ///
             /// # Errors
-            /// When no field has that name.
+            /// Fails if the name is unknown.
             pub fn clear(&mut self, name: &str) -> Result<(), LimitError> {
                 match name {
                     $( $name => { self.$field = None; Ok(()) } )+
@@ -133,7 +133,7 @@ macro_rules! limits {
                 }
             }
 
-            /// The named fields as (name, text), in the order of the documentation.
+            /// Returns the name and value of each override that is set: typed ones as declared, then the rest by name.
             #[must_use]
             pub fn entries(&self) -> Vec<(&'static str, String)> {
                 let mut out = Vec::new();
@@ -142,7 +142,7 @@ macro_rules! limits {
                 out
             }
 
-            /// This patch laid over `below`: the fields named here win.
+            /// Returns the limits that result from applying this patch to `below`.
             #[must_use]
             pub fn over(&self, below: &Limits) -> Limits {
                 Limits {
@@ -157,7 +157,7 @@ macro_rules! limits {
         }
 
         impl Limits {
-            /// Every limit as (name, text).
+            /// Returns the name and value of every limit.
             #[must_use]
             pub fn entries(&self) -> Vec<(&'static str, String)> {
                 let typed = [ $( ($name, ($kind.print)(&self.$field)), )+ ];
@@ -167,7 +167,7 @@ macro_rules! limits {
     };
 }
 
-/// What is a tenant's own business, and no bound of what it may do.
+/// Typed overrides that a tenant may set for itself, because they are preferences and not limits.
 const THEIRS: &[&str] = &["rules.groups", "cost_attribution.dimensions"];
 
 /// Whether a tenant may set an override for itself.
@@ -176,7 +176,7 @@ pub fn is_user_configurable(name: &str) -> bool {
     THEIRS.contains(&name) || recorded::find(name).is_some_and(|field| field.theirs)
 }
 
-/// Every override there is: those that are acted on, then those that are only checked and kept.
+/// Lists all overrides: first the typed limits, then those that are stored as text.
 pub fn overrides() -> impl Iterator<Item = Override> {
     let limits = FIELDS.iter().map(|field| Override {
         field: *field,
@@ -201,42 +201,42 @@ pub fn overrides() -> impl Iterator<Item = Override> {
     limits.chain(recorded)
 }
 
-/// What may be set for a tenant.
+/// Describes one override that can be set for a tenant.
 #[derive(Debug, Clone, Copy)]
 pub struct Override {
     pub field: Field,
-    /// Otherwise it is checked and kept, and nothing acts on it yet.
+    /// Whether Takt implements the override. If not, Takt only validates and stores it.
     pub acted_on: bool,
     /// Whether a tenant may set it for itself.
     pub user_configurable: bool,
 }
 
-/// What one limit is called and means, and what its values are.
+/// The name, documentation and allowed values of one limit.
 #[derive(Debug, Clone, Copy)]
 pub struct Field {
     pub name: &'static str,
     pub unit: &'static str,
-    /// Within what time they are counted, as in `second`; empty where that means nothing.
+    /// The period that the value refers to, such as `second`. Empty if the value is not a rate.
     pub per: &'static str,
     pub zero_is_unbounded: bool,
-    /// All there are; empty where there are more than a few.
+    /// All valid values, or empty if there are too many to list.
     pub choices: &'static [&'static str],
     pub doc: &'static str,
 }
 
-/// What 0 means.
+/// How a limit interprets the value 0.
 #[derive(PartialEq)]
 enum Zero {
-    /// A value like others, or what the documentation says.
+    /// 0 is valid, and has either its literal meaning or the one that the limit documents.
     Allowed,
     Refused,
     Unbounded,
 }
 
-/// How the values of a limit are written as text.
+/// How to parse and print the values of a limit.
 struct Kind<T> {
     unit: &'static str,
-    /// All values there are; empty where there are more than a few.
+    /// All valid values, or empty if there are too many to list.
     choices: &'static [&'static str],
     parse: fn(&str) -> Result<T, String>,
     print: fn(&T) -> String,
@@ -285,7 +285,7 @@ const FLAG: Kind<bool> = Kind {
     ..Kind::new("true or false")
 };
 
-/// Whether something is shared by all processes, as Tempo says it.
+/// Tempo's rate strategy: `global` (true) splits a limit among all processes, and `local` applies it to each.
 const STRATEGY: Kind<bool> = Kind {
     unit: "local or global",
     choices: &["local", "global"],
@@ -297,7 +297,7 @@ const STRATEGY: Kind<bool> = Kind {
     print: |is_shared| if *is_shared { "global" } else { "local" }.to_owned(),
 };
 
-/// The name of a cell; none is the empty text.
+/// A cell name. The value `none` is stored as the empty string.
 const CELL: Kind<String> = Kind {
     parse: |text| match is_cell_name(text) {
         true if text == "none" => Ok(String::new()),
@@ -381,7 +381,7 @@ limits! {
 }
 
 impl Limits {
-    /// Every limit.
+    /// Describes every typed limit. [`overrides`] also lists the overrides that are stored as text.
     #[must_use]
     pub fn fields() -> &'static [Field] {
         FIELDS

@@ -1,5 +1,6 @@
-/// Enums whose variants have names: `named! { pub enum Colour { Red => "red", … } }` makes the enum, `Colour::ALL` in the order
-/// of declaration, and `name`.
+/// Declares an enum whose variants have string names, as in `named! { pub enum Colour { Red => "red", … } }`.
+///
+/// It also generates the method `name` and the constant `ALL`.
 #[macro_export]
 macro_rules! named {
     (
@@ -14,7 +15,7 @@ macro_rules! named {
         }
 
         impl $Enum {
-            /// All of them, as they are declared.
+            /// All variants, in declaration order.
             $seen const ALL: [Self; [$($name),+].len()] = [$(Self::$variant),+];
 
             #[must_use]

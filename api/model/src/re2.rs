@@ -1,32 +1,34 @@
-//! Regular expressions as users of Tempo, Prometheus and the Collector write them: in RE2's syntax, of
-//! which the `regex` crate reads most, and some of it otherwise.
+//! Translates regular expressions from RE2 syntax, which Tempo, Prometheus and the Collector use, to the syntax of the
+//! `regex` crate.
 //!
-//! Where both mean the same, the translation is the expression itself. It differs for what RE2 takes
-//! literally (`/{id}`, `[^[]`, `\<`), for classes and word boundaries, which are ASCII there, and for
-//! `\Q…\E` and octal escapes. The `regex` crate knows some more Unicode classes; they may be used.
+//! Most expressions stay unchanged. The translation differs for text that RE2 reads literally (`/{id}`, `[^[]`, `\<`),
+//! for classes and word boundaries, which are ASCII-only in RE2, and for `\Q…\E` and octal escapes. The additional
+//! Unicode classes of the `regex` crate are allowed.
 
 use regex::{Regex, RegexBuilder};
 
-/// An expression that has been read.
+/// An RE2 expression that has been translated but not yet compiled.
 #[derive(Debug)]
 pub struct Expression {
-    /// In the syntax of the `regex` crate, which says what else is wrong with it. It closes no parenthesis
-    /// but its own, so that it can stand between others.
+    /// The expression in the syntax of the `regex` crate, which finds any remaining errors. It has no unmatched `)`, so
+    /// it is safe to wrap in a group.
     translation: String,
     classes: usize,
     wide_classes: usize,
 }
 
-/// Where case does not count, each takes tens of microseconds to read.
+/// Maximum number of character classes. Each takes tens of microseconds to parse in case-insensitive mode.
 const MAX_CLASSES: usize = 1_000;
-/// Each takes milliseconds to compile where case does not count.
+/// Maximum number of wide character classes. Each takes milliseconds to compile in case-insensitive mode.
 const MAX_WIDE_CLASSES: usize = 8;
-/// From how many characters on a class is wide.
+/// Number of characters from which a range counts as a wide class.
 const WIDE: u32 = 1 << 12;
 
 impl Expression {
+    /// Translates the RE2 expression `text`.
+    ///
     /// # Errors
-    /// When RE2 refuses it where the `regex` crate might not, or it would take too long to compile.
+    /// Fails if it is invalid in RE2 in a way that the `regex` crate might accept, or would take too long to compile.
     pub fn new(text: &str) -> Result<Self, String> {
         let mut read = Self {
             translation: String::with_capacity(text.len()),
@@ -47,24 +49,24 @@ impl Expression {
         Ok(read)
     }
 
-    /// How many classes have a name in Unicode, or thousands of characters.
+    /// Returns the number of named Unicode classes and of ranges with thousands of characters.
     #[must_use]
     pub fn wide_classes(&self) -> usize {
         self.wide_classes
     }
 
-    /// Compiles it to match within a text.
+    /// Compiles the expression to match anywhere in a string.
     ///
     /// # Errors
-    /// When it is wrong, or would take more than `max_bytes`; the text says why.
+    /// Fails if the expression is invalid, or if its compiled size exceeds `max_bytes`.
     pub fn within(&self, max_bytes: usize) -> Result<Regex, String> {
         build(&self.translation, max_bytes)
     }
 
-    /// Compiles it to match a text as a whole, where `.` is a line break too.
+    /// Compiles the expression to match a whole string. `.` also matches a line break.
     ///
     /// # Errors
-    /// As [`Expression::within`].
+    /// Fails in the same cases as [`Expression::within`].
     pub fn whole(&self, max_bytes: usize) -> Result<Regex, String> {
         build(&format!(r"\A(?s:{})\z", self.translation), max_bytes)
     }
@@ -99,7 +101,7 @@ impl Expression {
         Ok(())
     }
 
-    /// What follows a `(`: a group, named or with flags, or flags alone. Nobody asks for the names.
+    /// Translates the group name or flags after a `(`, and returns the remaining text. Group names are dropped.
     fn group<'a>(&mut self, text: &'a str, open: &mut usize) -> Result<&'a str, String> {
         let named = ["?P<", "?<"].iter().find_map(|start| {
             let (name, inside) = text.strip_prefix(start)?.split_once('>')?;
@@ -124,11 +126,11 @@ impl Expression {
         Ok(named.unwrap_or(text))
     }
 
-    /// What follows a `\` outside of brackets.
+    /// Translates the escape after a `\` outside brackets, and returns the remaining text.
     fn escape<'a>(&mut self, text: &'a str) -> Result<&'a str, String> {
         let same = match text.chars().next() {
             Some('Q') => {
-                // Without its end it would take in what is put around the expression.
+                // Require `\E`: an unclosed `\Q` would swallow any text that is later wrapped around the expression.
                 let (quoted, rest) = text[1..]
                     .split_once(r"\E")
                     .ok_or(r"a `\Q` has no closing `\E`")?;
@@ -152,7 +154,7 @@ impl Expression {
         Ok(&text[1..])
     }
 
-    /// What follows a `[`, to its `]`.
+    /// Translates the character class after a `[`, and returns the text after its `]`.
     fn class<'a>(&mut self, text: &'a str) -> Result<&'a str, String> {
         const UNCLOSED: &str = "a `[` has no closing `]`";
         self.translation.push('[');
@@ -199,7 +201,8 @@ impl Expression {
         }
     }
 
-    /// `d`, `W`, `pL`, `P{Greek}` after a `\`, if it is one of these; within brackets or without.
+    /// Translates a class such as `d`, `W`, `pL` or `P{Greek}` after a `\`, inside or outside brackets. Returns the
+    /// remaining text, or `None` if `text` does not start with such a class.
     fn named_class<'a>(&mut self, text: &'a str) -> Result<Option<&'a str>, String> {
         let ascii = match text.chars().next() {
             Some('d') => "[0-9]",
@@ -243,7 +246,7 @@ impl Expression {
     }
 
     fn literal(&mut self, c: char) {
-        // `\<` and `\>` are boundaries of words to the `regex` crate.
+        // Do not escape `<` and `>`: the `regex` crate reads `\<` and `\>` as word boundaries.
         if c.is_ascii_punctuation() && !"<>_".contains(c) {
             self.translation.push('\\');
         }
@@ -255,7 +258,7 @@ fn build(translation: &str, max_bytes: usize) -> Result<Regex, String> {
     let regex = RegexBuilder::new(translation).size_limit(max_bytes).build();
     regex.map_err(|error| match error {
         regex::Error::CompiledTooBig(_) => "the expression is too large".to_owned(),
-        // What stands before the last line shows the translation, which the user never wrote.
+        // Keep only the last line. The others quote the translation, which the user did not write.
         error => {
             let text = error.to_string();
             let last = text.lines().last().unwrap_or_default();
@@ -264,10 +267,11 @@ fn build(translation: &str, max_bytes: usize) -> Result<Regex, String> {
     })
 }
 
-/// How often something may be repeated by a number.
+/// Maximum count in a repetition such as `{2,3}`.
 const MAX_COUNT: u32 = 1_000;
 
-/// How long the repetition is that `text` starts with. A brace that begins none is literal.
+/// Returns the length of the repetition operator at the start of `text`. Returns 0 if there is none, which includes a
+/// literal `{`.
 fn repetition(text: &str) -> Result<usize, String> {
     let length = match text.as_bytes().first() {
         Some(b'*' | b'+' | b'?') => 1,
@@ -288,7 +292,7 @@ fn repetition(text: &str) -> Result<usize, String> {
     Ok(length + usize::from(is_lazy))
 }
 
-/// `2`, `2,` and `2,3`, but not `,3` or `02`.
+/// Parses the counts of a repetition: `2`, `2,` or `2,3`, but not `,3` or `02`.
 fn counts(inside: &str) -> Option<[u32; 2]> {
     let count = |text: &str| {
         let is_number = text.bytes().all(|byte| byte.is_ascii_digit()) && !text.is_empty();
@@ -307,14 +311,14 @@ const POSIX: [&str; 14] = [
     "space", "upper", "word", "xdigit",
 ];
 
-/// The name between `[:` and `:]`, if `text` starts so.
+/// Returns the name of the POSIX class, such as `[:alpha:]`, at the start of `text`.
 fn posix(text: &str) -> Option<&str> {
     let inside = text.strip_prefix("[:")?;
     let end = inside.find(|c: char| !c.is_ascii_alphanumeric() && c != '^')?;
     inside[end..].starts_with(":]").then(|| &inside[..end])
 }
 
-/// The next character of a class, unless the text ends.
+/// Parses the next, possibly escaped, character of a class. Returns `None` at the end of the text.
 fn member(text: &str) -> Result<Option<(char, &str)>, String> {
     if let Some(escaped) = text.strip_prefix('\\') {
         return character(escaped).map(Some);
@@ -323,7 +327,7 @@ fn member(text: &str) -> Result<Option<(char, &str)>, String> {
     Ok(next.map(|c| (c, &text[c.len_utf8()..])))
 }
 
-/// The one character that stands after a `\`.
+/// Decodes the escaped character after a `\`, and returns it with the remaining text.
 fn character(text: &str) -> Result<(char, &str), String> {
     let kind = text
         .chars()
@@ -350,7 +354,7 @@ fn character(text: &str) -> Result<(char, &str), String> {
             let code = u32::from_str_radix(digits, 16).ok();
             (code.filter(|_| is_number), rest)
         }
-        // A digit alone would be a reference to a group.
+        // A single digit from 1 to 7 would be a backreference, not an octal escape.
         ('0', length) | ('1'..='7', length @ 2..) => (
             u32::from_str_radix(&text[..length], 8).ok(),
             &text[length..],

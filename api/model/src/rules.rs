@@ -1,8 +1,7 @@
-//! Rules on traces: TraceQL metrics queries asked on a schedule, and what becomes of their answers.
+//! Alerting and recording rules, which run TraceQL metrics queries on a schedule.
 //!
-//! Shape and names are those of Prometheus' rule files, so that people know them; one field is added,
-//! `query_window`: how far back the queries of a group look. What TraceQL means is not known here:
-//! `expr` is a text.
+//! The format is that of Prometheus rule files, plus `query_window`: the time range that a group's queries cover.
+//! This crate treats `expr` as text and does not parse TraceQL.
 
 mod raw;
 mod template;
@@ -18,44 +17,44 @@ use serde::{Deserialize, Serialize};
 
 pub use template::{Template, TemplateError, label_name};
 
-/// Longest text of all rules of a tenant.
+/// Maximum size of a tenant's rules as JSON.
 pub const MAX_BYTES: usize = 256 << 10;
 pub const MAX_GROUPS: usize = 100;
-/// Most rules in all groups together.
+/// Maximum number of rules in all groups together.
 pub const MAX_RULES: usize = 1000;
-/// Most labels, and most annotations, of one rule.
+/// Maximum number of labels of one rule. The same limit applies to its annotations.
 pub const MAX_LABELS: usize = 32;
-/// Most series a rule may have whose group does not say `limit`.
+/// Maximum number of series per rule in a group that does not set `limit`.
 pub const DEFAULT_LIMIT: usize = 1000;
 pub const MAX_LIMIT: usize = 10_000;
 pub const MIN_INTERVAL: Duration = Duration::from_secs(1);
-/// Longest interval, window and wait of any rule.
+/// Maximum of every duration in a group or rule, such as `interval` or `for`.
 pub const MAX_DURATION: Duration = Duration::from_secs(7 * 24 * 3600);
 
-/// The rules of one tenant. They are legal: names are unique and well formed, templates are read.
+/// The validated rule groups of one tenant: group names are unique, names are well formed, and templates are parsed.
 ///
-/// As a text they are the JSON of the list under `groups` in a rule file. Clones share.
+/// The text form is the `groups` list of a rule file, as JSON. Clones are cheap.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(try_from = "Vec<raw::Group>", into = "Vec<raw::Group>")]
 pub struct RuleGroups(Arc<[Arc<RuleGroup>]>);
 
-/// Rules that are evaluated together, one after the other, at the same moments.
+/// Rules that are evaluated in sequence, on the same schedule.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RuleGroup {
     /// Unique for the tenant.
     pub name: String,
-    /// From one evaluation to the next; `None` is the server's.
+    /// Time between evaluations. `None` selects the server's default.
     pub interval: Option<Duration>,
-    /// How far back a query looks; `None` is one interval.
+    /// Length of the time range that each query covers. `None` means one interval.
     pub query_window: Option<Duration>,
-    /// How long a moment must be past before it is asked about; `None` is the server's.
+    /// How far the end of the queried range lags behind the evaluation time. `None` selects the server's default.
     pub query_offset: Option<Duration>,
-    /// Most series a rule may have; `None` is [`DEFAULT_LIMIT`].
+    /// Maximum number of series per rule. `None` means [`DEFAULT_LIMIT`].
     pub limit: Option<usize>,
     pub rules: Vec<Rule>,
 }
 
-/// One query, and what its answer is for.
+/// An alerting or recording rule.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rule {
     /// A TraceQL metrics query.
@@ -65,18 +64,18 @@ pub struct Rule {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Purpose {
-    /// Each series of the answer is an alert.
+    /// Each series of the result becomes an alert.
     Alert(AlertRule),
-    /// Each series of the answer is written under a new name.
+    /// Each series of the result is written under a new metric name.
     Record(RecordRule),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AlertRule {
     pub name: String,
-    /// `for`: how long a series must be there before its alert fires.
+    /// The `for` field: how long a series must be present before its alert fires.
     pub hold: Duration,
-    /// How long an alert goes on firing after its series went away.
+    /// How long an alert keeps firing after its series has disappeared.
     pub keep_firing: Duration,
     pub labels: BTreeMap<String, Template>,
     pub annotations: BTreeMap<String, Template>,
@@ -89,7 +88,7 @@ pub struct RecordRule {
     pub labels: BTreeMap<String, String>,
 }
 
-/// Why rules cannot stand.
+/// The reason why a tenant's rule groups are invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RuleError {
     #[error("not a list of rule groups: {0}")]
@@ -107,14 +106,14 @@ pub enum RuleError {
     #[error("group `{group}`, rule {number} (`{rule}`): {problem}")]
     Rule {
         group: String,
-        /// Counted from one.
+        /// Position of the rule in its group, starting at 1.
         number: usize,
         rule: String,
         problem: Problem,
     },
 }
 
-/// What is wrong with one group or rule.
+/// A validation error in one group or rule.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
     #[error("a rule must have exactly one of `alert` and `record`")]
@@ -162,7 +161,7 @@ pub enum Problem {
 }
 
 impl RuleGroup {
-    /// Most series one of its rules may have.
+    /// Returns the maximum number of series per rule.
     #[must_use]
     pub fn series_max(&self) -> usize {
         self.limit.unwrap_or(DEFAULT_LIMIT)

@@ -1,4 +1,4 @@
-//! What TraceQL and selectors call kinds and statuses of spans, by their numbers in OTLP.
+//! The names of span kinds and statuses in TraceQL and selectors, indexed by their OTLP numbers.
 
 pub const KINDS: [&str; 6] = [
     "unspecified",

@@ -1,4 +1,4 @@
-//! Moments and ranges of time, in nanoseconds since the Unix epoch.
+//! Timestamps and time ranges, in nanoseconds since the Unix epoch.
 
 use std::fmt;
 use std::time::Duration;
@@ -33,13 +33,13 @@ impl UnixNano {
         Self(self.0.saturating_sub(nanos(duration)))
     }
 
-    /// How long after `earlier` this is; zero if it is not after it.
+    /// Returns the time elapsed since `earlier`, or zero if `earlier` is later.
     #[must_use]
     pub const fn since(self, earlier: Self) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
 
-    /// How far apart the two are, whichever came first: what tells age on a clock that may be set back.
+    /// Returns the absolute difference between two timestamps. Use it for ages when the clock may have been set back.
     #[must_use]
     pub const fn apart(self, other: Self) -> Duration {
         Duration::from_nanos(self.0.abs_diff(other.0))

@@ -1,4 +1,4 @@
-//! Quantities as people write them: `64MiB`, `30s`, `1h30m`, `14d`, `+Inf`.
+//! Parses and formats human-readable quantities, such as `64MiB`, `30s`, `1h30m`, `14d` and `+Inf`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,7 +8,7 @@ mod number;
 
 pub use number::parse_whole;
 
-/// Why a text is not a quantity.
+/// The reason why a string is not a valid size or duration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UnitError {
     #[error("`{0}` is not a size: write a number and a unit, such as `64MiB`, `5MB` or `1024`")]
@@ -21,7 +21,7 @@ pub enum UnitError {
     Overflow(String),
 }
 
-/// A number as Go and Prometheus write it, who have `+Inf` where Rust has `inf`.
+/// Formats a float, writing infinities as `+Inf` and `-Inf` like Go and Prometheus.
 #[must_use]
 pub fn format_float(number: f64) -> String {
     match number {
@@ -93,10 +93,10 @@ const TIME_UNITS: [(&str, u64); 10] = [
     ("y", 31_536_000_000_000_000),
 ];
 
-/// Reads Go's and Prometheus' forms: `1.5s`, `1h30m`, `14d`, `0`.
+/// Parses a duration in Go or Prometheus syntax, such as `1.5s`, `1h30m`, `14d` or `0`.
 ///
 /// # Errors
-/// When a number or unit is missing, or the sum does not fit 64 bits of nanoseconds.
+/// Fails if a number or unit is missing or invalid, or if the total overflows a `Duration`.
 pub fn parse_duration(text: &str) -> Result<Duration, UnitError> {
     let bad = || UnitError::Duration(text.to_owned());
     if text == "0" {
@@ -140,7 +140,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, UnitError> {
     }
 }
 
-/// Writes a duration so that [`parse_duration`] reads the same value: `1h30m`, `1500ms` as `1s500ms`.
+/// Formats a duration in a form that [`parse_duration`] reads back, such as `1h30m` or `1s500ms`.
 #[must_use]
 pub fn format_duration(duration: Duration) -> String {
     let mut rest = u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);

@@ -1,4 +1,4 @@
-//! By which attributes a tenant's costs are told apart.
+//! The attributes by which cost attribution breaks down a tenant's usage.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,11 +6,12 @@ use std::str::FromStr;
 
 use super::recorded::check::{mapping, sanitised};
 
-/// Each is looked for on every span.
+/// Maximum number of labels. Each one costs an attribute lookup on every span.
 const MOST_LABELS: usize = 16;
 
-/// Attributes and the labels that stand for them, as Tempo's `cost_attribution.dimensions`: the key may begin with `resource.` or
-/// `span.`, and an empty label is made of it.
+/// A map from attributes to labels, as in Tempo's `cost_attribution.dimensions`.
+///
+/// A key may start with `resource.` or `span.`. If a label is empty, it is derived from the key.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CostLabels {
     written: BTreeMap<String, String>,
@@ -24,7 +25,7 @@ pub struct CostLabel {
     pub on: CostScope,
 }
 
-/// Where an attribute is looked for.
+/// Where cost attribution looks up an attribute.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CostScope {
     /// On the span, then on its resource.
@@ -34,7 +35,7 @@ pub enum CostScope {
 }
 
 impl CostLabels {
-    /// By attribute, as they were written.
+    /// Returns the labels, sorted by their attribute keys as written.
     #[must_use]
     pub fn labels(&self) -> &[CostLabel] {
         &self.labels

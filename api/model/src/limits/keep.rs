@@ -1,4 +1,4 @@
-//! Traces that are kept longer than others.
+//! Retention rules, which keep some traces longer than the tenant's block retention.
 
 use std::fmt;
 use std::ops::Deref;
@@ -8,17 +8,17 @@ use std::time::Duration;
 
 use crate::{format_duration, parse_duration};
 
-/// Each rule makes blocks be looked through once more.
+/// Maximum number of rules. Each one costs another scan of the blocks.
 const MOST: usize = 20;
 
-/// As a text that can stand in a file.
+/// Text form of an empty rule list, for use in configuration files.
 const NONE: &str = "none";
 
-/// Which traces are kept longer, and how long. Clones share.
+/// A tenant's retention rules. Clones are cheap.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct KeepRules(Arc<[KeepRule]>);
 
-/// The traces in which a TraceQL query finds something. What it means is not known here.
+/// Keeps the traces that match the TraceQL `query` for the duration `keep`. This crate does not parse the query.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeepRule {
     pub keep: Duration,

@@ -1,6 +1,7 @@
-//! Overrides that are checked and kept as canonical text: those of the metrics generator, `forwarders`, and those that nothing acts on yet.
+//! Overrides that are validated and stored as canonical text: those of the metrics generator, `forwarders`, and Tempo
+//! overrides that Takt does not implement.
 //!
-//! Whoever comes from Tempo may set the latter today; the part of Takt that will act on one moves it to
+//! Takt accepts the unimplemented ones for users who migrate from Tempo. To implement one, move it to
 //! [`Limits`](crate::Limits).
 
 pub(super) mod check;
@@ -8,18 +9,18 @@ pub(super) mod generator;
 
 use check::{Check, boolean, columns, duration, names, number};
 
-/// One of them.
+/// The definition of an override that is stored as text.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Recorded {
     pub(crate) name: &'static str,
     pub(crate) unit: &'static str,
     pub(crate) doc: &'static str,
     pub(crate) zero_is_unbounded: bool,
-    /// All values there are, if they are few.
+    /// All valid values, or empty if there are too many to list.
     pub(crate) choices: &'static [&'static str],
     /// Whether a tenant may set it for itself.
     pub(crate) theirs: bool,
-    /// What holds unless it is set, if anything acts on it.
+    /// The default value, or `None` if Takt does not implement the override.
     pub(crate) default: Option<&'static str>,
     check: Check,
 }
@@ -40,7 +41,7 @@ impl Recorded {
         self
     }
 
-    /// The canonical text of a value.
+    /// Validates a value and returns its canonical text.
     pub(crate) fn canonical(&self, text: &str) -> Result<String, String> {
         (self.check)(text.trim())
     }
@@ -67,7 +68,7 @@ const fn of(name: &'static str, unit: &'static str, check: Check, doc: &'static 
     }
 }
 
-/// One that a tenant may set for itself, too.
+/// Defines an override that a tenant may set for itself.
 const fn theirs(
     name: &'static str,
     unit: &'static str,
@@ -87,7 +88,7 @@ const JSON: &str = "JSON";
 const LIST: &str = "list with commas";
 const TEXT: &str = "text";
 
-/// With Tempo's names.
+/// The text overrides other than `generator::FIELDS`. They have Tempo's names.
 const RECORDED: &[Recorded] = &[
     of(
         "ingestion.max_global_traces_per_user",

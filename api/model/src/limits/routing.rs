@@ -1,16 +1,17 @@
-//! Which cell serves a tenant, and which of its requests are served at all.
+//! Values of the `routing.*` overrides: cell names, and the request types that can be disabled for a tenant.
 
 use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
-/// Longest name of a cell.
+/// Maximum length of a cell name.
 pub const MAX_CELL_BYTES: usize = 63;
 
-/// As a text that can stand in a file.
+/// Text form of an empty set of routes, for use in configuration files.
 const NONE: &str = "none";
 
-/// Whether a cell may be called so: a few of `a-z 0-9 -`. The empty name is nobody's.
+/// Whether `name` has at most [`MAX_CELL_BYTES`] characters, all from `a-z 0-9 -`. The empty name passes, and means
+/// no cell.
 #[must_use]
 pub fn is_cell_name(name: &str) -> bool {
     let legal =
@@ -22,9 +23,9 @@ crate::named! {
     /// A kind of request that can be switched off for a tenant.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
     pub enum Route {
-        /// Spans that are sent.
+        /// Ingestion of spans.
         Writes => "writes",
-        /// Traces by their id, and two compared.
+        /// Lookup of a trace by ID, and comparison of two traces.
         Traces => "traces",
         Search => "search",
         /// Names and values of attributes.
@@ -33,7 +34,7 @@ crate::named! {
     }
 }
 
-/// Some routes, written with commas between.
+/// A set of routes, written as a comma-separated list.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Routes(BTreeSet<Route>);
 

@@ -1,4 +1,4 @@
-//! Rules as they are written, and the way from there to legal ones.
+//! The serialized form of rules, and its validation and conversion to [`RuleGroups`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,10 +1,10 @@
-//! Texts with `{{ $value }}` and `{{ $labels.name }}` in them; nothing else may stand in braces.
+//! Templates for the labels and annotations of alerts. Only `{{ $value }}` and `{{ $labels.name }}` are supported.
 
 use derive_more::Display;
 
 use crate::format_float;
 
-/// A text that is filled in for each series.
+/// A text with placeholders for the value and labels of a series.
 #[derive(Debug, Clone, PartialEq, Eq, Display)]
 #[display("{text}")]
 pub struct Template {
@@ -16,11 +16,11 @@ pub struct Template {
 enum Piece {
     Text(String),
     Value,
-    /// By the name labels have outside of TraceQL.
+    /// The value of a label, identified by its Prometheus name (see [`label_name`]).
     Label(String),
 }
 
-/// Why a text is not a template.
+/// A syntax error in a template.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TemplateError {
     #[error("`{{{{` at byte {0} has no closing `}}}}`")]
@@ -31,7 +31,8 @@ pub enum TemplateError {
     Unknown(String),
 }
 
-/// The name of an attribute as a label of Prometheus: everything but letters and digits becomes `_`.
+/// Converts an attribute name to a Prometheus label name. Everything but ASCII letters and digits becomes `_`, and a
+/// leading digit gets the prefix `_`.
 #[must_use]
 pub fn label_name(attribute: &str) -> String {
     let mut name = crate::sanitised(attribute);
@@ -42,8 +43,10 @@ pub fn label_name(attribute: &str) -> String {
 }
 
 impl Template {
+    /// Parses a template.
+    ///
     /// # Errors
-    /// When something stands in braces that cannot be filled in.
+    /// Fails if a placeholder is unclosed or unsupported.
     pub fn new(text: String) -> Result<Self, TemplateError> {
         let mut pieces = Vec::new();
         let mut rest = text.as_str();
@@ -63,7 +66,7 @@ impl Template {
         Ok(Self { text, pieces })
     }
 
-    /// Fills in; a label that is not there is empty.
+    /// Fills in the placeholders. A missing label expands to the empty string.
     #[must_use]
     pub fn expand<'a>(&self, value: f64, label: impl Fn(&str) -> Option<&'a str>) -> String {
         let mut out = String::new();

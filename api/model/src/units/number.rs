@@ -25,7 +25,7 @@ pub fn parse_whole(text: &str) -> Option<u64> {
 /// Parses a size, such as `64MiB`, `1.5 GB`, `2Gi` or `5e+06`. A fraction of a byte is rounded up.
 ///
 /// # Errors
-/// When the text is not a size, or the size does not fit 64 bits.
+/// Fails if the text is not a size, or the size does not fit 64 bits.
 pub(super) fn size(text: &str) -> Result<ByteSize, UnitError> {
     let invalid = || UnitError::Size(text.to_owned());
     let number = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
@@ -44,7 +44,7 @@ pub(super) fn size(text: &str) -> Result<ByteSize, UnitError> {
 
 /// Returns the number of bytes in a unit.
 fn unit_factor(unit: &str) -> Option<u128> {
-    // Kubernetes reads `m` as a thousandth, and Docker reads `m` and `g` as powers of 1024.
+    // Reject ambiguous units: Kubernetes reads `m` as a thousandth, and Docker reads `m` and `g` as powers of 1024.
     if matches!(unit, "m" | "g" | "t") {
         return None;
     }

@@ -1,4 +1,4 @@
-//! What values of each kind are legal, and their canonical text.
+//! Validators for override values. Each returns the value's canonical text, or an error message.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,10 +9,10 @@ use crate::{format_duration, parse_duration};
 
 pub(super) type Check = fn(&str) -> Result<String, String>;
 
-/// The whole value of an override; a larger one is refused.
+/// Maximum size of a list or JSON value.
 const MAX_BYTES: usize = 64 << 10;
 const MAX_ITEMS: usize = 256;
-/// Each is tried on every span.
+/// Maximum total number of conditions in a list of filter policies. Each one is evaluated on every span.
 const MAX_CONDITIONS: usize = 64;
 const PROCESSORS: [&str; 9] = [
     "span-metrics",
@@ -65,7 +65,7 @@ pub(super) fn choice(text: &str, known: &[&str]) -> Result<String, String> {
     }
 }
 
-/// A number above one, written without an exponent.
+/// Validates a number above 1 and at most 100, and formats it without an exponent.
 pub(super) fn ratio(text: &str) -> Result<String, String> {
     let ratio: f64 = text
         .parse()
@@ -132,14 +132,14 @@ pub(super) fn processors(text: &str) -> Result<String, String> {
     Ok(items.join(","))
 }
 
-/// Attributes whose labels are told apart.
+/// Validates a list of attributes, which must convert to distinct label names.
 pub(super) fn attributes(text: &str) -> Result<String, String> {
     let items = list(text)?;
     collide(items.iter().copied())?;
     Ok(items.join(","))
 }
 
-/// Two names that become the same label would be one series.
+/// Checks that `names` convert to valid, distinct label names. Equal labels would merge different series.
 fn collide<'a>(names: impl Iterator<Item = &'a str>) -> Result<(), String> {
     let mut seen: BTreeMap<String, &str> = BTreeMap::new();
     for name in names {
@@ -161,7 +161,7 @@ fn collide<'a>(names: impl Iterator<Item = &'a str>) -> Result<(), String> {
     Ok(())
 }
 
-/// As Prometheus wants its labels: every other character is an underscore.
+/// Replaces every character that Prometheus does not allow in a label name with `_`.
 #[must_use]
 pub fn sanitised(name: &str) -> String {
     let legal = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
@@ -246,7 +246,7 @@ pub(super) fn headers(text: &str) -> Result<String, String> {
     }
 }
 
-/// Attribute to label; an empty label is the attribute's own, sanitised.
+/// Validates a JSON map from attributes to labels. An empty label stands for the sanitised attribute name.
 pub(in crate::limits) fn mapping(text: &str) -> Result<String, String> {
     let mapping: BTreeMap<String, String> = json(text)?;
     collide(
@@ -279,7 +279,7 @@ pub(super) fn toggles(text: &str) -> Result<String, String> {
     }
 }
 
-/// One of `dimension_mappings`: a label that is put together from attributes.
+/// An entry of `dimension_mappings`: a label whose value joins the values of attributes.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DimensionMapping {
@@ -308,7 +308,7 @@ pub(in crate::limits) fn mappings(text: &str) -> Result<String, String> {
     written(&mappings)
 }
 
-/// One of `filter_policies`.
+/// An entry of `filter_policies`, which selects the spans that the metrics generator counts.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FilterPolicy {
@@ -320,7 +320,7 @@ pub struct FilterPolicy {
     pub exclude: Option<PolicyMatch>,
 }
 
-/// Holds for a span of which all its attributes do.
+/// A condition that matches a span if all of `attributes` match.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PolicyMatch {
@@ -328,7 +328,7 @@ pub struct PolicyMatch {
     pub attributes: Vec<MatchAttribute>,
 }
 
-/// Whether a value is the same, of the same type, or an expression is found in it.
+/// How to compare an attribute: for equal type and value, or by searching it for a regular expression.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MatchType {
@@ -336,7 +336,7 @@ pub enum MatchType {
     Regex,
 }
 
-/// The key is `span.…`, `resource.…`, `kind`, `name` or `status`.
+/// One attribute condition of a filter policy. The key is `span.…`, `resource.…`, `kind`, `name` or `status`.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MatchAttribute {
@@ -344,7 +344,8 @@ pub struct MatchAttribute {
     pub value: serde_json::Value,
 }
 
-/// Keys are those of TraceQL: `span.x`, `resource.x`, or `kind`, `name` and `status`. Regular expressions compile.
+/// Validates filter policies. Keys must be `span.x`, `resource.x`, `kind`, `name` or `status`, as in TraceQL, and
+/// regular expressions must compile.
 pub(super) fn filters(text: &str) -> Result<String, String> {
     let policies: Vec<FilterPolicy> = json(text)?;
     let mut conditions = 0;
@@ -448,7 +449,7 @@ pub(super) fn columns(text: &str) -> Result<String, String> {
     written(&columns)
 }
 
-/// Texts in messages are short.
+/// Truncates `text` to 80 characters for an error message.
 fn cut(text: &str) -> String {
     text.chars().take(80).collect()
 }

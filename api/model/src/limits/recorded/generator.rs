@@ -1,4 +1,4 @@
-//! What the metrics generator is told for each tenant, with Tempo's names and defaults.
+//! Per-tenant settings of the metrics generator, with Tempo's names and defaults.
 
 use std::collections::BTreeMap;
 
@@ -12,24 +12,24 @@ const PREFIX: &str = "metrics_generator.";
 const HISTOGRAMS: &[&str] = &["classic", "native", "both"];
 const SANITIZATIONS: &[&str] = &["", "dry_run", "enabled"];
 
-/// The overrides under `metrics_generator` that are acted on. Each is legal, and in its canonical text.
+/// The implemented `metrics_generator.*` overrides of a tenant, as validated canonical text.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct GeneratorLimits {
-    /// What is not the default, by its name without the prefix.
+    /// The values that differ from their default, by name without the `metrics_generator.` prefix.
     changed: BTreeMap<&'static str, String>,
 }
 
 impl GeneratorLimits {
-    /// Whether any metrics are made.
+    /// Whether any processor is enabled, so that the generator produces metrics for the tenant.
     #[must_use]
     pub fn is_on(&self) -> bool {
         self.changed.contains_key("processors")
     }
 
-    /// One of them, such as `processor.span_metrics.dimensions`.
+    /// Returns the effective value of a setting. `name` has no prefix, as in `processor.span_metrics.dimensions`.
     ///
     /// # Panics
-    /// When none has that name.
+    /// Panics if no setting has that name.
     #[must_use]
     pub fn get(&self, name: &str) -> &str {
         let changed = self.changed.get(name).map(String::as_str);
@@ -39,7 +39,7 @@ impl GeneratorLimits {
             .expect("the generator asks for its own overrides")
     }
 
-    /// These, but for what `recorded` names.
+    /// Returns these settings with the overrides in `recorded` applied.
     pub(crate) fn under(&self, recorded: &BTreeMap<&'static str, String>) -> Self {
         let mut changed = self.changed.clone();
         for (field, (name, default)) in FIELDS.iter().zip(defaults()) {
