@@ -16,7 +16,8 @@ pub(crate) type KeySet = BTreeMap<String, Arc<[PublicKey]>>;
 /// A key that verifies signatures.
 #[derive(Debug, Clone)]
 pub(crate) struct PublicKey {
-    /// The key's `kid`. A key without one is identified by its JSON text, so that Takt notices when the issuer replaces it.
+    /// The key's `kid`. A key without one is identified by its JSON text, so that Takt notices when the issuer replaces
+    /// it.
     pub(crate) id: String,
     pub(crate) has_kid: bool,
     /// The only algorithm that the key is valid for, if the issuer names one.
@@ -29,8 +30,8 @@ struct Document {
     keys: Vec<Value>,
 }
 
-/// Returns the signing keys of a key set. Skips encryption keys and entries that it cannot read, as section 5 of the RFC
-/// recommends.
+/// Returns the signing keys of a key set. Skips encryption keys and entries that it cannot read, as section 5 of the
+/// RFC recommends.
 pub(crate) fn parse(body: &[u8]) -> Result<KeySet, serde_json::Error> {
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
     let document: Document = serde_json::from_slice(body)?;
@@ -65,7 +66,8 @@ fn signing_key(entry: Value) -> Option<PublicKey> {
     })
 }
 
-/// Removes empty members, and converts numbers from standard or padded Base64 to the URL-safe form that the RFC requires.
+/// Removes empty members, and converts numbers from standard or padded Base64 to the URL-safe form that the RFC
+/// requires.
 fn normalized(mut members: Map<String, Value>) -> Map<String, Value> {
     members.retain(|_, value| value.as_str() != Some(""));
     for name in ["n", "e", "x", "y"] {

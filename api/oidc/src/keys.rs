@@ -1,4 +1,4 @@
-//! The public keys of issuers: fetched, kept, fetched again.
+//! Fetches, caches and refreshes the public keys of OIDC issuers.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,26 +14,26 @@ use takt_policy::credentials::plain;
 use super::key_set::{self, KeySet, PublicKey};
 use super::{LEEWAY_SECONDS, Refused};
 
-/// Keys are taken for fresh at least and at most this long, whatever the issuer says.
+/// Minimum time for which keys count as fresh. The issuer's `max-age` is clamped between this and `FRESH_MAX`.
 const FRESH_MIN: Duration = Duration::from_secs(60);
 const FRESH_MAX: Duration = Duration::from_secs(3600);
-/// While an issuer does not answer, its keys are believed this long.
+/// Maximum age of cached keys that are still used while their issuer is unavailable.
 const STALE_MAX: Duration = Duration::from_secs(24 * 3600);
-/// Keys are fetched again so long before they are old.
+/// How long before their expiry [`Keys::prepare`] refreshes keys.
 const AHEAD: Duration = Duration::from_secs(30);
-/// A key nobody knows makes us ask again, but not more often than this.
+/// Minimum interval between fetches from one issuer, for example for tokens with an unknown key ID.
 pub(crate) const ASK_AGAIN: Duration = Duration::from_secs(5);
 const MAX_BODY_BYTES: usize = 256 << 10;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Where keys come from; tests have an issuer of their own.
+/// The HTTP requests that Takt sends to issuers. Tests implement it with a fake issuer.
 #[async_trait::async_trait]
 pub trait Fetch: fmt::Debug + Send + Sync + 'static {
-    /// The body of a document, such as a key set, and how long it may be kept if that is said.
+    /// Fetches a document, such as a key set. Returns its body, and its cache lifetime if the response gives one.
     async fn fetch(&self, url: &str) -> Result<(Vec<u8>, Option<Duration>), FetchError>;
 
-    /// Posts a form to a token endpoint and returns the response body. `basic` is the user name and password for HTTP Basic
-    /// authentication. The default implementation serves no token endpoint.
+    /// Posts a form to a token endpoint and returns the response body. `basic` is the user name and password for HTTP
+    /// Basic authentication. The default implementation serves no token endpoint.
     async fn submit(
         &self,
         _url: &str,
@@ -71,13 +71,13 @@ struct TokenError {
     error: String,
 }
 
-/// Over the network; redirects are not followed.
+/// The [`Fetch`] implementation that uses the network. It does not follow redirects.
 #[derive(Debug, Clone)]
 pub struct HttpKeys(reqwest::Client);
 
 impl HttpKeys {
     /// # Errors
-    /// When the machine's certificates cannot be read.
+    /// Fails if the HTTP client cannot be built, for example because the system's CA certificates are unreadable.
     pub fn new() -> Result<Self, FetchError> {
         let client = reqwest::Client::builder()
             .redirect(reqwest::redirect::Policy::none())
@@ -137,7 +137,7 @@ async fn read_limited(mut response: reqwest::Response) -> Result<Vec<u8>, FetchE
     Ok(body)
 }
 
-/// No issuer answers.
+/// A [`Fetch`] implementation that fails every request with status 404.
 #[derive(Debug)]
 pub struct NoKeys;
 
@@ -158,11 +158,11 @@ pub(crate) fn max_age(control: &str) -> Option<Duration> {
     seconds.parse().ok().map(Duration::from_secs)
 }
 
-/// What is kept of one issuer.
+/// The cached keys and fetch state of one issuer.
 #[derive(Debug, Default)]
 struct Issuer {
     kept: Mutex<Kept>,
-    /// One fetch at a time: when it was tried last. Whoever needs what it brings waits for it.
+    /// Time of the last fetch attempt. Locked during a fetch, so that callers that need its result wait for it.
     asked: tokio::sync::Mutex<Option<UnixNano>>,
 }
 
@@ -173,7 +173,7 @@ struct Kept {
     fresh_until: UnixNano,
 }
 
-/// The keys of all issuers that were asked for. Clones share them.
+/// A cache of the issuers' public keys, by key set URL. Clones share it.
 #[derive(Debug, Clone)]
 pub struct Keys {
     fetch: Arc<dyn Fetch>,
@@ -200,8 +200,8 @@ impl Keys {
         self.key(url, kid, UnixNano::MIN).await.is_ok()
     }
 
-    /// Returns the keys with the ID `kid`, for a token that was issued at `issued`. If they are cached, only the caller that
-    /// refreshes an expired cache waits for the issuer.
+    /// Returns the keys with the ID `kid`, for a token that was issued at `issued`. If they are cached, only the caller
+    /// that refreshes an expired cache waits for the issuer.
     pub(crate) async fn key(
         &self,
         url: &str,
@@ -240,7 +240,7 @@ impl Keys {
         keys.filter(|key| !key.has_kid).cloned().collect()
     }
 
-    /// Fetches the keys of these issuers that are not there, or old soon: nobody then waits for them.
+    /// Prefetches the key sets at `urls` that are missing or expire soon, so that requests do not wait for them.
     pub async fn prepare(&self, urls: &[String]) {
         let each = urls.iter().map(async |url| {
             let issuer = Arc::clone(self.issuers.lock().entry(url.clone()).or_default());
@@ -254,7 +254,7 @@ impl Keys {
         futures::future::join_all(each).await;
     }
 
-    /// Fetches keys, unless that was tried just now.
+    /// Fetches an issuer's keys, unless the last attempt was less than `ASK_AGAIN` ago.
     async fn ask(&self, url: &str, issuer: &Issuer, asked: &mut Option<UnixNano>) {
         let now = self.clock.now();
         if asked.is_some_and(|asked| now.since(asked) < ASK_AGAIN) {
@@ -296,13 +296,15 @@ impl Keys {
 }
 
 impl Kept {
-    /// Returns the keys, unless they are too old or there are none. An empty set is the issuer's fault, not the token's.
+    /// Returns the keys, unless they are too old or there are none. An empty set is the issuer's fault, not the
+    /// token's.
     fn usable(&self, now: UnixNano) -> Option<&KeySet> {
         let keys = self.keys.as_ref();
         keys.filter(|keys| !keys.is_empty() && now.since(self.fetched) <= STALE_MAX)
     }
 
-    /// Looks up a key. A missing key is unknown only if the set was fetched after the issuer must have published that key.
+    /// Looks up a key. A missing key is unknown only if the set was fetched after the issuer must have published that
+    /// key.
     fn find(
         &self,
         kid: &str,

@@ -1,7 +1,8 @@
-//! Tokens that others signed: OpenID Connect. Both planes take them alike.
+//! Verifies OpenID Connect tokens, and implements sign-in to the console.
 //!
-//! Only algorithms with public keys, only those the issuer is entered with, only tokens with a `kid`.
-//! Times are held against our clock with a minute of leeway.
+//! The gateway and the control plane's server both call [`verify`], so they accept the same tokens; start there.
+//! A token must have a `kid`, and use a public-key algorithm that is configured for its issuer. Time claims are checked
+//! against the local clock with a minute of leeway. [`SignIns`] implements the authorization code flow.
 
 mod key_set;
 mod keys;
@@ -24,27 +25,27 @@ pub use sign_in::{AuthorizationCode, NotTraded, Provider, SignInClient, SignIns,
 /// Reason code of [`Refused::KeysUnavailable`].
 pub const KEYS_UNAVAILABLE: &str = "JWT_KEYS_UNAVAILABLE";
 const LEEWAY_SECONDS: u64 = 60;
-/// A token older than this is never taken, whatever it says of itself.
+/// Maximum age of a token since its `iat` claim, regardless of its `exp` claim.
 const MAX_TOKEN_AGE_SECONDS: u64 = 86_400;
 
 type Claims = Map<String, Value>;
 
-/// Somebody an issuer vouches for.
+/// The identity in a verified token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Vouched {
-    /// Its name here, and which version of it vouched.
+    /// The issuer's name in Takt. `version` is the version of its configuration that verified the token.
     pub issuer: String,
     pub version: u64,
     pub subject: String,
-    /// The names that follow from the claims, whether there are such policies or not.
+    /// Names of the access policies that the claims map to. The policies may not exist.
     pub policies: Vec<String>,
     /// The ID of the signing key, for [`Keys::has_key`].
     pub kid: String,
-    /// When the token ends, whatever else is said.
+    /// When the token expires: by its `exp` claim or the age limit, whichever is earlier, plus the leeway.
     pub until: UnixNano,
 }
 
-/// Why a signed token is not taken; callers are told no more than that.
+/// The reason why a JWT was rejected. Callers learn no further details.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Refused {
     Malformed,
@@ -62,7 +63,7 @@ pub enum Refused {
 }
 
 impl Refused {
-    /// Stable; in metrics and the record of refusals.
+    /// Returns the stable reason code, for metrics and the list of rejected requests.
     #[must_use]
     pub fn reason(self) -> &'static str {
         match self {
@@ -81,29 +82,30 @@ impl Refused {
     }
 }
 
-/// Returns the error for a token that Takt cannot verify yet. It is retryable, because exporters drop their spans on 401.
+/// Returns the error for a token that Takt cannot verify yet. It is retryable, because exporters drop their spans on
+/// 401.
 #[must_use]
 pub fn keys_unavailable() -> Reject {
     let text = "cannot verify the token because the current signing keys of its OIDC issuer are unavailable; retry later";
     Reject::new(Code::Unavailable, KEYS_UNAVAILABLE, text).retry_after(keys::ASK_AGAIN)
 }
 
-/// Whom a signed token stands for. `find` knows the issuer that says this of itself, if its tokens are taken.
+/// Verifies a JWT and returns its identity. `find` looks up a trusted issuer by the token's `iss` claim.
 ///
 /// # Errors
-/// Why the token is not taken.
+/// Fails if the token is invalid, or if its issuer's keys are unavailable.
 pub async fn verify(
     find: impl FnOnce(&str) -> Option<OidcIssuer>,
     keys: &Keys,
     token: &str,
 ) -> Result<Vouched, Refused> {
     let header = jsonwebtoken::decode_header(token).map_err(|_| Refused::Malformed)?;
-    // What must be understood for it to hold (RFC 7515, 4.1.11), and nobody here does.
+    // `crit` lists extensions that the verifier must understand (RFC 7515, 4.1.11), and Takt supports none.
     if header.crit.is_some() {
         return Err(Refused::Malformed);
     }
     let kid = header.kid.as_deref().ok_or(Refused::KeyUnknown)?;
-    // Not believed before the signature is verified; it only says whose keys to take.
+    // These claims are unverified. They are used only to select the issuer and its keys.
     let claims: Claims =
         jsonwebtoken::dangerous::insecure_decode_claims(token).map_err(|_| Refused::Malformed)?;
     let said = issuer_url(&claims).ok_or(Refused::IssuerUnknown)?;
@@ -134,7 +136,7 @@ pub async fn verify(
     })
 }
 
-/// Who a signed token says that vouches for whom. Nothing of it is believed: it is for the record of those who were refused.
+/// Returns the `iss` and `sub` claims of a token without verifying it. Use them only to record rejected requests.
 #[must_use]
 pub fn said(token: &str) -> Option<(String, String)> {
     let claims: Claims = jsonwebtoken::dangerous::insecure_decode_claims(token).ok()?;
@@ -142,7 +144,7 @@ pub fn said(token: &str) -> Option<(String, String)> {
     Some((text("iss")?, text("sub").unwrap_or_default()))
 }
 
-/// Only signatures with public keys: with a shared one (HS256), who can verify can also sign.
+/// The supported algorithms. All are asymmetric, because with a shared key (HS256) a verifier could also sign.
 const ALGORITHMS: [Jose; 9] = [
     Jose::RS256,
     Jose::RS384,
@@ -171,7 +173,7 @@ fn signed(token: &str, keys: &[PublicKey], algorithm: Jose) -> Result<(Claims, S
         return Err(Refused::AlgorithmWrong);
     }
     let mut validation = Validation::new(algorithm);
-    // Held against our own clock, and our own list, below.
+    // `check` validates times and audiences instead, with Takt's clock and the issuer's configuration.
     validation.required_spec_claims.clear();
     validation.validate_exp = false;
     validation.validate_aud = false;
@@ -188,7 +190,7 @@ fn numeric_date(claim: &Value) -> Option<u64> {
     claim.as_u64().or_else(truncated)
 }
 
-/// When the token ends.
+/// Validates the issuer, times, audience and required claims of a token, and returns when it expires.
 fn check(spec: &OidcIssuerSpec, claims: &Claims, now: UnixNano) -> Result<UnixNano, Refused> {
     let now = now.as_secs();
     let seconds = |claim: &str| {
@@ -288,9 +290,10 @@ fn policies(spec: &OidcIssuerSpec, claims: &Claims) -> Vec<String> {
     policies
 }
 
-/// The policy that follows from one value of a claim: the one that is named, or else the first group of the pattern.
+/// Maps a claim value that matches the mapping's pattern to a policy name: the configured name, or else the pattern's
+/// first capture group.
 fn policy_of(mapping: &ClaimMapping, value: &str) -> Option<String> {
-    // A pattern is written for one line.
+    // Patterns assume a single line, so reject line breaks and other control characters.
     if value.contains(char::is_control) {
         return None;
     }
@@ -302,7 +305,7 @@ fn policy_of(mapping: &ClaimMapping, value: &str) -> Option<String> {
     }
 }
 
-/// A claim by its name as it is, or else by a path of names with dots between.
+/// Looks up a claim by its exact name, or else as a dotted path into nested objects.
 fn find<'a>(claims: &'a Claims, path: &str) -> Option<&'a Value> {
     if let Some(value) = claims.get(path) {
         return Some(value);
@@ -314,7 +317,7 @@ fn find<'a>(claims: &'a Claims, path: &str) -> Option<&'a Value> {
     })
 }
 
-/// A text, or those of a list.
+/// Returns the strings of a claim that is a string or a list.
 fn texts(value: Option<&Value>) -> Vec<&str> {
     match value {
         Some(Value::String(text)) => vec![text],

@@ -1,5 +1,5 @@
-//! People who sign in at an issuer: where they are sent, and what the code they come back with is traded for (RFC 6749 §4.1 with
-//! the proof of RFC 7636; where to ask stands in OpenID Connect Discovery 1.0).
+//! Console sign-in with the authorization code flow (RFC 6749 §4.1) and PKCE (RFC 7636). The issuer's endpoints come
+//! from OpenID Connect Discovery 1.0.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,9 +13,9 @@ use tokio::sync::Semaphore;
 
 use super::{Fetch, FetchError};
 
-/// How long an issuer is taken at its word, or for one that does not answer.
+/// How long the result of a discovery request is cached, including a failure.
 const KEPT: Duration = Duration::from_secs(60);
-/// Anybody may ask for a trade, and each is a request to the issuer.
+/// Maximum number of concurrent code exchanges. They need no authentication, and each sends a request to the issuer.
 const TRADES_MAX: usize = 16;
 /// Path of the console's redirect URI.
 const REDIRECT_PATH: &str = "/console/signed-in";
@@ -48,7 +48,7 @@ pub struct AuthorizationCode<'a> {
     pub redirect_uri: &'a str,
 }
 
-/// Where an issuer takes people and codes.
+/// An issuer's sign-in endpoints, from its discovery document.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct Provider {
     issuer: String,
@@ -77,7 +77,8 @@ impl Provider {
 
     /// Checks that the client secret may be sent to this provider along with `code`.
     fn check_secret_use(&self, code: AuthorizationCode<'_>) -> Result<(), NotTraded> {
-        // The exchange needs no authentication, so it must not redeem the codes of other applications with the same client.
+        // The exchange needs no authentication, so it must not redeem the codes of other applications with the same
+        // client.
         if code.verifier.is_empty() || !code.redirect_uri.ends_with(REDIRECT_PATH) {
             return Err(NotTraded::NotFromConsole);
         }
@@ -100,7 +101,7 @@ pub fn percent_encoded(text: &str) -> String {
     utf8_percent_encode(text, ESCAPED).to_string()
 }
 
-/// No token came of a code.
+/// The reason why an authorization code could not be exchanged for an ID token.
 #[derive(Debug, thiserror::Error)]
 pub enum NotTraded {
     #[error("too many sign-ins are in progress; try again shortly")]
@@ -132,7 +133,7 @@ impl From<FetchError> for NotTraded {
     }
 }
 
-/// The issuers with whom people can sign in.
+/// Signs console users in through the configured issuers.
 #[derive(Debug)]
 pub struct SignIns {
     fetch: Arc<dyn Fetch>,
@@ -164,7 +165,7 @@ impl SignIns {
         &self.clients
     }
 
-    /// What an issuer says of itself; `None` if it does not answer, or speaks of another one.
+    /// Returns the issuer's cached discovery document, or `None` if it is unavailable or names another issuer.
     pub async fn provider(&self, issuer: &str) -> Option<Arc<Provider>> {
         let asking = async {
             match self.discover(issuer).await {
@@ -199,7 +200,8 @@ impl SignIns {
     /// Exchanges an authorization code for an ID token. `name` is the issuer's name in Takt, and `issuer` is its URL.
     ///
     /// # Errors
-    /// When the code is not acceptable, or the issuer is unavailable or returns no ID token.
+    /// Fails if the issuer has no configured client, too many exchanges are in progress, the code is rejected, or the
+    /// issuer is unavailable or returns no ID token.
     pub async fn trade(
         &self,
         name: &str,
