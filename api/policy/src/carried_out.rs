@@ -1,4 +1,5 @@
-//! Which sampling policies samplers carry out: who writes a policy is told by the control plane, and a sampler goes by the same.
+//! Determines which sampling policies Takt implements. The control plane's warnings and the sampler both use this
+//! module, so that they agree.
 
 use takt_stored::match_condition::Condition;
 use takt_stored::policy_rule::Rule;
@@ -6,16 +7,16 @@ use takt_stored::{AnomalyDetector, AnomalyRule, PolicyRule, PolicySpec, PolicySt
 
 use crate::head::HeadRule;
 
-/// The prefix of a field that asks the root span.
+/// Prefix of a field that refers to the root span.
 pub const OF_ROOT: &str = "root.";
 
-/// Whether a policy has a say in which whole traces are kept.
+/// Whether a policy affects tail sampling, which means that it is neither a shadow policy nor a head policy.
 #[must_use]
 pub fn has_a_say(spec: &PolicySpec) -> bool {
     !spec.shadow && matches!(spec.stage(), PolicyStage::Tail | PolicyStage::Unspecified)
 }
 
-/// What of a policy nobody carries out yet, if there is something.
+/// Describes the first unimplemented feature that a policy uses, if any.
 #[must_use]
 pub fn missing(spec: &PolicySpec) -> Option<&'static str> {
     if spec.stage() == PolicyStage::Head {

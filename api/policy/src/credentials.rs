@@ -1,4 +1,5 @@
-//! What callers show: `Authorization: Bearer …`, or `Basic` with the token as password; or what Google's proxy says of them.
+//! Parses the credentials of a request: `Authorization: Bearer …`, `Basic` with a token as the password, or the
+//! assertion of Google's Identity-Aware Proxy.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -8,40 +9,42 @@ use takt_model::TenantId;
 
 use crate::secret::Secret;
 
-/// Longer ones could not be right.
+/// Maximum length of a header that contains credentials.
 const MAX_BYTES: usize = 16 << 10;
 const MAX_NAME_CHARS: usize = 128;
 
-/// Where Google's Identity-Aware Proxy says who somebody is, signed:
-/// <https://cloud.google.com/iap/docs/signed-headers-howto>. It comes beside an `Authorization` for us, which then counts.
+/// Header with the signed identity from Google's Identity-Aware Proxy. An `Authorization` header takes precedence.
+///
+/// See <https://cloud.google.com/iap/docs/signed-headers-howto>.
 pub const PROXY_ASSERTION: HeaderName = HeaderName::from_static("x-goog-iap-jwt-assertion");
 
-/// Says that a cell has passed a request on, so whoever gets it answers by itself. Of callers who have to say who they are, only
-/// those may say this who have [`Scope::TracesForward`](crate::scope::Scope::TracesForward).
+/// Header that marks a request as forwarded by another cell, so that the receiver does not forward it again.
+///
+/// With authentication, the sender needs [`Scope::TracesForward`](crate::scope::Scope::TracesForward).
 pub const FROM_CELL: HeaderName = HeaderName::from_static("x-takt-from-cell");
 
-/// What a caller shows.
+/// The credentials of a request, parsed but not yet verified.
 #[derive(Debug)]
 pub enum Credentials {
     Nothing,
-    /// A token, and the tenants it is to be used for, as far as they are said.
+    /// A Takt token, and the tenants that the caller named with it, if any.
     Secret {
         secret: Secret,
         tenants: Vec<TenantId>,
     },
-    /// Three parts with dots between: signed by somebody else.
+    /// A JWT from an external issuer.
     Jwt(String),
 }
 
-/// What is shown is neither a token nor signed.
+/// The error for credentials that cannot be parsed as a Takt token or a JWT.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Malformed;
 
 impl Credentials {
-    /// Reads the `Authorization` of a request, or else what a proxy says.
+    /// Parses the `Authorization` header, or else the [`PROXY_ASSERTION`] header.
     ///
     /// # Errors
-    /// When there are several, or one that is neither a token nor signed.
+    /// Fails if the header is repeated or too long, or if `Authorization` contains neither a Takt token nor a JWT.
     pub fn read(headers: &HeaderMap) -> Result<Self, Malformed> {
         if let Some(value) = only(headers, AUTHORIZATION)? {
             return Self::authorization(value);
@@ -78,7 +81,7 @@ impl Credentials {
     fn secret(tenants: &str, text: &str) -> Result<Self, Malformed> {
         let secret = Secret::read(text).ok_or(Malformed)?;
         let tenants = match tenants {
-            // Everything the token reaches.
+            // An empty list means all tenants that the token can access.
             "" | "*" => Vec::new(),
             text => text
                 .split('|')
@@ -90,7 +93,7 @@ impl Credentials {
     }
 }
 
-/// The value of a header. Of two, others on the way may have looked at the other one.
+/// Returns the value of a header. Rejects a repeated header, because a proxy may have checked the other value.
 fn only(headers: &HeaderMap, name: HeaderName) -> Result<Option<&str>, Malformed> {
     let mut values = headers.get_all(name).iter();
     let first = values.next();
@@ -100,7 +103,7 @@ fn only(headers: &HeaderMap, name: HeaderName) -> Result<Option<&str>, Malformed
     }
 }
 
-/// The name of somebody as it is written down: others chose it.
+/// Sanitizes an untrusted name for logs: truncates it, and replaces control characters with `?`.
 #[must_use]
 pub fn plain(name: &str) -> String {
     let legal = |c: char| if c.is_control() { '?' } else { c };

@@ -1,7 +1,8 @@
-//! What SDKs are told to sample. They know their service and the name of the span that begins a trace, and can take a share or a rate.
+//! Converts head sampling policies to strategies for SDKs.
 //!
-//! As at the tail, the policy that keeps most counts, and a veto beats it. Unlike there, what no policy concerns is sampled: what an SDK
-//! drops cannot be brought back.
+//! An SDK knows only its service and the name of a trace's first span, and can apply a sample rate or a rate limit.
+//! As in tail sampling, the policy that keeps the most wins, and a drop policy overrides it. Unlike in tail sampling,
+//! a trace that matches no policy is kept, because a trace that an SDK drops cannot be restored.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,16 +13,16 @@ use takt_stored::{PolicyRule, PolicySpec, PolicyStage};
 use crate::sampling::Share;
 use crate::schedule::Schedule;
 
-/// The policies of a tenant for its SDKs.
+/// The head sampling policies of one tenant.
 #[derive(Debug, Default)]
 pub struct Head(Vec<(Schedule, HeadRule)>);
 
-/// What the SDKs of one service are to do.
+/// The sampling strategy for the SDKs of one service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Strategy {
-    /// With the operations that no policy names.
+    /// Quota for the operations that no policy names.
     pub rest: Quota,
-    /// By the name of their first span.
+    /// Quotas by operation, which is the name of a trace's first span.
     pub operations: BTreeMap<String, Quota>,
 }
 
@@ -29,16 +30,16 @@ pub struct Strategy {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Quota {
     pub share: Share,
-    /// So many a second whatever the share is.
+    /// Number of traces per second to sample regardless of `share`.
     pub per_second: u64,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct HeadRule {
-    /// None concerns all.
+    /// The services that the rule applies to. `None` means all.
     services: Option<Vec<String>>,
     operations: Option<Vec<String>>,
-    /// None keeps all.
+    /// What to do with matching traces. `None` keeps all of them.
     action: Option<Action>,
 }
 
@@ -50,7 +51,7 @@ enum Action {
 }
 
 impl Head {
-    /// Of those among a set that SDKs can be told; none if there is none.
+    /// Collects the non-shadow head policies in `set` that SDKs can apply. Returns `None` if there are none.
     pub fn new<'a>(set: impl IntoIterator<Item = &'a PolicySpec>) -> Option<Self> {
         let at_head = set
             .into_iter()
@@ -61,14 +62,14 @@ impl Head {
         (!rules.is_empty()).then_some(Self(rules))
     }
 
-    /// Those that a policy names.
+    /// Returns the services that any policy names.
     #[must_use]
     pub fn services(&self) -> BTreeSet<&str> {
         let named = self.0.iter().filter_map(|(_, rule)| rule.services.as_ref());
         named.flatten().map(String::as_str).collect()
     }
 
-    /// For a service, or for all that no policy names.
+    /// Returns the strategy for `service` at the time `at`. `None` stands for any service that no policy names.
     #[must_use]
     pub fn strategy(&self, service: Option<&str>, at: UnixNano) -> Strategy {
         let in_force = self.0.iter().filter(|(schedule, _)| schedule.holds(at));
@@ -124,7 +125,7 @@ fn union(actions: &[Action]) -> Quota {
 }
 
 impl HeadRule {
-    /// None if the protocols of SDKs have no words for it.
+    /// Converts a policy, or returns `None` if the SDKs' sampling protocols cannot express it.
     pub(crate) fn of(spec: &PolicySpec) -> Option<Self> {
         let mut rule = Self::default();
         rule.read(spec.rule.as_ref()?)?;
@@ -162,7 +163,7 @@ impl HeadRule {
     }
 }
 
-/// None if it was said before.
+/// Sets `place` to `value`. Returns `None` if it was already set.
 fn once<T>(place: &mut Option<T>, value: T) -> Option<()> {
     place.replace(value).is_none().then_some(())
 }

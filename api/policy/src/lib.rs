@@ -1,7 +1,8 @@
-//! Rules that both planes apply and must apply alike: the control plane where it decides and explains,
-//! the data plane on every request and span.
+//! Access control, sampling and sharding logic on which the control plane and the data plane must agree.
 //!
-//! Pure functions over values. Where the values come from, a state or a view, is the caller's business.
+//! The control plane calls it to validate and explain settings, and the data plane for every request and span. The
+//! functions are pure: callers pass in values from their own state or view. Start with [`credentials`] and
+//! [`selector`] for access control, [`sampling`] for sampling, or [`shards`] for sharding.
 
 pub mod carried_out;
 pub mod credentials;

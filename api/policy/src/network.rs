@@ -1,19 +1,19 @@
-//! Where callers may come from.
+//! IP address ranges, for restricting where callers may connect from.
 
 use std::net::IpAddr;
 
 use derive_more::Display;
 use ipnet::IpNet;
 
-/// A range of addresses, `10.0.0.0/8`; kept without bits below the mask.
+/// An address range in CIDR notation, such as `10.0.0.0/8`. Its host bits are always zero.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
 pub struct Network(IpNet);
 
 impl Network {
-    /// Reads `10.0.0.0/8`, `2001:db8::/32` or a lone address. `None` if it is none of these, or has bits below its mask.
+    /// Parses `10.0.0.0/8`, `2001:db8::/32` or a single address. Returns `None` if it is invalid or has host bits set.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
-        // The parser of `IpNet` accepts leading zeros, which other tools read as octal.
+        // Avoid the parser of `IpNet`: it accepts leading zeros, which other tools read as octal.
         let network = match text.split_once('/') {
             Some((address, bits)) => IpNet::new(address.parse().ok()?, bits.parse().ok()?).ok()?,
             None => IpNet::from(text.parse::<IpAddr>().ok()?),
@@ -21,7 +21,7 @@ impl Network {
         (network == network.trunc()).then_some(Self(network))
     }
 
-    /// An IPv4 address that comes as IPv6 (`::ffff:10.0.0.1`) counts as what it is.
+    /// Whether the range contains `address`. An IPv4-mapped address such as `::ffff:10.0.0.1` counts as IPv4.
     #[must_use]
     pub fn contains(&self, address: IpAddr) -> bool {
         self.0.contains(&address.to_canonical())

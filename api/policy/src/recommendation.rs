@@ -1,4 +1,7 @@
-//! What can be recommended to a tenant. An id says all of it, so the data plane tries the very policies that the control plane adds (ADR 54).
+//! The sampling policies that Takt can recommend to a tenant.
+//!
+//! A recommendation's ID fully determines its policies, so the data plane backtests exactly the policies that the
+//! control plane adds (ADR 54).
 
 use std::fmt;
 
@@ -9,33 +12,34 @@ use takt_stored::{
     SpanStatus, StatusCodeRule,
 };
 
-/// From how many milliseconds on a trace can be called slow.
+/// The latency thresholds, in milliseconds, that a recommendation can use for slow traces.
 pub const SLOW_MILLIS: [u64; 9] = [100, 200, 500, 1000, 2000, 5000, 10_000, 30_000, 60_000];
 
 const SECOND: u64 = 1_000_000_000;
 const PERCENT: u32 = 10_000_000;
-/// How the clients of OpenTracing and Jaeger ask that a trace be kept. Zipkin's tags are texts.
+/// OTTL condition for the tags with which OpenTracing and Jaeger clients force sampling. Zipkin's tags are strings.
 const DEBUG: &str = r#"attributes["sampling.priority"] > 0 or attributes["sampling.priority"] == "1" or attributes["jaeger-debug-id"] != nil"#;
 const HEALTH_CHECK: &str = r#"IsRootSpan() and IsMatch(name, "(/(health|healthz|healthcheck|livez|ready|readyz|ping)|Health/Check)$")"#;
 
-/// Numbers are of [`SLOW_MILLIS`].
+/// A recommended addition to a tenant's sampling policies. The numbers are thresholds from [`SLOW_MILLIS`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Recommendation {
-    /// The only one for a tenant who keeps everything: any other alone would drop all the rest.
+    /// A starter set, and the only recommendation for a tenant that keeps every trace. Any other one alone would drop
+    /// all remaining traces.
     Start(u64),
     Errors,
     Debug,
     Slow(u64),
     Share,
     Patterns,
-    /// The same where traffic is too thin for one an hour.
+    /// Like `Patterns`, but keeps one example of each call pattern per day instead of per hour, for low traffic.
     DailyPatterns,
     Anomalies,
     HealthChecks,
 }
 
 impl Recommendation {
-    /// All for one idea of what is slow, the most pressing first.
+    /// Returns all recommendations for one latency threshold, the most important first.
     #[must_use]
     pub fn all(slow_millis: u64) -> [Self; 9] {
         [
@@ -51,7 +55,10 @@ impl Recommendation {
         ]
     }
 
-    /// Examples of patterns are to cost no more than [`Share`](Self::Share) does. One an hour of each would be `hourly` of `all` traces.
+    /// Chooses between hourly and daily examples of call patterns.
+    ///
+    /// Hourly examples would keep `hourly` of `all` traces. They are chosen only if that is at most 1%, which is the
+    /// cost of [`Share`](Self::Share).
     #[must_use]
     pub fn of_patterns(hourly: u64, all: u64) -> Self {
         if hourly * 100 <= all {
@@ -61,7 +68,7 @@ impl Recommendation {
         }
     }
 
-    /// The one that is displayed so.
+    /// Parses a recommendation's ID, which is its `Display` form.
     #[must_use]
     pub fn parse(id: &str) -> Option<Self> {
         SLOW_MILLIS
@@ -70,7 +77,7 @@ impl Recommendation {
             .find(|one| one.to_string() == id)
     }
 
-    /// Its id without what depends on the traffic.
+    /// Returns the ID without the suffix that depends on traffic, such as `-500ms` or `-daily`.
     #[must_use]
     pub fn kind(self) -> &'static str {
         match self {
@@ -85,13 +92,14 @@ impl Recommendation {
         }
     }
 
-    /// Whether it is meant for a tenant who samples, or for one who does not.
+    /// Whether the recommendation applies to a tenant: `Start` if the tenant does not sample yet, the others if it
+    /// does.
     #[must_use]
     pub fn suits(self, is_sampled: bool) -> bool {
         matches!(self, Self::Start(_)) != is_sampled
     }
 
-    /// What it adds.
+    /// Returns the policies that the recommendation adds.
     #[must_use]
     pub fn policies(self) -> Vec<PolicySpec> {
         let specs = self.rules().into_iter().map(|(name, rule)| PolicySpec {
@@ -184,7 +192,7 @@ fn anomalies() -> Rule {
     })
 }
 
-/// In OTTL, which a Collector takes, too.
+/// Returns a rule that matches if any span meets `condition`. It uses OTTL, which the Collector also supports.
 fn any_span(condition: &str) -> Rule {
     Rule::OttlCondition(OttlConditionRule {
         error_mode: OttlErrorMode::Ignore.into(),

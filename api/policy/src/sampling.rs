@@ -1,22 +1,22 @@
-//! How large a share of the traces is kept, and how the votes of a set of policies become one verdict.
+//! Sample rates, and how the votes of a tenant's sampling policies combine into one verdict.
 //!
-//! Shares are kept in billionths: that is what people write (`12.5 %`), it reads back as it was
-//! written, and it compares exactly. Samplers work with the 56-bit thresholds of OTEP 235; what a
-//! share means there is computed here, with integers, so that every node comes to the same bit.
+//! Rates are stored in billionths, so that a value such as `12.5 %` reads back as written and compares exactly.
+//! Samplers use the 56-bit thresholds of OTEP 235. The conversion uses integer arithmetic, so that every node gets the
+//! same threshold.
 //!
-//! A set has no order. Every keeping policy votes with a threshold, a dropping one with a veto; the
-//! verdict is the lowest threshold unless there is a veto. All policies look at the same randomness
-//! of a trace, so the lowest threshold is exactly the union of what each would keep, and its inverse
-//! is the honest weight of what is kept.
+//! The order of policies does not matter. A policy that keeps traces votes with a threshold, and a drop policy with a
+//! veto. The verdict is the lowest threshold, unless there is a veto. All policies use the same randomness of a trace,
+//! so the lowest threshold keeps exactly the union of what each would keep, and the inverse of its probability is the
+//! correct weight of a kept trace.
 
 use std::fmt;
 
 use derive_more::Display;
 
-/// What a regular expression of a policy may take when it is compiled.
+/// Maximum compiled size of a regular expression in a sampling policy.
 pub const MAX_PATTERN_BYTES: usize = 1 << 18;
 
-/// A share of a whole, in billionths.
+/// A fraction from 0 to 1, in billionths.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Share(u32);
 
@@ -24,7 +24,7 @@ impl Share {
     pub const NONE: Self = Self(0);
     pub const WHOLE: Self = Self(1_000_000_000);
 
-    /// Nothing if it is more than the whole.
+    /// Creates a fraction from billionths. Returns `None` if it exceeds 1.
     #[must_use]
     pub fn of_billion(parts: u32) -> Option<Self> {
         (parts <= Self::WHOLE.0).then_some(Self(parts))
@@ -35,13 +35,13 @@ impl Share {
         self.0
     }
 
-    /// From 0 to 1.
+    /// Returns the fraction as a float from 0 to 1.
     #[must_use]
     pub fn of_one(self) -> f64 {
         f64::from(self.0) / f64::from(Self::WHOLE.0)
     }
 
-    /// The threshold that keeps this share of all traces.
+    /// Returns the threshold that keeps this fraction of traces.
     #[must_use]
     pub fn threshold(self) -> Threshold {
         let whole = u128::from(Self::WHOLE.0);
@@ -68,16 +68,16 @@ pub struct Threshold(u64);
 
 impl Threshold {
     pub const ALWAYS: Self = Self(0);
-    /// One more than 56 bits hold; it has no form on the wire.
+    /// Keeps no trace. It does not fit in 56 bits, so a trace state cannot express it.
     pub const NEVER: Self = Self(1 << 56);
 
-    /// Nothing if it is beyond [`Self::NEVER`].
+    /// Returns `None` if `threshold` exceeds [`Self::NEVER`].
     #[must_use]
     pub fn new(threshold: u64) -> Option<Self> {
         (threshold <= Self::NEVER.0).then_some(Self(threshold))
     }
 
-    /// Reads the `th` of a trace state: 1 to 14 hexadecimal digits, as if followed by zeros up to 14.
+    /// Parses the `th` field of a trace state: 1 to 14 hexadecimal digits, padded with zeros on the right.
     #[must_use]
     pub fn parse(digits: &str) -> Option<Self> {
         let plain = digits.bytes().all(|digit| digit.is_ascii_hexdigit());
@@ -86,13 +86,13 @@ impl Threshold {
         Some(Self(number << (4 * missing)))
     }
 
-    /// The threshold that keeps one trace in so many.
+    /// Returns the threshold that keeps one in every `traces` traces.
     #[must_use]
     pub fn one_in(traces: u64) -> Self {
         Self(Self::NEVER.0 - Self::NEVER.0 / traces.max(1))
     }
 
-    /// As it is written in a trace state; [`Self::NEVER`] is not.
+    /// Formats the threshold for the `th` field of a trace state. Returns `None` for [`Self::NEVER`].
     #[must_use]
     pub fn digits(self) -> Option<String> {
         let digits = format!("{:014x}", self.0);
@@ -105,13 +105,15 @@ impl Threshold {
         self.0
     }
 
-    /// The part of all traces that it keeps, from 0 to 1.
+    /// Returns the fraction of traces that the threshold keeps, from 0 to 1.
     #[must_use]
     pub fn share(self) -> f64 {
         (Self::NEVER.0 - self.0) as f64 / Self::NEVER.0 as f64
     }
 
-    /// The threshold that keeps a part, from 0 to 1, of what this one keeps. That is cut to 12 significant bits, so that `th` stays short.
+    /// Returns the threshold that keeps the fraction `part` (0 to 1) of the traces that this one keeps.
+    ///
+    /// The resulting probability is truncated to 12 significant bits, so that `th` stays short.
     #[must_use]
     #[expect(
         clippy::cast_possible_truncation,
@@ -124,7 +126,7 @@ impl Threshold {
         Self(Self::NEVER.0 - (kept & !u64::MAX.unbounded_shr(kept.leading_zeros() + 12)))
     }
 
-    /// Is a trace with this randomness kept?
+    /// Whether a trace with this randomness is kept.
     #[must_use]
     pub fn keeps(self, randomness: u64) -> bool {
         randomness >= self.0
@@ -135,28 +137,28 @@ impl Threshold {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
 pub struct PolicyId(pub u32);
 
-/// What one policy says about one trace.
+/// One policy's decision on one trace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Vote {
-    /// It does not concern this policy.
+    /// The policy does not apply to the trace.
     Pass,
-    /// Keep it if its randomness reaches the threshold.
+    /// Keep the trace if its randomness is at least the threshold.
     Keep(Threshold),
-    /// Do not keep it, whatever others say.
+    /// Drop the trace, regardless of other votes.
     Drop,
 }
 
-/// What the set says.
+/// The combined decision of all policies on one trace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Verdict {
     pub threshold: Threshold,
-    /// The policy that decided; of several that say the same, the one with the lowest id.
+    /// The policy that decided. Among equal votes, the lowest ID wins.
     pub by: Option<PolicyId>,
     pub vetoed: bool,
 }
 
 impl Vote {
-    /// Whether it keeps a trace with this randomness.
+    /// Whether this vote keeps a trace with this randomness.
     #[must_use]
     pub fn keeps(self, randomness: u64) -> bool {
         matches!(self, Self::Keep(threshold) if threshold.keeps(randomness))
@@ -164,14 +166,14 @@ impl Vote {
 }
 
 impl Verdict {
-    /// Before any vote.
+    /// The verdict before any vote, which keeps nothing.
     pub const NONE: Self = Self {
         threshold: Threshold::NEVER,
         by: None,
         vetoed: false,
     };
 
-    /// With one vote more. Their order means nothing; shadow policies do not vote.
+    /// Adds one policy's vote. The order of votes does not matter. Do not add the votes of shadow policies.
     #[must_use]
     pub fn with(self, policy: PolicyId, vote: Vote) -> Self {
         let (threshold, vetoed) = match vote {

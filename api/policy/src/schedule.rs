@@ -1,4 +1,4 @@
-//! When a sampling policy is in force.
+//! The times at which a sampling policy is active: its start, expiry and weekly windows.
 
 use takt_model::UnixNano;
 use takt_stored::{PolicySpec, WeekWindow};

@@ -1,10 +1,10 @@
-//! What a policy allows: a closed set.
+//! The fixed set of permissions (scopes) that an access policy can grant.
 
 use derive_more::Display;
 use takt_model::named;
 
 named! {
-    /// One thing a policy allows within its realms, in the order of the names that are written and stored.
+    /// A permission that an access policy grants within its realms. Lists of scopes are stored in variant order.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
     #[display("{}", self.name())]
     pub enum Scope {
@@ -26,7 +26,7 @@ named! {
 }
 
 impl Scope {
-    /// One sentence for people.
+    /// Returns a human-readable description of the permission.
     #[must_use]
     pub fn meaning(self) -> &'static str {
         match self {
@@ -61,7 +61,7 @@ impl Scope {
         }
     }
 
-    /// Scopes of the whole installation make sense only with every tenant in the realm.
+    /// Whether the scope applies to the whole installation, and therefore needs a realm that covers all tenants.
     #[must_use]
     pub fn of_installation(self) -> bool {
         match self {
@@ -82,13 +82,13 @@ impl Scope {
         }
     }
 
-    /// Whether who has it may do what asks for `needed`.
+    /// Whether this scope grants `needed`. `traces:read` includes `metrics:read`.
     #[must_use]
     pub fn allows(self, needed: Self) -> bool {
         self == needed || (self, needed) == (Self::TracesRead, Self::MetricsRead)
     }
 
-    /// The one of that name.
+    /// Parses a scope name such as `traces:read`.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|scope| scope.name() == text)

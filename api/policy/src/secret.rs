@@ -1,4 +1,4 @@
-//! Secrets that callers present: `takt_`, 256 random bits, and a checksum.
+//! The format of token secrets: `takt_`, 256 random bits, and a checksum.
 
 use std::fmt;
 
@@ -7,13 +7,13 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use sha2::{Digest as _, Sha256};
 
 const MARK: &str = "takt_";
-/// Of 32 bytes in base64.
+/// Length of 32 bytes in unpadded Base64.
 const BODY_CHARS: usize = 43;
-/// Scanners tell a leaked secret from something alike by it.
+/// Length of the checksum, which lets secret scanners distinguish a leaked secret from similar text.
 const CHECK_CHARS: usize = 6;
 const PREFIX_CHARS: usize = 12;
 
-/// A secret. It is shown once, by [`Secret::reveal`], and never by `Debug`.
+/// A token's secret. Only [`Secret::reveal`] exposes it in full, and `Debug` hides it.
 #[derive(Clone)]
 pub struct Secret(String);
 
@@ -31,7 +31,7 @@ impl fmt::Debug for TokenHash {
 }
 
 impl Secret {
-    /// The secret that is made of some random bytes.
+    /// Creates a secret from 32 random bytes.
     #[must_use]
     pub fn of(random: [u8; 32]) -> Self {
         let body = URL_SAFE_NO_PAD.encode(random);
@@ -40,7 +40,7 @@ impl Secret {
         Self(format!("{MARK}{body}{check}"))
     }
 
-    /// What somebody presents, if it can be a secret of ours.
+    /// Parses a secret. Returns `None` if the prefix, length or checksum is wrong.
     #[must_use]
     pub fn read(text: &str) -> Option<Self> {
         let rest = text.strip_prefix(MARK)?;
@@ -56,7 +56,7 @@ impl Secret {
         TokenHash(Sha256::digest(self.0.as_bytes()).into())
     }
 
-    /// What it may be recognised by.
+    /// Returns the first characters of the secret, by which users can recognise the token.
     #[must_use]
     pub fn prefix(&self) -> &str {
         &self.0[..PREFIX_CHARS]
@@ -79,7 +79,7 @@ fn check(body: &str) -> [u8; CHECK_CHARS] {
     digest.update(MARK);
     digest.update(body);
     let mut text = [0; BODY_CHARS];
-    // 32 bytes again.
+    // The digest has 32 bytes, like the body, so its Base64 fills the buffer exactly.
     let written = URL_SAFE_NO_PAD.encode_slice(digest.finalize(), &mut text);
     debug_assert_eq!(written, Ok(BODY_CHARS));
     std::array::from_fn(|at| text[at])

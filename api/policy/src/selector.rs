@@ -1,7 +1,7 @@
-//! Which spans: conditions on their attributes, written `{ resource.team = "a", span.level >= 3 }`.
+//! Span selectors for access policies, such as `{ resource.team = "a", span.level >= 3 }`.
 //!
-//! A selector holds where all its conditions hold. A condition on an attribute that a span does not
-//! have is false, also `!=` and `!~`, unless it is written to admit that: `resource.team? != "a"`.
+//! A selector matches a span if all of its conditions match. A condition on a missing attribute is false, even with
+//! `!=` and `!~`, unless the key ends with `?`, as in `resource.team? != "a"`.
 
 mod parse;
 
@@ -13,9 +13,9 @@ use takt_model::{KINDS, STATUSES};
 pub const MAX_MATCHERS: usize = 16;
 const MAX_KEY_BYTES: usize = 256;
 const MAX_TEXT_BYTES: usize = 1024;
-/// What a selector may ask of a span itself.
+/// The span intrinsics that a selector can test.
 const INTRINSICS: [&str; 5] = ["name", "kind", "status", "statusMessage", "duration"];
-/// And of what belongs to it, as `TraceQL` names that.
+/// The intrinsics of events, links and instrumentation scopes that a selector can test, by their TraceQL names.
 const BELONGING: [&str; 5] = [
     "event:name",
     "instrumentation:name",
@@ -23,27 +23,27 @@ const BELONGING: [&str; 5] = [
     "link:traceID",
     "link:spanID",
 ];
-/// What a compiled expression may take.
+/// Maximum compiled size of a regular expression.
 const MAX_REGEX_BYTES: usize = 256 << 10;
 
-/// One or more conditions, all of which must hold.
+/// One or more conditions, all of which must match.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Selector {
     matchers: Vec<Matcher>,
 }
 
-/// One condition.
+/// One condition of a selector.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Matcher {
     pub place: Place,
     pub key: String,
-    /// Whether a span without the attribute fits.
+    /// Whether the condition matches a span that does not have the attribute.
     pub or_missing: bool,
     pub comparison: Comparison,
     pub value: Value,
 }
 
-/// Where the attribute is looked for.
+/// The scope in which a condition looks up its key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Place {
     Resource,
@@ -51,9 +51,8 @@ pub enum Place {
     Instrumentation,
     Event,
     Link,
-    /// A property of the span itself: `name`, `kind`, `status`, `statusMessage`, `duration`; or of what belongs to it, as
-    /// `event:name`.
-    /// Those of the whole trace are not here: they would speak of spans that must not be seen.
+    /// A built-in field of the span (`name`, `kind`, `status`, `statusMessage`, `duration`) or of one of its parts,
+    /// such as `event:name`. Trace intrinsics are excluded, because they would reveal information about hidden spans.
     Intrinsic,
 }
 
@@ -78,15 +77,14 @@ pub enum Value {
     Bool(bool),
 }
 
-/// A finite number, kept as its bits: states are compared, and numbers that are not numbers are not equal
-/// to themselves.
+/// A finite float, stored as its bits so that it is `Eq`, which the control plane needs to compare states.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Double(u64);
 
 impl Double {
     #[must_use]
     pub fn new(number: f64) -> Option<Self> {
-        // There is one zero.
+        // Adding 0.0 turns -0.0 into 0.0.
         number.is_finite().then(|| Self((number + 0.0).to_bits()))
     }
 
@@ -97,8 +95,10 @@ impl Double {
 }
 
 impl Selector {
+    /// Validates the conditions and creates a selector.
+    ///
     /// # Errors
-    /// When there is no condition or too many, or one that makes no sense.
+    /// Fails if there are no conditions or too many, or if one is invalid.
     pub fn new(matchers: Vec<Matcher>) -> Result<Self, String> {
         if matchers.is_empty() {
             return Err("a selector without a condition matches everything; add a condition or remove the selector".into());
@@ -112,15 +112,16 @@ impl Selector {
         Ok(Self { matchers })
     }
 
-    /// Reads the written form.
+    /// Parses and validates a selector.
     ///
     /// # Errors
-    /// When it is not a selector; the text says where and why.
+    /// Fails if the text is not a valid selector.
     pub fn parse(text: &str) -> Result<Self, String> {
         Self::new(parse::matchers(text)?)
     }
 
-    /// What was checked when it was decided; rules may have become stricter since.
+    /// Recreates a stored selector without validation, because the rules may have become stricter since it was
+    /// accepted.
     #[must_use]
     pub fn restore(matchers: Vec<Matcher>) -> Self {
         Self { matchers }
@@ -184,7 +185,7 @@ impl Matcher {
         }
     }
 
-    /// The words that there are for what it asks of a span, where there are so many and no others.
+    /// Returns the possible values of the tested field if it is an enum (`kind` or `status`).
     #[must_use]
     pub fn words(&self) -> Option<&'static [&'static str]> {
         match (self.place, self.key.as_str()) {
@@ -194,10 +195,10 @@ impl Matcher {
         }
     }
 
-    /// What is wrong with a kind or a status that no span has: the condition would hold for none, and a `deny` hide nothing.
+    /// Checks that a kind or status value exists. Otherwise `=` would match no span, and a `deny` would hide nothing.
     ///
     /// # Errors
-    /// The words that there are.
+    /// Fails if the value is unknown. The message lists the valid values.
     pub fn check_word(&self) -> Result<(), String> {
         let Some(words) = self.words() else {
             return Ok(());
@@ -213,7 +214,7 @@ impl Matcher {
         }
     }
 
-    /// Whether it speaks of events or links, and holds where it does for one of them.
+    /// Whether the condition tests events or links. It then matches a span if any one of them matches.
     #[must_use]
     pub fn is_of_several(&self) -> bool {
         match self.place {
@@ -245,10 +246,10 @@ impl Matcher {
     }
 }
 
-/// Compiles as the data plane will: the whole value, without look-around, within bounds.
+/// Compiles an RE2 expression as the data plane does: anchored at both ends, without look-around, and with size limits.
 ///
 /// # Errors
-/// When it is too long, wrong, or too large once compiled; the text says which.
+/// Fails if the expression is too long, invalid, or too large once compiled.
 pub fn regex(expression: &str) -> Result<regex::Regex, String> {
     if expression.len() > MAX_TEXT_BYTES {
         return Err(format!(

@@ -1,4 +1,4 @@
-//! Which partitions are a tenant's, and which of them a trace goes to.
+//! Shuffle sharding: chooses the partitions of a tenant, and the one among them that receives a trace.
 //!
 //! Highest random weight (rendezvous) hashing, twice:
 //!
@@ -19,14 +19,14 @@ use takt_model::{TenantId, TraceId, UnixNano};
 /// How many virtual shards there are.
 pub const SHARDS: u32 = 4096;
 
-/// What decides whether a partition is a tenant's.
+/// The state of a partition, as far as sharding depends on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Partition {
     pub number: u32,
     pub standing: Standing,
-    /// When it came to stand so.
+    /// When the partition entered its current state.
     pub since: UnixNano,
-    /// Whether all that it took is in the object store.
+    /// Whether all spans that the partition received are in the object store.
     pub flushed: bool,
 }
 
@@ -55,7 +55,7 @@ pub fn shard_of_trace(trace: &TraceId) -> u32 {
     u32::try_from(trace.spread() >> 52).unwrap_or_default()
 }
 
-/// The partitions of a tenant that take writes, best first. Size 0: all of them.
+/// Returns the `size` active partitions that receive a tenant's writes, highest rank first. Size 0 means all.
 #[must_use]
 pub fn shard_of_tenant(
     partitions: impl IntoIterator<Item = Partition>,
@@ -70,8 +70,10 @@ pub fn shard_of_tenant(
     ranked.iter().map(|partition| partition.number).collect()
 }
 
-/// The partitions that may have taken writes of a tenant at `since` or later, best first: those of its shard
-/// now, those that were in it before others came or they went inactive, and those that are not flushed yet.
+/// Returns the partitions that may have received a tenant's writes at or after `since`, highest rank first.
+///
+/// These are the tenant's current shard, the partitions that have since been displaced or deactivated, and inactive
+/// ones that are not flushed yet.
 #[must_use]
 pub fn shard_of_tenant_since(
     partitions: impl IntoIterator<Item = Partition>,
@@ -90,7 +92,7 @@ pub fn shard_of_tenant_since(
         }
         let settled = partition.since <= since;
         match partition.standing {
-            // Took no writes in all that time, and what it took before stands elsewhere.
+            // The partition has received no writes since then, and its older spans are in the object store.
             Standing::Inactive if settled && partition.flushed => continue,
             Standing::Active if settled => missing -= 1,
             Standing::Pending | Standing::Active | Standing::Inactive => {}
@@ -100,7 +102,7 @@ pub fn shard_of_tenant_since(
     shard
 }
 
-/// The partition, among those of a tenant's shard, that a virtual shard belongs to.
+/// Returns the partition that owns a virtual shard. `among` lists the tenant's partitions.
 #[must_use]
 pub fn partition_of(shard: u32, among: &[u32]) -> Option<u32> {
     among
@@ -109,14 +111,14 @@ pub fn partition_of(shard: u32, among: &[u32]) -> Option<u32> {
         .max_by_key(|partition| (weight(u64::from(shard), *partition), Reverse(*partition)))
 }
 
-/// The number under which a process takes part where processes stand in for partitions, by its name. Never 0.
+/// Hashes a node name to a non-zero partition number, for clusters in which processes take the place of partitions.
 #[must_use]
 pub fn number_of(node: &str) -> u32 {
     let number = mix(fnv1a(node.as_bytes())) >> 32;
     u32::try_from(number).unwrap_or(u32::MAX).max(1)
 }
 
-/// Of several numbers, the one with the highest weight for a key: a block, or whatever else one of them is to have.
+/// Chooses the owner of `key`, such as a block ID, from the numbers in `among` by rendezvous hashing.
 #[must_use]
 pub fn owner_of(key: &[u8], among: impl IntoIterator<Item = u32>) -> Option<u32> {
     let key = fnv1a(key);
@@ -150,7 +152,7 @@ fn fnv1a(bytes: &[u8]) -> u64 {
     })
 }
 
-/// The finish of splitmix64.
+/// The mixing function of splitmix64.
 fn mix(number: u64) -> u64 {
     let number = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let number = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

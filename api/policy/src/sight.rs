@@ -1,4 +1,4 @@
-//! Which spans somebody may see: what follows from the selectors of access policies.
+//! Access filters: the spans that a caller may see, according to the selectors of its access policies.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,43 +6,44 @@ use takt_model::TenantId;
 
 use crate::selector::Selector;
 
-/// What a caller may see, where that is not everything.
+/// The access filter of a caller that may not see every span.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Sight {
-    /// A span is seen if one of its tenant's rules shows it. Tenants that are not here are seen whole.
+    /// Rules by tenant. A span is visible if any rule of its tenant allows it. A tenant without an entry is
+    /// unrestricted.
     pub rules: BTreeMap<TenantId, Vec<Rule>>,
     pub redaction: Redaction,
 }
 
-/// A span is seen if one of `allow` selects it, or there is none, and none of `deny` does.
+/// Allows a span that matches no `deny` selector, and at least one `allow` selector unless `allow` is empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Rule {
     pub allow: Vec<Selector>,
     pub deny: Vec<Selector>,
 }
 
-/// What becomes of spans that must not be seen, when a trace is asked for of which others may be.
+/// How hidden spans appear when a caller fetches a trace that also has visible spans.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Redaction {
     pub mode: Mode,
-    /// Attributes that stay on them, as `resource.service.name`.
+    /// Attributes that remain visible on hidden spans, such as `resource.service.name`.
     pub reveal: BTreeSet<String>,
 }
 
-/// The later, the stricter.
+/// The redaction modes, from the least strict to the strictest.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mode {
-    /// They keep ids, name, kind, times and status.
+    /// Hidden spans keep their IDs, name, kind, times and status.
     #[default]
     Attributes,
-    /// They are left out.
+    /// Hidden spans are omitted.
     Spans,
-    /// The trace is not found.
+    /// The whole trace is reported as not found.
     Hide,
 }
 
 impl Rule {
-    /// Whether it shows everything.
+    /// Whether the rule allows every span.
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.allow.is_empty() && self.deny.is_empty()
@@ -50,7 +51,7 @@ impl Rule {
 }
 
 impl Redaction {
-    /// What two policies reveal that both hold for a caller: no more than each of them.
+    /// Combines the redactions of two policies: the stricter mode, and only the attributes that both reveal.
     #[must_use]
     pub fn and(self, other: &Self) -> Self {
         Self {

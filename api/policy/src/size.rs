@@ -1,4 +1,4 @@
-//! How large a sampling policy is, and how large a set may be.
+//! Measures sampling policies, and defines the size limits of a tenant's policy set.
 
 use prost::Message as _;
 use takt_stored::match_condition::Condition;
@@ -6,20 +6,20 @@ use takt_stored::policy_rule::Rule;
 use takt_stored::{AndRule, DropRule, MatchCase, MatchOperator, PolicyRule, PolicySpec};
 
 pub const MAX_POLICIES: usize = 256;
-/// What the texts of a set may come to.
+/// Maximum total size of the policies in a set.
 pub const MAX_SET_BYTES: usize = 256 * 1024;
-/// Regular expressions in a set: the leader compiles those that change, and everybody waits for it.
+/// Maximum number of regular expressions in a set. The leader compiles the changed ones, which delays other commands.
 pub const MAX_PATTERNS: usize = 256;
-/// What a rule takes in memory beside its texts.
+/// Estimated memory use of one rule, excluding its strings.
 const RULE_BYTES: usize = 64;
 
-/// About how much room it takes, in bytes.
+/// Estimates the memory use of a policy, in bytes.
 #[must_use]
 pub fn weight(spec: &PolicySpec) -> usize {
     spec.encoded_len() + RULE_BYTES * rules(spec)
 }
 
-/// Rules and cases in it.
+/// Counts the rules and `first_match` cases of a policy, including nested ones.
 #[must_use]
 pub fn rules(spec: &PolicySpec) -> usize {
     fn size(rule: &Rule) -> usize {
@@ -32,7 +32,7 @@ pub fn rules(spec: &PolicySpec) -> usize {
     said(&spec.rule).map(size).sum()
 }
 
-/// Regular expressions in it.
+/// Counts the regular expressions of a policy. For TraceQL and OTTL conditions, the count is an upper limit.
 #[must_use]
 pub fn patterns(spec: &PolicySpec) -> usize {
     fn of(rule: &Rule) -> usize {
@@ -64,18 +64,18 @@ fn of_case(case: &MatchCase) -> usize {
     each.sum()
 }
 
-/// At most so many are in a query or condition.
+/// Returns an upper limit for the number of regular expressions in a TraceQL query or OTTL condition.
 fn of_text(text: &str) -> usize {
     let signs = ["=~", "!~", "IsMatch", "HasPrefix", "HasSuffix"];
     signs.iter().map(|sign| text.matches(sign).count()).sum()
 }
 
-/// What the messages say. One that says nothing was refused when the policy was read.
+/// Unwraps `PolicyRule` messages to their rules. Skips empty messages, which validation has already rejected.
 pub fn said<'a>(rules: impl IntoIterator<Item = &'a PolicyRule>) -> impl Iterator<Item = &'a Rule> {
     rules.into_iter().filter_map(|rule| rule.rule.as_ref())
 }
 
-/// The rules directly within another.
+/// Returns the direct children of an `and`, `drop`, `not` or `composite` rule.
 #[must_use]
 pub fn inner(rule: &Rule) -> Vec<&Rule> {
     match rule {

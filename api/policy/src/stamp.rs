@@ -1,17 +1,17 @@
-//! What is forced on spans that are sent.
+//! Stamps: resource attributes that Takt enforces on incoming spans.
 
 /// An attribute that every resource must have.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stamp {
     pub key: String,
-    /// Which values are right; the first is put where there is none.
+    /// The allowed values. If the attribute is missing, Takt sets it to the first one.
     pub values: Vec<String>,
-    /// Whether another value is replaced. If not, its spans are refused.
+    /// Whether Takt replaces a value that is not allowed. If not, it rejects the resource's spans.
     pub overwrites: bool,
 }
 
 impl Stamp {
-    /// One value, whatever was sent.
+    /// Creates a stamp that always sets `key` to `value`, overwriting what the client sent.
     #[must_use]
     pub fn fixed(key: &str, value: &str) -> Self {
         Self {

@@ -1,8 +1,8 @@
-//! Whether a token opens anything.
+//! Checks whether a token is currently valid.
 
 use takt_model::UnixNano;
 
-/// What a token and the policy it stands for say about whether they are in force.
+/// The properties of a token and its access policy that determine whether the token is valid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Validity {
     pub revoked: bool,
@@ -11,7 +11,7 @@ pub struct Validity {
     pub policy_expires_at: Option<UnixNano>,
 }
 
-/// Why a secret opens nothing. Callers are told no more than that.
+/// The reason why a token was rejected. Callers learn no further details.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Refused {
     Unknown,
@@ -22,8 +22,10 @@ pub enum Refused {
 }
 
 impl Validity {
+    /// Checks that the token is valid at `now`.
+    ///
     /// # Errors
-    /// The first reason why the token opens nothing at this moment.
+    /// Fails if the token is revoked or expired, or its policy is inactive or expired, checked in this order.
     pub fn check(self, now: UnixNano) -> Result<(), Refused> {
         let over = |end: Option<UnixNano>| end.is_some_and(|end| end <= now);
         if self.revoked {
@@ -43,7 +45,7 @@ impl Validity {
 }
 
 impl Refused {
-    /// Stable; in metrics and the record of refusals.
+    /// Returns the stable reason code, for metrics and the list of rejected requests.
     #[must_use]
     pub fn reason(self) -> &'static str {
         match self {

@@ -1,36 +1,38 @@
-//! What samplers say in the W3C trace state of a span: the member `ot=th:…;rv:…` of consistent probability sampling (OTEP 235),
-//! and `takt=…`, in which Takt's own tell what became of the trace.
+//! Reads and writes sampling information in the W3C trace state of a span.
+//!
+//! The member `ot=th:…;rv:…` belongs to consistent probability sampling (OTEP 235). In the member `takt=…`, Takt's
+//! sampler records its decision.
 
 use crate::sampling::{PolicyId, Threshold};
 
 const OTEL: &str = "ot";
 const OWN: &str = "takt";
-/// The W3C allows so many members of a trace state.
+/// Maximum number of members in a trace state, according to the W3C.
 const MAX_MEMBERS: usize = 32;
-/// And OpenTelemetry so many bytes of its own.
+/// Maximum length of the value of the `ot` member, according to OpenTelemetry.
 const MAX_BYTES: usize = 256;
 
-/// What a sampler decided about the trace of a span: `takt=at:1766480000;th:8;p:3;v:17`.
+/// A sampling decision as recorded in a span's trace state, such as `takt=at:1766480000;th:8;p:3;v:17`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Told {
-    /// In seconds since the Unix epoch.
+    /// Time of the decision, in seconds since the Unix epoch.
     pub at: u64,
-    /// The policy that decided; none if no policy keeps such traces.
+    /// The policy that decided, or `None` if no policy matched.
     pub by: Option<PolicyId>,
     pub threshold: Threshold,
-    /// Of the set of policies; 0 if it is not known.
+    /// Version of the policy set, or 0 if it is unknown.
     pub version: u64,
-    /// The span came after its trace was decided.
+    /// Whether the span arrived after the decision on its trace.
     pub is_late: bool,
-    /// It was dropped, and is here all the same.
+    /// Set if the span was dropped and later restored.
     pub back: Option<Back>,
 }
 
-/// Why a dropped trace was brought back.
+/// The reason why a dropped trace was restored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Back {
     Asked,
-    /// A late span showed that a policy keeps it.
+    /// A late span matched a policy that keeps the trace.
     Revived,
 }
 
@@ -60,14 +62,15 @@ impl Told {
         })
     }
 
-    /// Whether the span must not count: somebody picked it, or others like it were kept by chance and stand for it.
+    /// Whether metrics must ignore the span because it was restored. That applies if a user chose it, or if the weights
+    /// of similar, randomly kept spans already account for it.
     #[must_use]
     pub fn is_weightless(&self) -> bool {
         self.back
             .is_some_and(|back| back == Back::Asked || self.threshold != Threshold::NEVER)
     }
 
-    /// A trace state that tells it, and nothing of what was told before.
+    /// Returns `state` with this decision as its `takt` member, replacing any earlier one.
     #[must_use]
     pub fn within(&self, state: &str) -> String {
         let mut own = format!("{OWN}=at:{}", self.at);
@@ -90,32 +93,32 @@ impl Told {
     }
 }
 
-/// The rejection threshold that a span was kept by, where a sampler said so.
+/// Returns the rejection threshold (`th`) with which a sampler kept the span, if the trace state has one.
 #[must_use]
 pub fn threshold(state: &str) -> Option<Threshold> {
     Threshold::parse(field(state, "th")?)
 }
 
-/// The 56 random bits that all samplers of the trace go by, where they are not those of its id.
+/// Returns the explicit 56-bit randomness (`rv`), which samplers use instead of the bits of the trace ID.
 #[must_use]
 pub fn randomness(state: &str) -> Option<u64> {
     let digits = field(state, "rv").filter(|digits| digits.len() == 14)?;
     Some(Threshold::parse(digits)?.get())
 }
 
-/// The value of a member, if there is one of this key.
+/// Returns the value of the trace state member `key`.
 #[must_use]
 pub fn member<'a>(state: &'a str, key: &str) -> Option<&'a str> {
     members(state).find_map(|member| Some(member.strip_prefix(key)?.strip_prefix('=')?.trim()))
 }
 
-/// The same trace state with another threshold, or with none where the probability is not known.
+/// Returns `state` with its `th` field replaced. `None` removes the field, for an unknown probability.
 #[must_use]
 pub fn with_threshold(state: &str, threshold: Option<Threshold>) -> String {
     with_field(state, "th:", threshold.and_then(Threshold::digits))
 }
 
-/// The same trace state with the 56 bits that samplers are to go by.
+/// Returns `state` with its `rv` field set to the 56-bit `randomness`.
 #[must_use]
 pub fn with_randomness(state: &str, randomness: u64) -> String {
     with_field(state, "rv:", Some(format!("{randomness:014x}")))
@@ -133,7 +136,8 @@ fn with_field(state: &str, prefix: &str, value: Option<String>) -> String {
     with_first(own, OTEL, state)
 }
 
-/// Who changes a member puts it first. Of too many, the last ones go that say nothing about sampling.
+/// Replaces the member `key` with `own`, and puts it first as the W3C requires. If there are too many members, it
+/// drops the last ones that are not about sampling.
 fn with_first(own: Option<String>, key: &str, state: &str) -> String {
     let has_key = |member: &str, key| member.split_once('=').is_some_and(|(it, _)| it == key);
     let others = members(state).filter(|member| !member.is_empty() && !has_key(member, key));
@@ -159,10 +163,11 @@ fn field<'a>(state: &'a str, name: &str) -> Option<&'a str> {
     fields(state).find_map(|field| field.strip_prefix(name)?.strip_prefix(':'))
 }
 
-/// How many spans one with this trace state stands for.
+/// Returns the number of spans that a span with this trace state represents.
 ///
-/// `th` is the rejection threshold: a span whose randomness is below it was dropped, so each one that is
-/// left stands for `2^56 / (2^56 - th)` spans. One that was dropped and brought back is among those already. The randomness itself (`rv`) has nothing to add.
+/// A sampler drops the spans whose randomness is below the threshold `th`, so each kept span represents
+/// `2^56 / (2^56 - th)` spans, regardless of `rv`. A restored span for which [`Told::is_weightless`] is true has weight
+/// 0.
 #[must_use]
 pub fn weight(state: &str) -> f64 {
     if Told::of(state).is_some_and(|told| told.is_weightless()) {
@@ -174,7 +179,7 @@ pub fn weight(state: &str) -> f64 {
     let whole = Threshold::NEVER.get();
     #[expect(clippy::cast_precision_loss, reason = "a weight needs no 56 bits")]
     let exact = whole as f64 / (whole - threshold.get()) as f64;
-    // Rounded to what adds up exactly in any order, as long as sums stay below 2^33.
+    // Round to a multiple of 2^-20, so that sums below 2^33 are exact in any order.
     (exact * GRAIN).round() / GRAIN
 }
 

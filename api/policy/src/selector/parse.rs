@@ -1,8 +1,8 @@
-//! Reads the written form of selectors.
+//! The parser for selectors.
 
 use super::{BELONGING, Comparison, Double, INTRINSICS, Matcher, Place, Value};
 
-/// Longer ones could not be legal.
+/// Maximum length of a selector's text.
 const MAX_BYTES: usize = 64 << 10;
 
 const PLACES: [Place; 6] = [
@@ -14,7 +14,7 @@ const PLACES: [Place; 6] = [
     Place::Intrinsic,
 ];
 
-/// Longer signs first: `>=` is not `>`.
+/// The operators in the order in which the parser tries them. Longer ones come first, so that `>=` is not read as `>`.
 const COMPARISONS: [Comparison; 8] = [
     Comparison::NotEqual,
     Comparison::Matches,
@@ -36,7 +36,7 @@ pub(super) fn matchers(text: &str) -> Result<Vec<Matcher>, String> {
     while !rest.take("}") {
         if !matchers.is_empty() {
             rest.expect(",")?;
-            // A comma may also stand at the end.
+            // Allow a trailing comma.
             if rest.take("}") {
                 break;
             }
@@ -58,7 +58,7 @@ pub(super) fn plain(key: &str) -> bool {
 
 fn matcher(rest: &mut Rest<'_>) -> Result<Matcher, String> {
     rest.space();
-    // Without a place, labels are those of the resource, as in the selectors of metrics and logs.
+    // A key without a scope is a resource attribute, like a label in the selectors for metrics and logs.
     let belonging = BELONGING.into_iter().find(|name| rest.take(name));
     let place = match belonging {
         Some(_) => Some(Place::Intrinsic),
@@ -97,7 +97,7 @@ fn matcher(rest: &mut Rest<'_>) -> Result<Matcher, String> {
     })
 }
 
-/// Refuses what means something else in TraceQL than the label of a resource.
+/// Rejects a key without a scope if TraceQL would read it as something other than a resource attribute.
 fn unambiguous(key: &str) -> Result<(), String> {
     if let Some(name) = key.strip_prefix('.') {
         return Err(format!(
@@ -134,7 +134,7 @@ fn number(word: &str) -> Option<Value> {
     if let Ok(number) = word.parse() {
         return Some(Value::Int(number));
     }
-    // `inf` and `nan` are words, too.
+    // Require a digit or `-`, because Rust also parses `inf` and `nan` as floats.
     let digits = word.starts_with(|c: char| c.is_ascii_digit() || c == '-');
     digits
         .then(|| word.parse().ok())
@@ -143,7 +143,7 @@ fn number(word: &str) -> Option<Value> {
         .map(Value::Double)
 }
 
-/// `250ms` is as many nanoseconds.
+/// Parses a duration such as `250ms` to an integer number of nanoseconds.
 fn duration(word: &str) -> Option<Value> {
     let (digits, unit) = word.split_at(word.find(|c: char| !c.is_ascii_digit())?);
     let nanos = match unit {
@@ -159,7 +159,7 @@ fn duration(word: &str) -> Option<Value> {
     count.checked_mul(nanos).map(Value::Int)
 }
 
-/// What is not read yet.
+/// A cursor over the selector's text.
 struct Rest<'a> {
     text: &'a str,
     at: usize,
@@ -175,7 +175,7 @@ impl<'a> Rest<'a> {
         self.at += left.len() - left.trim_start().len();
     }
 
-    /// Whether this comes next, after space; then it is read.
+    /// Consumes `word`, and any whitespace before it, if it comes next. Returns whether it did.
     fn take(&mut self, word: &str) -> bool {
         let left = self.left().trim_start();
         if !left.starts_with(word) {
@@ -207,7 +207,7 @@ impl<'a> Rest<'a> {
                 }
                 (true, 'n') => text.push('\n'),
                 (true, 't') => text.push('\t'),
-                // What stands for something else is left as it is for regular expressions.
+                // Keep other escapes as written, because regular expressions use them.
                 (true, c) if c != '"' && c != '\\' => text.extend(['\\', c]),
                 (_, c) => text.push(c),
             }
