@@ -1,7 +1,8 @@
-//! Generated protocol code; nothing here is written by hand but this table of contents.
+//! Generated protobuf messages and gRPC stubs, for the servers and clients of both planes.
 //!
-//! The program `codegen` of takt-codegen rewrites `src/gen` from `api/proto`. Messages of `tempopb` also have
-//! Tempo's JSON form (serde); traces do not, see `takt_trace::encode`.
+//! Only this file is written by hand. `takt-codegen` generates `src/gen` from the definitions in `api/proto`, so start
+//! reading there. Messages of `tempopb` also implement Tempo's JSON form with serde, except for traces, for which
+//! `takt_trace::encode` does that.
 
 /// Tempo's query API.
 pub mod tempopb {
@@ -10,55 +11,55 @@ pub mod tempopb {
 }
 
 pub mod jaeger {
-    /// What SDKs ask to know what to sample.
+    /// Jaeger's remote sampling API, from which SDKs fetch their sampling strategies.
     pub mod api_v2 {
         include!("gen/jaeger.api_v2.rs");
         include!("gen/jaeger.api_v2.serde.rs");
     }
 }
 
-/// Takt's own contracts.
+/// Takt's own APIs.
 pub mod takt {
     pub mod admin {
-        /// Tenants, overrides and status, for people and their tools.
+        /// The admin API: tenants, overrides, status and other settings, for operators and their tools.
         pub mod v1 {
             include!("gen/takt.admin.v1.rs");
         }
     }
     pub mod control {
-        /// What the data plane follows.
+        /// The control plane's API for data plane processes.
         pub mod v1 {
             include!("gen/takt.control.v1.rs");
         }
         pub mod log {
-            /// What the control log keeps on disk.
+            /// The messages that the control log stores on disk.
             pub use takt_stored as v1;
         }
         pub mod raft {
-            /// What the nodes of the control plane say to each other.
+            /// The protocol between the nodes of the control plane.
             pub mod v1 {
                 include!("gen/takt.control.raft.v1.rs");
             }
         }
     }
     pub mod ingest {
-        /// What the processes of a cluster say to each other about spans on their way in.
+        /// The protocol between the processes of a cluster for incoming spans.
         pub mod v1 {
             include!("gen/takt.ingest.v1.rs");
         }
     }
     pub mod query {
-        /// Pieces of a query, run where the columns can be read.
+        /// The protocol for running parts of a query in a process that can read the data.
         pub mod v1 {
             include!("gen/takt.query.v1.rs");
         }
     }
 }
 
-/// The methods of the control plane, to be matched on.
+/// Enums of the gRPC methods of both planes, for exhaustive matching.
 pub mod methods {
     include!("gen/methods.rs");
 }
 
-/// Every contract as an encoded `FileDescriptorSet`, for gRPC reflection.
+/// All proto definitions as an encoded `FileDescriptorSet`, for gRPC reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!("gen/descriptors.bin");
