@@ -1,4 +1,4 @@
-//! The text of an attribute token to a field, and of a tag in the API to a field.
+//! Converts attribute tokens and the API's tag names to fields, and quotes attribute names for printing.
 
 use crate::expression::parse_operand_alone;
 use crate::names::intrinsic;
@@ -13,7 +13,7 @@ const SCOPES: [(&str, Scope); 6] = [
     (".", Scope::Any),
 ];
 
-/// The field that the name of a tag in the API stands for: `span.foo`, `.foo`, `name`, `event:name`.
+/// Parses a tag name of the API, such as `span.foo`, `.foo`, `name` or `event:name`.
 ///
 /// `anyAttribute` is not a tag, because its values cannot be listed.
 #[must_use]
@@ -21,13 +21,13 @@ pub fn parse_tag(name: &str) -> Option<Field> {
     parse_operand_alone(name).filter(|field| !field.is_any_attribute())
 }
 
-/// The field of an attribute token, scope and all.
+/// Parses an attribute token, including its scope.
 pub(crate) fn field(text: &str) -> Field {
     let Some(rest) = text.strip_prefix("parent.") else {
         let (scope, key) = scoped(text).unwrap_or((Scope::Any, text));
         return Field::attribute(scope, unquote(key));
     };
-    // `parent.kind` asks for the parent's kind; an attribute of that name is `parent."kind"`.
+    // `parent.kind` is the parent's `kind` intrinsic. An attribute of that name is written `parent."kind"`.
     let what = match (intrinsic(rest), scoped(rest)) {
         (Some(intrinsic), _) if !intrinsic.is_of_trace() => What::Intrinsic(intrinsic),
         (_, Some((scope @ (Scope::Span | Scope::Resource), key))) if !key.is_empty() => {
@@ -38,14 +38,14 @@ pub(crate) fn field(text: &str) -> Field {
     Field { parent: true, what }
 }
 
-/// Splits the scope off.
+/// Splits `text` into its scope prefix and the key.
 fn scoped(text: &str) -> Option<(Scope, &str)> {
     SCOPES
         .iter()
         .find_map(|(prefix, scope)| Some((*scope, text.strip_prefix(prefix)?)))
 }
 
-/// Takes the quotes off the quoted parts of a name: `a."b c".d` is `a.b c.d`.
+/// Removes the quotes from a name, so that `a."b c".d` becomes `a.b c.d`.
 fn unquote(key: &str) -> String {
     let mut plain = String::with_capacity(key.len());
     let (mut quoted, mut escaped) = (false, false);
@@ -67,7 +67,7 @@ fn unquote(key: &str) -> String {
     plain
 }
 
-/// How a name must be written so that [`field`] reads it back.
+/// Quotes `key` if that is necessary for [`field`] to parse it back.
 pub(crate) fn quote(field: &Field, key: &str) -> String {
     let ends_name = |c: char| " \t\r\n\u{c}{}()=~!<>&|^,\"".contains(c);
     let starts_like_a_number = key.starts_with(|c: char| c.is_ascii_digit())

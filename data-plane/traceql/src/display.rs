@@ -1,5 +1,6 @@
-//! The canonical text of a tree. Everything but literals and fields stands in parentheses when it is
-//! an operand, so no reader needs to know precedences.
+//! Prints filters and field expressions in canonical form.
+//!
+//! Every operand except a literal or a field is parenthesised, so readers do not need to know operator precedence.
 
 use std::fmt::{self, Display, Write};
 
@@ -59,7 +60,7 @@ impl Display for Expr {
     }
 }
 
-/// Calls itself by way of `fmt` and not of `write!`, which takes far more of the stack.
+/// Writes an operand, in parentheses if it is compound. Recurses through `fmt`, because `write!` uses far more stack.
 fn write_operand(f: &mut fmt::Formatter<'_>, operand: &Expr) -> fmt::Result {
     match operand {
         Expr::Static(_) | Expr::Field(_) => operand.fmt(f),
@@ -77,7 +78,7 @@ impl Display for Static {
             Self::Nil => f.write_str("nil"),
             Self::Int(i64::MIN) => f.write_str("minInt"),
             Self::Int(number) => write!(f, "{number}"),
-            // Debug keeps the point or the exponent, so it stays a float.
+            // `Debug` prints a decimal point or an exponent, so the text parses back as a float.
             Self::Float(number) => write!(f, "{number:?}"),
             Self::String(text) => write!(f, "{}", Text(text)),
             Self::Bool(flag) => write!(f, "{flag}"),
@@ -88,7 +89,7 @@ impl Display for Static {
     }
 }
 
-/// A string literal: between backquotes if that is possible, else with escapes.
+/// Prints a string literal in backquotes if possible, and otherwise in double quotes with escapes.
 struct Text<'a>(&'a str);
 
 impl Display for Text<'_> {

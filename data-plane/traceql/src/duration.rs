@@ -15,7 +15,7 @@ const UNITS: [(&str, i64); 11] = [
 ];
 const SECOND: i64 = 1_000_000_000;
 
-/// Nanoseconds of a duration without sign, or `None` if the text is none or does not fit 64 bits.
+/// Parses an unsigned duration to nanoseconds. Returns `None` if the text is invalid or the result overflows.
 #[must_use]
 pub fn parse_duration(text: &str) -> Option<i64> {
     let mut rest = text;
@@ -30,7 +30,7 @@ pub fn parse_duration(text: &str) -> Option<i64> {
     }
 }
 
-/// One number with its unit, and what follows.
+/// Parses one number with its unit, and returns its nanoseconds and the remaining text.
 fn parse_part(text: &str) -> Option<(i64, &str)> {
     let number_end = text.find(|c: char| !c.is_ascii_digit() && c != '.')?;
     let (number, rest) = text.split_at(number_end);
@@ -52,7 +52,7 @@ fn parse_part(text: &str) -> Option<(i64, &str)> {
     Some((nanos.checked_add(fraction_of(fraction, *scale)?)?, rest))
 }
 
-/// `0.fraction` times `scale`, cut to whole nanoseconds, exactly.
+/// Multiplies the decimal fraction `0.digits` by `scale` in integer arithmetic, and truncates the result.
 fn fraction_of(digits: &str, scale: i64) -> Option<i64> {
     let digits = &digits[..digits.len().min(18)];
     if digits.is_empty() {
@@ -63,7 +63,7 @@ fn fraction_of(digits: &str, scale: i64) -> Option<i64> {
     i64::try_from(numerator * i128::from(scale) / denominator).ok()
 }
 
-/// A duration in the words of Go: `1.5s`, `325.84424ms`, `2m0.25s`, `1h0m0s`, `0s`.
+/// Formats a duration as Go does: `1.5s`, `325.84424ms`, `2m0.25s`, `1h0m0s`, `0s`.
 #[must_use]
 pub fn format_duration(nanos: i64) -> String {
     let sign = if nanos < 0 { "-" } else { "" };
@@ -86,7 +86,7 @@ pub fn format_duration(nanos: i64) -> String {
     format!("{sign}{text}")
 }
 
-/// `number` with a point before its last `places` digits, without trailing zeros.
+/// Formats `number / 10^places` as a decimal without trailing zeros.
 fn decimal(number: u64, places: u32) -> String {
     let scale = 10u64.pow(places);
     let (whole, fraction) = (number / scale, number % scale);

@@ -1,27 +1,27 @@
-//! Why a text is not a query Takt can run.
+//! Errors from parsing and validating a query.
 
 mod explain;
 
-/// Why a query is refused, in the words of Tempo where Tempo refuses it too.
+/// The reason why a query is rejected. If Tempo rejects the query too, the message uses Tempo's wording.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ParseError {
-    /// Not TraceQL. `line` and `column` count from 1, columns in characters.
+    /// A syntax error. `line` and `column` start at 1, and columns count characters.
     #[error("parse error at line {line}, col {column}: {problem}")]
     Syntax {
         line: usize,
         column: usize,
         problem: Problem,
     },
-    /// TraceQL by its syntax, but the types do not fit.
+    /// The syntax is correct, but the query has a type error or an invalid argument.
     #[error("{0}")]
     Invalid(String),
     #[error("invalid regex: {pattern}")]
     Regex {
-        /// As a literal.
+        /// The pattern, formatted as a string literal.
         pattern: String,
         cause: String,
     },
-    /// TraceQL by its syntax, but nobody can run it.
+    /// The syntax is correct, but the query uses an unsupported feature.
     #[error("{0} not yet supported")]
     Unsupported(String),
 }
@@ -32,7 +32,7 @@ pub enum Problem {
     Unexpected { token: String, expected: Expected },
     #[error("unknown identifier: {0}")]
     UnknownIdentifier(String),
-    /// A literal that does not fit its type, or arithmetic that leaves it.
+    /// A literal, or the result of arithmetic on literals, does not fit its type.
     #[error("literal `{0}` is out of range")]
     OutOfRange(String),
     #[error("division by zero")]
@@ -41,17 +41,17 @@ pub enum Problem {
     DurationInArithmetic,
     #[error("duration cannot be used as a scalar operand in metric arithmetic")]
     DurationInMetrics,
-    /// More than a query may have of something.
+    /// The query exceeds a limit on its size or complexity.
     #[error("{0}")]
     TooMuch(&'static str),
 }
 
-/// What could have stood where the error is.
+/// The input that the parser expected at the position of an error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Expected {
     /// Exactly these tokens; the first line of the error names them if there are at most four.
     Tokens(Vec<&'static str>),
-    /// Too many to name: a description, for [`ParseError::explain`].
+    /// A description for [`ParseError::explain`], used when there are too many tokens to list.
     Any(&'static str),
 }
 

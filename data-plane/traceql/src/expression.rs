@@ -1,4 +1,4 @@
-//! Field expressions: what stands between braces, and in the parentheses of `by` and aggregates.
+//! Parses field expressions, which appear in braces and as the arguments of `by` and aggregates.
 
 use std::mem;
 
@@ -16,7 +16,7 @@ use crate::warning::Logic;
 
 const OPERAND: &str = "an attribute (`span.…`, `resource.…`, `.…`), an intrinsic or a literal";
 
-/// A text that is one field and nothing else.
+/// Parses `text` as exactly one field.
 pub(crate) fn parse_operand_alone(text: &str) -> Option<Field> {
     let lexemes = lex(text).ok()?;
     let mut parser = Parser::new(text, &lexemes);
@@ -27,7 +27,7 @@ pub(crate) fn parse_operand_alone(text: &str) -> Option<Field> {
     }
 }
 
-/// What may stand between two operands.
+/// An operator between two operands.
 #[derive(Clone, Copy)]
 enum Infix {
     Binary(BinaryOp),
@@ -36,7 +36,7 @@ enum Infix {
 
 /// `!` binds tighter than `+` and looser than `*`.
 const NOT_POWER: u8 = 7;
-/// `-` binds tighter than anything between two operands.
+/// Unary `-` binds tighter than any binary operator.
 const NEG_POWER: u8 = 13;
 
 impl Infix {
@@ -50,7 +50,7 @@ impl Infix {
         })
     }
 
-    /// Binding power to the left and to the right. `&&` and `||` bind alike, as in Tempo.
+    /// Returns the left and right binding power. `&&` and `||` have the same precedence, as in Tempo.
     fn powers(self) -> (u8, u8) {
         match self {
             Self::Binary(BinaryOp::And | BinaryOp::Or) => (1, 2),
@@ -63,15 +63,15 @@ impl Infix {
 }
 
 impl Parser<'_> {
-    /// A whole field expression.
+    /// Parses a whole field expression.
     pub(crate) fn expression(&mut self) -> Result<Expr, ParseError> {
         self.nested(|parser| parser.expression_above(0))
     }
 
-    /// Operands and the operators between them that bind at least as tight as `power`.
+    /// Parses an expression whose operators bind at least as tightly as `power`.
     ///
-    /// The parentheses that the first operand starts with are kept in a list and not on the stack: a
-    /// long chain of operators is printed with as many of them, and must be read back.
+    /// It tracks leading parentheses in a list instead of recursing. The canonical form of a long operator chain starts
+    /// with one parenthesis per operator, and must parse back.
     fn expression_above(&mut self, mut power: u8) -> Result<Expr, ParseError> {
         let mut outer = Vec::new();
         let mut logic = Logic::default();
@@ -129,7 +129,7 @@ impl Parser<'_> {
         }
     }
 
-    /// A literal or a field.
+    /// Parses a literal or a field.
     pub(crate) fn operand(&mut self) -> Result<Expr, ParseError> {
         let lexeme = self.peek();
         let expr = match lexeme.token {
@@ -220,7 +220,7 @@ impl Parser<'_> {
     }
 }
 
-/// A comparison with `nil` asks whether there is a value.
+/// Builds an `=` or `!=` comparison. A comparison with `nil` becomes an existence check.
 fn equality(op: BinaryOp, left: Expr, right: Expr) -> Expr {
     let nil = |expr: &Expr| matches!(expr, Expr::Static(Static::Nil));
     let operand = match (nil(&left), nil(&right)) {
@@ -235,7 +235,7 @@ fn equality(op: BinaryOp, left: Expr, right: Expr) -> Expr {
     }
 }
 
-/// The value of a number token, if it fits.
+/// Returns the value of a number token, or `None` if it is out of range.
 pub(crate) fn number(lexeme: Lexeme<'_>) -> Option<Static> {
     match lexeme.token {
         Token::Integer => integer(lexeme.text).map(Static::Int),
@@ -247,7 +247,7 @@ pub(crate) fn number(lexeme: Lexeme<'_>) -> Option<Static> {
     }
 }
 
-/// A negative number is a literal, not an operation.
+/// Applies unary `-`, and folds it into the operand if that is a numeric literal.
 fn negate(operand: Expr) -> Expr {
     match &operand {
         Expr::Static(literal) => match static_math::negate(literal) {

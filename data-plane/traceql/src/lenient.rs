@@ -1,25 +1,25 @@
-//! Unfinished queries, as an editor sends them to ask for the tags and values that still fit.
+//! Parses unfinished queries, which an editor sends to get autocomplete suggestions for tags and values.
 //!
-//! Complete matchers are kept. What is incomplete or wrong holds for every span, and so does an `||`
-//! with it on one side: a suggestion too many does no harm, one that is missing does.
+//! Complete conditions are kept. An incomplete or invalid condition matches every span, and so does an `||` that
+//! contains it, because an extra suggestion is better than a missing one.
 
 use crate::parser::Parser;
 use crate::token::{Lexeme, Token, lex};
 use crate::tree::{BinaryOp, Expr, Filter};
 use crate::validate;
 
-/// What could be made of an unfinished query.
+/// The filter that was extracted from an unfinished query.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Lenient {
     pub filter: Filter,
-    /// How many groups of `&&` the filter falls into when its `||` are spread out; the API bounds them.
+    /// Number of `&&` groups in the filter's disjunctive normal form. The API limits it.
     pub groups: usize,
 }
 
-/// Reads as much of `query` as can be read. Whatever cannot be read matches every span.
+/// Parses as much of `query` as possible. Any part that does not parse matches every span.
 ///
-/// Which of several filters is being written cannot be seen, so a span counts that passes any of those
-/// between which operators stand. Stages after a `|` only take spans away, and are not looked at.
+/// It is unknown which of several filters the user is editing, so they are combined with `||`. Stages after a `|` only
+/// remove spans, and are ignored.
 #[must_use]
 pub fn lenient(query: &str) -> Lenient {
     let expr = lex_prefix(query).and_then(|lexemes| {
@@ -41,10 +41,10 @@ pub fn lenient(query: &str) -> Lenient {
     }
 }
 
-/// What stands between braces, where no `|` comes before within the same parentheses.
+/// Returns the tokens inside each pair of braces, except for filters in a stage after a `|`.
 fn filters<'l, 'a>(lexemes: &'l [Lexeme<'a>]) -> Vec<&'l [Lexeme<'a>]> {
     let (mut found, mut opened) = (Vec::new(), None);
-    // Whether a `|` came before: within the innermost parentheses, and within those around it.
+    // Whether a `|` has occurred within the innermost parentheses, and the same for each enclosing level.
     let (mut after_pipe, mut outer) = (false, Vec::new());
     for (i, lexeme) in lexemes.iter().enumerate() {
         match (lexeme.token, opened) {
@@ -63,7 +63,7 @@ fn filters<'l, 'a>(lexemes: &'l [Lexeme<'a>]) -> Vec<&'l [Lexeme<'a>]> {
     found
 }
 
-/// The tokens of the longest start of `query` that has any: an open quote ends the text early.
+/// Tokenises `query`. If that fails, retries with the text before the last quote, which may be unclosed.
 fn lex_prefix(query: &str) -> Option<Vec<Lexeme<'_>>> {
     lex(query).ok().or_else(|| {
         let quote = query.rfind(['"', '`'])?;
@@ -71,13 +71,13 @@ fn lex_prefix(query: &str) -> Option<Vec<Lexeme<'_>>> {
     })
 }
 
-/// A longer text is none that a person is editing; bounds the recursion over the tree.
+/// Maximum number of tokens in all filters, far more than a person edits by hand. Limits recursion over the tree.
 const MAX_TOKENS: usize = 2_000;
-/// How deep parentheses are followed.
+/// Maximum nesting depth of parentheses. Anything deeper matches every span.
 const MAX_DEPTH: usize = 50;
 
-/// The condition that `lexemes` state, or `None` where they hold for every span. All of the query has one
-/// budget for its `patterns`.
+/// Parses `lexemes` as a condition, or returns `None` if they match every span. `patterns` counts the bytes that the
+/// regular expressions of the whole query have used.
 fn read(query: &str, lexemes: &[Lexeme<'_>], depth: usize, patterns: &mut usize) -> Option<Expr> {
     if depth > MAX_DEPTH {
         return None;
@@ -92,7 +92,7 @@ fn read(query: &str, lexemes: &[Lexeme<'_>], depth: usize, patterns: &mut usize)
     whole
 }
 
-/// `left op right`, where nothing holds for every span.
+/// Builds `left op right`, where `None` stands for a condition that matches every span.
 fn join(op: BinaryOp, left: Option<Expr>, right: Option<Expr>) -> Option<Expr> {
     match (op, left, right) {
         (_, Some(left), Some(right)) => Some(Expr::binary(op, left, right)),
@@ -138,7 +138,7 @@ fn part(query: &str, lexemes: &[Lexeme<'_>], depth: usize, patterns: &mut usize)
     read(query, &lexemes[1..end], depth + 1, patterns)
 }
 
-/// A part that is complete and sound.
+/// Parses `lexemes` as one complete, valid condition.
 fn strict(query: &str, lexemes: &[Lexeme<'_>], patterns: &mut usize) -> Option<Expr> {
     let mut ended = lexemes.to_vec();
     ended.push(Lexeme {

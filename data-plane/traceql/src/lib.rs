@@ -1,11 +1,14 @@
-//! TraceQL: text in, typed tree out. Pure.
+//! Parses, validates, optimises and prints TraceQL queries. It does no I/O.
 //!
-//! - [`parse()`] is strict: syntax, types, regular expressions. What it returns can be executed.
-//! - [`parse_filter`] reads one `{ … }`, for whoever wants spans and nothing else.
-//! - [`optimise`](optimise()) makes a query cheaper and leaves its answer alone.
-//! - A [`ParseError`] says in Tempo's words what is wrong, and [explains](ParseError::explain) it with
-//!   a caret and the near name. [`warnings`](warnings()) tells what is legal and yet seldom meant.
-//! - [`lenient`](lenient()) is for autocomplete: it keeps the complete matchers of an unfinished query.
+//! The query crates, the sampler and the compactor call it, and `takt-engine` evaluates the resulting tree. Start at
+//! [`parse()`] and [`Query`].
+//!
+//! - [`parse()`] checks syntax, types and regular expressions, so the query that it returns can be executed.
+//! - [`parse_filter`] parses a single span filter, `{ … }`.
+//! - [`optimise`](optimise()) makes a query cheaper without changing its result.
+//! - A [`ParseError`] uses Tempo's wording, and [`ParseError::explain`] adds a caret and a suggestion.
+//! - [`warnings`](warnings()) reports constructs that are valid but probably unintended.
+//! - [`lenient`](lenient()) is for autocomplete: it keeps the complete conditions of an unfinished query.
 //! - A tree's `Display` is canonical: it parses back to the same tree.
 
 mod attribute;

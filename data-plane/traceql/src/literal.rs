@@ -1,8 +1,8 @@
-//! Literals: words, integers and strings as Go writes them.
+//! Parses literals: keywords, and integers and strings in Go syntax.
 
 use crate::tree::{Kind, Static, Status};
 
-/// The literal that a word stands for.
+/// Returns the literal for a keyword such as `true`, `nil`, `error` or `server`.
 pub(crate) fn constant(word: &str) -> Option<Static> {
     let status = Status::ALL.into_iter().find(|s| s.name() == word);
     let kind = Kind::ALL.into_iter().find(|k| k.name() == word);
@@ -18,7 +18,7 @@ pub(crate) fn constant(word: &str) -> Option<Static> {
     }
 }
 
-/// An integer as Go writes it: decimal, `0x`, `0o`, `0b`, with underscores.
+/// Parses an integer in decimal or with the prefix `0x`, `0o` or `0b`. Underscores are allowed, as in Go.
 pub(crate) fn integer(text: &str) -> Option<i64> {
     let digits = text.replace('_', "");
     let lower = digits.to_ascii_lowercase();
@@ -30,7 +30,7 @@ pub(crate) fn integer(text: &str) -> Option<i64> {
     }
 }
 
-/// The text of a string literal, or `None` if it has an escape that Go does not know.
+/// Unquotes a string literal. Returns `None` if it has an escape that is invalid in Go, or is not valid UTF-8.
 pub(crate) fn string(literal: &str) -> Option<String> {
     let inner = &literal[1..literal.len() - 1];
     if literal.starts_with('`') {

@@ -1,4 +1,4 @@
-//! Metrics functions and what follows them.
+//! Parses metrics functions and their second stages, such as `topk`.
 
 use crate::error::{Expected, ParseError, Problem};
 use crate::expression;
@@ -9,11 +9,11 @@ use crate::static_math;
 use crate::token::Token;
 use crate::tree::{BinaryOp, Expr, Field, Static};
 
-/// How many values of an attribute `compare()` shows if the query does not say.
+/// Default number of values that `compare()` returns for each attribute.
 pub(crate) const DEFAULT_TOP: u32 = 10;
 
 impl Parser<'_> {
-    /// `rate()`, `quantile_over_time(duration, .9) by (name)`: the function and what it groups by.
+    /// Parses a metrics function and its `by` fields, as in `quantile_over_time(duration, .9) by (name)`.
     pub(crate) fn metrics_function(&mut self) -> Result<(Function, Vec<Field>), ParseError> {
         let name = self.advance().text;
         let function = self.parenthesised(|parser| parser.arguments(name))?;
@@ -63,7 +63,7 @@ impl Parser<'_> {
         }
     }
 
-    /// `{ … }, top, start, end`, of which the numbers may be left out: all, or the last two.
+    /// Parses the arguments of `compare()`: a filter, optionally `top`, and after that optionally `start` and `end`.
     fn comparison(&mut self) -> Result<Compare, ParseError> {
         let selection = self.filter()?;
         let mut top = DEFAULT_TOP;
@@ -99,7 +99,7 @@ impl Parser<'_> {
         Ok(number)
     }
 
-    /// `| topk(5)` and `> 10`, in any order, as many as there are.
+    /// Parses any number of second stages, such as `| topk(5)` and `> 10`, and applies them to `expr`.
     pub(crate) fn second_stages(&mut self, expr: MetricsExpr) -> Result<MetricsExpr, ParseError> {
         let mut expr = expr;
         while let Some(stage) = self.second_stage()? {
@@ -133,9 +133,9 @@ impl Parser<'_> {
         Ok(Some(most(u32::try_from(limit).unwrap_or(u32::MAX))))
     }
 
-    /// The number that samples are compared with; durations count in seconds.
+    /// Parses the number that a second stage compares samples with. Converts a duration to seconds.
     fn threshold(&mut self, op: BinaryOp) -> Result<SecondStage, ParseError> {
-        /// Binds tighter than a comparison, as arithmetic does.
+        /// Binding power that admits arithmetic but stops at the next comparison.
         const ABOVE_COMPARISON: u8 = 4;
         let start = self.peek();
         let part = self.nested(|parser| parser.parts_above(ABOVE_COMPARISON))?;
@@ -150,7 +150,7 @@ impl Parser<'_> {
         Ok(SecondStage::Compare { op, value })
     }
 
-    /// One or more fields with commas between them.
+    /// Parses one or more comma-separated fields.
     pub(crate) fn fields(&mut self) -> Result<Vec<Field>, ParseError> {
         let mut fields = vec![self.field()?];
         while self.eat(Token::Comma) {

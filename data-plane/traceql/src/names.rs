@@ -1,4 +1,4 @@
-//! The words of the language, and which of them is near to a misspelt one.
+//! The keywords and intrinsic names of TraceQL, and suggestions for misspelt ones.
 
 use std::ops::RangeInclusive;
 
@@ -17,7 +17,7 @@ pub(crate) const METRICS: [&str; 9] = [
     "histogram_over_time",
     "compare",
 ];
-/// Words that mean something in some place only.
+/// Keywords that are valid only in certain positions.
 const OTHERS: [&str; 16] = [
     "true",
     "false",
@@ -59,7 +59,7 @@ const SCOPES: [&str; 6] = [
     "trace",
 ];
 
-/// The intrinsic that a word names without a scope.
+/// Returns the intrinsic with the unscoped name `word`, such as `duration`.
 pub(crate) fn intrinsic(word: &str) -> Option<Intrinsic> {
     UNSCOPED
         .iter()
@@ -67,7 +67,7 @@ pub(crate) fn intrinsic(word: &str) -> Option<Intrinsic> {
         .map(|(_, intrinsic)| *intrinsic)
 }
 
-/// The intrinsics of each scope, in the order in which an error names them.
+/// Returns the intrinsics of a scope such as `span:`, in the order in which error messages list them.
 pub(crate) fn scoped_intrinsics(scope: &str) -> &'static [(&'static str, Intrinsic)] {
     match scope {
         "span:" => &[
@@ -101,7 +101,7 @@ pub(crate) fn scoped_intrinsics(scope: &str) -> &'static [(&'static str, Intrins
     }
 }
 
-/// Whether Tempo's lexer knows the word. What it does not know, its errors call `IDENTIFIER`.
+/// Whether `word` is a keyword in Tempo's lexer. Tempo's error messages call any other word `IDENTIFIER`.
 pub(crate) fn is_keyword(word: &str) -> bool {
     intrinsic(word).is_some()
         || (constant(word).is_some() && !matches!(word, "minInt" | "maxInt"))
@@ -111,7 +111,7 @@ pub(crate) fn is_keyword(word: &str) -> bool {
         || METRICS.contains(&word)
 }
 
-/// The word of the language that `word` is most likely meant to be.
+/// Returns the TraceQL keyword that the misspelt `word` most likely stands for.
 pub(crate) fn nearest(word: &str) -> Option<&'static str> {
     let statuses = Status::ALL.into_iter().map(Status::name);
     let kinds = Kind::ALL.into_iter().map(Kind::name);
@@ -129,7 +129,7 @@ pub(crate) fn nearest(word: &str) -> Option<&'static str> {
     nearest_of(word, known)
 }
 
-/// The one of `known` that is nearest to `word`, if any is near: a third of its letters may be wrong.
+/// Returns the name in `known` with the smallest edit distance from `word`, if at most a third of the letters differ.
 pub(crate) fn nearest_of(
     word: &str,
     known: impl Iterator<Item = &'static str>,

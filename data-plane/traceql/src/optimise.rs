@@ -1,10 +1,10 @@
-//! Rewrites that make a query cheaper to answer and leave its answer alone.
+//! Rewrites a query to make it cheaper without changing its result.
 //!
-//! Each pass is a walk of its own over the filters of a typed tree. What they all keep to:
-//! - An answer shows the attributes that a query touched, so no pass takes a field away.
-//! - `by(…)` and aggregates are shown as they were written, so only filters are rewritten.
-//! - Conditions on events (or links) that are all joined by `&&` speak of one event. Whether they are is
-//!   read off the whole filter, so a filter that names events or links stays as it is.
+//! Each pass is a separate walk over the tree. All passes follow these rules:
+//! - Results include the attributes that a query references, so no pass removes a field.
+//! - Results show `by(…)` and aggregates as written, so only filters are rewritten.
+//! - Conditions on events (or links) that are all joined by `&&` must match the same event. That depends on the shape
+//!   of the whole filter, so a filter that references events or links is not changed.
 
 use crate::query::{Query, Spansets, Stage};
 use crate::tree::{Expr, Field, Filter, Intrinsic, Scope, What};
@@ -15,18 +15,19 @@ mod join;
 mod one_of;
 mod walk;
 
-/// The query with the passes run over it, in order.
+/// Runs all optimisation passes on `query`.
 #[must_use]
 pub fn optimise(mut query: Query) -> Query {
     walk::filters(&mut query, &fold::filter);
     walk::pipelines(&mut query, &join::filters);
-    // What was joined may hold literals side by side now.
+    // Joining filters can put literals next to each other, so fold again.
     walk::filters(&mut query, &fold::filter);
     walk::filters(&mut query, &one_of::filter);
     query
 }
 
-/// The query of only those spans that a filter selects. For queries that judge each span alone.
+/// Restricts `query` to the spans that match `to`, by prepending that filter to every pipeline. Use it only for
+/// queries that evaluate each span independently.
 #[must_use]
 pub fn restrict(mut query: Query, to: &Filter) -> Query {
     let before = Stage::Spansets(Spansets::Filter(to.clone()));
@@ -36,7 +37,7 @@ pub fn restrict(mut query: Query, to: &Filter) -> Query {
     query
 }
 
-/// Whether events or links are named.
+/// Whether `filter` references an attribute or intrinsic of events or links.
 #[must_use]
 pub fn names_children(filter: &Filter) -> bool {
     let mut found = false;
@@ -59,8 +60,8 @@ fn is_of_child(field: &Field) -> bool {
     )
 }
 
-/// Whether it is a field below any number of `!`. As a condition that is no plain bool: one that is
-/// missing is neither true nor false.
+/// Whether `expr` is a field with any number of unary operators, such as `!.a`. It is not a plain boolean condition,
+/// because a missing field is neither true nor false.
 fn is_bare(expr: &Expr) -> bool {
     match expr {
         Expr::Field(_) => true,

@@ -1,4 +1,4 @@
-//! The whole of a query: its body, the order of its answer, its hints.
+//! The parser's entry points, and the top level of a query: its body, `order by` and hints.
 
 use crate::error::ParseError;
 use crate::parser::Parser;
@@ -11,7 +11,7 @@ use crate::validate;
 /// Parses and validates a query.
 ///
 /// # Errors
-/// When the query is no TraceQL, has types that do not fit, or asks for what cannot be run.
+/// Fails if the query has a syntax or type error, or uses an unsupported feature.
 pub fn parse(query: &str) -> Result<Query, ParseError> {
     parse_with_warnings(query).map(|(query, _)| query)
 }
@@ -19,7 +19,7 @@ pub fn parse(query: &str) -> Result<Query, ParseError> {
 /// Parses a query that selects traces.
 ///
 /// # Errors
-/// When the query is no TraceQL, does not validate, or computes numbers.
+/// Fails if the query is invalid or is a metrics query.
 pub fn parse_search(query: &str) -> Result<Pipeline, ParseError> {
     match parse(query)?.body {
         Body::Search(pipeline) => Ok(pipeline),
@@ -32,7 +32,7 @@ pub fn parse_search(query: &str) -> Result<Pipeline, ParseError> {
 /// Parses a query of one spanset filter and nothing else.
 ///
 /// # Errors
-/// When the query is no TraceQL, does not validate, or is more than a filter.
+/// Fails if the query is invalid or is more than a single filter.
 pub fn parse_filter(query: &str) -> Result<Filter, ParseError> {
     let Query { body, order, hints } = parse(query)?;
     let more = |what: &str| Err(ParseError::Unsupported(what.to_owned()));
@@ -50,7 +50,7 @@ pub fn parse_filter(query: &str) -> Result<Filter, ParseError> {
     }
 }
 
-/// What is legal in a query and may yet be meant otherwise. Empty for what is no query.
+/// Returns warnings about constructs that are valid but probably unintended. Returns none for an invalid query.
 #[must_use]
 pub fn warnings(query: &str) -> Vec<String> {
     parse_with_warnings(query).map_or_else(|_| Vec::new(), |(_, warnings)| warnings)
@@ -59,13 +59,13 @@ pub fn warnings(query: &str) -> Vec<String> {
 /// Parses a query, and returns it with its [`warnings`].
 ///
 /// # Errors
-/// As [`parse`].
+/// Fails in the same cases as [`parse`].
 pub fn parse_with_warnings(text: &str) -> Result<(Query, Vec<String>), ParseError> {
     let lexemes = lex(text)?;
     let mut parser = Parser::new(text, &lexemes);
     let query = parser.query()?;
     if parser.is_extreme() {
-        // What is parsed can be printed and parsed again; other nodes and caches rely on it.
+        // Check that the canonical text also parses within the limits, because other nodes and caches rely on that.
         let canonical = query.to_string();
         Parser::new(&canonical, &lex(&canonical)?).query()?;
     }
@@ -99,7 +99,7 @@ impl Parser<'_> {
             self.advance();
             query.order = Some(self.order()?);
         }
-        // Of several lists the last one counts.
+        // If there are several `with` clauses, the last one wins.
         while self.eat_word("with") {
             query.hints = self.parenthesised(Self::hints)?;
         }
@@ -109,7 +109,7 @@ impl Parser<'_> {
         Ok(query)
     }
 
-    /// `order by duration`, `order by start asc`
+    /// Parses an `order by` clause, such as `order by duration` or `order by start asc`.
     fn order(&mut self) -> Result<Order, ParseError> {
         if !self.eat_word("order") || !self.eat_word("by") {
             return Err(self.unexpected_instead_of("`order by`"));
@@ -127,7 +127,7 @@ impl Parser<'_> {
         Ok(Order { key, ascending })
     }
 
-    /// `name = literal, …`
+    /// Parses comma-separated hints of the form `name = literal`.
     fn hints(&mut self) -> Result<Vec<Hint>, ParseError> {
         let mut hints = Vec::new();
         loop {

@@ -1,4 +1,4 @@
-//! Where the parser stands in the tokens, what it may still spend, and how it says no.
+//! The parser's state: a token cursor, complexity limits, and helpers that create errors.
 
 use crate::error::{Expected, ParseError, Problem};
 use crate::pattern::Pattern;
@@ -6,11 +6,12 @@ use crate::token::{self, Lexeme, Token};
 use crate::tree::Static;
 use crate::warning::Warnings;
 
-/// See the words of [`Parser::too_much`]. How many operators, stages and items of lists one query may have. Bounds the recursion over the tree.
+/// Maximum number of operators, stages and list items in a query. Limits recursion over the tree. The message in
+/// [`Parser::too_much`] repeats this number.
 const MAX_OPERATORS: usize = 1_000;
-/// How deep parentheses and prefixes may nest. Bounds the recursion of the parser.
+/// Maximum nesting depth of parentheses and prefix operators. Limits the parser's recursion.
 const MAX_DEPTH: usize = 100;
-/// What may be given to make and use the regular expressions of one query, those that are refused included.
+/// Memory budget for compiling and running the regular expressions of one query. Failed compilations count too.
 const MAX_PATTERN_BYTES: usize = 64 << 20;
 
 #[derive(Default)]
@@ -76,12 +77,12 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// The error that the next token is none of those that may stand here.
+    /// Returns the error for a next token that is not one of `expected`.
     pub(crate) fn unexpected(&self, expected: &[&'static str]) -> ParseError {
         self.unexpected_at(self.peek(), Expected::Tokens(expected.to_vec()))
     }
 
-    /// The error that the next token is not what is described.
+    /// Returns the error for a next token that does not fit the description `wanted`.
     pub(crate) fn unexpected_instead_of(&self, wanted: &'static str) -> ParseError {
         self.unexpected_at(self.peek(), Expected::Any(wanted))
     }
@@ -94,7 +95,7 @@ impl<'a> Parser<'a> {
         token::syntax(self.query, at.at, problem)
     }
 
-    /// Counts one operator, stage or item.
+    /// Counts one operator, stage or list item against `MAX_OPERATORS`.
     pub(crate) fn count(&mut self) -> Result<(), ParseError> {
         self.operators += 1;
         if self.operators > MAX_OPERATORS {
@@ -103,7 +104,7 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    /// Runs `inner` one level deeper.
+    /// Runs `inner` one nesting level deeper, or fails at `MAX_DEPTH`.
     pub(crate) fn nested<T>(
         &mut self,
         inner: impl FnOnce(&mut Self) -> Result<T, ParseError>,
@@ -118,7 +119,7 @@ impl<'a> Parser<'a> {
         result
     }
 
-    /// Takes a parenthesis, within as many others.
+    /// Consumes an opening parenthesis that follows `others` open ones. Fails if there are too many.
     pub(crate) fn open(&mut self, others: usize) -> Result<(), ParseError> {
         if others == MAX_OPERATORS {
             return Err(self.too_much());
@@ -127,7 +128,7 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    /// Whether the canonical text might nest deeper than can be read, though the text at hand did not.
+    /// Whether the query is so complex that its canonical text, which has more parentheses, might exceed `MAX_DEPTH`.
     pub(crate) fn is_extreme(&self) -> bool {
         self.deepest > MAX_DEPTH / 5 || self.operators > MAX_DEPTH / 5
     }
@@ -139,7 +140,7 @@ impl<'a> Parser<'a> {
         self.problem(self.peek(), problem)
     }
 
-    /// Compiles a regular expression, within what all of the query may take.
+    /// Compiles a regular expression, and charges its memory to the query's budget.
     pub(crate) fn pattern(&mut self, at: Lexeme<'_>, text: &str) -> Result<Pattern, ParseError> {
         if self.pattern_bytes > MAX_PATTERN_BYTES {
             let problem = Problem::TooMuch(
@@ -155,7 +156,7 @@ impl<'a> Parser<'a> {
         })
     }
 
-    /// `(`, what is inside, `)`.
+    /// Parses `(`, then calls `inside`, and then parses `)`.
     pub(crate) fn parenthesised<T>(
         &mut self,
         inside: impl FnOnce(&mut Self) -> Result<T, ParseError>,

@@ -3,7 +3,7 @@
 use regex::Regex;
 use takt_model::re2::Expression;
 
-/// RE2 syntax, anchored at both ends; `.` also matches a line break.
+/// A compiled regular expression in RE2 syntax, anchored at both ends. `.` also matches a line break.
 #[derive(Clone, derive_more::Debug)]
 #[debug("Pattern({text:?})")]
 pub struct Pattern {
@@ -12,21 +12,24 @@ pub struct Pattern {
     given: usize,
 }
 
-/// Compiled sizes to try: most expressions fit the first, none may need more than the last.
+/// Size limits to try in turn when compiling. Most expressions fit the first, and the last is the maximum.
 const SIZES: [usize; 3] = [64 << 10, 1 << 20, 10 << 20];
-/// What matching counts for: each thread that does keeps states of its own.
+/// Bytes charged for the state that each thread keeps while it matches.
 const STATES_BYTES: usize = 512 << 10;
-/// What a class of thousands of characters counts for: compiling it takes time, and memory for that time.
+/// Bytes charged for a class of thousands of characters, whose compilation takes time and temporary memory.
 const WIDE_CLASS_BYTES: usize = 1 << 20;
 
 impl Pattern {
+    /// Compiles a pattern.
+    ///
     /// # Errors
-    /// When the text is no regular expression, or one too large to compile.
+    /// Fails if the text is not a valid regular expression, or is too large to compile.
     pub fn new(text: &str) -> Result<Self, String> {
         Self::compile(text).0
     }
 
-    /// One that matches where any of these does, unless it takes more than they do.
+    /// Combines `patterns` into one alternation. Returns `None` if that fails or needs more memory than they do
+    /// together.
     pub(crate) fn any_of(patterns: &[Self]) -> Option<Self> {
         if let [pattern] = patterns {
             return Some(pattern.clone());
@@ -40,7 +43,7 @@ impl Pattern {
         joined.filter(|joined| joined.given <= given)
     }
 
-    /// The pattern, and how many bytes were given to make and use it.
+    /// Compiles a pattern, and also returns the bytes to charge for compiling and running it.
     pub(crate) fn compile(text: &str) -> (Result<Self, String>, usize) {
         let read = match Expression::new(text) {
             Ok(read) => read,

@@ -1,8 +1,8 @@
-//! Tokens to what stands outside of braces.
+//! Parses everything outside braces: pipelines, spanset operators, scalar filters and metrics arithmetic.
 //!
-//! Spansets, scalars and metrics share their operators and their parentheses, and only an operand tells
-//! what an operator is: `>` is a child between spansets and a comparison between scalars. So they are
-//! read alike, as [`Part`]s, and joined by what they are.
+//! Spansets, scalars and metrics share operators and parentheses, so an operator's meaning depends on its operands:
+//! `>` means "child" between spansets and "greater than" between scalars. The parser therefore reads every operand as
+//! a [`Part`], and combines parts according to their variants.
 
 use crate::error::{Expected, ParseError};
 use crate::names::{AGGREGATES, METRICS};
@@ -15,19 +15,19 @@ use crate::token::{Lexeme, Token};
 use crate::tree::{BinaryOp, Filter, Static};
 use crate::warning::Logic;
 
-/// What a piece of text outside of braces turned out to be.
+/// A parsed fragment of the query outside braces.
 #[derive(Debug)]
 pub(crate) enum Part {
-    /// Literals, calculated.
+    /// A number, or arithmetic on numbers that has already been evaluated.
     Number(Static),
-    /// Aggregates, and literals beside them.
+    /// An expression with at least one aggregate.
     Scalar(Scalar),
-    /// `({ } | count())`: can be read, and not run.
+    /// A pipeline that ends in an aggregate, such as `({ } | count())`. It parses, but is not supported.
     ScalarPipeline,
     Spansets(Spansets),
-    /// A stage that makes no spansets. No operator joins it.
+    /// A stage other than a spanset expression, such as `by(…)`. It cannot be an operand.
     Stage(Stage),
-    /// Several stages without parentheses. No operator joins them.
+    /// A pipeline without parentheses. It cannot be an operand.
     Pipeline(Pipeline),
     Metrics(MetricsExpr),
 }
@@ -41,7 +41,7 @@ enum Join {
 }
 
 impl Parser<'_> {
-    /// Stages with `|` between them.
+    /// Parses stages separated by `|`.
     pub(crate) fn pipeline(&mut self) -> Result<Part, ParseError> {
         if self.at_word("coalesce") {
             return Err(self.unexpected_instead_of("a spanset before `coalesce()`"));
@@ -86,7 +86,7 @@ impl Parser<'_> {
         })
     }
 
-    /// Parts with operators between them.
+    /// Parses one or more parts joined by operators.
     pub(crate) fn parts(&mut self) -> Result<Part, ParseError> {
         self.nested(|parser| parser.parts_above(0))
     }
@@ -165,7 +165,7 @@ impl Parser<'_> {
         })
     }
 
-    /// `{ … }`
+    /// Parses a span filter, `{ … }`.
     pub(crate) fn filter(&mut self) -> Result<Filter, ParseError> {
         self.expect(Token::OpenBrace, "{")?;
         if self.eat(Token::CloseBrace) {
@@ -241,7 +241,7 @@ impl Part {
 }
 
 impl Join {
-    /// What the token means after `left`, if it joins that with anything.
+    /// Returns the operator that `lexeme` denotes after `left`, if any.
     fn of(lexeme: Lexeme<'_>, left: &Part) -> Option<Self> {
         match left {
             Part::Spansets(_) => spanset_op(lexeme).map(Self::Spansets),
@@ -260,7 +260,7 @@ impl Join {
         }
     }
 
-    /// Binding power to the left and to the right, as inside of braces.
+    /// Returns the left and right binding power. The precedence is the same as inside braces.
     fn powers(self) -> (u8, u8) {
         match self {
             Self::Spansets(SpansetOp::And | SpansetOp::Or) => (1, 2),
@@ -272,7 +272,7 @@ impl Join {
     }
 }
 
-/// The arithmetic that series have.
+/// Whether `op` is an arithmetic operator that metric series support.
 pub(crate) fn is_of_metrics(op: BinaryOp) -> bool {
     matches!(
         op,

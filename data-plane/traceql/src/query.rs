@@ -6,29 +6,29 @@ use crate::tree::{BinaryOp, Expr, Field, Filter, Static};
 #[derive(Debug, Clone, PartialEq)]
 pub struct Query {
     pub body: Body,
-    /// How found traces are ordered; without it, newest start first.
+    /// The order of the resulting traces. `None` means by start time, newest first.
     pub order: Option<Order>,
-    /// As written, in order; unknown ones are kept and ignored by whoever runs the query.
+    /// The hints in the order written. Unknown hints are kept here and ignored during execution.
     pub hints: Vec<Hint>,
 }
 
-/// What a query asks for.
+/// The main part of a query: a search or a metrics expression.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Body {
-    /// Traces.
+    /// A query that returns traces.
     Search(Pipeline),
-    /// Series over time.
+    /// A query that returns time series.
     Metrics(MetricsExpr),
 }
 
-/// `order by duration` or `order by start`, with `asc` or `desc` (which is what is meant without either).
+/// `order by duration` or `order by start`, followed by `asc` or `desc` (the default).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Order {
     pub key: OrderKey,
     pub ascending: bool,
 }
 
-/// What of a trace as a whole an order looks at.
+/// The property of a trace by which results are sorted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OrderKey {
     Start,
@@ -42,7 +42,7 @@ pub struct Hint {
     pub value: Static,
 }
 
-/// Stages with `|` between them. The first one makes spansets, the others change them.
+/// Stages separated by `|`. The first stage produces spansets, and the others transform them.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Pipeline {
     pub stages: Vec<Stage>,
@@ -50,15 +50,15 @@ pub struct Pipeline {
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum Stage {
-    /// In first place: the spansets of the trace. Later: run over the spans of each spanset.
+    /// Selects spans: from the whole trace as the first stage, and from each spanset as a later stage.
     Spansets(Spansets),
-    /// Keeps spansets of which a comparison of aggregates holds.
+    /// Keeps the spansets that satisfy a comparison of aggregates.
     Scalar(ScalarFilter),
-    /// Splits each spanset by the value of an expression; no value is a group too.
+    /// Splits each spanset by the value of an expression. Spans without a value form their own group.
     By(Expr),
     /// Joins the spansets of a trace into one.
     Coalesce,
-    /// Shows these fields of the found spans.
+    /// Adds these fields to the spans in the result.
     Select(Vec<Field>),
 }
 
@@ -66,8 +66,8 @@ pub enum Stage {
 #[derive(Debug, Clone, PartialEq)]
 pub enum Spansets {
     Filter(Filter),
-    /// `!{ … }`: holds for traces of which no span matches. Under `&&` it adds no spans of its own;
-    /// elsewhere it stands for all spans of the trace.
+    /// `!{ … }`: matches a trace in which no span matches the filter. As an operand of `&&` it adds no spans.
+    /// Elsewhere it returns all spans of the trace.
     Without(Filter),
     /// A pipeline in parentheses.
     Pipeline(Box<Pipeline>),
@@ -80,9 +80,9 @@ pub enum Spansets {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SpansetOp {
-    /// Both sides, if neither is empty.
+    /// Returns the spans of both sides, if neither is empty.
     And,
-    /// Both sides, if either is not empty.
+    /// Returns the spans of both sides, if at least one is not empty.
     Or,
     Structural {
         relation: Relation,
@@ -90,42 +90,42 @@ pub enum SpansetOp {
     },
 }
 
-/// How spans of the right side stand to those of the left side.
+/// The relation of a span on the right side of a structural operator to a span on the left side.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Relation {
     /// `>`: direct children.
     Child,
     /// `<`: direct parents.
     Parent,
-    /// `>>`: below, however far.
+    /// `>>`: descendants at any depth.
     Descendant,
-    /// `<<`: above, however far.
+    /// `<<`: ancestors at any depth.
     Ancestor,
-    /// `~`: of the same parent, and another span.
+    /// `~`: other spans with the same parent.
     Sibling,
 }
 
-/// Which spans a structural operator gives.
+/// Selects which spans a structural operator returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
-    /// Those of the right side that stand in the relation to one of the left side.
+    /// As in `>`: the right-side spans that are related to some left-side span.
     Holds,
-    /// `!>`: those of the right side that stand in it to none.
+    /// As in `!>`: the right-side spans that are related to no left-side span.
     HoldsForNone,
-    /// `&>`: those of either side that take part.
+    /// As in `&>`: the related spans of both sides.
     Union,
 }
 
-/// `count() > 2`, `max(duration) < avg(duration) * 3`: at least one aggregate is among the operands.
+/// A comparison with at least one aggregate, such as `count() > 2` or `max(duration) < avg(duration) * 3`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ScalarFilter {
-    /// A comparison.
+    /// Always a comparison operator.
     pub op: BinaryOp,
     pub left: Scalar,
     pub right: Scalar,
 }
 
-/// A number of a spanset.
+/// A numeric expression that is evaluated once for each spanset.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Scalar {
     Static(Static),
@@ -165,7 +165,7 @@ pub enum MetricsExpr {
     },
 }
 
-/// Spans, counted or measured per interval.
+/// A query that aggregates the spans selected by `pipeline` into time series.
 #[derive(Debug, Clone, PartialEq)]
 pub struct MetricsQuery {
     pub pipeline: Pipeline,
@@ -192,25 +192,25 @@ pub enum Function {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Compare {
     pub selection: Filter,
-    /// How many values of an attribute are shown, 1 to 1000; 10 if not said.
+    /// Number of values to return for each attribute, from 1 to 1000. Defaults to 10.
     pub top: u32,
-    /// Spans of the selection start in `(start, end]`, in nanoseconds since the Unix epoch.
+    /// Limits the selection to spans that start in `(start, end]`, in nanoseconds since the Unix epoch.
     pub window: Option<(u64, u64)>,
 }
 
-/// What happens to finished series.
+/// An operation on the series that a metrics query has computed.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum SecondStage {
-    /// Per point in time, the largest.
+    /// Keeps the largest values at each timestamp.
     TopK(u32),
-    /// Per point in time, the smallest.
+    /// Keeps the smallest values at each timestamp.
     BottomK(u32),
     /// Keeps samples for which the comparison holds.
     Compare { op: BinaryOp, value: f64 },
 }
 
 impl Query {
-    /// The literal of the first hint of this name.
+    /// Returns the value of the first hint with this name.
     #[must_use]
     pub fn hint(&self, name: &str) -> Option<&Static> {
         let named = self.hints.iter().find(|hint| hint.name == name);
@@ -234,7 +234,7 @@ impl MetricsExpr {
 }
 
 impl Pipeline {
-    /// The pipeline of one filter alone.
+    /// Creates a pipeline that consists of one filter.
     #[must_use]
     pub fn of(filter: Filter) -> Self {
         Self {

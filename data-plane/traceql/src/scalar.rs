@@ -1,4 +1,4 @@
-//! Numbers and aggregates outside of braces. Literals are calculated while they are read.
+//! Parses numbers and aggregates outside braces, and evaluates arithmetic on literals while parsing.
 
 use crate::error::{Expected, ParseError, Problem};
 use crate::expression;
@@ -9,11 +9,11 @@ use crate::static_math;
 use crate::token::{Lexeme, Token};
 use crate::tree::{BinaryOp, Static};
 
-/// `-` binds tighter than anything between two operands.
+/// Unary `-` binds tighter than any binary operator.
 const NEG_POWER: u8 = 13;
 
 impl Parser<'_> {
-    /// A literal, with signs before it.
+    /// Parses a numeric literal with any leading minus signs.
     pub(crate) fn number(&mut self) -> Result<Part, ParseError> {
         let lexeme = self.advance();
         let number = match (lexeme.token, lexeme.text) {
@@ -33,7 +33,7 @@ impl Parser<'_> {
         number.map(Part::Number).ok_or_else(out_of_range)
     }
 
-    /// `count()`, `max(expression)`
+    /// Parses an aggregate, such as `count()` or `max(expression)`.
     pub(crate) fn aggregate(&mut self) -> Result<Part, ParseError> {
         let of = match self.advance().text {
             "count" => {
@@ -49,7 +49,8 @@ impl Parser<'_> {
         Ok(Part::Scalar(Scalar::Aggregate(of(operand))))
     }
 
-    /// `left op right`, where `operator` and `start` of the right side say where a refusal points to.
+    /// Builds the arithmetic expression `left op right`. Errors point to `operator`, or to `start`, the first token of
+    /// the right side.
     pub(crate) fn calculate(
         &self,
         op: BinaryOp,
@@ -95,7 +96,7 @@ impl Parser<'_> {
     }
 }
 
-/// A number or metrics as metrics; a duration is none.
+/// Converts a number or a metrics expression to an operand of metrics arithmetic. Returns `None` for a duration.
 fn into_metrics(part: Part) -> Option<MetricsExpr> {
     match part {
         Part::Metrics(expr) => Some(expr),
@@ -105,7 +106,7 @@ fn into_metrics(part: Part) -> Option<MetricsExpr> {
     }
 }
 
-/// The value of `left op right`.
+/// Evaluates `left op right` for two literals.
 fn fold(op: BinaryOp, left: &Static, right: &Static) -> Result<Static, Problem> {
     let duration = |literal: &Static| matches!(literal, Static::Duration(_));
     if duration(left) || duration(right) {

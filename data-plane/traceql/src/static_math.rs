@@ -1,9 +1,9 @@
-//! Arithmetic on literals, by the rules by which queries calculate with values.
+//! Arithmetic on literals, with the same rules that apply to values during query execution.
 
 use crate::tree::{BinaryOp, Static};
 
-/// `left op right`, or `None` where it has no value: operands that are no numbers, an integer divided
-/// by zero, and results that no literal can state.
+/// Evaluates `left op right`. Returns `None` for non-numeric operands, an integer division by zero, or a result that no
+/// literal can represent.
 pub(crate) fn arithmetic(op: BinaryOp, left: &Static, right: &Static) -> Option<Static> {
     let duration = [left, right]
         .iter()
@@ -24,7 +24,7 @@ pub(crate) fn arithmetic(op: BinaryOp, left: &Static, right: &Static) -> Option<
     }
 }
 
-/// Nanoseconds of a duration count as an integer.
+/// Returns the value of an integer literal, or the nanoseconds of a duration.
 pub(crate) fn integer(literal: &Static) -> Option<i64> {
     match literal {
         Static::Int(number) | Static::Duration(number) => Some(*number),
@@ -32,7 +32,7 @@ pub(crate) fn integer(literal: &Static) -> Option<i64> {
     }
 }
 
-/// A number of any type.
+/// Converts any numeric literal to a float.
 #[expect(
     clippy::cast_precision_loss,
     reason = "arithmetic with a float is done in floats"
@@ -77,7 +77,7 @@ impl BinaryOp {
     }
 }
 
-/// The number with its sign turned, if it is one that has a turned one.
+/// Negates a numeric literal. Returns `None` for other literals and on overflow.
 pub(crate) fn negate(literal: &Static) -> Option<Static> {
     match literal {
         Static::Int(number) => number.checked_neg().map(Static::Int),

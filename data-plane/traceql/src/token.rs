@@ -1,4 +1,4 @@
-//! Text to tokens. Attribute names with their scope are one token, as `span.foo+1` is one name.
+//! The lexer. An attribute name and its scope form one token, because even `span.foo+1` is a single name.
 
 use logos::Logos;
 
@@ -57,7 +57,7 @@ pub(crate) enum Token {
     Or,
     #[token("!")]
     Not,
-    /// The operators between spansets that no field expression has.
+    /// A structural operator that is valid only between spansets.
     #[token(">>")]
     #[token("<<")]
     #[token("~")]
@@ -87,7 +87,7 @@ pub(crate) enum Token {
     #[regex(r#"(span|resource|event|link|instrumentation|parent)\.([^ \t\r\n\f{}()=~!<>&|^,"]|"([^"\\]|\\.)*")+"#)]
     #[regex(r#"\.([^ \t\r\n\f{}()=~!<>&|^,"0-9]|"([^"\\]|\\.)*")([^ \t\r\n\f{}()=~!<>&|^,"]|"([^"\\]|\\.)*")*"#)]
     Attribute,
-    /// A scope that lacks its attribute's name.
+    /// A scope prefix without an attribute name after it.
     #[regex(r"(span|resource|event|link|instrumentation|parent)?\.")]
     Dot,
     /// `span:`, to be followed by the name of an intrinsic.
@@ -96,11 +96,11 @@ pub(crate) enum Token {
     #[regex(r"[A-Za-z_][A-Za-z0-9_]*")]
     Word,
 
-    /// After the last token.
+    /// The end of the input.
     End,
 }
 
-/// A token and where it stands.
+/// A token with its text and its byte offset in the query.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Lexeme<'a> {
     pub(crate) token: Token,
@@ -108,10 +108,10 @@ pub(crate) struct Lexeme<'a> {
     pub(crate) at: usize,
 }
 
-/// No text longer than this is looked at. The API's own limit is a setting, and far below.
+/// Maximum length of a query in bytes. The API has its own configurable limit, which is normally much lower.
 const MAX_LENGTH: usize = 16 << 20;
 
-/// All tokens of `query`, with [`Token::End`] at the end.
+/// Splits `query` into tokens, and appends [`Token::End`].
 pub(crate) fn lex(query: &str) -> Result<Vec<Lexeme<'_>>, ParseError> {
     if query.len() > MAX_LENGTH {
         let problem = Problem::TooMuch("the query is too long");
@@ -164,7 +164,7 @@ pub(crate) fn unexpected(query: &str, found: Lexeme<'_>, expected: Expected) -> 
     syntax(query, found.at, Problem::Unexpected { token, expected })
 }
 
-/// How an error names a token.
+/// Returns the name of a token for error messages.
 fn describe(lexeme: Lexeme<'_>) -> String {
     match lexeme.token {
         Token::Quoted | Token::Raw => "STRING",

@@ -29,12 +29,12 @@ pub enum Expr {
         operand: Box<Expr>,
         pattern: Pattern,
     },
-    /// The field equals one of the values, or when negated differs from each of them. No text has this
-    /// form; [`optimise`](crate::optimise()) makes it of a chain, as which it is printed.
+    /// The field equals one of the values or, when negated, differs from all of them. This form has no syntax:
+    /// [`optimise`](crate::optimise()) creates it from a chain of comparisons, and it prints as that chain.
     In {
         negated: bool,
         field: Field,
-        /// At least one.
+        /// Never empty.
         values: Vec<Static>,
     },
     /// `operand != nil`, or `operand = nil` when negated.
@@ -82,7 +82,7 @@ pub enum BinaryOp {
     Or,
 }
 
-/// What a span is asked for: an attribute or an intrinsic, of itself or of its parent span.
+/// An attribute or intrinsic of a span or, if `parent` is set, of its parent span.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Field {
     pub parent: bool,
@@ -95,7 +95,7 @@ pub enum What {
     Intrinsic(Intrinsic),
 }
 
-/// Where an attribute is looked for.
+/// The scope in which an attribute is looked up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Scope {
     /// `.x`: the span first, then its resource, events, links and instrumentation scope.
@@ -108,7 +108,7 @@ pub enum Scope {
 }
 
 named! {
-    /// Status in TraceQL's own order, which counts when it is compared with an integer.
+    /// A span status. The numbers are TraceQL's, not OTLP's, and apply when a status is compared with an integer.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
     pub enum Status {
         Error = 0 => "error",
@@ -130,7 +130,7 @@ named! {
 }
 
 named! {
-    /// By their canonical names, which are also their keys in results.
+    /// A built-in field. Each has a canonical name, which is also its key in results.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub enum Intrinsic {
         Duration => "duration",
@@ -161,7 +161,7 @@ named! {
 }
 
 impl Intrinsic {
-    /// Whether it tells of the trace as a whole.
+    /// Whether the intrinsic describes the whole trace.
     #[must_use]
     pub const fn is_of_trace(self) -> bool {
         matches!(
@@ -224,7 +224,7 @@ impl Field {
 }
 
 impl Status {
-    /// OTLP's status code in TraceQL's words.
+    /// Converts an OTLP status code. Unknown codes become `Unset`.
     #[must_use]
     pub const fn of_otlp(code: u8) -> Self {
         match code {
@@ -236,7 +236,7 @@ impl Status {
 }
 
 impl Kind {
-    /// OTLP's span kind in TraceQL's words.
+    /// Converts an OTLP span kind. Unknown kinds become `Unspecified`.
     #[must_use]
     pub fn of_otlp(code: u8) -> Self {
         let known = Self::ALL.get(usize::from(code));
@@ -265,7 +265,7 @@ impl BinaryOp {
         }
     }
 
-    /// The comparison that holds with the operands exchanged.
+    /// Returns the equivalent comparison for swapped operands, such as `>` for `<`.
     #[must_use]
     pub const fn flipped(self) -> Self {
         match self {
@@ -312,7 +312,7 @@ impl Expr {
         }
     }
 
-    /// The chain of comparisons that an [`Expr::In`] stands for.
+    /// Expands an [`Expr::In`] to the equivalent chain of comparisons.
     #[must_use]
     pub fn chain(negated: bool, field: &Field, values: &[Static]) -> Self {
         let (op, link) = if negated {

@@ -1,4 +1,4 @@
-//! What the grammar allows and the language does not.
+//! Semantic checks of a parsed query: types, argument ranges and limits.
 
 use crate::error::ParseError;
 use crate::query::{
@@ -11,11 +11,11 @@ mod types;
 
 pub(crate) use types::condition;
 
-/// How many fields a metrics function groups by at most; where it adds a label of its own, one less.
+/// Maximum number of `by` fields of a metrics function. Functions that add their own label allow one fewer.
 const MAX_GROUPS: usize = 5;
-/// How many values of an attribute `compare()` shows at most.
+/// Maximum number of values that `compare()` returns for each attribute.
 const MAX_TOP: u32 = 1_000;
-/// How many quantiles there are at most; each is a series of every group.
+/// Maximum number of quantiles. Each one adds a series to every group.
 const MAX_QUANTILES: usize = 100;
 
 type Verdict = Result<(), ParseError>;

@@ -1,16 +1,16 @@
-//! What is legal and yet seldom meant.
+//! Warnings about queries that are valid but probably do not mean what the user intends.
 
 use std::fmt::Display;
 
 use crate::token::Token;
 
-/// More of them help nobody.
+/// Maximum number of warnings for one query.
 const MOST: usize = 3;
 
 #[derive(Debug, Default)]
 pub(crate) struct Warnings(pub(crate) Vec<String>);
 
-/// Whether `&&` and `||` stand on one level without parentheses. Most languages read those apart.
+/// Tracks whether `&&` and `||` are mixed without parentheses. Unlike TraceQL, most languages bind `&&` tighter.
 #[derive(Default)]
 pub(crate) struct Logic {
     and: bool,
@@ -25,7 +25,7 @@ impl Logic {
 }
 
 impl Warnings {
-    /// Warns if `logic` is mixed in `tree`, which is printed with the parentheses that it was read with.
+    /// Adds a warning if `logic` saw both operators. The warning prints `tree` with parentheses that show its grouping.
     pub(crate) fn judge(&mut self, logic: &Logic, tree: &impl Display) {
         if logic.and && logic.or && self.0.len() < MOST {
             self.0.push(format!(

@@ -1,4 +1,4 @@
-//! The canonical text of a whole query.
+//! Prints whole queries in canonical form.
 
 use std::fmt::{Display, Formatter, Result, Write};
 
@@ -79,7 +79,7 @@ impl Display for Spansets {
     }
 }
 
-/// Whether `left` needs no parentheses before `op`. `&&` and `||` side by side have them for the reader.
+/// Whether `left` can be printed without parentheses before `op`. Mixed `&&` and `||` get them for readability.
 fn reads_on(left: &Spansets, op: SpansetOp) -> bool {
     match left {
         Spansets::Binary { op: inner, .. } => {
@@ -161,7 +161,7 @@ impl Display for MetricsExpr {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {
         match self {
             Self::Query(query) => write!(f, "{query}"),
-            // Debug keeps the point or the exponent, so it stays a float.
+            // `Debug` prints a decimal point or an exponent, so the text parses back as a float.
             Self::Number(number) => write!(f, "{number:?}"),
             Self::Binary { op, left, right } => {
                 let plain = match left.as_ref() {
@@ -228,7 +228,7 @@ impl Display for Function {
 }
 
 impl Function {
-    /// The name, which is also that of an ungrouped series.
+    /// Returns the function's name, which is also the name of its series in a query without `by`.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
@@ -245,7 +245,7 @@ impl Function {
     }
 }
 
-/// Whether a chain of the two operators is read from left to right.
+/// Whether both operators are additive or both multiplicative, so that they group from left to right.
 fn bind_alike(inner: BinaryOp, outer: BinaryOp) -> bool {
     let sum = |op| matches!(op, BinaryOp::Add | BinaryOp::Sub);
     let product = |op| matches!(op, BinaryOp::Mul | BinaryOp::Div | BinaryOp::Mod);

@@ -1,16 +1,18 @@
-//! The long form of an error: where it is, what was expected, what may have been meant.
+//! Formats a detailed error message, with the position, the expected input and a suggestion.
 
 use std::fmt::Write;
 
 use super::{Expected, ParseError, Problem};
 use crate::names::{nearest, nearest_of};
 
-/// How much of a long line is shown before the error, and after it.
+/// Number of characters of a long line to show on each side of the error.
 const CONTEXT: usize = 60;
 
 impl ParseError {
-    /// The error itself on the first line; then, where a place in `query` is known, that line of it with
-    /// a caret below, what could have stood there, and the near name if a word looks misspelt.
+    /// Returns a multi-line message that starts with the error itself.
+    ///
+    /// For a syntax error, it adds the line of `query` with a caret, the expected input, and a suggestion if a word
+    /// looks misspelt.
     #[must_use]
     pub fn explain(&self, query: &str) -> String {
         let mut text = self.to_string();
@@ -41,7 +43,7 @@ impl ParseError {
     }
 }
 
-/// The part of `line` around a column, and where the column is in it.
+/// Returns the part of `line` around `column`, and the position of that column in the part.
 fn excerpt(line: &str, column: usize) -> (String, usize) {
     let skipped = column.saturating_sub(CONTEXT);
     let plain = |c: char| if c.is_control() { ' ' } else { c };
@@ -62,7 +64,7 @@ fn wanted(problem: &Problem) -> Option<String> {
     })
 }
 
-/// A token as a person would call it.
+/// Returns a human-readable name for a token.
 fn name(token: &str) -> String {
     match token {
         "IDENTIFIER" => "a name".to_owned(),
@@ -72,7 +74,7 @@ fn name(token: &str) -> String {
     }
 }
 
-/// What other languages say for something in this one.
+/// Operators of other query languages, and their TraceQL equivalents.
 const FOREIGN: [(&str, &str); 6] = [
     ("and", "&&"),
     ("AND", "&&"),
@@ -82,7 +84,7 @@ const FOREIGN: [(&str, &str); 6] = [
     ("NOT", "!"),
 ];
 
-/// What to try instead.
+/// Suggests a correction for `word`, which is at the position of the error.
 fn hint(problem: &Problem, word: &str) -> Option<String> {
     let foreign = FOREIGN.iter().find(|(theirs, _)| *theirs == word);
     if let (Problem::Unexpected { .. } | Problem::UnknownIdentifier(_), Some((_, ours))) =

@@ -1,10 +1,10 @@
-//! Chains of `&&` or `||`, whose parentheses mean nothing.
+//! Flattens and rebuilds chains of `&&` or `||`, which are associative.
 
 use std::mem;
 
 use crate::tree::{BinaryOp, Expr, Static};
 
-/// The chain that `expr` is, taken out of it, as its operator and its operands from left to right.
+/// If `expr` is a chain, returns its operator and operands from left to right, and leaves `nil` in `expr`.
 pub(super) fn take(expr: &mut Expr) -> Option<(BinaryOp, Vec<Expr>)> {
     let Expr::Binary {
         op: op @ (BinaryOp::And | BinaryOp::Or),
@@ -20,7 +20,7 @@ pub(super) fn take(expr: &mut Expr) -> Option<(BinaryOp, Vec<Expr>)> {
     ))
 }
 
-/// What `expr` joins by `op`, from left to right: itself, if it joins nothing.
+/// Flattens a chain of `op` into its operands, from left to right. Any other expression is a single operand.
 pub(super) fn operands(op: BinaryOp, expr: Expr) -> Vec<Expr> {
     let (mut found, mut open) = (Vec::new(), vec![expr]);
     while let Some(next) = open.pop() {
@@ -36,7 +36,7 @@ pub(super) fn operands(op: BinaryOp, expr: Expr) -> Vec<Expr> {
     found
 }
 
-/// The chain of `operands`, of which there is at least one.
+/// Joins `operands` with `op`. Panics if there are none.
 pub(super) fn of(op: BinaryOp, operands: Vec<Expr>) -> Expr {
     operands
         .into_iter()

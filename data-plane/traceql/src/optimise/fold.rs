@@ -1,4 +1,4 @@
-//! What literals alone decide is decided here.
+//! Constant folding.
 
 use std::cmp::Ordering;
 use std::mem;
@@ -7,7 +7,7 @@ use super::{chain, is_bare, names_children};
 use crate::static_math;
 use crate::tree::{BinaryOp, Expr, Filter, Static, UnaryOp};
 
-/// Calculates the literals of a filter. One that holds for every span becomes `{ }`.
+/// Folds the constants of a filter. A filter that folds to `true` becomes `{ }`.
 pub(super) fn filter(filter: &mut Filter) {
     if names_children(filter) {
         return;
@@ -20,8 +20,7 @@ pub(super) fn filter(filter: &mut Filter) {
     }
 }
 
-/// Replaces every part of `expr` that names no field by its value, where it has one, and takes what
-/// decides nothing out of chains.
+/// Replaces each constant subexpression with its value, if it has one, and removes redundant operands from chains.
 fn constants(expr: &mut Expr) {
     if let Some((op, operands)) = chain::take(expr) {
         *expr = chain::of(op, what_decides(op, operands));
@@ -44,8 +43,8 @@ fn constants(expr: &mut Expr) {
     }
 }
 
-/// The operands of a chain of `op`, calculated, without `true` for `&&` and `false` for `||`. The
-/// opposite stays once, as the operands beside it name fields.
+/// Folds the operands of a chain, and removes the neutral literal (`true` for `&&`, `false` for `||`) where possible.
+/// The opposite literal stays once and does not replace the chain, because the other operands may reference fields.
 fn what_decides(op: BinaryOp, operands: Vec<Expr>) -> Vec<Expr> {
     let literal = |flag| Expr::Static(Static::Bool(flag));
     let (neutral, decisive) = (literal(op == BinaryOp::And), literal(op != BinaryOp::And));
@@ -54,7 +53,7 @@ fn what_decides(op: BinaryOp, operands: Vec<Expr>) -> Vec<Expr> {
     let mut has_decisive = false;
     for mut operand in operands {
         constants(&mut operand);
-        // What stood below `!!`, or beside what was dropped, may be a chain of the same kind.
+        // Removing `!!` or a neutral operand can expose a nested chain of the same operator.
         for operand in chain::operands(op, operand) {
             if operand == neutral {
                 starts_neutral.get_or_insert(kept.is_empty());
@@ -80,7 +79,7 @@ fn is_true(expr: &Expr) -> bool {
     matches!(expr, Expr::Static(Static::Bool(true)))
 }
 
-/// The value of an expression whose operands are literals.
+/// Evaluates an operator whose operands are all literals.
 fn value(expr: &Expr) -> Option<Static> {
     match expr {
         Expr::Unary { op, operand } => match (op, literal(operand)?) {
@@ -119,7 +118,7 @@ fn literal(expr: &Expr) -> Option<&Static> {
     }
 }
 
-/// Whether a comparison of literals holds, where no conversion is needed to tell.
+/// Evaluates a comparison of two literals. Returns `None` if it would need a type conversion.
 fn holds(op: BinaryOp, left: &Static, right: &Static) -> Option<bool> {
     let order = match (left, right) {
         (Static::String(left), Static::String(right)) => left.cmp(right),
@@ -144,7 +143,7 @@ fn holds(op: BinaryOp, left: &Static, right: &Static) -> Option<bool> {
     }
 }
 
-/// The operand of a double `!`.
+/// Takes `x` out of `!!x`, unless `x` is a bare field, which can be missing.
 fn below_double_not(expr: &mut Expr) -> Option<Expr> {
     let Expr::Unary {
         op: UnaryOp::Not,

@@ -1,5 +1,6 @@
-//! Filters that follow each other become one: `{ .a } | { .b }` is `{ .a && .b }`, and after a
-//! structural operator whose spans are those of its right side, that side's.
+//! Merges consecutive filters, so that `{ .a } | { .b }` becomes `{ .a && .b }`.
+//!
+//! After a structural operator that returns spans of its right side, the filter is merged into that side.
 
 use std::mem;
 
@@ -7,7 +8,7 @@ use super::names_children;
 use crate::query::{Mode, Pipeline, SpansetOp, Spansets, Stage};
 use crate::tree::{BinaryOp, Expr, Filter};
 
-/// Joins each filter with what stands before it, where that gives the same spans.
+/// Merges each filter into the preceding stage, if that selects the same spans.
 pub(super) fn filters(pipeline: &mut Pipeline) {
     let mut joined: Vec<Stage> = Vec::with_capacity(pipeline.stages.len());
     for stage in mem::take(&mut pipeline.stages) {
@@ -24,7 +25,7 @@ pub(super) fn filters(pipeline: &mut Pipeline) {
     pipeline.stages = joined;
 }
 
-/// The filter that all spans of the result have passed last.
+/// Returns the rightmost filter of `spansets`, if every resulting span has matched it.
 fn last_filter(spansets: &mut Spansets) -> Option<&mut Filter> {
     match spansets {
         Spansets::Filter(filter) => Some(filter),
@@ -41,7 +42,8 @@ fn last_filter(spansets: &mut Spansets) -> Option<&mut Filter> {
     }
 }
 
-/// Of the first filter, later stages also ask which event it spoke of; so it is not mixed with others.
+/// Whether neither filter references events or links. Later stages depend on which event the first filter matched, so
+/// such filters stay separate.
 fn can_be_joined(before: &Filter, filter: &Filter) -> bool {
     !(names_children(before) || names_children(filter))
 }

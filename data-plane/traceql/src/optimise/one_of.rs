@@ -1,5 +1,6 @@
-//! Chains of comparisons of one field become one question: `.a = 1 || .a = 2`, `.a != 1 && .a != 2`,
-//! `.a =~ "x" || .a =~ "y"`, `.a !~ "x" && .a !~ "y"`.
+//! Merges chained comparisons of one field into a single set lookup or regular expression.
+//!
+//! It handles `.a = 1 || .a = 2`, `.a != 1 && .a != 2`, `.a =~ "x" || .a =~ "y"` and `.a !~ "x" && .a !~ "y"`.
 
 use std::mem::discriminant;
 
@@ -16,7 +17,7 @@ pub(super) fn filter(filter: &mut Filter) {
     }
 }
 
-/// Joins what belongs together in every chain of `expr`.
+/// Merges the comparisons of the same field in every chain of `expr`.
 fn chains(expr: &mut Expr) {
     if let Some((op, mut operands)) = chain::take(expr) {
         operands.iter_mut().for_each(chains);
@@ -35,13 +36,13 @@ fn chains(expr: &mut Expr) {
     }
 }
 
-/// What an operand asks of a field.
+/// A test of one field against a list of values or patterns.
 enum Question {
     OneOf(Vec<Static>),
     Matches(Vec<Pattern>),
 }
 
-/// The operands with those of one field joined where the first of them stood.
+/// Merges the operands that test the same field, at the position of the first one.
 fn join(op: BinaryOp, operands: Vec<Expr>) -> Vec<Expr> {
     let negated = op == BinaryOp::And;
     let mut places: Vec<Result<(Field, Question), Expr>> = Vec::new();
@@ -74,7 +75,7 @@ fn join(op: BinaryOp, operands: Vec<Expr>) -> Vec<Expr> {
         .collect()
 }
 
-/// The question that an operand of a chain asks, if it is one that can be joined with others.
+/// Splits a mergeable operand into its field and test. Returns any other operand unchanged as `Err`.
 fn question(negated: bool, operand: Expr) -> Result<(Field, Question), Expr> {
     let comparison = if negated { BinaryOp::Ne } else { BinaryOp::Eq };
     match operand {
@@ -110,8 +111,8 @@ fn question(negated: bool, operand: Expr) -> Result<(Field, Question), Expr> {
     }
 }
 
-/// An attribute without scope may have several values, of several events. Then one of them may differ
-/// from `x` and another from `y`, while none differs from both.
+/// Whether tests of `field` can be merged. Negated tests of an unscoped attribute cannot: it may have a value in each
+/// of several events, so one value may differ from `x` and another from `y` while none differs from both.
 fn can_be_joined(negated: bool, field: &Field) -> bool {
     !negated || !matches!(field.what, What::Attribute(Scope::Any, _))
 }
@@ -131,7 +132,7 @@ impl Question {
         }
     }
 
-    /// The question as one condition, or as several if their patterns are too large together.
+    /// Converts the test to one condition, or to one per pattern if the combined pattern would be too large.
     fn ask(self, negated: bool, field: &Field) -> Vec<Expr> {
         let matching = |pattern| Expr::Match {
             negated,

@@ -1,4 +1,4 @@
-//! Every filter of a query, and every pipeline.
+//! Visitors for the filters and pipelines of a query.
 
 use crate::query::{Body, Function, MetricsExpr, MetricsQuery, Pipeline, Query, Spansets, Stage};
 use crate::tree::Filter;
@@ -11,7 +11,7 @@ pub(super) fn filters(query: &mut Query, pass: &dyn Fn(&mut Filter)) {
     });
 }
 
-/// Calls `pass` with every pipeline, inner ones first. Parentheses around spansets alone are taken off.
+/// Calls `pass` with every pipeline, inner ones first. Also unwraps nested pipelines that have only one spanset stage.
 pub(super) fn pipelines(query: &mut Query, pass: &dyn Fn(&mut Pipeline)) {
     each(query, &mut |part| match part {
         Part::Filter(_) => {}

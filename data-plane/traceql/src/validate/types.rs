@@ -1,4 +1,4 @@
-//! Types: which operands fit which operators.
+//! Type checking of field expressions.
 
 use crate::error::ParseError;
 use crate::tree::{BinaryOp, Expr, Field, Filter, Intrinsic, Scope, Static, UnaryOp, What};
@@ -13,7 +13,7 @@ pub(super) enum Type {
     Duration,
     Status,
     Kind,
-    /// Known only when a span is looked at.
+    /// The type is known only at execution time, as for an attribute.
     Any,
 }
 
@@ -45,7 +45,7 @@ pub(super) fn filter(filter: &Filter) -> Result<(), ParseError> {
     filter.expr.as_ref().map_or(Ok(()), condition)
 }
 
-/// Whether `expr` is sound and says yes or no.
+/// Checks that `expr` is well typed and can evaluate to a boolean.
 pub(crate) fn condition(expr: &Expr) -> Result<(), ParseError> {
     match type_of(expr)? {
         Type::Bool | Type::Any => Ok(()),
@@ -55,7 +55,8 @@ pub(crate) fn condition(expr: &Expr) -> Result<(), ParseError> {
     }
 }
 
-/// Calls itself for every operand of a long chain, so what each of them is judged by stands elsewhere.
+/// Type-checks `expr` and returns its type. It recurses once per operand of a chain, so the checks are in separate
+/// functions to keep its stack frame small.
 pub(super) fn type_of(expr: &Expr) -> Result<Type, ParseError> {
     match expr {
         _ if is_any_attribute_condition(expr) => Ok(Type::Bool),
@@ -148,7 +149,7 @@ fn of_binary(op: BinaryOp, left: Type, right: Type, whole: &Expr) -> Result<Type
     })
 }
 
-/// A long list is no deep tree, so each value is judged by itself.
+/// Type-checks an [`Expr::In`] one value at a time, because expanding a long list would create a deep tree.
 fn of_question(negated: bool, field: &Field, values: &[Static]) -> Result<Type, ParseError> {
     for value in values {
         type_of(&Expr::chain(negated, field, std::slice::from_ref(value)))?;
@@ -156,10 +157,10 @@ fn of_question(negated: bool, field: &Field, values: &[Static]) -> Result<Type, 
     Ok(Type::Bool)
 }
 
-/// Refuses `= nil` on what every span has.
+/// Rejects `= nil` on a field that every span has.
 fn can_be_nil(field: &Field) -> Result<(), ParseError> {
     if field.parent {
-        // A span without a parent has none of its intrinsics.
+        // Any field of the parent can be nil, because a root span has no parent.
         return Ok(());
     }
     match &field.what {
