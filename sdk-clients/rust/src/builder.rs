@@ -1,4 +1,4 @@
-//! What is given, and the environment for the rest, to a client.
+//! Builds a client from explicit options, with defaults from the environment.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -9,11 +9,11 @@ use tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity};
 use crate::{Client, Credential, Error};
 
 const ENDPOINT: &str = "http://127.0.0.1:3200";
-/// Where a server keeps its admin token unless it is told otherwise.
+/// Default path of a server's admin token.
 const ADMIN_TOKEN: &str = "takt-data/control/admin.token";
 const TIMEOUT: Duration = Duration::from_secs(30);
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
-/// A connection that is silent so long during a call is pinged, and given up if it stays silent as long again.
+/// Silence during a call after which the client sends a ping. It is also the timeout for the ping's response.
 const PING_AFTER: Duration = Duration::from_secs(10);
 
 /// Configures a [`Client`]. Unset options are read from the environment, as for `takt ctl`.
@@ -119,11 +119,11 @@ fn endpoint(url: &str) -> Result<Endpoint, Error> {
         .keep_alive_timeout(PING_AFTER))
 }
 
-/// A token that was not asked for never leaves this machine.
+/// Returns the default admin token file, but only for a local endpoint, so that the token never leaves this machine.
 fn found_token(endpoint: &Endpoint) -> Option<Credential> {
     let here = matches!(endpoint.uri().host()?, "127.0.0.1" | "[::1]" | "localhost");
     let file = std::path::absolute(ADMIN_TOKEN).ok()?;
-    // A file that may be there and cannot be read is for the first call to report.
+    // If it is unclear whether the file exists, use it anyway, so that the first call reports the error.
     (here && file.try_exists().unwrap_or(true)).then(|| Credential::token_file(file))
 }
 

@@ -1,4 +1,4 @@
-//! Calls: named, authorised, repeated, and bounded in time.
+//! Sends calls with command IDs, credentials, retries and timeouts.
 
 use std::fmt;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::retry::Backoff;
 use crate::{Builder, Credential, Error, Method, Paged, Streaming, Unary};
 
 const ANSWER_BYTES_MAX: usize = 256 << 20;
-/// As good as none, and within what clocks and the header `grpc-timeout` can hold.
+/// Maximum timeout. It is effectively unlimited, but does not overflow clocks or the `grpc-timeout` header.
 const TIMEOUT_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// A client for Takt's admin API. Clones are cheap and share the connection and the credential.
@@ -143,7 +143,7 @@ impl Client {
         stream::once(opened).try_flatten().boxed()
     }
 
-    /// The same client over a connection of its own.
+    /// Returns a copy of this client that uses a new connection.
     pub(crate) fn reconnected(&self) -> Self {
         Self {
             channel: self.endpoint.connect_lazy(),
@@ -164,7 +164,7 @@ impl Client {
         answers.await
     }
 
-    /// Names a change, and marks it in a dry run. Whether the request may be sent twice.
+    /// Gives a change its command ID and dry-run flag. Returns whether the request is safe to retry.
     fn prepare<R: Method>(&self, request: &mut R) -> Result<bool, Error> {
         match request.change_mut() {
             Some(change) => {
@@ -187,7 +187,7 @@ impl Client {
         }
     }
 
-    /// Sends a message with the credential, and once more with a renewed one if that is refused.
+    /// Sends a message with the credential. If the server rejects a renewable token, retries once with a renewed one.
     async fn authorised<R: Clone, T, F>(
         &self,
         message: &R,

@@ -1,4 +1,4 @@
-//! Where the token of a call comes from.
+//! Token sources for authenticating calls.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ use tonic::metadata::AsciiMetadataValue;
 
 use crate::Error;
 
-/// A token is renewed so long before it expires, or after half of its life if that is later.
+/// How long before its expiry a token is renewed. A short-lived token is used for at least half of its lifetime.
 const RENEW_BEFORE: Duration = Duration::from_secs(60);
 
 /// Authenticates the caller. Clones share the fetched token, and `Debug` never shows it.
@@ -97,7 +97,7 @@ impl Credential {
         })))
     }
 
-    /// The value of the header `authorization`.
+    /// Returns the value of the `authorization` header, and fetches a token if necessary.
     pub(crate) async fn header(&self) -> Result<Option<AsciiMetadataValue>, Error> {
         match &self.0 {
             Source::Nobody => Ok(None),
@@ -107,13 +107,13 @@ impl Credential {
         }
     }
 
-    /// Forgets a header that the server has refused. Whether the next one may be another.
+    /// Discards a token that the server has rejected. Returns whether a retry could get a different token.
     pub(crate) async fn forget(&self, refused: &AsciiMetadataValue) -> bool {
         match &self.0 {
             Source::Nobody | Source::Fixed(_) => false,
             Source::File(_) => true,
             Source::Fetched(cache) => {
-                // Another call may have renewed it meanwhile.
+                // Another call may have renewed the token already, so discard only the rejected one.
                 let mut held = cache.held.lock().await;
                 held.take_if(|held| held.header == *refused);
                 true

@@ -1,4 +1,4 @@
-//! The one error of the crate.
+//! The crate's error type.
 
 use std::fmt;
 use std::time::Duration;
@@ -41,7 +41,7 @@ impl Error {
         }
     }
 
-    /// With what went wrong in the end after the message.
+    /// Creates an error whose message ends with the root cause of `cause`.
     pub(crate) fn caused(code: Code, message: &str, mut cause: &dyn std::error::Error) -> Self {
         while let Some(deeper) = cause.source() {
             cause = deeper;
@@ -50,7 +50,7 @@ impl Error {
     }
 
     pub(crate) fn of_status(status: Status) -> Self {
-        // What the server said has no source. tonic gives a broken connection many codes, by where it broke.
+        // Only transport errors have a source. tonic gives them various codes, so map them all to `Unavailable`.
         if let Some(cause) = std::error::Error::source(&status) {
             return Self::caused(Code::Unavailable, "the server cannot be reached", cause);
         }

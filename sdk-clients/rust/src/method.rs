@@ -1,4 +1,4 @@
-//! A request says where it goes and what comes back. The implementations are generated from the contract.
+//! Traits that link each request type to its gRPC path and response. The impls are generated from the protos.
 
 use crate::v1::Change;
 

@@ -1,4 +1,4 @@
-//! Tokens of an OpenID provider, by the grant `client_credentials` (RFC 6749, 4.4).
+//! Fetches tokens from an OpenID provider with the `client_credentials` grant (RFC 6749, 4.4).
 
 use std::fmt;
 use std::sync::Arc;
@@ -60,7 +60,7 @@ impl Credential {
 
 impl Oidc {
     async fn fetch(&self) -> Result<Token, Error> {
-        // The secret goes where the provider says, and neither further nor with less protection.
+        // Protect the client secret: follow no redirects, and never downgrade from HTTPS.
         let http = reqwest::Client::builder()
             .redirect(redirect::Policy::none())
             .https_only(self.issuer.starts_with("https:"))
@@ -131,7 +131,7 @@ impl Oidc {
     }
 }
 
-/// Id and secret are percent-encoded before they are joined (RFC 6749, 2.3.1).
+/// Percent-encodes a client ID or secret for HTTP Basic authentication (RFC 6749, 2.3.1).
 fn escape(text: &str) -> String {
     const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
         .remove(b'-')

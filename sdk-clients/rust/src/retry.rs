@@ -1,4 +1,4 @@
-//! How long to wait before the next try.
+//! Delays between retries.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use crate::Error;
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// Pauses that double up to a cap, with jitter, unless the server names one.
+/// Exponential backoff with jitter and a maximum delay. A delay that the server requests takes precedence.
 #[derive(Debug)]
 pub(crate) struct Backoff {
     ceiling: Duration,

@@ -1,4 +1,4 @@
-//! A watch that outlives its connections.
+//! Watches changes, and reconnects when the connection fails.
 
 use std::time::Duration;
 
@@ -11,12 +11,12 @@ use crate::retry::Backoff;
 use crate::v1::{WatchRequest, WatchResponse};
 use crate::{Client, Error};
 
-/// The server is heard every two seconds.
+/// Silence after which the watch reconnects. The server sends a message at least every two seconds.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
 struct Watch {
     client: Client,
-    /// What goes on after the last whole revision.
+    /// The request that resumes the watch after the last complete revision.
     request: WatchRequest,
     answers: Option<Streaming<WatchResponse>>,
     backoff: Backoff,
@@ -68,11 +68,11 @@ impl Watch {
         }
     }
 
-    /// All parts of the next revision. After a failure the parts so far and the connection are gone.
+    /// Reads and merges all parts of the next revision. On failure, it discards them and the connection.
     async fn revision(&mut self) -> Result<WatchResponse, Error> {
         let mut answers = match self.answers.take() {
             Some(answers) => answers,
-            // A connection that fell silent may still look alive.
+            // Use a new connection, because one that went silent may still look alive.
             None => heard(self.client.reconnected().open(self.request.clone())).await??,
         };
         let mut whole = part(&mut answers).await?;
