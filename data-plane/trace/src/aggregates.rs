@@ -1,6 +1,6 @@
-//! Spans counted by minute, service, name, kind, status and duration (ADR 74).
+//! Span counts by minute, service, name, kind, status and duration (ADR 74).
 //!
-//! They are handed out as span columns again, so that the engine filters and groups them by the code that it has for spans.
+//! The counts are converted back to span columns, so that the engine filters and groups them with its code for spans.
 
 use hashbrown::HashMap;
 use takt_model::{SpanId, TraceId};
@@ -8,39 +8,40 @@ use takt_model::{SpanId, TraceId};
 use crate::attrs::ValueRef;
 use crate::{Dict, SpanColumns};
 
-/// In nanoseconds.
+/// One minute in nanoseconds.
 pub const MINUTE: u64 = 60_000_000_000;
-/// Traces that each cell has a span of. A dashboard asks for no more in one step.
+/// Maximum number of example traces in a cell. A dashboard requests no more than this for one step.
 pub const EXAMPLES: usize = 2;
-/// The attribute of resources that is kept.
+/// The only resource attribute that aggregates keep.
 pub const SERVICE: &str = "service.name";
 
 #[derive(Debug, Clone, Default)]
 pub struct Aggregates {
     pub services: Dict,
     pub names: Dict,
-    /// By key.
+    /// The cells, sorted by key.
     pub cells: Vec<(Key, Cell)>,
 }
 
-/// What the spans of a cell have in common.
+/// The fields by which spans are grouped into cells.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key {
-    /// A code of `services` plus one; 0 where the resource names none.
+    /// The service's code in `services` plus one, or 0 if the resource has no service name.
     pub service: u32,
     pub name: u32,
     pub kind: u8,
     pub status: u8,
     pub is_root: bool,
-    /// They start in `((minute - 1) * MINUTE, minute * MINUTE]`: a step has its end, and not its start.
+    /// The spans start in `((minute - 1) * MINUTE, minute * MINUTE]`. Like a query step, this excludes its start.
     pub minute: u32,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Cell {
-    /// How many spans take up to 2^n nanoseconds and more than half of that, by n below 64, ascending; 0 also has those of no time.
+    /// Pairs of n and the number of spans that last more than 2^(n-1) and at most 2^n nanoseconds, by ascending n
+    /// below 64. Bucket 0 includes spans with a duration of zero.
     pub durations: Vec<(u8, u32)>,
-    /// Of the traces with the lowest [ranks](rank), the span with the lowest of [its own](rank_of_span).
+    /// One span from each of the traces with the lowest [ranks](rank): the one with the lowest [`rank_of_span`].
     pub examples: Vec<Example>,
 }
 
@@ -54,7 +55,8 @@ pub struct Example<T = u32> {
 }
 
 impl Aggregates {
-    /// None if that takes more than `most` cells, a service's name is no text, or a span starts within a minute of the end of time.
+    /// Counts the spans of `columns`. Returns `None` if that needs more than `most` cells, if a service name is not a
+    /// string, or if a span starts in the last minute that a timestamp can express.
     #[must_use]
     pub fn of(columns: &SpanColumns, most: usize) -> Option<Self> {
         let (services, of_resources) = services(columns)?;
@@ -71,7 +73,7 @@ impl Aggregates {
         }
         let mut cells: Vec<_> = cells.into_iter().collect();
         cells.sort_unstable_by_key(|(key, _)| *key);
-        // The columns may know names that none of their spans has.
+        // Rebuild the dictionary, because `columns` may contain names that no span uses.
         for (key, _) in &mut cells {
             key.name = names.intern(columns.names.get(key.name));
         }
@@ -82,7 +84,7 @@ impl Aggregates {
         })
     }
 
-    /// A row for each cell and power of two, and how many spans it stands for.
+    /// Returns one row for each cell and duration bucket, and the number of spans that each row represents.
     #[must_use]
     pub fn counts(&self) -> (SpanColumns, Vec<u32>) {
         let (mut columns, mut counts) = (tables(&self.services, &self.names), Vec::new());
@@ -96,7 +98,7 @@ impl Aggregates {
         (columns, counts)
     }
 
-    /// A row for each example. `ids` are those of the traces that were counted.
+    /// Returns one row for each example. `ids` are the trace IDs of the counted columns, by ordinal.
     #[must_use]
     pub fn examples(&self, ids: &[TraceId]) -> SpanColumns {
         let mut columns = tables(&self.services, &self.names);
@@ -251,9 +253,9 @@ pub(crate) fn push(columns: &mut SpanColumns, key: &Key, span: Example) {
     columns.resource.push(key.service);
 }
 
-/// A number for a trace that is as good as random, and the same everywhere: stored examples were chosen by it.
+/// Returns a pseudo-random rank for a trace. It must be the same everywhere, because it selects the stored examples.
 ///
-/// The finish of splitmix64 over both halves of the id: ids are not always random in all their bits.
+/// Applies the splitmix64 finalizer to both halves of the ID, because not all bits of an ID are always random.
 #[must_use]
 #[inline]
 #[expect(clippy::cast_possible_truncation, reason = "both halves are wanted")]
@@ -262,14 +264,14 @@ pub fn rank(trace: TraceId) -> u64 {
     mix(mix((bits >> 64) as u64 ^ 0x9e37_79b9_7f4a_7c15) ^ bits as u64)
 }
 
-/// The same for a span.
+/// Returns a deterministic pseudo-random rank for a span.
 #[must_use]
 #[inline]
 pub fn rank_of_span(span: SpanId) -> u64 {
     mix(u64::from_be_bytes(span.0))
 }
 
-/// The same for anything of 64 bits.
+/// Scrambles 64 bits with the splitmix64 finalizer.
 #[must_use]
 #[inline]
 pub fn mix(mut bits: u64) -> u64 {

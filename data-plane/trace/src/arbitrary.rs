@@ -1,4 +1,4 @@
-//! Random OTLP requests for property tests, in which every field says something now and then.
+//! Random OTLP requests for property tests. Every field sometimes has a non-default value.
 
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::{
@@ -15,12 +15,12 @@ pub(crate) fn request() -> impl Strategy<Value = ExportTraceServiceRequest> {
         .prop_map(|resource_spans| ExportTraceServiceRequest { resource_spans })
 }
 
-/// Few distinct texts, so that dictionaries and tables are shared; some of them are odd.
+/// Generates mostly a few short strings, so that dictionary entries repeat, and sometimes arbitrary Unicode.
 fn text() -> impl Strategy<Value = String> {
     prop_oneof![4 => "[a-c]{0,2}", 1 => "\\PC{0,4}", 1 => Just("service.name".to_owned())]
 }
 
-/// Mostly nothing.
+/// Generates a count that is usually zero.
 fn count() -> impl Strategy<Value = u32> {
     prop_oneof![3 => Just(0), 1 => any::<u32>()]
 }
@@ -29,7 +29,7 @@ fn time() -> impl Strategy<Value = u64> {
     prop_oneof![4 => 0..50_u64, 1 => any::<u64>()]
 }
 
-/// Ids of which some are the same.
+/// Generates one of four IDs, so that IDs repeat.
 fn id(length: usize) -> impl Strategy<Value = Vec<u8>> {
     (1..5_u8).prop_map(move |byte| vec![byte; length])
 }
@@ -39,7 +39,7 @@ fn value() -> impl Strategy<Value = AnyValue> {
         text().prop_map(Any::StringValue),
         any::<bool>().prop_map(Any::BoolValue),
         any::<i64>().prop_map(Any::IntValue),
-        // Not a number is not equal to itself.
+        // Avoids NaN, which is not equal to itself.
         any::<i32>().prop_map(|number| Any::DoubleValue(f64::from(number) / 8.0)),
         vec(any::<u8>(), 0..3).prop_map(Any::BytesValue),
     ];

@@ -1,7 +1,7 @@
-//! Whose the bytes of an export request are.
+//! Cost attribution: divides the bytes of an export request among the values of configured attributes.
 //!
-//! As Tempo counts them: a span's own bytes, and an equal part of what its batch (a `ResourceSpans`) has besides; the first has what is
-//! left over. So the parts sum to the length of the request.
+//! As in Tempo, each span counts with its own bytes plus an equal part of the other bytes of its `ResourceSpans`. The
+//! first span also gets the remainder, so the parts add up to the length of the request.
 
 use std::collections::BTreeMap;
 
@@ -16,13 +16,13 @@ const SPANS: u32 = 2;
 const ATTRIBUTES_OF_RESOURCE: u32 = 1;
 const ATTRIBUTES_OF_SPAN: u32 = 9;
 
-/// A value for each label; none where the attribute is missing.
+/// The value of each label, or `None` if the attribute is missing.
 pub type Values = Vec<Option<String>>;
 
-/// The bytes of an encoded `ExportTraceServiceRequest`, by what its spans say of the labels.
+/// Sums the bytes of an encoded `ExportTraceServiceRequest` for each combination of values of `labels`.
 ///
 /// # Errors
-/// When the bytes are no such message.
+/// Fails if the request is malformed.
 pub fn attribute(request: &[u8], labels: &[CostLabel]) -> Result<BTreeMap<Values, u64>, Malformed> {
     let mut sums: BTreeMap<Values, u64> = BTreeMap::new();
     let mut add = |values: Values, bytes: u64| *sums.entry(values).or_default() += bytes;
@@ -67,7 +67,7 @@ pub fn attribute(request: &[u8], labels: &[CostLabel]) -> Result<BTreeMap<Values
     Ok(sums)
 }
 
-/// The spans of a batch, with the bytes that each takes in it.
+/// Returns each span of a `ResourceSpans` with its size, including its tag and length.
 fn spans(batch: &[u8]) -> Result<Vec<(&[u8], u64)>, Malformed> {
     let mut spans = Vec::new();
     let mut fields = Fields::new(batch);
@@ -85,7 +85,7 @@ fn spans(batch: &[u8]) -> Result<Vec<(&[u8], u64)>, Malformed> {
     Ok(spans)
 }
 
-/// What the attributes of a message say of the labels that are looked for there.
+/// Reads the label values from the attributes in `field` of `message`. Skips labels that do not apply to scope `on`.
 fn values(
     message: &[u8],
     field: u32,
@@ -125,7 +125,7 @@ fn values(
     Ok(values)
 }
 
-/// A simple value as text; none for lists and the like.
+/// Formats an encoded `AnyValue` as text. Returns `None` for arrays, maps, bytes and empty values.
 fn written(value: &[u8]) -> Option<String> {
     match AnyValue::of(value)? {
         AnyValue::String(text) => Some(String::from_utf8_lossy(text).into_owned()),

@@ -1,10 +1,10 @@
-//! Attributes as columns: for each key, one sparse column per type the key was seen with.
+//! Attributes as columns. Each key has one sparse column for each value type.
 //!
-//! The same table serves resources, scopes, spans, events and links; `row` then counts those.
+//! Resources, scopes, spans, events and links all use this table type, and `row` is the index of such an item.
 
 use crate::Dict;
 
-/// Values of one type for one key: `rows` ascending and distinct, `values[i]` belongs to `rows[i]`.
+/// A column in which only some rows have a value. `rows` is strictly ascending, and `values[i]` belongs to `rows[i]`.
 #[derive(Debug, Clone)]
 pub struct Sparse<T> {
     pub rows: Vec<u32>,
@@ -24,14 +24,14 @@ impl<T: Copy> Sparse<T> {
     /// The value of `row`, if it has one.
     #[must_use]
     pub fn get(&self, row: u32) -> Option<T> {
-        // A column that every row has is common and needs no search.
+        // Fast path: in many columns every row has a value, so no search is needed.
         if self.rows.get(row as usize) == Some(&row) {
             return self.values.get(row as usize).copied();
         }
         self.rows.binary_search(&row).ok().map(|i| self.values[i])
     }
 
-    /// Makes room for so many more.
+    /// Reserves capacity for `more` additional values.
     pub(crate) fn reserve(&mut self, more: usize) {
         self.rows.reserve_exact(more);
         self.values.reserve_exact(more);
@@ -46,7 +46,7 @@ impl<T: Copy> Sparse<T> {
         self.values.push(value);
     }
 
-    /// Forgets the values of `row` and all rows after it.
+    /// Removes the values of `row` and all later rows.
     pub(crate) fn truncate_from(&mut self, row: u32) {
         let keep = self.rows.partition_point(|known| *known < row);
         self.rows.truncate(keep);
@@ -70,8 +70,8 @@ impl<T: Copy> Sparse<T> {
 
 /// All values of one key. A row has a value in at most one of the typed columns.
 ///
-/// `other` holds what is neither string, integer, float nor bool (arrays, key-value lists, bytes,
-/// empty values) as codes of `others`: distinct encoded OTLP `AnyValue` messages.
+/// `other` stores arrays, key-value lists, bytes and empty values. Its entries are codes in `others`, a dictionary of
+/// encoded OTLP `AnyValue` messages.
 #[derive(Debug, Clone, Default)]
 pub struct KeyColumn {
     pub string: Sparse<u32>,
@@ -83,7 +83,7 @@ pub struct KeyColumn {
     pub others: Dict,
 }
 
-/// A value as it stands in a column.
+/// An attribute value that borrows from its column.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum ValueRef<'a> {
     String(&'a str),
@@ -94,7 +94,7 @@ pub enum ValueRef<'a> {
     Other(&'a [u8]),
 }
 
-/// A value on its own.
+/// An owned attribute value.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Value {
     String(String),
@@ -139,7 +139,7 @@ impl KeyColumn {
             .map(|code| ValueRef::Other(self.others.get(code)))
     }
 
-    /// Whether `row` is the last one written: a second value for it would be a duplicate key.
+    /// Returns whether `row` was the last row written, in which case another value for it is a duplicate key.
     fn ends_with(&self, row: u32) -> bool {
         [
             self.string.rows.last(),
@@ -153,8 +153,8 @@ impl KeyColumn {
         .any(|last| *last == row)
     }
 
-    /// Adds the value of `row`, which must not be less than any row before. Returns false and changes
-    /// nothing if the row has a value already: OTLP forbids duplicate keys, and the first one stands.
+    /// Adds the value of `row`, which must not be less than any earlier row. Returns false and changes nothing if the
+    /// row already has a value: OTLP forbids duplicate keys, and the first value wins.
     pub fn push(&mut self, row: u32, value: ValueRef<'_>) -> bool {
         if self.ends_with(row) {
             return false;
@@ -175,7 +175,8 @@ impl KeyColumn {
         true
     }
 
-    /// Adds a text to `row` if the column knows it, and so that it is UTF-8. It often is the one added last.
+    /// Adds a string to `row` if it is already in the dictionary, which proves that it is valid UTF-8. Returns false if
+    /// it is not, or if the row has a value. Tries the last added string first, because values often repeat.
     pub(crate) fn push_known(&mut self, row: u32, text: &[u8]) -> bool {
         let last = self.string.values.last().copied();
         let last = last.filter(|last| self.strings.get(*last) == text);
@@ -186,7 +187,7 @@ impl KeyColumn {
         true
     }
 
-    /// Forgets the values of `row` and all rows after it.
+    /// Removes the values of `row` and all later rows.
     pub(crate) fn truncate_from(&mut self, row: u32) {
         self.string.truncate_from(row);
         self.int.truncate_from(row);
@@ -210,7 +211,7 @@ impl KeyColumn {
 /// The attributes of one kind of thing (resources, scopes, spans, events or links).
 #[derive(Debug, Clone, Default)]
 pub struct AttrTable {
-    /// Key `k` names `columns[k]`.
+    /// The attribute keys. The key with code `k` has its values in `columns[k]`.
     pub keys: Dict,
     pub columns: Vec<KeyColumn>,
 }
@@ -223,7 +224,7 @@ impl AttrTable {
             .map(|code| &self.columns[code as usize])
     }
 
-    /// The code of `key`, with a column made if it is new.
+    /// Returns the code of `key`, and creates its column if the key is new.
     pub(crate) fn code_of(&mut self, key: &str) -> u32 {
         let code = self.keys.intern(key.as_bytes());
         if code as usize == self.columns.len() {
@@ -232,7 +233,7 @@ impl AttrTable {
         code
     }
 
-    /// The column of `key`, made if it is new.
+    /// Returns the column of `key`, and creates it if the key is new.
     pub fn column_mut(&mut self, key: &str) -> &mut KeyColumn {
         let code = self.code_of(key) as usize;
         &mut self.columns[code]
@@ -243,7 +244,7 @@ impl AttrTable {
         self.column(key)?.get(row)
     }
 
-    /// In the order in which the keys were first seen.
+    /// Iterates over the keys and their columns, in the order in which the keys were added.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &KeyColumn)> {
         self.keys
             .iter()

@@ -1,26 +1,28 @@
-//! What the messages of OTLP look like on the wire. `scan` holds every span against this before it is
-//! made durable, so that what was accepted decodes; the decoder holds against it what it stores as bytes.
+//! Validates the wire format of OTLP messages.
+//!
+//! `scan` validates every span before it is stored, so that every accepted span can be decoded. The decoder validates
+//! the values that it stores in encoded form.
 
 use crate::cost::{Cost, EVENT as EVENT_COST, LINK as LINK_COST, NESTED};
 use crate::wire::{Field, Fields, MAX_DEPTH, Malformed, plain_pair, plain_text};
 
-/// The fields of a message, by number. A field beyond the end is unknown and free.
+/// The field types of a message, indexed by field number. Fields with higher numbers are unknown and not validated.
 pub(crate) type Layout = [Is];
 
-/// What a field is.
+/// The expected type of a field.
 pub(crate) enum Is {
-    /// Unknown to us; it only has to end where it should.
+    /// An unknown field. Only its framing must be valid.
     Free,
     Varint,
     Fixed32,
     Fixed64,
     Bytes,
     Message(&'static Layout),
-    /// A message of which there may be many, and what each takes beside its texts.
+    /// A repeated message, and the memory in bytes that each one needs apart from its strings.
     Row(&'static Layout, usize),
-    /// An attribute of one of the tables, by the number of the table.
+    /// An attribute. The number identifies its attribute table, so that keys are counted for each table.
     Attribute(u8),
-    /// A message that is one level of nesting in an attribute's value.
+    /// A message that adds one level of nesting to an attribute value.
     Level(&'static Layout),
 }
 
@@ -64,12 +66,12 @@ static ATTRIBUTE: [Is; 3] = [Free, Bytes, Message(&VALUE)];
 static ARRAY: [Is; 2] = [Free, Row(&VALUE, NESTED)];
 static LIST: [Is; 2] = [Free, Row(&ATTRIBUTE, NESTED)];
 
-/// Walks a whole message: every length, every wire type, and how deep values nest.
+/// Validates the lengths, wire types and nesting depth of a message, and adds its memory estimate to `cost`.
 pub(crate) fn message(message: &[u8], layout: &Layout, cost: &mut Cost) -> Result<(), Malformed> {
     walk(message, layout, MAX_DEPTH, cost)
 }
 
-/// The same for one field of a message.
+/// Validates one field of a message, and adds its memory estimate to `cost`.
 #[inline]
 pub(crate) fn field(
     number: u32,

@@ -1,4 +1,4 @@
-//! The span columns: what the live store holds, the engine reads and a block stores.
+//! The columnar layout of spans, which the live store, the engine and the blocks share.
 
 pub(crate) mod memory;
 
@@ -11,7 +11,7 @@ use crate::attrs::{AttrTable, Sparse};
 use crate::dict::{self, Dict};
 use memory::Held;
 
-/// "No row" in links between rows.
+/// The row index that means "no row", such as the parent of a root span.
 pub const NO_ROW: u32 = u32::MAX;
 
 /// OTLP's `SpanKind`, by its number on the wire. Unknown numbers are kept as they came.
@@ -37,29 +37,28 @@ impl Status {
     pub const ERROR: Self = Self(2);
 }
 
-/// Spans as columns: index `row` in every vector of length [`SpanColumns::len`] is one span.
+/// Spans stored as columns. In each vector of length [`SpanColumns::len`], index `row` belongs to the same span.
 ///
-/// A reader that loads a block may leave columns empty that its query did not name; what is filled
-/// then is stated by the block's projection.
+/// A block reader may leave the columns empty that its query does not need. Its projection says which ones are filled.
 #[derive(Debug, Clone, Default)]
 pub struct SpanColumns {
     pub traces: TraceTable,
     /// Trace ordinal of each row, an index into `traces`.
     pub trace: Vec<u32>,
-    /// The previous row of the same trace, or [`NO_ROW`]; together with `traces.last_row` the list of a trace's rows.
-    /// It may be empty where they are [contiguous](Self::clustered).
+    /// The previous row of the same trace, or [`NO_ROW`]. With `traces.last_row`, this forms a linked list of each
+    /// trace's rows. It may be empty if those rows are [contiguous](Self::clustered).
     pub previous: Vec<u32>,
     pub span_id: Vec<SpanId>,
-    /// All zero when the span names no parent.
+    /// The parent's span ID, or all zeros if the span has no parent.
     pub parent_id: Vec<SpanId>,
-    /// The row of the parent, or [`NO_ROW`] for a root and where the parent is not in these columns.
-    /// Empty until resolved (in live columns parents may still come); blocks store it.
+    /// The row of the parent, or [`NO_ROW`] if the span is a root or its parent is not in these columns.
+    /// Blocks store this column. In the live store it is empty, because parents can still arrive.
     pub parent: Vec<u32>,
     /// Nanoseconds since the Unix epoch.
     pub start: Vec<u64>,
-    /// How many nanoseconds a span takes: none if it ends before it starts, and never 2^63 or more.
+    /// Duration in nanoseconds, always below 2^63. It is zero if the span ends before it starts.
     pub duration: Vec<u64>,
-    /// By how much a span was sent to end before `start + duration`, where the two differ.
+    /// The wrapping difference between `start + duration` and the end time that was sent, for spans where they differ.
     pub ends_before: Sparse<u64>,
     pub name: Vec<u32>,
     pub names: Dict,
@@ -84,7 +83,7 @@ pub struct SpanColumns {
     pub scopes: ScopeTable,
     pub events: EventColumns,
     pub links: LinkColumns,
-    /// Whether the rows of each trace are contiguous and in the order of [`TraceTable::last_row`] backwards.
+    /// Whether the rows of each trace are contiguous, ending at its [`TraceTable::last_row`].
     pub clustered: bool,
 }
 
@@ -114,7 +113,7 @@ pub struct ScopeTable {
     pub schema_urls: Dict,
 }
 
-/// Events, one row each, ordered by the span they belong to (and within a span as they came).
+/// Span events, one per row, ordered by span. The events of one span keep their original order.
 #[derive(Debug, Clone, Default)]
 pub struct EventColumns {
     /// The span's row, ascending.
@@ -141,25 +140,25 @@ pub struct LinkColumns {
     pub dropped_attributes: Sparse<u32>,
 }
 
-/// What is known of each trace as a whole, as far as its spans are in these columns.
+/// Per-trace data, indexed by trace ordinal. It reflects only the spans that are in these columns.
 #[derive(Debug, Clone, Default)]
 pub struct TraceTable {
     pub id: Vec<TraceId>,
     /// Earliest start and latest end in nanoseconds since the Unix epoch.
     pub start: Vec<u64>,
     pub end: Vec<u64>,
-    /// The row that came last; follow [`SpanColumns::previous`] for the others.
+    /// The trace's last row. Follow [`SpanColumns::previous`] for its other rows.
     pub last_row: Vec<u32>,
     pub spans: Vec<u32>,
     /// The row of the root span (the earliest one without a parent), or [`NO_ROW`].
     pub root: Vec<u32>,
-    /// Bytes of OTLP the trace's spans took on the wire, as counted against `max_bytes_per_trace`.
+    /// Encoded OTLP size of the trace's spans, which counts towards `max_bytes_per_trace`.
     pub bytes: Vec<u64>,
-    /// Made when somebody first looks for a trace; until then the other fields may be filled directly.
+    /// Index from trace ID to ordinal, built on the first lookup. Until then, callers may fill the other fields.
     by_id: OnceLock<HashTable<u32>>,
 }
 
-/// The head of a trace, as a search result shows it.
+/// The summary of a trace that a search result shows.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TraceSummary {
     pub id: TraceId,
@@ -168,7 +167,7 @@ pub struct TraceSummary {
     /// Empty when no root span is known.
     pub root_service: String,
     pub root_name: String,
-    /// When the root span starts; tells which of two roots is the earlier when fragments meet.
+    /// The start time of the root span, used to choose the earlier root when two summaries are merged.
     pub root_start: Option<u64>,
     /// (service, spans, spans with status error), ordered by service.
     pub services: Vec<(String, u32, u32)>,
@@ -207,7 +206,7 @@ impl LinkColumns {
 }
 
 impl TraceTable {
-    /// With room for so many traces.
+    /// Creates an empty table with capacity for `traces` traces.
     #[must_use]
     pub fn with_capacity(traces: usize) -> Self {
         Self {
@@ -240,7 +239,7 @@ impl TraceTable {
         by_id.find(dict::hash(&id.0), is_it).copied()
     }
 
-    /// The ordinal of a trace, entered with no spans if it is new.
+    /// Returns the ordinal of a trace. A new trace is added without spans.
     pub fn find_or_insert(&mut self, id: TraceId) -> u32 {
         self.find(id).unwrap_or_else(|| self.push(id))
     }
@@ -268,7 +267,7 @@ impl TraceTable {
     }
 }
 
-/// The places of some traces, to be found by the [hash](dict::hash) of an id.
+/// Builds a hash table of the indexes of `ids`, keyed by the [hash](dict::hash) of each ID.
 #[must_use]
 pub fn by_id(ids: &[TraceId]) -> HashTable<u32> {
     let mut table = HashTable::with_capacity(ids.len());
@@ -335,8 +334,8 @@ impl SpanColumns {
         self.trace.is_empty()
     }
 
-    /// Columns without spans that a decoder can go on with where it was writing to these: it remembers
-    /// rows of resources and scopes. [`reorder::extend`](crate::reorder::extend) makes one of both.
+    /// Returns columns with the same resources and scopes but no spans. A decoder remembers the rows of resources and
+    /// scopes, so it can continue in the new columns. [`reorder::extend`](crate::reorder::extend) merges the two again.
     #[must_use]
     pub fn continued(&self) -> Self {
         Self {
@@ -357,7 +356,7 @@ impl SpanColumns {
         std::iter::successors(Some(traces.last_row[at]), before).take(traces.spans[at] as usize)
     }
 
-    /// Begins the next row, as the last one of a trace.
+    /// Starts a new row as the last row of `trace`. The caller fills the span's other columns.
     #[inline]
     pub(crate) fn push_row(&mut self, trace: u32) {
         let row = u32::try_from(self.len()).expect("rows are u32 by construction");
@@ -371,7 +370,7 @@ impl SpanColumns {
         self.traces.spans[at] += 1;
     }
 
-    /// Fills in `previous` of contiguous rows.
+    /// Computes `previous` for columns in which the rows of each trace are contiguous.
     #[cold]
     fn link_rows(&mut self) {
         let pairs = (0..).zip(self.trace.windows(2));
@@ -394,7 +393,7 @@ impl SpanColumns {
             .text(self.resources.service[resource])
     }
 
-    /// What a search result shows of a trace. Needs `resource`, `status`, `name` and `start`.
+    /// Returns the summary of a trace. Needs the columns `resource`, `status`, `name` and `start`.
     #[must_use]
     pub fn summary(&self, trace: u32) -> TraceSummary {
         let mut services = std::collections::BTreeMap::<&str, (u32, u32)>::new();
@@ -442,7 +441,8 @@ impl SpanColumns {
 }
 
 impl TraceSummary {
-    /// Joins what another fragment of the same trace knows: times widen, counts add, the earlier root stands.
+    /// Merges the summary of another fragment of the same trace. Widens the time range, adds the counts, and keeps the
+    /// earlier root.
     pub fn merge(&mut self, other: Self) {
         self.start = self.start.min(other.start);
         self.end = self.end.max(other.end);

@@ -1,33 +1,32 @@
-//! What spans take in columns beside their texts: estimated before a request is accepted, bounded while
-//! it is decoded.
+//! The memory that spans need in columns, apart from their strings. It is estimated before a request is accepted, and
+//! limited while the request is decoded.
 //!
-//! An empty link is two bytes on the wire and 28 in its columns; an attribute under a key of its own takes a
-//! column of its own. So the length of a request does not bound the memory it takes. These numbers do:
-//! they are for the worst of each kind, in vectors that have just grown.
+//! The length of a request does not limit this memory: an empty link has 2 bytes on the wire and 28 in columns, and
+//! each new attribute key gets its own column. The constants here are worst cases, for vectors that have just grown.
 
 use hashbrown::HashTable;
 
 use crate::attrs::KeyColumn;
 use crate::dict;
 
-/// A span, the first of its trace, with everything in it that is not the same as elsewhere.
+/// Bytes for a span that starts a new trace and shares no values with other spans.
 pub(crate) const SPAN: usize = 192;
-/// A resource and a scope in it that no span had before.
+/// Bytes for a new resource with one new scope.
 pub(crate) const ENVELOPES: usize = 176;
 pub(crate) const EVENT: usize = 40;
 pub(crate) const LINK: usize = 68;
 pub(crate) const ATTRIBUTE: usize = 24;
-/// A value within an array or list: nothing in columns, but whoever compares or shows the array takes it apart.
+/// Bytes for a value inside an array or list. It needs no column, but code that compares or shows the array decodes it.
 pub(crate) const NESTED: usize = 16;
-/// The first attribute with its key. While the columns of a table move to a larger place, they take twice their room.
+/// Bytes for a new attribute key. The size is doubled because a table's columns exist twice while it reallocates.
 pub(crate) const KEY: usize = 2 * size_of::<KeyColumn>();
 
-/// What a walk over messages counts.
+/// The memory estimate that accumulates while messages are validated.
 #[derive(Debug, Default)]
 pub(crate) struct Cost {
     pub(crate) bytes: usize,
     pub(crate) attributes: usize,
-    /// Counting keys takes time that most requests need not spend.
+    /// The distinct keys, if they are counted. Most requests skip this, because it is slow.
     pub(crate) keys: Option<Keys>,
 }
 
@@ -35,12 +34,12 @@ pub(crate) struct Cost {
 #[derive(Debug, Default)]
 pub(crate) struct Keys {
     hashes: HashTable<u64>,
-    /// How many are counted; whoever has more has too many.
+    /// The limit on keys. Counting stops as soon as it is exceeded.
     most: usize,
 }
 
 impl Cost {
-    /// An attribute of one of the tables.
+    /// Counts one attribute with `key` in the attribute table that has the number `table`.
     #[inline]
     pub(crate) fn attribute(&mut self, table: u8, key: &[u8]) {
         self.attributes += 1;

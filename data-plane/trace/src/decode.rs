@@ -1,4 +1,4 @@
-//! OTLP bytes straight into columns: one walk, strings interned as they pass, nothing built in between.
+//! Decodes OTLP protobuf directly into span columns, without building intermediate messages.
 
 mod copies;
 mod value;
@@ -17,50 +17,50 @@ use crate::wire::{Fields, header};
 use copies::Seen;
 use value::{Texts, attribute};
 
-/// What is enforced while decoding.
+/// The limits that the decoder applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DecodeLimits {
-    /// Longer keys and string values are cut at a character boundary; 0 keeps all.
+    /// Longer keys and string values are truncated at a character boundary. 0 means unlimited.
     pub max_attribute_bytes: usize,
 }
 
-/// What was appended.
+/// Statistics of one decoded request.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Appended {
     pub spans: usize,
-    /// Spans that were left out because they are there already; see [`Decoder::each_once`].
+    /// Duplicate spans that were skipped. See [`Decoder::each_once`].
     pub copies: usize,
     pub truncated_attributes: usize,
-    /// Second and later values of a key within one span, resource, scope, event or link; the first stands.
+    /// Attributes skipped because their key repeats in one span, resource, scope, event or link. The first value wins.
     pub duplicate_attributes: usize,
     /// Strings that were not UTF-8; their bad bytes became U+FFFD.
     pub invalid_strings: usize,
-    /// Events, links and attributes with new keys for which the request had no room.
+    /// Events, links and attributes with new keys that were dropped because the request exceeded its memory budget.
     pub left_out: usize,
-    /// What the columns of keys take that were not there before.
+    /// Estimated memory of the columns that were created for new attribute keys.
     pub new_keys_bytes: usize,
     /// Spans that end before they start.
     pub reversed_spans: usize,
 }
 
-/// Remembers which resources and scopes it has put into the columns. It belongs to one [`SpanColumns`]
-/// from its first span on; those may hold spans already, such as the ones carried over a cut.
+/// Appends OTLP requests to span columns. It remembers the rows of resources and scopes, so it must always be used
+/// with the same [`SpanColumns`]. Those may already contain spans, such as the ones left open when a segment is sealed.
 #[derive(Debug, Default)]
 pub struct Decoder {
-    /// The row of each encoded resource (with its schema URL), and the same for scopes.
+    /// The row of each distinct pair of encoded resource and schema URL. `scopes` has the rows of scopes.
     resources: Rows,
     scopes: Rows,
     key: Vec<u8>,
     texts: Texts,
-    /// What was appended, if copies are to be left out.
+    /// Digests of the known spans, if the decoder skips duplicates.
     seen: Option<Seen>,
 }
 
-/// Encoded messages and the table rows they stand in.
+/// A map from encoded resources or scopes to their table rows.
 #[derive(Debug, Default)]
 struct Rows {
     keys: Dict,
-    /// By code of `keys`. Not the code itself: the table may have had rows before this decoder came.
+    /// The row for each code in `keys`. The two differ if the table had rows before this decoder was created.
     rows: Vec<u32>,
 }
 
@@ -69,7 +69,7 @@ impl Rows {
         self.keys.find(key).map(|code| self.rows[code as usize])
     }
 
-    /// Enters a key that is not there yet with the next row of a table.
+    /// Adds a new key, and assigns it the next row of a table that has `table_len` rows.
     fn enter(&mut self, key: &[u8], table_len: usize) -> Result<u32, Malformed> {
         let row = u32::try_from(table_len).map_err(|_| Malformed::Truncated)?;
         self.keys.intern(key);
@@ -79,8 +79,8 @@ impl Rows {
 }
 
 impl Decoder {
-    /// A decoder that leaves out copies, such as a client's retry brings: spans that it has appended
-    /// before, and those of `known`, which the columns hold already.
+    /// Creates a decoder that skips duplicate spans, such as those of a client's retry. A span is a duplicate if the
+    /// decoder has appended it before, or if it is in `known`, the spans that the columns already contain.
     #[must_use]
     pub fn each_once(known: &SpanColumns) -> Self {
         Self {
@@ -89,17 +89,17 @@ impl Decoder {
         }
     }
 
-    /// Bytes that leaving out copies takes.
+    /// Returns the bytes allocated for detecting duplicates.
     #[must_use]
     pub fn memory(&self) -> usize {
         self.seen.as_ref().map_or(0, Seen::memory)
     }
 
-    /// Appends the spans of an encoded `ExportTraceServiceRequest`. Spans without a usable trace id
-    /// are the distributor's to refuse; here they are kept as they are.
+    /// Appends the spans of an encoded `ExportTraceServiceRequest`. It keeps spans with an invalid trace ID, because
+    /// rejecting them is the distributor's job.
     ///
     /// # Errors
-    /// When the bytes are malformed. The spans before the bad one have been appended; of the bad one nothing was.
+    /// Fails if the request is malformed. The spans before the malformed one stay appended, but no part of that one.
     pub fn append(
         &mut self,
         columns: &mut SpanColumns,
@@ -109,8 +109,8 @@ impl Decoder {
         self.append_within(columns, request, limits, usize::MAX)
     }
 
-    /// The same for bytes that nobody may have held against [`Scan::fits`](crate::scan::Scan::fits): events, links and
-    /// new keys for which there is no `room` are left out. Of a request that fits, nothing is.
+    /// Appends a request that may not have passed [`Scan::fits`](crate::scan::Scan::fits). Drops the events, links and
+    /// new attribute keys that exceed the memory budget of `room` bytes. A request that fits loses nothing.
     ///
     /// # Errors
     /// As [`append`](Self::append).
@@ -151,7 +151,8 @@ impl Decoder {
         Ok(())
     }
 
-    /// Resource and scope are entered with their first span: one without spans is neither stored nor checked.
+    /// Decodes a `ScopeSpans`. A resource or scope is stored with its first span, so one without spans is neither
+    /// stored nor validated.
     fn scope_spans(
         &mut self,
         columns: &mut SpanColumns,
@@ -184,7 +185,7 @@ impl Decoder {
         Ok(())
     }
 
-    /// The row of a resource in the table, entered if it is new.
+    /// Returns the row of a resource, and adds the resource to the table if it is new.
     fn resource_row(
         &mut self,
         columns: &mut SpanColumns,
@@ -221,7 +222,7 @@ impl Decoder {
         Ok(row)
     }
 
-    /// The row of a scope in the table, entered if it is new.
+    /// Returns the row of a scope, and adds the scope to the table if it is new.
     fn scope_row(
         &mut self,
         columns: &mut SpanColumns,
@@ -300,7 +301,7 @@ impl Decoder {
         Ok(())
     }
 
-    /// Appends what every span has; from here on nothing can fail.
+    /// Appends the fields that every span has. This is the last step for a span, and it cannot fail.
     fn push(
         &mut self,
         columns: &mut SpanColumns,
@@ -419,7 +420,7 @@ impl Decoder {
     }
 }
 
-/// One key of two byte strings that no other pair has.
+/// Writes an unambiguous lookup key for the pair of `head` and `schema_url` to `key`.
 fn joined(key: &mut Vec<u8>, head: &[u8], schema_url: &[u8]) {
     key.clear();
     key.extend_from_slice(&(head.len() as u64).to_le_bytes());
@@ -428,13 +429,13 @@ fn joined(key: &mut Vec<u8>, head: &[u8], schema_url: &[u8]) {
 }
 
 fn put_nonzero(column: &mut crate::Sparse<u32>, row: u32, value: u64) {
-    // A field given twice: protobuf lets the last one stand, which the sparse column cannot; the first is kept.
+    // If a field occurs twice, protobuf uses the last value. The sparse column is append-only, so it keeps the first.
     if value != 0 && column.rows.last() != Some(&row) {
         column.push(row, u32::try_from(value).unwrap_or(u32::MAX));
     }
 }
 
-/// Whether a link of the span names its parent, as bridges from OpenTracing write a second one.
+/// Returns whether the span has a `child_of` link within its trace, which OpenTracing bridges write for extra parents.
 fn has_parent_by_link(links: &LinkColumns, span: u32, trace: TraceId) -> bool {
     let of_span = links
         .span
@@ -449,7 +450,7 @@ fn has_parent_by_link(links: &LinkColumns, span: u32, trace: TraceId) -> bool {
     })
 }
 
-/// Takes back what a span that turned out to be malformed has put into the columns, half an event or link included.
+/// Removes everything that a malformed span has added to the columns, including a partly decoded event or link.
 fn forget_row(columns: &mut SpanColumns, row: u32) {
     forget_attrs(&mut columns.attrs, row);
     for column in [

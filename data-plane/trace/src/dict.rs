@@ -1,4 +1,4 @@
-//! A dictionary of distinct byte strings: code to bytes by offset, bytes to code by hash.
+//! A dictionary that assigns integer codes to distinct byte strings.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::{LazyLock, OnceLock};
@@ -18,26 +18,27 @@ pub struct Dict {
     bytes: Vec<u8>,
     /// End of entry `i`; entry `i` starts where `i - 1` ends.
     ends: Vec<u32>,
-    /// Made when somebody first looks for a value: in most dictionaries that were stored or put in order, nobody does.
+    /// Index from value to code. It is built on the first lookup, because most stored or reordered dictionaries are
+    /// never searched.
     table: OnceLock<HashTable<u32>>,
 }
 
-/// What a table of so many entries takes. One that is not there may come.
+/// Returns the memory of a lazily built hash table, or an estimate for `entries` entries if it is not built yet.
 pub(crate) fn table_bytes(table: &OnceLock<HashTable<u32>>, entries: usize) -> usize {
-    /// For each entry, at least.
+    /// Minimum bytes per entry.
     const BYTES: usize = 6;
     let table = table.get();
     table.map_or(BYTES * entries, HashTable::allocation_size)
 }
 
-/// Unknown outside of this process: who could tell where texts and ids go in a table would send them all to
-/// one place, and every look-up would pass them all. No answer depends on it.
+/// The hasher, seeded with a secret of this process, so that clients cannot slow down lookups with colliding strings or
+/// IDs. No result depends on the seed.
 static STATE: LazyLock<SeedableRandomState> = LazyLock::new(|| {
     let secret = RandomState::new().hash_one(());
     SeedableRandomState::with_seed(secret, SharedSeed::global_random())
 });
 
-/// The place of a text or an id that came from outside in a hash table.
+/// Hashes an untrusted string or ID for use in a hash table. The hash differs between processes.
 #[must_use]
 #[inline]
 pub fn hash(bytes: &[u8]) -> u64 {
@@ -45,7 +46,7 @@ pub fn hash(bytes: &[u8]) -> u64 {
 }
 
 impl Dict {
-    /// With room to [`intern`](Self::intern) so many values, but for their bytes.
+    /// Creates a dictionary with capacity to [`intern`](Self::intern) `values` entries, excluding their bytes.
     #[must_use]
     pub fn with_capacity(values: usize) -> Self {
         Self {
@@ -55,10 +56,10 @@ impl Dict {
         }
     }
 
-    /// The code of `value`, giving it the next free one if it is new.
+    /// Returns the code of `value`, and assigns the next code if the value is new.
     ///
     /// # Panics
-    /// When the dictionary would pass 4 GiB; builders are cut long before (see the live store's limits).
+    /// Panics if the dictionary would exceed 4 GiB. The live store's limits seal segments long before that.
     pub fn intern(&mut self, value: &[u8]) -> u32 {
         let hash = hash(value);
         match self.look(hash, value) {
@@ -104,7 +105,7 @@ impl Dict {
         (codes, dict)
     }
 
-    /// The next free code, for a value that has none: that is not looked for.
+    /// Adds `value` and returns its code. The value must be new; this method does not check.
     ///
     /// # Panics
     /// As [`intern`](Self::intern).
@@ -130,7 +131,7 @@ impl Dict {
     /// Renumbers `codes` in the order of their first use, and returns a dictionary of only those values.
     ///
     /// # Panics
-    /// When this dictionary never gave out one of the codes.
+    /// Panics if a code is not in this dictionary.
     #[must_use]
     pub fn recode(&self, codes: &mut [u32]) -> Self {
         let mut used = Self::default();
@@ -168,14 +169,14 @@ impl Dict {
     /// The bytes of `code`.
     ///
     /// # Panics
-    /// When this dictionary never gave out that code.
+    /// Panics if the code is not in this dictionary.
     #[must_use]
     #[inline]
     pub fn get(&self, code: u32) -> &[u8] {
         slice(&self.bytes, &self.ends, code)
     }
 
-    /// The text of `code`; invalid UTF-8 never enters a dictionary of texts, so it reads as empty.
+    /// Returns the entry for `code` as a string. Invalid UTF-8, which string dictionaries never have, reads as empty.
     #[must_use]
     pub fn text(&self, code: u32) -> &str {
         std::str::from_utf8(self.get(code)).unwrap_or_default()

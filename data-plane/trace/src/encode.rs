@@ -1,5 +1,4 @@
-//! Span columns back to OTLP: protobuf, and the JSON that Tempo's API writes. And OTLP/JSON, as clients
-//! send it, to protobuf.
+//! Encodes span columns as OTLP protobuf, and converts between protobuf and JSON (OTLP/JSON and Tempo's dialect).
 
 mod attributes;
 mod json;
@@ -19,7 +18,7 @@ pub use unconverted::Unconverted;
 
 /// Encodes rows as OTLP `TracesData` (the same bytes as an `ExportTraceServiceRequest`), grouped by
 /// resource and then scope in the order of first use. `resource`, `scope` and `status` are always
-/// present, empty where nothing was said, as Tempo writes them.
+/// written, even if they are empty, as in Tempo.
 #[must_use]
 pub fn trace_proto(columns: &SpanColumns, rows: &[u32]) -> Vec<u8> {
     let groups = batches(columns, rows);
@@ -33,10 +32,10 @@ pub fn trace_proto(columns: &SpanColumns, rows: &[u32]) -> Vec<u8> {
     out
 }
 
-/// A row of the table of resources or of scopes, and what belongs to it.
+/// The row of a resource or scope, and the items that belong to it.
 pub type Group<T> = (u32, Vec<T>);
 
-/// Rows by resource and then by scope, both in the order of first use.
+/// Groups rows by resource and then by scope, both in the order of first use.
 #[must_use]
 pub fn batches(columns: &SpanColumns, rows: &[u32]) -> Vec<Group<Group<u32>>> {
     let by_scope = |rows: &[u32]| grouped(rows, |row| columns.scope[row as usize]);
@@ -46,7 +45,7 @@ pub fn batches(columns: &SpanColumns, rows: &[u32]) -> Vec<Group<Group<u32>>> {
         .collect()
 }
 
-/// Rows by key, keys in the order of their first row.
+/// Groups rows by `key`. The groups are in the order of their first rows.
 fn grouped(rows: &[u32], key: impl Fn(u32) -> u32) -> Vec<Group<u32>> {
     let mut place = hashbrown::HashMap::<u32, usize, foldhash::fast::FixedState>::with_hasher(
         foldhash::fast::FixedState::with_seed(4),
@@ -63,7 +62,7 @@ fn grouped(rows: &[u32], key: impl Fn(u32) -> u32) -> Vec<Group<u32>> {
     groups
 }
 
-/// Writes rows in the order in which they were laid out; what they hold is looked up in that order.
+/// Encodes grouped rows. They must be written in the order of the groups, because attributes are looked up by position.
 struct Writer<'a> {
     columns: &'a SpanColumns,
     resources: Attributes<'a>,
@@ -71,7 +70,7 @@ struct Writer<'a> {
     spans: Attributes<'a>,
     events: Attributes<'a>,
     links: Attributes<'a>,
-    /// How many of each have been written.
+    /// The number of resources, scopes, spans, events and links written so far.
     written: Written,
 }
 
@@ -84,7 +83,7 @@ struct Written {
     links: usize,
 }
 
-/// One further, and where it was.
+/// Increments `count` and returns its previous value.
 fn next(count: &mut usize) -> usize {
     *count += 1;
     *count - 1
@@ -211,7 +210,7 @@ fn put_attributes(out: &mut Vec<u8>, field: u32, attributes: &[(&[u8], Cell<'_>)
     }
 }
 
-/// The fields of an `AnyValue`. One that is set is written even when it is zero: that is its type.
+/// Writes the fields of an `AnyValue`. Writes zero values too, because the field number gives the value's type.
 pub fn put_value(out: &mut Vec<u8>, value: Cell<'_>) {
     match value {
         Cell::String(text) => put_bytes(out, 1, text),

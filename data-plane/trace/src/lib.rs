@@ -1,13 +1,15 @@
-//! The span model: OTLP bytes to span columns and back. Pure.
+//! The span model: decodes OTLP into span columns, and encodes columns as OTLP. It has no I/O and no clock.
 //!
-//! One in-memory layout, [`SpanColumns`], is shared by the live store, the engine, the block writer
-//! and the block reader. It promises:
-//! - One row per span. Rows of one trace are linked (and contiguous once [`SpanColumns::clustered`]).
-//! - Strings are dictionary codes; an attribute key has one sparse column per type it was seen with.
+//! The live store, the engine, the block writer and the block reader share one in-memory layout, [`SpanColumns`]:
+//! - Each span is one row. The rows of a trace are linked, and contiguous if [`SpanColumns::clustered`] is set.
+//! - Strings are dictionary codes. An attribute key has one sparse column for each value type.
 //! - Resources and scopes are stored once and referenced by row.
-//! - Nothing is lost: what OTLP carried comes back from [`SpanColumns`] as OTLP, field for field.
+//! - The layout is lossless: encoding [`SpanColumns`] returns the OTLP data, field for field.
 //!
-//! Start reading at [`columns`], then `decode` (bytes in) and `encode` (bytes out).
+//! The write path also inspects and edits encoded requests without decoding them, with `scan`, `split`, `pick` and
+//! `stamp`.
+//!
+//! Start reading at [`columns`], then `decode` and `encode`.
 
 pub mod aggregates;
 pub mod attribution;

@@ -1,4 +1,4 @@
-//! Copies the spans of some traces out of an export request, as a sampler decided. Spans are copied as they are, but for their trace state.
+//! Copies the spans that a sampler keeps out of an export request. Only a span's trace state can change.
 
 use takt_model::TraceId;
 
@@ -10,29 +10,29 @@ const PATH: [u32; 3] = [RESOURCE_SPANS, 2, 2];
 const TRACE_ID: u32 = 1;
 const TRACE_STATE: u32 = 3;
 
-/// What becomes of a span.
+/// The action to take for one span.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Choice {
     LeaveOut,
     AsItIs,
-    /// With this trace state instead of its own.
+    /// Copy the span and replace its trace state with this one.
     With(String),
 }
 
-/// What was copied.
+/// The result of [`pick`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Picked {
     /// An encoded `ExportTraceServiceRequest`; empty if nothing was kept.
     pub request: Vec<u8>,
     pub kept: u64,
-    /// What the left out spans took, with their part of no other message.
+    /// Encoded size of the omitted spans, excluding their resources and scopes.
     left_out_bytes: usize,
-    /// And the others, before they were changed.
+    /// Encoded size of the kept spans, before their trace state was changed.
     kept_bytes: usize,
 }
 
 impl Picked {
-    /// Which part of a request of so many bytes was picked. What stands around spans is shared among them by their size.
+    /// Returns the part of `bytes` that belongs to the kept spans, in proportion to their share of all span bytes.
     #[must_use]
     pub fn part_of(&self, bytes: u64) -> u64 {
         let (kept, left_out) = (self.kept_bytes as u64, self.left_out_bytes as u64);
@@ -40,10 +40,11 @@ impl Picked {
     }
 }
 
-/// Copies what `choose` wants of an encoded `ExportTraceServiceRequest`. It is asked of each span, with the trace and the trace state.
+/// Copies selected spans of an encoded `ExportTraceServiceRequest`. Calls `choose` with the trace ID and trace state of
+/// each span.
 ///
 /// # Errors
-/// When the bytes are no such message.
+/// Fails if the request is malformed.
 pub fn pick(
     request: &[u8],
     choose: impl FnMut(TraceId, &str) -> Choice,
@@ -60,15 +61,15 @@ pub fn pick(
     Ok(picked)
 }
 
-/// A field that no reader of a request knows, and each passes over.
+/// Number of the field that stores a request's original size. OTLP does not define it, so decoders skip it.
 const CAME_AS: u32 = 15_000;
 
-/// Writes behind a request how many bytes it had before its spans were changed.
+/// Appends a field to `request` that records its size in bytes before its spans were changed.
 pub fn note_size(request: &mut Vec<u8>, bytes: u64) {
     put_bytes(request, CAME_AS, &bytes.to_le_bytes());
 }
 
-/// How many bytes a request had that was changed; its own length if nobody noted it.
+/// Returns the original size that [`note_size`] recorded, or the request's length if there is none.
 #[must_use]
 pub fn noted_size(request: &[u8]) -> u64 {
     let mut note = Vec::new();
@@ -89,7 +90,8 @@ struct Picker<'a, C> {
 }
 
 impl<C: FnMut(TraceId, &str) -> Choice> Picker<'_, C> {
-    /// Copies the fields of a message, of which `path` leads to the spans. Whether any span was copied.
+    /// Copies a message with only the chosen spans. `path` lists the field numbers that lead to the spans. Returns
+    /// whether any span was copied.
     fn message(
         &mut self,
         out: &mut Vec<u8>,
@@ -105,7 +107,7 @@ impl<C: FnMut(TraceId, &str) -> Choice> Picker<'_, C> {
                 }
                 ([field, below @ ..], Field::Bytes(child)) if *field == number => {
                     let begin = out.len();
-                    // What loses all its spans goes, too.
+                    // Omit a resource or scope that has no spans left.
                     match put_message(out, number, |out| self.message(out, child, below))? {
                         true => any = true,
                         false => out.truncate(begin),

@@ -1,15 +1,15 @@
-//! Which columns a reader asks for.
+//! Projections: the sets of columns that a reader loads.
 
 use std::collections::BTreeSet;
 
 /// One column of [`crate::SpanColumns`], by name.
 ///
-/// Always present without asking: `traces`, `trace`, the resource table and the scope table.
+/// `traces`, `trace`, the resource table and the scope table are always loaded.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Column {
     SpanId,
     ParentId,
-    /// Of `parent_id` only whether it is zero, which spares reading ids.
+    /// Only whether `parent_id` is zero, which avoids reading the IDs.
     IsRoot,
     /// `SpanColumns::parent`.
     Parent,
@@ -19,11 +19,11 @@ pub enum Column {
     Kind,
     Status,
     StatusMessage,
-    /// The reference of each span into the resource table.
+    /// Each span's index into the resource table.
     Resource,
-    /// The reference of each span into the scope table.
+    /// Each span's index into the scope table.
     Scope,
-    /// A span attribute, all its types.
+    /// One span attribute, with the values of all types.
     Attr(String),
     /// Every [`Column::Attr`].
     Attrs,
@@ -37,7 +37,7 @@ pub enum Column {
     LinkAttr(String),
     /// Every [`Column::LinkAttr`].
     LinkAttrs,
-    /// What only a whole trace needs: trace state, flags, dropped counts, ends before starts.
+    /// The columns needed only to return a whole trace: trace state, flags, dropped counts and `ends_before`.
     Rest,
 }
 

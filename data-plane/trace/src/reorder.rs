@@ -1,7 +1,6 @@
-//! Rows in another order: traces picked out of columns, fragments joined, and columns clustered for a block.
+//! Rearranges span columns: selects traces, joins fragments, and clusters rows for a block.
 //!
-//! All of them rebuild dictionaries and tables from what is used, so nothing of a span that is not taken
-//! along (its values, its resource) can be seen in the result.
+//! Selecting rows rebuilds the dictionaries and tables, so the result contains no values or resources of omitted spans.
 
 mod join;
 mod take;
@@ -15,7 +14,7 @@ use take::take;
 use tree::Walker;
 pub use unite::{copies, each_once, unite};
 
-/// The spans of some traces (by ordinal), in the order in which they arrived.
+/// Copies the spans of the traces with the given ordinals, keeping their row order.
 #[must_use]
 pub fn select(columns: &SpanColumns, traces: &[u32]) -> SpanColumns {
     let mut chosen = vec![false; columns.traces.len()];
@@ -30,16 +29,17 @@ pub fn select(columns: &SpanColumns, traces: &[u32]) -> SpanColumns {
     pick(columns, &rows)
 }
 
-/// Some spans, in the order of `rows`; columns that were not loaded stay empty.
+/// Copies the given rows, in that order. Columns that were not loaded stay empty.
 #[must_use]
 pub fn pick(columns: &SpanColumns, rows: &[u32]) -> SpanColumns {
     take(columns, rows)
 }
 
-/// All spans with the rows of each trace contiguous, every parent before its children and siblings
-/// by start; traces ordered by shape (root service, root name, fingerprint of the call tree), then by
-/// start, so that like stands by like. Parents are resolved; of a cycle of parents the span that starts
-/// first has none, so the parent's row is always the lower one.
+/// Reorders spans for a block, and resolves their parents.
+///
+/// The rows of each trace are contiguous, with parents before their children and siblings by start time. Traces are
+/// sorted by root service, root name, call tree fingerprint and start time, so that similar traces are adjacent. In a
+/// cycle of parents, the span that starts first loses its parent, so a parent always has a lower row than its child.
 #[must_use]
 pub fn cluster(columns: &SpanColumns) -> SpanColumns {
     let mut walker = Walker::new(columns);
@@ -76,13 +76,13 @@ pub fn cluster(columns: &SpanColumns) -> SpanColumns {
     clustered
 }
 
-/// Finds parents trace by trace, for those who need them of few traces.
+/// Resolves parent rows one trace at a time, for callers that need them for only a few traces.
 #[derive(derive_more::Debug)]
 #[debug("Parents {{ .. }}")]
 pub struct Parents<'a>(Walker<'a>);
 
 impl<'a> Parents<'a> {
-    /// What it holds for each span.
+    /// Bytes allocated for each span of the columns.
     pub const BYTES: usize = 2 * size_of::<u32>();
 
     #[must_use]
@@ -96,7 +96,7 @@ impl<'a> Parents<'a> {
         self.0.cut_cycles();
     }
 
-    /// The row of each row's parent, or [`NO_ROW`], as far as the trace was looked at.
+    /// Returns the parent row of each row. It is [`NO_ROW`] without a parent, and in traces not passed to `find`.
     #[must_use]
     pub fn of_rows(&self) -> &[u32] {
         &self.0.parents
@@ -123,7 +123,7 @@ impl Ranks {
         }
     }
 
-    /// Traces without a root come last.
+    /// Returns the ranks of a root span's service and name. Traces without a root sort last.
     fn of(&self, columns: &SpanColumns, root: u32) -> (u32, u32) {
         if root == NO_ROW {
             return (u32::MAX, u32::MAX);
@@ -147,7 +147,7 @@ fn ranks(dict: &crate::Dict) -> Vec<u32> {
     ranks
 }
 
-/// Links between rows, after the rows have moved.
+/// Translates the parent column to the new row numbers. `order` lists the old row of each new row.
 fn moved(order: &[u32], parents: &[u32]) -> Vec<u32> {
     let mut new_of_old = vec![NO_ROW; parents.len()];
     for (new, old) in (0..).zip(order) {

@@ -1,9 +1,8 @@
-//! One pass over an export request that judges each span: does it decode, whose trace is it, and may it stay.
+//! Validates an export request in one pass, finds the trace of each span, and lets the caller reject spans.
 //!
-//! This is all the distributor needs: spans are not decoded, none is kept in memory, and a request is cut
-//! apart by copying slices. What it keeps is durable from then on, so a scan promises: what is left
-//! of a request without its faulty spans decodes, span for span. Texts that are not UTF-8 are no fault;
-//! the decoder repairs them.
+//! The distributor needs nothing more: it does not decode spans, and it removes rejected ones by copying byte slices.
+//! Accepted spans are stored durably, so the scan guarantees that every span that it finds well-formed can be decoded.
+//! Invalid UTF-8 is not an error, because the decoder repairs it.
 
 use std::ops::Range;
 
@@ -14,15 +13,15 @@ use crate::cost::{ATTRIBUTE, Cost, ENVELOPES, KEY, Keys, SPAN as SPAN_COST};
 use crate::encode::Unconverted;
 use crate::wire::{Field, Fields, Malformed, header, put_message};
 
-/// What one pass found.
+/// The result of scanning a request.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Scan {
-    /// All spans of the request, refused ones among them.
+    /// Number of spans in the request, including rejected ones.
     pub spans: u64,
     pub refused: u64,
-    /// The first field on the way to the spans that OTLP does not have there, by its number.
+    /// The number of the first unknown field in the request, a `ResourceSpans` or a `ScopeSpans`.
     pub unknown: Option<u32>,
-    /// Where refused spans lie, tags and lengths included, ascending; neighbours are one range.
+    /// The byte ranges of rejected spans, with their tags and lengths, in ascending order. Adjacent ranges are merged.
     cuts: Vec<Range<usize>>,
     overhead: usize,
     attributes: usize,
@@ -35,53 +34,52 @@ pub struct ScannedSpan {
     pub trace_id: Option<TraceId>,
     /// `None` unless it is 8 bytes and not all zero.
     pub span_id: Option<SpanId>,
-    /// Lengths of the ids as they came, for messages.
+    /// Length of the trace ID as it was sent, for error messages.
     pub trace_id_bytes: u32,
     pub span_id_bytes: u32,
-    /// How much of the request it is, with its tag and length.
+    /// Encoded size of the span, including its tag and length.
     pub bytes: usize,
-    /// What is wrong inside the span, or inside the resource or scope it stands in (then all their
-    /// spans have it). Such a span must not be kept: it would not decode. Its ids are those before the fault.
+    /// The error in the span, or in its resource or scope, which affects all their spans. The caller must reject such
+    /// a span, because it cannot be decoded. Its IDs are set only if they precede the error.
     pub malformed: Option<Malformed>,
 }
 
 pub(crate) const RESOURCE_SPANS: u32 = 1;
 const SCOPE_SPANS: u32 = 2;
 const SPANS: u32 = 2;
-/// The last field of both messages that hold others.
+/// The highest field number of `ResourceSpans` and `ScopeSpans`.
 const SCHEMA_URL: u32 = 3;
 
-/// What a request may take in columns beside its texts, where it may be so long: a third more. The texts
-/// of spans take about as much as the rest, so a request of ordinary spans may have any length that is allowed.
+/// Returns a request's memory budget in columns, excluding strings: 4/3 of the maximum request length. Strings are
+/// about half of a typical span, so a request of typical spans fits at any allowed length.
 #[must_use]
 pub const fn room(longest_request: usize) -> usize {
     longest_request / 3 * 4
 }
 
-/// Scans an encoded `ExportTraceServiceRequest`; `keep` says of each span whether it may stay.
+/// Scans an encoded `ExportTraceServiceRequest`. Calls `keep` for each span, and rejects the span if it returns false.
 ///
 /// # Errors
-/// When the bytes are no such message down to its spans: where a span, resource or scope begins and ends
-/// must be known. What is inside of them is for [`ScannedSpan::malformed`].
+/// Fails if the request is so malformed that the boundaries of a span, resource or scope are unknown. Errors inside
+/// those are reported in [`ScannedSpan::malformed`] instead.
 pub fn scan(request: &[u8], keep: impl FnMut(&ScannedSpan) -> bool) -> Result<Scan, Malformed> {
     Pass::new(keep, None).over(request)
 }
 
 impl Scan {
-    /// What the spans that are kept take in columns beside their texts, as if every key of an attribute were
-    /// known there already.
+    /// Returns the estimated bytes that the kept spans need in columns, excluding strings and new attribute keys.
     #[must_use]
     pub fn overhead(&self) -> usize {
         self.overhead
     }
 
-    /// Whether `room` is enough for what the spans that are kept take in columns beside their texts.
+    /// Returns whether the kept spans fit into `room` bytes of columns, including new keys but excluding strings.
     #[must_use]
     pub fn fits(&self, request: &[u8], room: usize) -> bool {
         let Some(for_keys) = room.checked_sub(self.overhead) else {
             return false;
         };
-        // Only a request of so many attributes is worth counting how many of their keys differ.
+        // Count the distinct keys only if the request has enough attributes to exceed the budget.
         if self.attributes <= for_keys / KEY {
             return true;
         }
@@ -90,8 +88,8 @@ impl Scan {
             && (pass.cost.keys).is_some_and(|keys| keys.len() <= for_keys / KEY)
     }
 
-    /// The same request without its refused spans; envelopes that lose all their spans go too. Span bytes
-    /// are copied as they are.
+    /// Returns a copy of `request` without its rejected spans, and without the resources and scopes that have no spans
+    /// left. The other spans are copied unchanged.
     #[must_use]
     pub fn reframe(&self, request: &[u8]) -> Vec<u8> {
         let mut out = Vec::with_capacity(request.len());
@@ -110,7 +108,7 @@ impl Scan {
     }
 }
 
-/// A walk over a request, outline first.
+/// The state of one scan over a request.
 struct Pass<K> {
     keep: K,
     found: Scan,
@@ -161,12 +159,12 @@ impl<K: FnMut(&ScannedSpan) -> bool> Pass<K> {
                 self.found.unknown.get_or_insert(number);
             }
         }
-        // The decoder remembers it as it came, to know it again; a scope likewise.
+        // The decoder keeps a copy of each encoded resource and scope, to recognize it later.
         self.cost.bytes += if any { resource.len() } else { 0 };
         Ok(())
     }
 
-    /// Whether any of its spans is kept.
+    /// Scans a `ScopeSpans`. Returns whether any of its spans is kept.
     fn scope_spans(
         &mut self,
         message: &[u8],
@@ -222,7 +220,7 @@ fn scan_span(message: &[u8], malformed: Option<Malformed>, cost: &mut Cost) -> S
     }
 }
 
-/// A span's ids, as far as it could be read.
+/// The IDs of a span. An ID is empty if it is missing or follows a parse error.
 #[derive(Default)]
 struct Ids<'a> {
     trace: &'a [u8],
@@ -230,7 +228,7 @@ struct Ids<'a> {
 }
 
 impl<'a> Ids<'a> {
-    /// Walks the whole span and keeps the ids met on the way.
+    /// Validates the whole span and records its IDs.
     fn find(&mut self, message: &'a [u8], cost: &mut Cost) -> Result<(), Malformed> {
         let mut fields = Fields::new(message);
         while let Some((number, value)) = fields.next()? {
@@ -244,22 +242,22 @@ impl<'a> Ids<'a> {
     }
 }
 
-/// Copies a request without what is cut out of it.
+/// Copies a request without its rejected spans.
 struct Cutter<'a> {
     request: &'a [u8],
-    /// The cuts that do not lie before the place of the copy.
+    /// The rejected byte ranges that the copy has not passed yet.
     cuts: &'a [Range<usize>],
 }
 
 impl Cutter<'_> {
-    /// Copies the fields of a message. `path` are the fields that lead from it down to the spans, theirs
-    /// the last. Whether any span was copied.
+    /// Copies a message without its rejected spans. `path` lists the field numbers that lead to the spans, ending with
+    /// the spans' own. Returns whether any span was copied.
     fn kept(&mut self, out: &mut Vec<u8>, message: Range<usize>, path: &[u32]) -> bool {
         let request = self.request;
         let mut any = false;
         let mut fields = Fields::new(&request[message.clone()]);
         let mut before = message.start;
-        // The scan has been here, so this ends with the message and not with a fault.
+        // The scan has validated the framing, so this loop cannot end with an error.
         while let Ok(Some((number, value))) = fields.next() {
             let end = message.end - fields.remaining();
             match (path, value) {

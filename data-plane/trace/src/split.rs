@@ -1,5 +1,5 @@
-//! Cuts an export request into pieces by trace, in one pass. Spans are copied as they are; each piece repeats the resources and scopes
-//! of its spans.
+//! Splits an export request by trace, in one pass. Spans are copied unchanged, and each piece repeats the resources and
+//! scopes of its spans.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -10,46 +10,47 @@ use crate::pick::{note_size, noted_size};
 use crate::scan::RESOURCE_SPANS;
 use crate::wire::{Field, Fields, Malformed, message_size, put_head};
 
-/// The field of a resource's spans that holds scopes, and that of a scope's that holds spans.
+/// The field number of both `ResourceSpans.scope_spans` and `ScopeSpans.spans`.
 const CHILDREN: u32 = 2;
 const TRACE_ID: u32 = 1;
 
-/// The spans of one resource, and what stands around them. Its room is used for one after the other.
+/// A parsed `ResourceSpans`: its spans and its other fields. The buffers are reused for each resource.
 #[derive(Default)]
 struct Resource<'a> {
-    /// All fields that are no children, as they lie on the wire.
+    /// The encoded fields of the `ResourceSpans` other than its scopes.
     around: Vec<&'a [u8]>,
     around_spans: Vec<&'a [u8]>,
-    /// Which of `around_spans` each scope has.
+    /// For each scope, the range of `around_spans` with its fields other than spans.
     scopes: Vec<Range<usize>>,
-    /// By piece, and in each as they came.
+    /// The spans, sorted by piece and then by their order in the request.
     spans: Vec<Span<'a>>,
 }
 
 struct Span<'a> {
     piece: usize,
     scope: usize,
-    /// With its tag and length.
+    /// The encoded span, including its tag and length.
     bytes: &'a [u8],
 }
 
-/// Pieces may be so long together whatever the request's length is, and so many times that.
+/// The total size of the pieces is limited to this many bytes, or to `MOST_TIMES` the request if that is more.
 const FREE_BYTES: usize = 32 << 20;
 const MOST_TIMES: usize = 8;
 
-/// Some spans of a request, and how many bytes those are without what they have in common.
+/// One output request. `weight` is the size of its spans in bytes, excluding resources and scopes.
 #[derive(Debug, Clone, Default)]
 struct Piece {
     request: Vec<u8>,
     weight: u64,
 }
 
-/// Cuts an encoded `ExportTraceServiceRequest` into `count` of them; `piece_of` says of each trace into which it goes. Pieces without
-/// spans are empty. Their [noted sizes](noted_size) sum to that of the request: nobody pays for what is repeated. None if so much would
-/// be repeated that the pieces are many times the request.
+/// Splits an encoded `ExportTraceServiceRequest` into `count` requests. `piece_of` returns the index for each trace.
+///
+/// Pieces without spans are empty. The [recorded sizes](noted_size) of the pieces add up to that of the request, so
+/// repeated resources and scopes are not billed. Returns `None` if the repetition would make the pieces too large.
 ///
 /// # Errors
-/// When the bytes are no such message.
+/// Fails if the request is malformed.
 pub fn split(
     request: &[u8],
     count: usize,
@@ -69,13 +70,14 @@ pub fn split(
     Ok(Some(pieces.into_iter().map(|it| it.request).collect()))
 }
 
-/// A trace, and a request with its spans alone.
+/// A trace ID, and an encoded request with only that trace's spans.
 pub type Trace = (TraceId, Vec<u8>);
 
-/// One request for each trace, in the order of their first spans, without a noted size. None as for [`split`].
+/// Splits a request into one request for each trace, in the order of their first spans. It records no original sizes.
+/// Returns `None` if the pieces would be too large, as [`split`] does.
 ///
 /// # Errors
-/// When the bytes are no such message.
+/// Fails if the request is malformed.
 pub fn by_trace(request: &[u8]) -> Result<Option<Vec<Trace>>, Malformed> {
     let (mut places, mut ids) = (BTreeMap::new(), Vec::new());
     let pieces = cut(request, 0, |trace| {
@@ -88,7 +90,7 @@ pub fn by_trace(request: &[u8]) -> Result<Option<Vec<Trace>>, Malformed> {
     Ok(pieces.map(|pieces| ids.into_iter().zip(requests(pieces)).collect()))
 }
 
-/// A piece is expected to have about so many bytes.
+/// Distributes the spans among pieces, and reserves `expected` bytes for each. Returns `None` if they grow too large.
 fn cut(
     request: &[u8],
     expected: usize,
@@ -155,7 +157,7 @@ impl<'a> Resource<'a> {
         Ok(())
     }
 
-    /// Writes it with these of its spans. Lengths are summed first, so nothing is moved to make room for one.
+    /// Writes the resource with only `spans`. Computes the lengths first, so that no bytes have to be moved afterwards.
     fn put(&self, out: &mut Vec<u8>, spans: &[Span<'a>]) {
         let scopes = spans
             .chunk_by(|one, next| one.scope == next.scope)
@@ -182,7 +184,7 @@ impl<'a> Resource<'a> {
     }
 }
 
-/// Shows each child of a message, without and with its tag and length, and adds all other fields to `others`.
+/// Calls `look` with each child message, without and with its tag and length. Adds all other fields to `others`.
 fn each_child<'a>(
     message: &'a [u8],
     others: &mut Vec<&'a [u8]>,
@@ -198,7 +200,8 @@ fn each_child<'a>(
     Ok(())
 }
 
-/// The first id counts, which nearly always is the first field. A span that names two may go to another piece than its trace, and is found there.
+/// Returns the first trace ID in a span, which is nearly always its first field. A span with two trace IDs may go to
+/// a different piece than the rest of its trace, but queries still find it there.
 fn trace_of(span: &[u8]) -> Result<TraceId, Malformed> {
     let mut fields = Fields::new(span);
     while let Some((number, value)) = fields.next()? {

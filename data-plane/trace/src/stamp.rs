@@ -1,7 +1,7 @@
-//! Forces attributes on the resources of an export request. Spans are copied as they are.
+//! Enforces required attributes (*stamps*) on the resources of an export request. Spans are copied unchanged.
 //!
-//! A value counts as right only if it is written the one way that encoders write it: bytes that two readers might take differently
-//! are another value.
+//! A value matches only if it has the canonical encoding. Bytes that two decoders could read differently count as a
+//! different value.
 
 use takt_policy::stamp::Stamp;
 
@@ -9,23 +9,23 @@ use crate::scan::{RESOURCE_SPANS, scan};
 use crate::walk::{self, AnyValue};
 use crate::wire::{Field, Fields, Malformed, header, put_bytes, put_message};
 
-/// The attributes of a resource.
+/// The field number of `Resource.attributes`.
 const ATTRIBUTES: u32 = 1;
-/// The parts of an attribute, and a text as its value.
+/// The field numbers of `KeyValue.key`, `KeyValue.value` and `AnyValue.string_value`.
 const KEY: u32 = 1;
 const VALUE: u32 = 2;
 const TEXT: u32 = 1;
 
-/// The attribute of a resource whose spans count in no generated metric while it is `false`.
+/// The resource attribute that, if `false`, excludes the resource's spans from generated metrics.
 pub const GENERATE_METRICS: &str = "takt.generate_metrics";
 
-/// What Tempo's header `no-generate-metrics` asks for.
+/// Returns the stamp that implements Tempo's header `no-generate-metrics`.
 #[must_use]
 pub fn uncounted() -> Stamp {
     Stamp::fixed(GENERATE_METRICS, "false")
 }
 
-/// Whether a key and an encoded value are that stamp, as a text or a truth.
+/// Returns whether a key and an encoded value set [`GENERATE_METRICS`] to false, as a string or a boolean.
 #[must_use]
 #[inline]
 pub fn is_uncounted((key, value): (&[u8], &[u8])) -> bool {
@@ -36,10 +36,10 @@ pub fn is_uncounted((key, value): (&[u8], &[u8])) -> bool {
         )
 }
 
-/// No request is longer than this once it is stamped. A resource can have two bytes, and gets all stamps.
+/// Returns the maximum length of `request` after stamping. Even a resource of two bytes gets all the stamps.
 #[must_use]
 pub fn longest(request: &[u8], stamps: &[Stamp]) -> usize {
-    /// Tags and lengths: of an attribute, its key, its value and its text; or of a resource and what it stands in.
+    /// Maximum bytes of tags and lengths for one attribute, or for a resource and its `ResourceSpans`.
     const FRAMING: usize = 24;
     let of_stamp = |stamp: &Stamp| {
         let longest = stamp.values.iter().map(String::len).max();
@@ -50,20 +50,20 @@ pub fn longest(request: &[u8], stamps: &[Stamp]) -> usize {
     request.len().saturating_add(resources.saturating_mul(each))
 }
 
-/// A request in which every resource is as it must be.
+/// A request in which every resource has the required attributes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Stamped {
     pub request: Vec<u8>,
-    /// Spans that were left out, as their resource says something else.
+    /// Number of spans that were removed because their resource has a conflicting value or is malformed.
     pub refused: u64,
-    /// What was left out with them, in bytes.
+    /// Encoded size of the removed spans, including their resources and scopes.
     pub refused_bytes: u64,
 }
 
-/// Stamps an encoded `ExportTraceServiceRequest`, in so much memory as [`longest`] says.
+/// Applies `stamps` to an encoded `ExportTraceServiceRequest`. Allocates [`longest`] bytes for the result.
 ///
 /// # Errors
-/// When the bytes are no such message, down to its resources.
+/// Fails if the request is malformed outside its resources and spans.
 pub fn stamp(request: &[u8], stamps: &[Stamp]) -> Result<Stamped, Malformed> {
     let mut stamped = Stamped {
         request: Vec::with_capacity(longest(request, stamps)),
@@ -77,7 +77,7 @@ pub fn stamp(request: &[u8], stamps: &[Stamp]) -> Result<Stamped, Malformed> {
         }
         let message = value.bytes(number)?;
         let (resource, _) = header(message)?;
-        // One that cannot be read costs its own spans.
+        // A malformed resource causes only its own spans to be rejected.
         let Ok(Some(resource)) = resource_of(resource, stamps) else {
             stamped.refused += scan(whole, |_| false)?.spans;
             stamped.refused_bytes += whole.len() as u64;
@@ -97,7 +97,7 @@ pub fn stamp(request: &[u8], stamps: &[Stamp]) -> Result<Stamped, Malformed> {
     Ok(stamped)
 }
 
-/// The resource as it must be; none if its spans are refused.
+/// Returns the encoded resource with all stamps applied, or `None` if its spans must be rejected.
 fn resource_of(resource: &[u8], stamps: &[Stamp]) -> Result<Option<Vec<u8>>, Malformed> {
     let mut out = Vec::with_capacity(resource.len());
     let mut said = vec![None; stamps.len()];
@@ -131,7 +131,7 @@ fn resource_of(resource: &[u8], stamps: &[Stamp]) -> Result<Option<Vec<u8>>, Mal
     Ok(Some(out))
 }
 
-/// Which stamp an attribute is about, whichever of its keys a reader takes.
+/// Returns the index of the stamp for an attribute's key. Checks every key field, as decoders may use any of them.
 fn about(attribute: &[u8], stamps: &[Stamp]) -> Result<Option<usize>, Malformed> {
     let mut fields = Fields::new(attribute);
     while let Some((number, value)) = fields.next()? {
@@ -146,7 +146,7 @@ fn about(attribute: &[u8], stamps: &[Stamp]) -> Result<Option<usize>, Malformed>
     Ok(None)
 }
 
-/// The value of an attribute that has one key and one text, and nothing else.
+/// Returns an attribute's string value, if the attribute consists of exactly one key and one string.
 fn text(attribute: &[u8]) -> Result<Option<&[u8]>, Malformed> {
     let mut fields = Fields::new(attribute);
     let (mut keys, mut values) = (0, Vec::new());

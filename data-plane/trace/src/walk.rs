@@ -1,6 +1,6 @@
-//! Spans where they lie in an encoded `ExportTraceServiceRequest`, for who wants a little of each and keeps none.
+//! Iterates over the spans of an encoded `ExportTraceServiceRequest`, for callers that read only a few fields.
 //!
-//! Nothing is allocated. A walk ends where the bytes are malformed; what was [scanned](crate::scan) is not.
+//! The iterators do not allocate. They stop at malformed bytes, which a [scanned](crate::scan) request does not have.
 
 use crate::wire::{Field, Fields, Malformed, header, plain_pair};
 
@@ -19,7 +19,7 @@ pub fn resource_attributes(batch: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])>
     members(header(batch).unwrap_or_default().0)
 }
 
-/// The same of a [`AnyValue::Map`].
+/// Returns the keys and encoded values of an [`AnyValue::Map`].
 pub fn members(map: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     repeated(map, 1).map(pair)
 }
@@ -29,10 +29,10 @@ pub fn items(array: &[u8]) -> impl Iterator<Item = &[u8]> {
     repeated(array, 1)
 }
 
-/// OTLP's, one level deep.
+/// An OTLP `AnyValue`. The contents of arrays and maps stay encoded.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum AnyValue<'a> {
-    /// It may not be UTF-8.
+    /// A string, which may be invalid UTF-8.
     String(&'a [u8]),
     Bool(bool),
     Int(i64),
@@ -43,7 +43,7 @@ pub enum AnyValue<'a> {
 }
 
 impl<'a> AnyValue<'a> {
-    /// None where it is empty.
+    /// Decodes an `AnyValue`. Returns `None` if it is empty or malformed.
     #[must_use]
     #[inline]
     pub fn of(encoded: &'a [u8]) -> Option<Self> {
@@ -60,7 +60,7 @@ impl<'a> AnyValue<'a> {
     }
 }
 
-/// What every span has. Ids are of any length, and texts may not be UTF-8.
+/// The basic fields of a span, borrowed from its encoding. IDs can have any length, and strings may be invalid UTF-8.
 #[derive(Debug, Default)]
 pub struct Head<'a> {
     pub trace_id: &'a [u8],
@@ -77,14 +77,16 @@ pub struct Head<'a> {
 }
 
 impl<'a> Head<'a> {
+    /// Reads the basic fields of an encoded span.
+    ///
     /// # Errors
-    /// When the bytes are no `Span`.
+    /// Fails if the span is malformed.
     #[inline]
     pub fn of(span: &'a [u8]) -> Result<Self, Malformed> {
         Self::with_attributes(span, |_| {})
     }
 
-    /// On the same walk, `each` is shown the attributes, each an encoded [`pair`].
+    /// Reads the basic fields of an encoded span, and calls `each` with every encoded attribute (see [`pair`]).
     ///
     /// # Errors
     /// As [`of`](Self::of).
@@ -126,7 +128,7 @@ impl<'a> Head<'a> {
     }
 }
 
-/// An id of the right length; shorter ones are padded on the left, longer ones keep their end.
+/// Converts an ID to `N` bytes. Pads a shorter one with leading zeros, and keeps the last bytes of a longer one.
 #[must_use]
 pub fn padded<const N: usize>(bytes: &[u8]) -> [u8; N] {
     if let Ok(id) = bytes.try_into() {

@@ -2,7 +2,7 @@
 
 use crate::encode::Unconverted;
 
-/// The bytes are not the protobuf message they should be.
+/// An error in an encoded protobuf message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
     #[error("protobuf ends in the middle of a field")]
@@ -22,11 +22,11 @@ pub enum Malformed {
     Unconverted(Unconverted),
 }
 
-/// How many arrays and key-value lists may stand within each other in an attribute's value. A list takes
-/// three messages, and an event's value stands in six: 96 of the 100 that common readers follow.
+/// Maximum nesting depth of arrays and key-value lists in an attribute value. Each list level takes three messages, and
+/// an event's value starts six messages deep. That makes 96 levels, and common protobuf readers allow 100.
 pub(crate) const MAX_DEPTH: usize = 30;
 
-/// The value of a field as it lies on the wire.
+/// The raw value of a field, by wire type.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Field<'a> {
     Varint(u64),
@@ -35,7 +35,7 @@ pub enum Field<'a> {
     Fixed32(u32),
 }
 
-/// A field's number, its value, and both with tag and length as they lie on the wire.
+/// A field's number, its value, and its complete encoding including the tag and length.
 pub(crate) type Whole<'a> = (u32, Field<'a>, &'a [u8]);
 
 /// Walks the fields of one message.
@@ -50,7 +50,7 @@ impl<'a> Fields<'a> {
         Self { rest: message }
     }
 
-    /// The bytes not walked yet.
+    /// Returns the number of unread bytes.
     pub(crate) fn remaining(&self) -> usize {
         self.rest.len()
     }
@@ -58,7 +58,7 @@ impl<'a> Fields<'a> {
     /// The next field's number and value; `None` at the end.
     ///
     /// # Errors
-    /// Where it is malformed.
+    /// Fails if the field is malformed.
     #[expect(
         clippy::should_implement_trait,
         reason = "an iterator would have the error inside"
@@ -91,7 +91,7 @@ impl<'a> Fields<'a> {
         Ok(Some((number, value)))
     }
 
-    /// The same, with all bytes that it takes.
+    /// Returns the next field together with its complete encoding, or `None` at the end.
     pub(crate) fn next_whole(&mut self) -> Result<Option<Whole<'a>>, Malformed> {
         let rest = self.rest;
         let next = self.next()?;
@@ -144,7 +144,7 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// Each fails where the field, of that number, has another wire type.
+/// Typed accessors. Each fails if the value has another wire type, and names the field number `field` in the error.
 impl<'a> Field<'a> {
     pub fn bytes(self, field: u32) -> Result<&'a [u8], Malformed> {
         match self {
@@ -185,12 +185,12 @@ impl<'a> Field<'a> {
     }
 }
 
-/// Field 1 (the resource or scope) and field 3 (its schema URL) of an envelope, wherever they stand in it.
+/// Returns the encoded resource or scope (field 1) and the schema URL (field 3) of a `ResourceSpans` or `ScopeSpans`.
 pub(crate) fn header(message: &[u8]) -> Result<(&[u8], &[u8]), Malformed> {
     first_and(3, message)
 }
 
-/// Field 1 of a message and one other, both of bytes; of each the last counts.
+/// Returns the length-delimited fields 1 and `other` of a message. If a field repeats, the last value wins.
 #[inline]
 pub(crate) fn first_and(other: u32, message: &[u8]) -> Result<(&[u8], &[u8]), Malformed> {
     let mut found: (&[u8], &[u8]) = (&[], &[]);
@@ -205,7 +205,8 @@ pub(crate) fn first_and(other: u32, message: &[u8]) -> Result<(&[u8], &[u8]), Ma
     Ok(found)
 }
 
-/// The key and the encoded value of a `KeyValue` that is as nearly all are: the one and then the other, each with a length of one byte.
+/// Fast path for a typical `KeyValue`, which has a key and then a value, each shorter than 128 bytes. Returns the key
+/// and the encoded value, or `None` for any other layout.
 #[inline]
 pub(crate) fn plain_pair(message: &[u8]) -> Option<(&[u8], &[u8])> {
     let [0x0a, length @ 0..0x80, rest @ ..] = message else {
@@ -219,7 +220,7 @@ pub(crate) fn plain_pair(message: &[u8]) -> Option<(&[u8], &[u8])> {
     }
 }
 
-/// Likewise of an `AnyValue`: a short text, and nothing else.
+/// Fast path for an `AnyValue` that has only a string shorter than 128 bytes. Returns `None` for any other value.
 #[inline]
 pub(crate) fn plain_text(value: &[u8]) -> Option<&[u8]> {
     match value {
@@ -234,13 +235,13 @@ pub fn put_bytes(out: &mut Vec<u8>, field: u32, bytes: &[u8]) {
     out.extend_from_slice(bytes);
 }
 
-/// Begins a message of so many bytes.
+/// Appends the tag and length of a length-delimited field.
 pub(crate) fn put_head(out: &mut Vec<u8>, field: u32, length: usize) {
     put_tag(out, field, 2);
     put_varint(out, length as u64);
 }
 
-/// What such a message takes with its head.
+/// Returns the encoded size of a length-delimited field, including its tag and length.
 pub(crate) fn message_size(field: u32, length: usize) -> usize {
     let varint = |number: usize| (number | 1).ilog2() as usize / 7 + 1;
     varint((field as usize) << 3) + varint(length) + length
@@ -274,7 +275,7 @@ pub fn put_message<T>(out: &mut Vec<u8>, field: u32, write: impl FnOnce(&mut Vec
     written
 }
 
-/// Writes how much follows the byte at `at`, which was kept free for it.
+/// Writes the number of bytes after `at` as a varint into the byte reserved at `at`. Moves them if it needs more bytes.
 fn put_length(out: &mut Vec<u8>, at: usize) {
     let end = out.len();
     let length = end - at - 1;

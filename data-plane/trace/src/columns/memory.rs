@@ -1,13 +1,13 @@
-//! What columns hold on the heap, counted and trimmed.
+//! Measures and shrinks the heap memory of columns.
 
 use crate::attrs::{AttrTable, KeyColumn, Sparse};
 use crate::columns::{EventColumns, LinkColumns, ResourceTable, ScopeTable, SpanColumns};
 
-/// Something that holds memory on the heap.
+/// A value that owns heap memory.
 pub(crate) trait Held {
-    /// Bytes held, whether in use or spare.
+    /// Returns the allocated bytes, including unused capacity.
     fn held(&self) -> usize;
-    /// Gives spare memory back.
+    /// Frees unused capacity.
     fn trim(&mut self);
 }
 
@@ -44,14 +44,14 @@ impl<T: Copy> Held for Sparse<T> {
 }
 
 impl<T: Copy> Sparse<T> {
-    /// Bytes held on the heap, in use or spare.
+    /// Returns the allocated heap bytes, including unused capacity.
     #[must_use]
     pub fn memory(&self) -> usize {
         self.held()
     }
 }
 
-/// A struct holds what its fields hold; one that is forgotten here does not compile.
+/// Implements `Held` for a struct from its fields. Omitting a field is a compile error.
 macro_rules! of_fields {
     ($type:ty { $($field:ident),* $(,)? }) => {
         impl Held for $type {
@@ -67,7 +67,7 @@ macro_rules! of_fields {
         }
 
         impl $type {
-            /// Bytes held on the heap, in use or spare.
+            /// Returns the allocated heap bytes, including unused capacity.
             #[must_use]
             pub fn memory(&self) -> usize {
                 self.held()
@@ -163,7 +163,7 @@ of_fields!(SpanColumns {
 });
 
 impl SpanColumns {
-    /// Gives spare memory back: for columns that will not grow any more.
+    /// Frees unused capacity. Call it when no more spans will be added.
     pub fn shrink(&mut self) {
         self.trim();
     }

@@ -1,4 +1,4 @@
-//! Tells spans that came before, such as those of a request that its client sent again.
+//! Detects duplicate spans, such as those of a retried request.
 
 use std::hash::BuildHasher as _;
 
@@ -9,8 +9,8 @@ use takt_model::{SpanId, TraceId};
 use super::{Head, padded};
 use crate::columns::SpanColumns;
 
-/// Digests of spans. They have 128 bits, so that no span is ever taken for another one, and two seeds
-/// that nobody else knows, so that nobody can make two spans alike or send all to one place.
+/// A set of span digests. Digests have 128 bits, so that accidental collisions are negligible. They use two secret
+/// seeds, so that a client cannot craft collisions or flood one hash bucket.
 #[derive(Debug, Default)]
 pub(super) struct Seen {
     digests: HashTable<u128>,
@@ -44,8 +44,8 @@ impl Seen {
         )
     }
 
-    /// A copy is the same to the nanosecond. Ids alone do not tell: the client and the server half of a call
-    /// of Zipkin's share one, and its reporters send several spans of one id and kind.
+    /// Hashes a span's IDs, kind and exact times. IDs are not enough: in Zipkin, the client and server spans of a call
+    /// share one ID, and reporters can send several spans with the same ID and kind.
     fn digest_of(&self, trace: TraceId, span: SpanId, kind: u8, times: (u64, u64)) -> u128 {
         let span = (
             u128::from_ne_bytes(trace.0),

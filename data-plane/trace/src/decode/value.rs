@@ -1,4 +1,4 @@
-//! Attributes and texts while they are decoded.
+//! Decodes attributes and strings, with truncation and UTF-8 repair.
 
 use std::borrow::Cow;
 
@@ -13,24 +13,24 @@ use crate::wire::{
     put_message, put_number,
 };
 
-/// How many bad places a request may have that each become U+FFFD, which is longer than what it stands
-/// for. Behind them, bad bytes are left out.
+/// Maximum number of invalid UTF-8 sequences in a request that are replaced with U+FFFD. The replacement can be longer
+/// than the original, so further invalid bytes are dropped.
 const REPAIRS_MOST: usize = 1 << 20;
 
 /// Maximum number of keys in one list of truncated attributes.
 const MAX_TRUNCATED_KEYS: usize = 32;
 
-/// The rules for texts, and what they changed.
+/// The state for decoding the strings and attributes of a request: its limits, and counts of the changes made.
 #[derive(Debug, Default)]
 pub(super) struct Texts {
     max_bytes: usize,
     pub(super) counts: Appended,
-    /// By key code: the key that came after it last time. Spans of one kind have their keys in one order,
-    /// so this mostly spares looking a key up. It is a guess, checked each time, for whatever table.
+    /// For each key code, the key that followed it last time. Similar spans list their keys in the same order, so this
+    /// usually saves a hash lookup. All tables share it, so each prediction is verified.
     followers: Vec<u32>,
     last_key: u32,
     repairs: usize,
-    /// What the request may still take in columns beside its texts.
+    /// The request's remaining memory budget in bytes, excluding strings.
     room: usize,
     /// The keys of the current span, resource or scope that were truncated, or whose values were.
     truncated_keys: Vec<String>,
@@ -68,7 +68,7 @@ impl Texts {
         column.push(row, ValueRef::Other(&list));
     }
 
-    /// Whether there is room for something that takes so much beside its texts; if not, it is left out.
+    /// Deducts `bytes` from the memory budget. If they do not fit, counts a dropped item and returns false.
     pub(super) fn take_room(&mut self, bytes: usize) -> bool {
         let left = self.room.checked_sub(bytes);
         self.counts.left_out += usize::from(left.is_none());
@@ -76,7 +76,7 @@ impl Texts {
         left.is_some()
     }
 
-    /// The column of a key; `None` when it would be a new one and there is no room for it.
+    /// Returns the column of a key, or `None` if the key is new and the memory budget has no room for its column.
     fn column<'a>(&mut self, attrs: &'a mut AttrTable, key: &[u8]) -> Option<&'a mut KeyColumn> {
         let guess = self.followers.get(self.last_key as usize).copied();
         let known = guess.filter(|code| {
@@ -109,18 +109,18 @@ impl Texts {
         Some(code)
     }
 
-    /// Whether a text is not cut.
+    /// Returns whether a string is within the length limit.
     fn fits(&self, text: &[u8]) -> bool {
         self.max_bytes == 0 || text.len() <= self.max_bytes
     }
 
-    /// The code of a [whole](Self::whole) text. One that a dictionary has was checked when it came there.
+    /// Interns a string [without truncation](Self::whole). Skips the UTF-8 check if the string is already in `dict`.
     pub(super) fn code(&mut self, dict: &mut Dict, bytes: &[u8]) -> u32 {
         let known = dict.find(bytes);
         known.unwrap_or_else(|| dict.intern(self.whole(bytes).as_bytes()))
     }
 
-    /// A text that is no attribute: repaired if it is not UTF-8, never cut.
+    /// Converts bytes to a string, repairing invalid UTF-8. Does not truncate.
     fn whole<'a>(&mut self, bytes: &'a [u8]) -> Cow<'a, str> {
         match std::str::from_utf8(bytes) {
             Ok(text) => Cow::Borrowed(text),
@@ -143,7 +143,7 @@ impl Texts {
         text
     }
 
-    /// An attribute's key or value: repaired, and cut at a character boundary.
+    /// Converts an attribute key or value to a string, repairing invalid UTF-8 and truncating at a character boundary.
     fn bounded<'a>(&mut self, bytes: &'a [u8]) -> Cow<'a, str> {
         let text = self.whole(bytes);
         if self.fits(text.as_bytes()) {
@@ -228,8 +228,8 @@ fn any_value(message: &[u8]) -> Result<Parsed<'_>, Malformed> {
     Ok(parsed)
 }
 
-/// An `AnyValue` as it is stored whole: what it says and nothing else, every text UTF-8. A reader that
-/// checks texts, as most do, would otherwise refuse the whole trace. The value has been checked.
+/// Re-encodes a validated `AnyValue` for storage, with only its effective field and with valid UTF-8. Most readers
+/// validate strings, and would otherwise reject the whole trace.
 fn put_value(out: &mut Vec<u8>, value: &[u8], texts: &mut Texts) -> Result<(), Malformed> {
     let mut said = None;
     let mut fields = Fields::new(value);
@@ -252,7 +252,7 @@ fn put_value(out: &mut Vec<u8>, value: &[u8], texts: &mut Texts) -> Result<(), M
 
 type Put = fn(&mut Vec<u8>, &[u8], &mut Texts) -> Result<(), Malformed>;
 
-/// A list of values or pairs, each written by `put`.
+/// Re-encodes an array or a key-value list, using `put` for each item.
 fn put_items(
     out: &mut Vec<u8>,
     number: u32,
@@ -272,7 +272,7 @@ fn put_items(
     })
 }
 
-/// Written in place: a message within thirty others is not copied thirty times into new memory.
+/// Writes a nested message in place, so that a deeply nested value needs no new buffer at each level.
 fn put_nested(
     out: &mut Vec<u8>,
     number: u32,

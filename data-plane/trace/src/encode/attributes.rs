@@ -1,11 +1,11 @@
-//! The attributes of many rows: columns are met once for a batch of rows, not once for each row.
+//! Reads the attributes of many rows. Each column is scanned once for a batch of rows instead of once for each row.
 
 use crate::attrs::{AttrTable, Sparse};
 
-/// Rows that are looked up together.
+/// Number of rows that are looked up together.
 const BATCH: usize = 1024;
 
-/// A value as it is written; texts need no check on their way from bytes to bytes.
+/// An attribute value for encoding. Strings are bytes, because copying them needs no UTF-8 check.
 #[derive(Debug, Clone, Copy)]
 pub enum Cell<'a> {
     String(&'a [u8]),
@@ -16,15 +16,15 @@ pub enum Cell<'a> {
     Other(&'a [u8]),
 }
 
-/// The attributes of a list of rows, asked for by position in that list, ascending.
+/// A reader for the attributes of a list of rows. Callers request positions in that list in ascending order.
 #[derive(Debug)]
 pub struct Attributes<'a> {
     table: &'a AttrTable,
     keys: Vec<&'a [u8]>,
     rows: Vec<u32>,
-    /// Positions from here on are looked up already.
+    /// The first position of the current batch.
     begin: usize,
-    /// Where the cells of each position of the batch begin; one more than positions.
+    /// The offset in `cells` for each position of the batch, followed by the end offset.
     starts: Vec<usize>,
     cells: Vec<(&'a [u8], Cell<'a>)>,
 }
@@ -73,7 +73,7 @@ impl<'a> Attributes<'a> {
                 add(at, Cell::Other(others.get(code)));
             });
         }
-        // By position; of one position in the order of keys.
+        // The sort is stable, so the attributes of each position stay in key order.
         found.sort_by_key(|(at, _)| *at);
         self.begin = begin;
         self.starts.clear();
@@ -88,7 +88,7 @@ impl<'a> Attributes<'a> {
     }
 }
 
-/// Calls `found` for each wanted row that has a value. Both sides ascend and skip what the other does not have.
+/// Calls `found` with the position and value of each wanted row that `column` has. Both inputs must be sorted by row.
 fn meet<T: Copy>(wanted: &[(u32, usize)], column: &Sparse<T>, mut found: impl FnMut(usize, T)) {
     let (mut wanted, mut at) = (wanted, 0);
     while let Some((row, position)) = wanted.first() {
@@ -105,7 +105,7 @@ fn meet<T: Copy>(wanted: &[(u32, usize)], column: &Sparse<T>, mut found: impl Fn
     }
 }
 
-/// How many items at the front are `before`: steps that double, then a search within the last one.
+/// Returns the number of leading items for which `before` is true, using exponential search.
 fn skip<T>(items: &[T], before: impl Fn(&T) -> bool) -> usize {
     let mut end = 1;
     while end <= items.len() && before(&items[end - 1]) {

@@ -12,12 +12,12 @@ use crate::wire::{Field, Fields, MAX_DEPTH, Malformed};
 /// Writes an encoded `TracesData` as JSON.
 ///
 /// # Errors
-/// When the bytes are no such message, or values nest deeper than the decoder takes.
+/// Fails if the message is malformed, or if its values are nested deeper than the decoder allows.
 pub fn trace_json(proto: &[u8]) -> Result<String, Malformed> {
     traces(proto, Dialect::Tempo)
 }
 
-/// The same as OTLP/JSON, which has ids in hex and enums by number.
+/// Writes an encoded `TracesData` as OTLP/JSON, which has IDs in hex and enums as numbers.
 ///
 /// # Errors
 /// As [`trace_json`].
@@ -33,7 +33,7 @@ enum Dialect {
 
 fn traces(proto: &[u8], dialect: Dialect) -> Result<String, Malformed> {
     let mut out = String::with_capacity(proto.len() * 2);
-    // A value that nests to the limit has one more value within.
+    // The innermost list of a value at the nesting limit contains one more value.
     message(&mut out, proto, &TRACES, MAX_DEPTH + 1, dialect)?;
     Ok(out)
 }
@@ -48,7 +48,7 @@ pub fn value_json(value: &[u8]) -> Result<String, Malformed> {
     Ok(out)
 }
 
-/// Writes one message: for each field, in the order of the schema, what the message has for it.
+/// Writes a message as a JSON object, with its fields in schema order.
 fn message(
     out: &mut String,
     bytes: &[u8],
@@ -96,7 +96,7 @@ fn message(
     Ok(())
 }
 
-/// Zero is left out, an empty message is not.
+/// Returns whether a field belongs in the JSON. Default values are omitted, but empty messages are not.
 fn says_something(field: &FieldSpec, value: Field<'_>) -> bool {
     match value {
         Field::Bytes(bytes) => !bytes.is_empty() || matches!(field.form, Form::Message(_)),
@@ -105,7 +105,7 @@ fn says_something(field: &FieldSpec, value: Field<'_>) -> bool {
     }
 }
 
-/// An `AnyValue`: what is set is written, whatever it is; nothing set is an empty object.
+/// Writes an `AnyValue`, including zero values. An unset value becomes an empty object.
 fn any_value(out: &mut String, bytes: &[u8], depth: usize) -> Result<(), Malformed> {
     let depth = depth.checked_sub(1).ok_or(Malformed::TooDeep)?;
     let mut last = None;
@@ -117,7 +117,7 @@ fn any_value(out: &mut String, bytes: &[u8], depth: usize) -> Result<(), Malform
     out.push('{');
     if let Some((field, value)) = last {
         name(out, &mut true, field.name);
-        // Values have neither ids nor enums.
+        // The dialect does not matter, because values contain neither IDs nor enums.
         single(out, field, value, depth, Dialect::Tempo)?;
     }
     out.push('}');

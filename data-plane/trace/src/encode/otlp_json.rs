@@ -1,8 +1,7 @@
-//! OTLP/JSON, as clients send it, to protobuf.
+//! Converts OTLP/JSON requests to protobuf.
 //!
-//! Read and written in one pass: there is no tree in between, so what a request takes is bounded by its own
-//! length, whatever it is made of. Names, numbers, enums and null are read as protobuf's JSON mapping and the
-//! OpenTelemetry collector read them; ids are hex.
+//! The conversion takes one pass and builds no tree, so its memory is limited by the length of the request. Names,
+//! numbers, enums and null follow protobuf's JSON mapping and the OpenTelemetry Collector. IDs are hex.
 //!
 //! If that pass fails, a slower one reads a repaired copy of the text span by span, so that an invalid span does not fail the
 //! other spans of its request.
@@ -24,18 +23,18 @@ use super::{Unconverted, repair_json};
 /// A request with more invalid spans than this fails as a whole, because each error takes time to create.
 const MAX_INVALID_SPANS: usize = 1000;
 
-/// Why a text is no OTLP/JSON export request.
+/// The reason why a text is not a valid OTLP/JSON export request.
 #[derive(Debug, thiserror::Error)]
 pub enum JsonError {
     #[error(transparent)]
     Syntax(serde_json::Error),
-    /// `path` leads there from the top, such as `resourceSpans[0].scopeSpans[1].spans[2].traceId`.
+    /// A field is invalid. `path` locates it, as in `resourceSpans[0].scopeSpans[1].spans[2].traceId`.
     #[error("{path} {error}")]
     Field {
         path: String,
         error: serde_json::Error,
     },
-    /// Unknown fields are passed over, as OTLP demands; but not when nothing else is there.
+    /// The request has unknown fields and no spans. With spans, unknown fields are ignored, as OTLP requires.
     #[error(
         "there are no spans at resourceSpans[].scopeSpans[].spans[], and these fields are unknown: {0}"
     )]
@@ -94,7 +93,8 @@ fn read_request(request: &[u8], notes: &mut Notes) -> Result<Vec<u8>, JsonError>
     }
 }
 
-/// What [`value_json`](super::value_json) writes, as an encoded `AnyValue`; nothing if it is none, or nests deeper than the decoder takes.
+/// Parses the output of [`value_json`](super::value_json) into an encoded `AnyValue`. Returns `None` if the text is
+/// invalid or nested deeper than the decoder allows.
 #[must_use]
 pub fn value_from_json(text: &[u8]) -> Option<Vec<u8>> {
     let mut out = Vec::new();
@@ -112,14 +112,14 @@ pub fn value_from_json(text: &[u8]) -> Option<Vec<u8>> {
     super::value_json(&out).is_ok().then_some(out)
 }
 
-/// What is told about a request besides its protobuf.
+/// The state of one conversion, mostly for error reports.
 #[derive(Default)]
 struct Notes {
-    /// Where reading ended with an error, innermost first.
+    /// The path to the field that caused an error, innermost step first.
     steps: Vec<String>,
-    /// Whether any field of any span was understood.
+    /// Whether any span has a known field.
     has_span: bool,
-    /// The first unknown fields before that, each with where it stood.
+    /// The first few unknown fields before any span, each with the message that contains it.
     unknown: Vec<(String, &'static Message)>,
     /// Whether an error in a span affects only that span. The next two fields count only such spans.
     isolates_spans: bool,
@@ -152,7 +152,7 @@ impl Notes {
     }
 }
 
-/// The value of a field, or one item of it, which is written to `out`.
+/// A serde visitor that writes a field's value, or one item of a repeated field, to `out` as protobuf.
 struct Value<'a> {
     field: &'static FieldSpec,
     is_item: bool,
@@ -170,7 +170,7 @@ impl<'de> DeserializeSeed<'de> for Value<'_> {
         let Form::Double = self.field.form else {
             return json.deserialize_any(self);
         };
-        // As text: `serde_json` may miss the last bit of a fraction.
+        // Parse the raw text, because `serde_json` can round the last bit of a float incorrectly.
         let text = <&RawValue>::deserialize(json)?.get();
         if text != "null" {
             let number = scalar::double(text).ok_or_else(|| self.wrong::<D::Error>())?;
@@ -199,7 +199,7 @@ impl<'de> Visitor<'de> for Value<'_> {
         })
     }
 
-    /// Null is a field that is not there; in an array it keeps its place, as the collector has it.
+    /// Treats null as an absent field. In an array, null becomes an empty item, as in the OpenTelemetry Collector.
     fn visit_unit<E: Error>(self) -> Result<(), E> {
         if self.is_item {
             put_bytes(self.out, self.field.number, &[]);
@@ -323,7 +323,7 @@ impl Value<'_> {
         written.ok_or_else(|| self.wrong())
     }
 
-    /// `None` when a field of this form cannot take it.
+    /// Writes an integer. Returns `None` if the field's type cannot represent it.
     fn put_integer(&mut self, value: i128) -> Option<()> {
         let (out, number) = (&mut *self.out, self.field.number);
         match self.field.form {
@@ -338,7 +338,7 @@ impl Value<'_> {
         Some(())
     }
 
-    /// Says what was wanted, never what came instead: that can be as long as the request.
+    /// Returns an error that names the expected type. It omits the actual value, which can be as long as the request.
     fn wrong<E: Error>(&self) -> E {
         E::custom(format_args!("is not {}", self as &dyn serde::de::Expected))
     }
@@ -373,7 +373,7 @@ fn put_fields<'de, A: MapAccess<'de>>(
     Ok(())
 }
 
-/// A field's name; `None` when the message has no such field.
+/// A serde visitor that resolves a JSON key to a field of `message`, or to `None` if the key is unknown.
 struct Key<'a> {
     message: &'static Message,
     notes: &'a mut Notes,

@@ -1,10 +1,10 @@
-//! OTLP's trace messages as data: what the keys of its JSON mean.
+//! The schema of OTLP's trace messages as tables, which map JSON keys to protobuf fields.
 
 pub(super) struct Message(&'static [FieldSpec]);
 
 pub(super) struct FieldSpec {
     pub(super) number: u32,
-    /// In camelCase.
+    /// The field's JSON name, in camelCase.
     pub(super) name: &'static str,
     pub(super) form: Form,
     pub(super) is_repeated: bool,
@@ -24,7 +24,7 @@ pub(super) enum Form {
     Int64,
     Double,
     Bool,
-    /// An enum, by the names of its numbers from 0 on.
+    /// An enum, with the names of its values indexed by number.
     Enum(&'static [&'static str]),
     Message(&'static Message),
 }
@@ -52,20 +52,20 @@ impl Message {
         self.0
     }
 
-    /// The field that `key` names, in camelCase or in the contract's own snake_case.
+    /// Returns the field named `key`, in camelCase or in the snake_case of the `.proto` file.
     pub(super) fn field(&self, key: &str) -> Option<&'static FieldSpec> {
         let exact = self.0.iter().find(|field| field.name == key);
         if exact.is_some() || !key.contains('_') {
             return exact;
         }
-        // Both begin alike, which settles most keys that mean nothing.
+        // Comparing the first byte rules out most unknown keys cheaply.
         let begins = |field: &FieldSpec| field.name.as_bytes().first() == key.as_bytes().first();
         let in_snake_case =
             |field: &&FieldSpec| begins(field) && snake_case(field.name).eq(key.bytes());
         self.0.iter().find(in_snake_case)
     }
 
-    /// A key that is none of its fields, with the one that was perhaps meant.
+    /// Formats an unknown key for an error message, and suggests a field with a similar name if there is one.
     pub(super) fn describe_unknown(&self, key: &str) -> String {
         const ALIKE: f64 = 0.8;
         let likeness = |field: &FieldSpec| strsim::jaro_winkler(field.name, key);
@@ -84,11 +84,11 @@ pub(super) fn snake_case(name: &str) -> impl Iterator<Item = u8> {
     })
 }
 
-/// The whole text, which stands in no field: number 0 is none.
+/// A pseudo-field for the top-level JSON object. No real field has the number 0.
 pub(super) static REQUEST: FieldSpec = one(0, "", Form::Message(&TRACES));
 pub(super) static VALUE: FieldSpec = one(0, "", Form::Message(&ANY_VALUE));
 
-/// `TracesData`, `ExportTraceServiceRequest` and Tempo's `Trace`: the same on the wire.
+/// The schema of `TracesData`, `ExportTraceServiceRequest` and Tempo's `Trace`, which have the same wire format.
 pub(super) static TRACES: Message = Message(&[many(1, "resourceSpans", &RESOURCE_SPANS)]);
 
 static RESOURCE_SPANS: Message = Message(&[

@@ -1,14 +1,14 @@
-//! Fragments of traces put together, so that a trace that lies in several places can be asked as one.
+//! Concatenates span columns, so that a trace that is split across several sources can be queried as one.
 
 use crate::attrs::{AttrTable, KeyColumn, Sparse};
 use crate::columns::{EventColumns, LinkColumns, NO_ROW, ResourceTable, ScopeTable, SpanColumns};
 use crate::dict::Dict;
 
-/// All spans of all fragments, one fragment after the other; a trace that is in several of them is one
-/// trace in the result. Parents are left unresolved: the parent of a span may come from any fragment.
+/// Concatenates the spans of all fragments. A trace that occurs in several fragments becomes one trace. Parents are
+/// left unresolved, because a span's parent can be in any fragment.
 ///
-/// Columns that are empty in one fragment with spans (because its reader did not load them) are empty in
-/// the result. A span that two fragments have is there twice: who joins knows what makes spans the same.
+/// A column that was not loaded for some non-empty fragment is empty in the result. Duplicate spans are kept, because
+/// the caller decides which spans are the same.
 #[must_use]
 pub fn join(fragments: &[SpanColumns]) -> SpanColumns {
     let mut all = SpanColumns::default();
@@ -19,7 +19,8 @@ pub fn join(fragments: &[SpanColumns]) -> SpanColumns {
     all
 }
 
-/// Room for what is large of all fragments: vectors that grow by and by are copied, and take twice the memory.
+/// Reserves capacity for the large columns of all fragments. Growing them gradually would copy them and double their
+/// memory.
 fn reserve(to: &mut SpanColumns, fragments: &[SpanColumns]) {
     let spans = fragments.iter().map(SpanColumns::len).sum();
     for ids in [&mut to.span_id, &mut to.parent_id] {
@@ -50,8 +51,8 @@ fn reserve(to: &mut SpanColumns, fragments: &[SpanColumns]) {
     }
 }
 
-/// Puts the spans of `from` behind those of `to`. `from` was begun as [`SpanColumns::continued`] of `to`,
-/// so its resources and scopes are those of `to` and more, and they stay the rows that they are.
+/// Appends the spans of `from` to `to`. `from` must have been created from `to` with [`SpanColumns::continued`], so
+/// that its resource and scope tables extend those of `to` and their row numbers stay valid.
 pub fn extend(to: &mut SpanColumns, from: &SpanColumns) {
     let mut dense = spans(to, from);
     dense.references(&mut to.resource, &from.resource, 0);
@@ -64,7 +65,7 @@ pub fn extend(to: &mut SpanColumns, from: &SpanColumns) {
     }
 }
 
-/// Puts the spans of `from` behind those of `to`, as [`join`] does.
+/// Appends the spans of `from` to `to`, as [`join`] does.
 pub fn append(to: &mut SpanColumns, from: &SpanColumns) {
     let mut dense = spans(to, from);
     dense.references(&mut to.resource, &from.resource, to.resources.service.len());
@@ -73,7 +74,7 @@ pub fn append(to: &mut SpanColumns, from: &SpanColumns) {
     scopes(&mut to.scopes, &from.scopes);
 }
 
-/// Everything but resources and scopes.
+/// Appends all columns except those of resources and scopes.
 fn spans(to: &mut SpanColumns, from: &SpanColumns) -> Dense {
     let base = row(to.len());
     traces(to, from, base);
@@ -109,14 +110,14 @@ fn spans(to: &mut SpanColumns, from: &SpanColumns) -> Dense {
     dense
 }
 
-/// Columns with a value for every row, of which `had` rows are there and `adds` come.
+/// Appends to columns that have a value in every row. The target has `had` rows, and the source has `adds` rows.
 struct Dense {
     had: usize,
     adds: usize,
 }
 
 impl Dense {
-    /// Whether the column is complete on both sides; if not, it is emptied.
+    /// Returns whether the column is loaded on both sides. If it is not, clears `to`.
     fn complete<T, U>(&self, to: &mut Vec<T>, from: &[U]) -> bool {
         let complete = to.len() == self.had && from.len() == self.adds;
         if !complete {
@@ -138,7 +139,7 @@ impl Dense {
         }
     }
 
-    /// Indexes into a table that has `known` rows and gets those of the other behind them.
+    /// Appends indexes into a table, shifted by the `known` rows that the target's table already has.
     fn references(&mut self, to: &mut Vec<u32>, from: &[u32], known: usize) {
         if self.complete(to, from) {
             let known = row(known);
@@ -147,7 +148,7 @@ impl Dense {
     }
 }
 
-/// Enters `others` into `dict`; the new code of each of their codes.
+/// Interns all entries of `others` in `dict`. Returns the new code for each code of `others`.
 fn merged(dict: &mut Dict, others: &Dict) -> Vec<u32> {
     others.iter().map(|value| dict.intern(value)).collect()
 }
@@ -254,7 +255,7 @@ fn links(to: &mut LinkColumns, from: &LinkColumns, spans: u32) {
     sparse(&mut to.dropped_attributes, &from.dropped_attributes, base);
 }
 
-/// Times widen, bytes and spans add up, and of two roots the earlier one stands.
+/// Merges the trace table of `from` into `to`. Widens time ranges, adds byte and span counts, and keeps earlier roots.
 fn traces(to: &mut SpanColumns, from: &SpanColumns, base: u32) {
     let renumbered: Vec<u32> = (0..from.traces.len())
         .map(|old| {

@@ -8,7 +8,7 @@ use crate::columns::{
 };
 use crate::dict::Dict;
 
-/// `rows` of `from`, in that order. `parent` is left empty.
+/// Copies `rows` of `from`, in that order. The `parent` column is left empty.
 pub(super) fn take(from: &SpanColumns, rows: &[u32]) -> SpanColumns {
     let mut to = SpanColumns::default();
     let spans = Moves::new(rows, from.len());
@@ -41,11 +41,11 @@ pub(super) fn take(from: &SpanColumns, rows: &[u32]) -> SpanColumns {
     to
 }
 
-/// Where each old row goes.
+/// A mapping from old row numbers to new ones.
 struct Moves {
     new_of_old: Vec<u32>,
     len: usize,
-    /// Where each new row finds its value in the column at hand: the memory of one is used for all.
+    /// Scratch buffer that all columns reuse: for each new row, the index of its value in the current column.
     slots: RefCell<Vec<u32>>,
 }
 
@@ -66,7 +66,7 @@ impl Moves {
         Some(self.new_of_old[old as usize]).filter(|new| *new != NO_ROW)
     }
 
-    /// A sparse column in the new order: by sorting when few rows have a value, else by one pass over slots.
+    /// Reorders a sparse column. Sorts the values if few rows have one, and otherwise makes one pass over `slots`.
     fn sparse<T: Copy>(&self, from: &Sparse<T>) -> Sparse<T> {
         if from.len() * 16 < self.len {
             let mut pairs: Vec<(u32, T)> = from
@@ -95,7 +95,7 @@ impl Moves {
         to
     }
 
-    /// A sparse column of codes, with a dictionary of what is left.
+    /// Reorders a sparse column of codes, and builds a dictionary of only the remaining values.
     fn texts(&self, from: &Sparse<u32>, dict: &Dict) -> (Sparse<u32>, Dict) {
         let mut to = self.sparse(from);
         let dict = dict.recode(&mut to.values);
@@ -128,7 +128,7 @@ impl Moves {
     }
 }
 
-/// A column that was not loaded stays empty.
+/// Copies the values at `rows`. A column that was not loaded stays empty.
 fn gather<T: Copy>(from: &[T], rows: &[u32]) -> Vec<T> {
     if from.is_empty() {
         return Vec::new();
@@ -223,7 +223,7 @@ fn scopes(from: &ScopeTable, used: &[u32]) -> ScopeTable {
     }
 }
 
-/// Child rows in the order of their spans' new rows, and those new rows.
+/// Returns the new span row and the old row of each remaining event or link, sorted by new span row.
 fn children(spans: &[u32], moves: &Moves) -> (Vec<u32>, Vec<u32>) {
     let mut kept: Vec<(u32, u32)> = (0..)
         .zip(spans)

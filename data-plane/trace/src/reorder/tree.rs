@@ -1,4 +1,4 @@
-//! The call tree of one trace at a time.
+//! Resolves the parents of spans and traverses call trees, one trace at a time.
 
 use std::hash::{BuildHasher as _, Hash as _, Hasher};
 
@@ -8,7 +8,7 @@ use takt_model::SpanId;
 
 use crate::columns::{Kind, NO_ROW, SpanColumns};
 
-/// Traces of at most this many spans find parents by looking at each span; larger ones by a map.
+/// Maximum number of spans in a trace for which parents are found by linear search. Larger traces use a hash map.
 const FEW: usize = 24;
 
 /// The earliest rows among the spans that have one ID, or [`NO_ROW`]. Zipkin gives one ID to the client and the server of a call.
@@ -43,14 +43,14 @@ impl SameId {
 /// Walks call trees and keeps its working memory from one trace to the next.
 pub(super) struct Walker<'a> {
     columns: &'a SpanColumns,
-    /// Row of the parent of each row, once its trace was looked at.
+    /// The parent row of each row. It is filled one trace at a time.
     pub(super) parents: Vec<u32>,
     rows: Vec<u32>,
     by_id: HashMap<SpanId, SameId, RandomState>,
     /// By position in `rows`: the first child and the next sibling, as positions.
     first_child: Vec<u32>,
     next_sibling: Vec<u32>,
-    /// Position of each row in `rows`, valid for the trace at hand.
+    /// Position of each row in `rows`. It is valid only for the current trace.
     position: Vec<u32>,
     visited: Vec<bool>,
     stack: Vec<(u32, u32)>,
@@ -100,9 +100,9 @@ impl<'a> Walker<'a> {
         }
     }
 
-    /// Of the spans of a cycle, the one that starts first loses its parent.
+    /// Breaks each cycle of parents by removing the parent of the span that starts first.
     pub(super) fn cut_cycles(&mut self) {
-        // For each position, from which one the way up first came by.
+        // For each position, the starting position of the upward walk that first reached it.
         let mut passed = vec![usize::MAX; self.rows.len()];
         for from in 0..self.rows.len() {
             let mut at = Some(from);
@@ -123,7 +123,7 @@ impl<'a> Walker<'a> {
         }
     }
 
-    /// The position of the parent.
+    /// Returns the position in `rows` of the parent of the span at position `at`.
     fn above(&self, at: usize) -> Option<usize> {
         let parent = self.parents[self.rows[at] as usize];
         (parent != NO_ROW).then(|| self.position[parent as usize] as usize)
@@ -195,7 +195,7 @@ impl<'a> Walker<'a> {
         }
     }
 
-    /// Starts at every span without a parent here.
+    /// Traverses the subtree of each unvisited span that has no parent in these columns.
     fn descend_from_tops(&mut self, out: &mut Vec<u32>, hasher: &mut impl Hasher) {
         for (at, top) in (0..self.rows.len()).zip(0..) {
             if self.above(at).is_none() && !self.visited[at] {
@@ -219,7 +219,7 @@ impl<'a> Walker<'a> {
                 columns.resources.service[columns.resource[row as usize] as usize],
             )
                 .hash(hasher);
-            // Pushed in order and popped in reverse, so turn the part just pushed around.
+            // The stack pops in reverse, so reverse the children to visit them in order.
             let pushed = self.stack.len();
             let mut child = self.first_child[at as usize];
             while child != NO_ROW {

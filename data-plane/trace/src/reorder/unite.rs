@@ -1,4 +1,4 @@
-//! What joined fragments have twice: spans that were sent again, and the resources and scopes of each fragment.
+//! Deduplicates the spans, resources and scopes of joined fragments.
 
 use std::collections::HashMap;
 
@@ -9,7 +9,7 @@ use crate::attrs::{AttrTable, Sparse};
 use crate::columns::SpanColumns;
 use crate::dict;
 
-/// Leaves out what a client sent again.
+/// Removes duplicate spans, such as those of a client's retry.
 #[must_use]
 pub fn each_once(columns: SpanColumns) -> SpanColumns {
     let copies = copies(&columns);
@@ -24,7 +24,7 @@ pub fn each_once(columns: SpanColumns) -> SpanColumns {
     super::pick(&columns, &kept)
 }
 
-/// The rows that repeat an earlier one: the same span to the nanosecond.
+/// Returns the rows that duplicate an earlier row: they have the same trace, span ID, kind, start and duration.
 #[must_use]
 pub fn copies(columns: &SpanColumns) -> Vec<u32> {
     let same = |row: u32| {
@@ -49,8 +49,8 @@ pub fn copies(columns: &SpanColumns) -> Vec<u32> {
     .collect()
 }
 
-/// Lets spans refer to the first of the resources, and of the scopes, that say the same. The others are left
-/// behind when rows are taken next.
+/// Points each span to the first of all equal resources, and to the first of all equal scopes. The unused ones are
+/// dropped when rows are next copied.
 pub fn unite(columns: &mut SpanColumns) {
     let resources = &columns.resources;
     let mut said = Said::new(&resources.service, &resources.attrs);
@@ -67,7 +67,7 @@ pub fn unite(columns: &mut SpanColumns) {
     said.refer_to_first(&mut columns.scope);
 }
 
-/// All that each row of a table says, as bytes. Texts are codes of one dictionary, so equal ones are the same.
+/// The content of each row of a table as comparable bytes. Equal strings have equal dictionary codes.
 struct Said(Vec<Vec<u8>>);
 
 impl Said {

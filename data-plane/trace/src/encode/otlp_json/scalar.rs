@@ -1,17 +1,17 @@
-//! Numbers and bytes as texts of JSON write them.
+//! Parses the numbers and byte strings of OTLP/JSON.
 
 use base64::Engine as _;
 use base64::alphabet;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 
-/// An integer in decimal, or with an exponent as long as it is whole.
+/// Parses a decimal integer. Also accepts float notation, such as `1e3`, if the value is whole.
 pub(super) fn integer(text: &str) -> Option<i128> {
     text.parse()
         .ok()
         .or_else(|| whole(text.parse::<f64>().ok()?))
 }
 
-/// A number without a fraction that 64 bits can hold.
+/// Converts a float to an integer, if it has no fraction and its magnitude is below 2^64.
 pub(super) fn whole(number: f64) -> Option<i128> {
     const END: f64 = 18_446_744_073_709_551_616.0;
     #[expect(
@@ -22,7 +22,7 @@ pub(super) fn whole(number: f64) -> Option<i128> {
     (number.fract() == 0.0 && number.abs() < END).then_some(whole)
 }
 
-/// A JSON number, or a text of one; not what only rounds to infinity.
+/// Parses a JSON number, quoted or not. Rejects a finite number that overflows to infinity.
 pub(super) fn double(json: &str) -> Option<f64> {
     let text = json.trim_matches('"');
     let number: f64 = text.parse().ok()?;
@@ -30,7 +30,7 @@ pub(super) fn double(json: &str) -> Option<f64> {
     is_said.then_some(number)
 }
 
-/// Whether `text` was hex, and so was appended.
+/// Decodes hex and appends the bytes to `out`. Returns whether `text` was valid.
 pub(super) fn put_hex(out: &mut Vec<u8>, text: &str) -> bool {
     let digit = |byte: u8| char::from(byte).to_digit(16);
     let (pairs, rest) = text.as_bytes().as_chunks::<2>();
@@ -42,7 +42,8 @@ pub(super) fn put_hex(out: &mut Vec<u8>, text: &str) -> bool {
     rest.is_empty() && out.len() == end
 }
 
-/// The same for base64: standard or URL-safe, padded or not, as protobuf's JSON mapping allows.
+/// Decodes base64 and appends the bytes to `out`. Returns whether `text` was valid. Like protobuf's JSON mapping, it
+/// accepts the standard and URL-safe alphabets, with or without padding.
 pub(super) fn put_base64(out: &mut Vec<u8>, text: &str) -> bool {
     const ANY_PADDING: GeneralPurposeConfig =
         GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent);
