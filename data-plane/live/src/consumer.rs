@@ -12,12 +12,13 @@ use takt_trace::scan::{ScannedSpan, room, scan};
 use crate::tenant::{Arrival, CutPolicy, TenantLive};
 use crate::{Live, SegmentSize};
 
-/// A record that was received this long before the control log's latest entry has its time from a wrong clock, or is a very old backlog.
+/// Maximum time by which a record's receive time may precede the control log's latest entry. An earlier time comes
+/// from a wrong clock or from a very old backlog.
 const MAX_BEHIND_LOG: Duration = Duration::from_hours(24);
-/// How long a saturated store waits before it looks again whether blocks were written.
+/// Interval at which the consumer of a saturated store checks whether memory has been freed.
 const SATURATED_PAUSE: Duration = Duration::from_millis(50);
 
-/// Why the consumer gave up.
+/// An error that stops the consumer.
 #[derive(Debug, thiserror::Error)]
 pub enum ConsumeError {
     #[error("the journal cannot be read")]
@@ -30,8 +31,8 @@ impl Live {
     /// Consumes the journal until stopped.
     ///
     /// # Errors
-    /// When the journal cannot be read: what was acknowledged can then not be found, and going on
-    /// would hide that.
+    /// Fails if the journal cannot be read, because continuing would hide that acknowledged spans are missing from
+    /// queries. Also fails if the decoding thread panics.
     pub async fn run(self, tasks: Tasks) -> Result<(), ConsumeError> {
         let mut end = self.inner.parts.log.watch();
         let mut begun = self.inner.consumed.subscribe();
@@ -41,7 +42,7 @@ impl Live {
             _ = begun.wait_for(Option::is_some) => {}
         }
         let covered = self.inner.covered.get().into_iter().flatten();
-        // Up to here only what earlier cuts left live is read again.
+        // Below this offset, the consumer replays only the spans that earlier flushes left in memory.
         let covered_to = covered.map(|(_, covered)| covered.end()).max();
         let covered_to = covered_to.unwrap_or_default();
         loop {
@@ -54,9 +55,9 @@ impl Live {
                 }
                 continue;
             }
-            // What earlier cuts left live was in memory before, and only once it is back can be cut.
+            // A replay ignores the memory limit: its spans were in memory before, and cannot be sealed until it ends.
             if self.saturated() && next >= covered_to {
-                // Not the end of the world: the journal keeps what we do not read.
+                // Waiting loses nothing, because unread records stay in the journal.
                 tokio::select! {
                     () = &mut stopped => return Ok(()),
                     () = tokio::time::sleep(SATURATED_PAUSE) => {}
@@ -73,7 +74,7 @@ impl Live {
         }
     }
 
-    /// Appends what was read. Takes the decoder's time.
+    /// Decodes a batch of records into the open segments. Blocks the thread while it decodes.
     fn consume(&self, batch: &Batch) {
         let view = self.inner.parts.view.load();
         let log = self.inner.parts.log.id();
@@ -104,7 +105,8 @@ impl Live {
         self.inner.consumed.send_replace(Some(batch.next));
     }
 
-    /// Seals a segment at its size, whatever becomes of those before it: none grows while blocks cannot be written.
+    /// Seals the open segment if it has reached a size limit, even if earlier segments are still unwritten. This limits
+    /// the size of segments while blocks cannot be written.
     fn seal_large(&self, tenant: &TenantId, live: &TenantLive, last: &Record) {
         let settings = &self.inner.settings;
         let is_large = |size: &SegmentSize| {
@@ -113,7 +115,7 @@ impl Live {
         };
         if let Some(size) = live.size().filter(is_large) {
             let policy = CutPolicy {
-                // Or it would be as large again after the next record.
+                // Seal at least half, or the segment would reach its limit again with the next record.
                 least: size.spans / 2,
                 ..self.policy(last.received)
             };
@@ -121,7 +123,8 @@ impl Live {
         }
     }
 
-    /// How many spans the record has, those in blocks and copies too.
+    /// Appends a record to the tenant's open segment. Returns the number of spans in the record, including duplicates
+    /// and spans that are already in blocks.
     fn append(
         &self,
         tenant: &TenantId,
@@ -157,8 +160,8 @@ impl Live {
                 counters.reversed.inc_by(appended.reversed_spans as u64);
                 covered + (appended.spans + appended.copies) as u64
             }
-            // The distributor has scanned every record it acknowledged, so this is a record it let
-            // pass wrongly or one written by other hands. It stays in the journal; the count says so.
+            // The distributor scans every record before it acknowledges it, so either the scan has a bug or
+            // another program wrote this record. The record stays in the journal, and a metric counts it.
             Err(error) => {
                 counters.malformed.inc();
                 tracing::error!(%tenant, offset = record.offset.0, %error, "a journal record is not a valid OTLP export request; queries cannot return its spans");
@@ -168,7 +171,8 @@ impl Live {
     }
 }
 
-/// The record's body without the spans that already are in blocks, and how many those are; no body when nothing is left.
+/// Removes the spans that are already in blocks from a record. Returns the remaining body (`None` if no span remains)
+/// and the number of removed spans.
 fn uncovered<'a>(live: &TenantLive, record: &'a Record) -> (Option<Cow<'a, [u8]>>, u64) {
     let covered = live.covered();
     let whole = (Some(Cow::Borrowed(&*record.body)), 0);

@@ -1,13 +1,15 @@
-//! The live store: recent spans in columns, found as soon as they are acknowledged.
+//! The live store: keeps recent spans in memory as columns, so that queries find them before they are in blocks.
 //!
-//! - One consumer follows a log, decodes each record once and appends it to the open segment of its tenant.
-//!   Readers get it as pieces that never change, and never hold up the writer (`open`).
-//! - A segment is *sealed* when it is large, whatever becomes of those before it, or when it is told to: it
-//!   then stays readable and waits to be written to the block it is named after. Only [`Live::release`] lets
-//!   it go, after the block can be found.
-//! - Where another process writes the blocks of the same log, [`Live::release_covered`] follows its cuts instead.
-//! - Nothing acknowledged is dropped here. When memory runs out the consumer waits, and what is newer stays
-//!   in the journal.
+//! `takt-lane` runs live stores, and its block builder writes their sealed segments to blocks. The distributor reads
+//! their state to enforce limits.
+//!
+//! - One consumer follows a journal, decodes each record once, and appends it to the tenant's *open* segment. Readers
+//!   get immutable pieces of that segment, so a running query never blocks the consumer (see the module `open`).
+//! - A segment is *sealed* on request, or when it reaches a size limit, even if earlier ones are still unwritten. A
+//!   sealed segment has a block ID, and stays readable until that block is visible and [`Live::release`] frees it.
+//! - If another process writes the blocks of the same journal, [`Live::release_covered`] frees the spans that it wrote.
+//! - The store never drops acknowledged spans. When memory runs out, the consumer waits and newer records stay in the
+//!   journal.
 //!
 //! Start reading at [`Live`], then `consumer`.
 
@@ -36,22 +38,22 @@ pub use tenant::{Sealed, SegmentSize};
 
 use tenant::{CutPolicy, TenantLive};
 
-/// What the live store is told at start.
+/// Size and time limits of a live store.
 #[derive(Debug, Clone, Copy)]
 pub struct Settings {
-    /// The share of the memory budget, in bytes, that spans may take before newer ones stay in the journal.
+    /// Memory limit for spans, in bytes. Above it, newer records stay in the journal.
     pub max_bytes: usize,
-    /// How much of the log is decoded in one go, in bytes.
+    /// Bytes of the journal to read and decode in one batch.
     pub batch_bytes: usize,
-    /// The longest record there can be.
+    /// Maximum size of a journal record, in bytes.
     pub max_record_bytes: usize,
     /// A segment is sealed when it holds this many spans.
     pub max_segment_spans: usize,
     /// A segment is sealed when it takes this many bytes of memory.
     pub max_segment_bytes: usize,
-    /// Traces that got a span this recently wait for the next segment.
+    /// Time without new spans after which a trace is idle. Sealing normally leaves active traces for the next segment.
     pub trace_idle: Duration,
-    /// A trace is not kept back longer than this after its first span.
+    /// Time after a trace's first span from which sealing includes the trace even if it is still active.
     pub max_trace_age: Duration,
 }
 
@@ -69,18 +71,18 @@ impl Default for Settings {
     }
 }
 
-/// What the live store works with.
+/// The dependencies of a live store.
 #[derive(Debug)]
 pub struct Parts {
     pub log: Arc<dyn Log>,
     pub view: ViewHandle,
     pub clock: Arc<dyn Clock>,
     pub metrics: Metrics,
-    /// Counts what is read, if somebody wants to know.
+    /// Records the usage of the consumed records, if set.
     pub meter: Option<Meter>,
 }
 
-/// A cheap handle; clones are the same store.
+/// A handle to a live store. Clones are cheap and share the store.
 #[derive(Debug, Clone)]
 pub struct Live {
     inner: Arc<Inner>,
@@ -90,12 +92,12 @@ pub struct Live {
 struct Inner {
     settings: Settings,
     parts: Parts,
-    /// What spans of the log already are in blocks, by tenant. Unknown until [`Live::begin`].
+    /// The spans of the journal that are already in blocks, by tenant. Set by [`Live::begin`].
     covered: OnceLock<BTreeMap<TenantId, Covered>>,
-    /// Those that have live spans; a tenant that has none is forgotten.
+    /// The tenants that have spans in memory. A tenant without spans is removed.
     tenants: RwLock<BTreeMap<TenantId, Arc<TenantLive>>>,
     total: Mutex<SegmentSize>,
-    /// `None` until it is known where to begin.
+    /// Offset of the next record to consume, or `None` before [`Live::begin`].
     consumed: watch::Sender<Option<Offset>>,
     max_bytes: AtomicUsize,
     saturated: AtomicBool,
@@ -125,30 +127,30 @@ impl Live {
         }
     }
 
-    /// Lets the consumer begin, now that it is settled which spans are in blocks. Counts once.
+    /// Lets the consumer start, given the spans that `cuts` records as already in blocks. Later calls have no effect.
     pub fn begin(&self, cuts: &Cuts) {
         if self.inner.covered.set(cuts.covered()).is_ok() {
             self.inner.consumed.send_replace(Some(cuts.mark()));
         }
     }
 
-    /// What is live of a tenant, the open segment first. Take this snapshot before that of the block
-    /// list: whatever moves from one to the other in between is then seen twice, never missed.
+    /// Returns a tenant's segments, with the open segment first. Call this before listing the blocks, so that spans
+    /// that move to a block in between are seen twice instead of missed.
     ///
-    /// Waits for a record that is being appended: call it where a thread may wait.
+    /// Blocks the thread while a record is being appended.
     #[must_use]
     pub fn segments(&self, tenant: &TenantId) -> Vec<Segment> {
         self.tenant(tenant)
             .map_or_else(Vec::new, |live| live.segments())
     }
 
-    /// What it follows.
+    /// Returns the journal that this store consumes.
     #[must_use]
     pub fn log(&self) -> &Arc<dyn Log> {
         &self.inner.parts.log
     }
 
-    /// Who counts what is used, if anybody does.
+    /// Returns the usage meter, if the store has one.
     #[must_use]
     pub fn meter(&self) -> Option<&Meter> {
         self.inner.parts.meter.as_ref()
@@ -160,21 +162,21 @@ impl Live {
         self.inner.tenants.read().keys().cloned().collect()
     }
 
-    /// One past the last journal record that can be found here.
+    /// Returns the offset after the last consumed journal record.
     #[must_use]
     pub fn consumed(&self) -> Offset {
         self.inner.consumed.borrow().unwrap_or_default()
     }
 
-    /// Waits until the record before `offset` can be found, `at_most` that long. False when time ran out.
+    /// Waits until all records before `offset` are readable. Returns false if that takes longer than `at_most`.
     pub async fn wait_for(&self, offset: Offset, at_most: Duration) -> bool {
         let mut consumed = self.inner.consumed.subscribe();
         let wait = consumed.wait_for(|now| now.is_some_and(|now| now >= offset));
         matches!(tokio::time::timeout(at_most, wait).await, Ok(Ok(_)))
     }
 
-    /// Waits until everything acknowledged before this call can be found; not at all while there is no
-    /// memory for more.
+    /// Waits until all spans acknowledged before this call are readable. Returns false after `at_most`. A saturated
+    /// store does not wait for its consumer.
     pub async fn catch_up(&self, at_most: Duration) -> bool {
         let began = tokio::time::Instant::now();
         let Ok(end) = tokio::time::timeout(at_most, self.inner.parts.log.end()).await else {
@@ -188,52 +190,52 @@ impl Live {
         self.wait_for(end, at_most).await
     }
 
-    /// Takes the place of [`Settings::max_bytes`], where the stores that share a process's memory come and go.
+    /// Overrides [`Settings::max_bytes`], for a process that divides its memory among a changing number of stores.
     pub fn limit(&self, max_bytes: usize) {
         self.inner.max_bytes.store(max_bytes, Ordering::Relaxed);
         self.saturate(&self.inner.total.lock());
     }
 
-    /// Whether there is no memory for more spans; newer ones stay in the journal while it lasts.
+    /// Returns whether the store is above its memory limit. While it is, newer spans stay in the journal.
     #[must_use]
     pub fn saturated(&self) -> bool {
         self.inner.saturated.load(Ordering::Relaxed)
     }
 
-    /// Whether a trace has passed the tenant's `max_bytes_per_trace` while live.
+    /// Returns whether a trace in memory has exceeded the tenant's `max_bytes_per_trace`.
     #[must_use]
     pub fn is_oversized(&self, tenant: &TenantId, trace: TraceId) -> bool {
         self.tenant(tenant)
             .is_some_and(|live| live.is_oversized(trace))
     }
 
-    /// Whether any live trace of the tenant is oversized: a cheap question to ask before asking for each.
+    /// Returns whether the tenant has any oversized trace. This is cheaper than checking each trace.
     #[must_use]
     pub fn has_oversized(&self, tenant: &TenantId) -> bool {
         self.tenant(tenant).is_some_and(|live| live.has_oversized())
     }
 
-    /// Bytes that new attribute keys of a tenant have taken since this was asked last. No length of a request
-    /// tells them beforehand: a key has columns of its own.
+    /// Returns the bytes that a tenant's new attribute keys have allocated since the last call. Each key gets its own
+    /// columns, so the size of a request does not predict this memory.
     #[must_use]
     pub fn take_owed(&self, tenant: &TenantId) -> u64 {
         self.tenant(tenant).map_or(0, |live| live.take_owed())
     }
 
-    /// How many traces of a tenant are still taking spans.
+    /// Returns the number of traces in a tenant's open segment.
     #[must_use]
     pub fn traces(&self, tenant: &TenantId) -> usize {
         self.tenant(tenant).map_or(0, |live| live.traces())
     }
 
-    /// What the open segment of a tenant looks like.
+    /// Returns the size of a tenant's open segment, or `None` if it is empty.
     #[must_use]
     pub fn size(&self, tenant: &TenantId) -> Option<SegmentSize> {
         self.tenant(tenant).and_then(|live| live.size())
     }
 
-    /// Seals the open segment of a tenant if it has waited for `max_age` and none before it waits to be
-    /// written. Traces that still grow stay behind.
+    /// Seals a tenant's open segment if it is at least `max_age` old and the tenant has no sealed segment. Active
+    /// traces stay in the open segment.
     pub fn seal_old(&self, tenant: &TenantId, max_age: Duration) {
         let now = self.inner.parts.clock.now();
         let is_old = |live: &Arc<TenantLive>| {
@@ -245,7 +247,7 @@ impl Live {
         }
     }
 
-    /// Seals everything that a tenant has.
+    /// Seals a tenant's whole open segment, including active traces.
     pub fn seal_all(&self, tenant: &TenantId) {
         let policy = CutPolicy {
             trace_idle: Duration::ZERO,
@@ -256,7 +258,7 @@ impl Live {
         }
     }
 
-    /// Seals every open segment with a span that came before `offset`.
+    /// Seals every open segment that has a span from a record before `offset`.
     pub fn seal_before(&self, offset: Offset) {
         for tenant in self.tenants() {
             let live = self.tenant(&tenant);
@@ -276,9 +278,8 @@ impl Live {
         }
     }
 
-    /// Seals the open segment, of which the records before `read_to` were appended. Not while a restart still
-    /// reads what earlier cuts left: a trace that went before all of its spans are back would leave the rest
-    /// of them behind.
+    /// Seals the open segment, which has the records before `read_to`. Does nothing during the replay after a restart,
+    /// because sealing a partly replayed trace would leave its remaining spans behind.
     fn seal(&self, tenant: &TenantId, live: &TenantLive, policy: CutPolicy, read_to: Offset) {
         if live.covered().reaches(read_to) {
             return;
@@ -289,13 +290,13 @@ impl Live {
         }
     }
 
-    /// The oldest sealed segment of a tenant, which is to be written next.
+    /// Returns a tenant's oldest sealed segment, which is the next one to write.
     #[must_use]
     pub fn sealed(&self, tenant: &TenantId) -> Option<Sealed> {
         self.tenant(tenant)?.sealed()
     }
 
-    /// Lets a sealed segment go, now that its block can be found.
+    /// Frees a sealed segment. Call this once its block is visible to queries.
     pub fn release(&self, tenant: &TenantId, block: BlockId) {
         if let Some(live) = self.tenant(tenant) {
             live.release(block);
@@ -303,7 +304,8 @@ impl Live {
         }
     }
 
-    /// Lets go of what the cuts of another have, now that their blocks can be found. Copies the rest: call it where a thread may wait.
+    /// Frees the spans that another process has written to blocks, according to `cuts`. The blocks must be visible.
+    /// Blocks the thread while it copies the remaining spans.
     pub fn release_covered(&self, cuts: &Cuts) {
         let (mut covered, now) = (cuts.covered(), self.inner.parts.clock.now());
         let tenants = self.inner.tenants.read().clone();
@@ -314,10 +316,10 @@ impl Live {
         }
     }
 
-    /// The lowest journal record that any live span came from: everything before it is in blocks.
+    /// Returns the lowest journal offset that a span in memory came from. All earlier records are in blocks.
     #[must_use]
     pub fn low_watermark(&self) -> Offset {
-        // Read first: records consumed while we look belong to segments whose first record is not before this.
+        // Read this first: records that are consumed during the loop below cannot have a lower offset.
         let consumed = self.consumed();
         let tenants = self.inner.tenants.read();
         tenants
@@ -331,7 +333,8 @@ impl Live {
         self.inner.tenants.read().get(tenant).cloned()
     }
 
-    /// Where the records of a tenant from `offset` on go. Until they are weighed it is not forgotten.
+    /// Returns the state of a tenant for appending the records from `offset` on, and creates it if needed. The state is
+    /// not removed before `TenantLive::weigh` is called.
     fn begin_of(&self, tenant: &TenantId, offset: Offset) -> Arc<TenantLive> {
         if let Some(live) = self.inner.tenants.read().get(tenant) {
             live.begin();
@@ -347,8 +350,7 @@ impl Live {
         live
     }
 
-    /// Brings the gauges and the answer of [`Live::saturated`] up to date, and forgets the tenant if it
-    /// has nothing any more.
+    /// Updates the gauges and [`Live::saturated`] with a tenant's current size. Removes the tenant if it has no spans.
     fn weigh(&self, tenant: &TenantId, live: &TenantLive) {
         if live.is_idle() {
             let mut tenants = self.inner.tenants.write();

@@ -1,4 +1,4 @@
-//! What the live store says of itself.
+//! Prometheus metrics of the live store.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -16,7 +16,7 @@ struct TenantLabel {
 }
 
 takt_kit::metrics! {
-    /// Counters and gauges of the live store; the names dashboards of Tempo know are kept.
+    /// Counters and gauges of the live store. Those that Tempo's dashboards use keep Tempo's names.
     #[derive(Debug, Clone, Default)]
     pub struct Metrics {
         #[metric("takt_live_spans_appended", "Spans decoded into the live store")]
@@ -79,7 +79,7 @@ impl Metrics {
         })
     }
 
-    /// By the difference, since several stores may count here.
+    /// Adds the change in size to the gauges. It does not set them, because several stores may share them.
     pub(crate) fn observe(&self, before: &SegmentSize, now: &SegmentSize) {
         let change =
             |before: usize, now: usize| now.cast_signed() as i64 - before.cast_signed() as i64;

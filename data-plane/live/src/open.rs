@@ -1,9 +1,8 @@
-//! The open segment: spans that readers hold never change, and whoever appends never waits for them.
+//! The open segment, stored as a list of pieces so that the writer never waits for a running query.
 //!
-//! It is one piece as long as nobody reads. A piece that a reader holds when the next record comes stays
-//! as it is, and the record begins another one. Pieces come together again in two ways: the writer goes
-//! on in a piece that was let go, at the cost of what came meanwhile, and readers copy small neighbours
-//! into one while others hold them.
+//! Without readers, the segment is a single piece. If a reader holds the last piece when a record arrives, that piece
+//! stays unchanged and the record starts a new one. Pieces are merged in two ways: the writer appends the newer spans
+//! to a piece that its readers have released, and readers copy small neighbouring pieces into one.
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
@@ -13,10 +12,10 @@ use takt_journal::Offset;
 use takt_model::{TraceId, UnixNano};
 use takt_trace::{SpanColumns, reorder};
 
-/// Pieces of fewer spans than this together are always worth being one.
+/// Two neighbouring pieces with at most this many spans in total are always merged.
 const SMALL: usize = 4096;
 
-/// Spans in the order in which they came, and when those of each trace came, by trace ordinal.
+/// A part of the open segment: spans in arrival order, and arrival times indexed by trace ordinal.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Piece {
     pub(crate) columns: SpanColumns,
@@ -31,16 +30,16 @@ impl Borrow<SpanColumns> for Piece {
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Arrivals {
-    /// The record that brought the first span; ascending.
+    /// Offset of the record with each trace's first span. The offsets ascend.
     pub(crate) first_offset: Vec<Offset>,
     pub(crate) last_offset: Vec<Offset>,
     pub(crate) first: Vec<UnixNano>,
     pub(crate) last: Vec<UnixNano>,
-    /// Traces that claim to be from the future.
+    /// The traces with timestamps in the future, by trace ordinal.
     pub(crate) ahead: BTreeMap<u32, Ahead>,
 }
 
-/// When a trace from the future came, and from when to when it says that it was.
+/// The arrival time of a trace with timestamps in the future, and the start and end that its spans report.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Ahead {
     pub(crate) came: u64,
@@ -49,7 +48,7 @@ pub(crate) struct Ahead {
 }
 
 impl Arrivals {
-    /// True when the trace is new.
+    /// Records the arrival of a span of `trace`. Returns true if the trace is new.
     pub(crate) fn note(&mut self, trace: usize, offset: Offset, at: UnixNano) -> bool {
         let is_new = trace == self.last.len();
         if is_new {
@@ -78,7 +77,7 @@ impl Arrivals {
 }
 
 impl Piece {
-    /// Puts the spans of the piece after this one behind its own.
+    /// Appends the spans of `next`, which must be the piece that follows this one.
     fn extend(&mut self, next: &Self) {
         reorder::extend(&mut self.columns, &next.columns);
         let (mine, theirs) = (&mut self.arrivals, &next.arrivals);
@@ -96,7 +95,7 @@ impl Piece {
     }
 }
 
-/// All pieces of the open segment, the oldest first; without spans there may be none.
+/// The pieces of the open segment, oldest first. An empty segment may have none.
 #[derive(Debug, Default)]
 pub(crate) struct Open(Vec<Arc<Piece>>);
 
@@ -109,7 +108,7 @@ impl Open {
         &self.0
     }
 
-    /// The piece that takes new spans, and those before it.
+    /// Returns the piece to append to, and the earlier pieces. Starts a new piece if a reader holds the last one.
     pub(crate) fn growing(&mut self) -> (&mut Piece, Earlier<'_>) {
         let pieces = &mut self.0;
         while let [.., before, last] = &mut pieces[..]
@@ -128,11 +127,11 @@ impl Open {
             pieces.push(Arc::new(next.unwrap_or_default()));
         }
         let (last, earlier) = pieces.split_last_mut().expect("one was made if need be");
-        // Nobody else has it, so nothing is copied.
+        // The piece is not shared, so `make_mut` does not copy it.
         (Arc::make_mut(last), Earlier(earlier))
     }
 
-    /// All spans as one piece, for a cut. Copies what readers hold.
+    /// Merges all pieces into one and returns it. Copies the pieces that readers hold.
     pub(crate) fn whole(&mut self) -> Option<Arc<Piece>> {
         let mut pieces = std::mem::take(&mut self.0).into_iter();
         let mut whole = pieces.next()?;
@@ -143,7 +142,7 @@ impl Open {
         Some(whole)
     }
 
-    /// Takes `joined` for the pieces it was made of, unless a cut took them meanwhile.
+    /// Replaces `pieces` with their merged form `joined`, unless the segment no longer starts with them.
     pub(crate) fn replace(&mut self, pieces: &[Arc<Piece>], joined: Vec<Arc<Piece>>) {
         let is_same = |(mine, theirs): (&Arc<Piece>, &Arc<Piece>)| Arc::ptr_eq(mine, theirs);
         if self.0.len() >= pieces.len() && self.0.iter().zip(pieces).all(is_same) {
@@ -152,7 +151,7 @@ impl Open {
     }
 }
 
-/// The pieces that take no more spans.
+/// The pieces before the one that the writer appends to.
 pub(crate) struct Earlier<'a>(&'a [Arc<Piece>]);
 
 impl Earlier<'_> {
@@ -168,8 +167,8 @@ impl Earlier<'_> {
     }
 }
 
-/// Copies neighbours into one until each piece has at least twice the spans of the one after it, or both
-/// together are small. So there are few, and a span is copied few times.
+/// Merges neighbouring pieces until each has at least twice the spans of the next, and no pair is within `SMALL`. This
+/// keeps the pieces few, and copies each span only a few times.
 pub(crate) fn joined(pieces: &[Arc<Piece>]) -> Vec<Arc<Piece>> {
     let mut few: Vec<Arc<Piece>> = Vec::new();
     for piece in pieces {

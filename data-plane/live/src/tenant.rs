@@ -13,29 +13,29 @@ use takt_trace::{Segment, SpanColumns, reorder};
 
 use crate::open::{Ahead, Arrivals, Open, Piece, joined};
 
-/// What one cut takes along and what it leaves live.
+/// Decides which traces of the open segment are sealed and which stay open.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct CutPolicy {
     pub(crate) now: UnixNano,
-    /// Traces that got a span within this time stay behind, if there are not too many.
+    /// Traces that received a span within this time stay open, unless that would leave too many spans.
     pub(crate) trace_idle: Duration,
-    /// Traces whose first span came longer ago than this go in any case.
+    /// Traces whose first span arrived at least this long ago are sealed even if they are active.
     pub(crate) max_age: Duration,
-    /// If fewer spans than this would go, all go.
+    /// Minimum number of spans to seal. If the other rules select fewer, the whole segment is sealed.
     pub(crate) least: usize,
 }
 
-/// A segment of more spans than this is cut whole: sorting out its active traces would keep the consumer from
-/// the log for too long.
+/// A segment with more spans than this is sealed whole, because separating its active traces would block the consumer
+/// for too long.
 const MAX_SPANS_TO_SPLIT: usize = 100_000;
 
-/// A segment on its way into a block.
+/// A sealed segment that waits to be written as a block.
 #[derive(Debug, Clone)]
 pub struct Sealed {
     pub segment: Segment,
-    /// What of the log is in it, as it is to be noted.
+    /// The part of the journal that the segment covers, which the block builder records in the journal.
     pub cut: Cut,
-    /// When the first and the last of its spans came in.
+    /// The arrival times of the segment's first and last span.
     pub arrived: TimeRange,
 }
 
@@ -45,17 +45,17 @@ pub struct SegmentSize {
     pub spans: usize,
     pub traces: usize,
     pub memory_bytes: usize,
-    /// When the first of its spans came, or the last cut was that left some of them.
+    /// The arrival time of the first span, or the time of the last sealing if that left traces in this segment.
     pub waits_since: UnixNano,
 }
 
 #[derive(Debug)]
 pub(crate) struct TenantLive {
-    /// Held while a record is decoded and while a segment is cut.
+    /// Locked while a record is decoded and while a segment is sealed.
     state: Mutex<State>,
-    /// Held for a moment only, also by who has `state`.
+    /// Locked only briefly, and sometimes while `state` is locked.
     known: RwLock<Known>,
-    /// One reader at a time joins pieces.
+    /// Ensures that only one reader at a time merges pieces.
     joining: Mutex<()>,
     covered: Covered,
     oversized: RwLock<BTreeSet<TraceId>>,
@@ -67,23 +67,23 @@ struct State {
     open: Open,
     size: SegmentSize,
     decoder: Decoder,
-    /// Where the last cut ended.
+    /// The journal offset at which the last sealed segment ends.
     cut_to: Offset,
     /// One past the last record that was appended.
     appended_to: Offset,
 }
 
-/// What can be asked without waiting for a record that is being appended.
+/// The state that callers can read without waiting for a record to be appended.
 #[derive(Debug, Default)]
 struct Known {
     open: SegmentSize,
-    /// The record that brought the first span of the open segment.
+    /// Offset of the record with the first span of the open segment.
     first_offset: Option<Offset>,
-    /// In the order in which they are to be written.
+    /// The sealed segments, in the order in which they must be written.
     sealed: VecDeque<Waiting>,
-    /// Whether a record is on its way here, so that this must not be forgotten.
+    /// Whether the consumer is about to append records, in which case the tenant must not be removed.
     awaits: bool,
-    /// What was last [reported](TenantLive::report).
+    /// The size that [`report`](TenantLive::report) last returned.
     reported: SegmentSize,
 }
 
@@ -95,7 +95,7 @@ struct Waiting {
 }
 
 impl State {
-    /// Of all that was open, only some traces are from now on.
+    /// Replaces the open segment with only the traces of `open` that are listed in `stay`.
     fn leave(&mut self, open: &Piece, stay: &[u32], now: UnixNano) {
         if stay.is_empty() {
             (self.open, self.size) = Default::default();
@@ -111,20 +111,20 @@ impl State {
         self.open = Open::of(left);
     }
 
-    /// Accounts for the memory of the open segment and tells `known` of it.
+    /// Recomputes the memory usage of the open segment, and publishes its size and first offset in `known`.
     fn weigh(&mut self, known: &mut Known) {
         let pieces = self.open.pieces();
         let memory = |piece: &Arc<Piece>| size_of::<Piece>() + piece.columns.memory();
         let pieces_bytes: usize = pieces.iter().map(memory).sum();
         self.size.memory_bytes = pieces_bytes + self.decoder.memory();
         known.open = self.size;
-        // The oldest piece may be one that a reader took before it had spans.
+        // The oldest piece can be empty, if a reader took it before it had spans.
         let first = |piece: &Arc<Piece>| piece.arrivals.first_offset.first().copied();
         known.first_offset = pieces.iter().find_map(first);
     }
 }
 
-/// One journal record as it is appended.
+/// A journal record to append, with the limits that apply to it.
 pub(crate) struct Arrival<'a> {
     pub(crate) offset: Offset,
     pub(crate) at: UnixNano,
@@ -132,13 +132,13 @@ pub(crate) struct Arrival<'a> {
     pub(crate) is_clock_behind: bool,
     pub(crate) body: &'a [u8],
     pub(crate) limits: DecodeLimits,
-    /// See [`Decoder::append_within`].
+    /// The memory budget for decoding the record. See [`Decoder::append_within`].
     pub(crate) room: usize,
     pub(crate) max_bytes_per_trace: u64,
 }
 
 impl TenantLive {
-    /// For records from `offset` on, and those before it that cuts of earlier runs left live.
+    /// Creates the state for the records from `offset` on, and for earlier spans that a previous run left unwritten.
     pub(crate) fn new(covered: Covered, offset: Offset) -> Self {
         let cut_to = covered.end().max(offset);
         let state = State {
@@ -173,7 +173,7 @@ impl TenantLive {
         } = &mut *state;
         let (piece, earlier) = open.growing();
         let before = piece.columns.len();
-        // Of a malformed record the spans before the bad place were appended all the same.
+        // If the record is malformed, the spans before the error are still appended.
         let appended = decoder.append_within(
             &mut piece.columns,
             arrival.body,
@@ -201,7 +201,7 @@ impl TenantLive {
             size.arrived(arrival.at);
             size.spans += spans;
         }
-        // A replay begins before the last cut, at the first span that cut left live.
+        // A replay starts before the end of the last flush, at the first span that the flush left in memory.
         state.appended_to = state.appended_to.max(Offset(arrival.offset.0 + 1));
         if let Ok(appended) = &appended {
             let owed = appended.new_keys_bytes as u64;
@@ -214,12 +214,12 @@ impl TenantLive {
         self.owed.swap(0, Ordering::Relaxed)
     }
 
-    /// Announces records; [`weigh`](Self::weigh) ends that.
+    /// Marks the tenant as busy until the next call of [`weigh`](Self::weigh), so that it is not removed.
     pub(crate) fn begin(&self) {
         self.known.write().awaits = true;
     }
 
-    /// Accounts for the memory of the open segment, and lets others know of it.
+    /// Publishes the current size of the open segment, and clears the mark that `begin` set.
     pub(crate) fn weigh(&self) {
         let mut state = self.state.lock();
         let mut known = self.known.write();
@@ -227,13 +227,14 @@ impl TenantLive {
         known.awaits = false;
     }
 
-    /// Whether there is nothing here to remember.
+    /// Returns whether the tenant has no spans and expects none, so that it can be removed.
     pub(crate) fn is_idle(&self) -> bool {
         let known = self.known.read();
         !known.awaits && known.open.spans == 0 && known.sealed.is_empty()
     }
 
-    /// Waits for a record that is being appended, and may copy: not for threads of the runtime.
+    /// Returns the open pieces, newest first, then the sealed segments. Waits for a running append and may copy spans,
+    /// so do not call it on an async runtime thread.
     pub(crate) fn segments(&self) -> Vec<Segment> {
         self.join_pieces();
         let state = self.state.lock();
@@ -248,7 +249,7 @@ impl TenantLive {
         open.chain(sealed).collect()
     }
 
-    /// Keeps the pieces few while there always is a reader who holds them.
+    /// Merges small pieces. Otherwise their number would grow as long as some reader always holds them.
     fn join_pieces(&self) {
         let Some(_alone) = self.joining.try_lock() else {
             return;
@@ -280,7 +281,7 @@ impl TenantLive {
         (open.spans > 0).then_some(open)
     }
 
-    /// The size of open and sealed together: what was last reported, and what it is now.
+    /// Returns the previously reported and the current total size of the open and sealed segments.
     pub(crate) fn report(&self) -> (SegmentSize, SegmentSize) {
         let mut known = self.known.write();
         let mut now = known.open;
@@ -312,7 +313,7 @@ impl TenantLive {
         known.sealed.front().map(|waiting| waiting.sealed.clone())
     }
 
-    /// Seals the open segment, but for the traces that `policy` leaves in a new one. False when none would go.
+    /// Seals the open segment, except for the traces that `policy` leaves open. Returns false if no trace was sealed.
     pub(crate) fn cut(&self, block: BlockId, policy: CutPolicy) -> bool {
         let mut state = self.state.lock();
         let Some(open) = state.open.whole() else {
@@ -362,8 +363,8 @@ impl TenantLive {
         true
     }
 
-    /// Lets go of what another has brought into blocks: all before `mark`, and the traces whose last record is `covered`. One
-    /// that has got a span since stays whole, and is found once all the same.
+    /// Frees the spans that another process has written to blocks: the traces whose last record is before `mark` or
+    /// is `covered`. A trace that has received a span since then stays whole, and queries still return it only once.
     pub(crate) fn release_covered(&self, mark: Offset, covered: &Covered, now: UnixNano) {
         let mut state = self.state.lock();
         let staying = |piece: &Piece| -> Vec<u32> {
@@ -385,7 +386,7 @@ impl TenantLive {
             state.leave(&open, &stay, now);
         }
         let mut known = self.known.write();
-        // The mark is that of all tenants, and the quietest holds it back.
+        // All tenants share the mark, and the least active one holds it back, so check `covered` too.
         known.sealed.retain(|Waiting { sealed, .. }| {
             let last = Offset(sealed.cut.to.0.saturating_sub(1));
             let mut traces = sealed.segment.columns().traces.id.iter();
@@ -419,11 +420,11 @@ impl SegmentSize {
     }
 }
 
-/// A span from further in the future than this has a wrong clock.
+/// A span that ends more than this far in the future comes from a wrong clock.
 const AHEAD: Duration = Duration::from_secs(3600);
 
-/// A trace that claims to be from the future stands where it arrived, or it would be the newest for ever.
-/// It keeps its length, and its spans the times that they came with.
+/// Moves the time range of a trace with future timestamps to its arrival time, so that it does not stay the newest
+/// trace forever. The trace keeps its duration unless it would still end too late. Span timestamps do not change.
 fn stand_in_the_past(
     columns: &mut SpanColumns,
     row: usize,
@@ -446,7 +447,7 @@ fn stand_in_the_past(
     traces.end[at] = if end > latest { claims.came } else { end };
 }
 
-/// When the first and the last span of some traces came.
+/// Returns the arrival times of the first and the last span of `traces`.
 fn arrived(arrivals: &Arrivals, traces: &[u32]) -> TimeRange {
     let first = traces.iter().map(|trace| arrivals.first[*trace as usize]);
     let last = traces.iter().map(|trace| arrivals.last[*trace as usize]);
@@ -456,7 +457,7 @@ fn arrived(arrivals: &Arrivals, traces: &[u32]) -> TimeRange {
     }
 }
 
-/// The traces that go and those that stay.
+/// Returns the ordinals of the traces to seal, and of those that stay open.
 fn split(open: &Piece, policy: CutPolicy) -> (Vec<u32>, Vec<u32>) {
     let (arrivals, spans) = (&open.arrivals, open.columns.len());
     #[expect(
@@ -469,7 +470,7 @@ fn split(open: &Piece, policy: CutPolicy) -> (Vec<u32>, Vec<u32>) {
     }
     let goes = |trace: &u32| {
         let at = *trace as usize;
-        // What seems to come from the future came before the clock was set back; it must not stay for ever.
+        // An arrival time in the future means that the clock was set back. Such a trace must not stay open forever.
         let idle = policy.now.apart(arrivals.last[at]) >= policy.trace_idle;
         idle || policy.now.apart(arrivals.first[at]) >= policy.max_age
     };

@@ -1,7 +1,7 @@
 //! The read-only view of the spans that are not yet in blocks.
 //!
-//! This crate is the only connection between the write path and the read path. The write path implements [`ReadPlacement`],
-//! and queries call it.
+//! This crate is the only connection between the write path and the read path. `takt-placement` and `takt-lane`
+//! implement its traits, and `takt-query` calls them. Start reading at [`ReadPlacement`].
 
 mod rejections;
 mod sampler;

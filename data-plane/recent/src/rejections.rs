@@ -13,11 +13,12 @@ use takt_kit::{Clock, Tasks};
 use takt_model::{TenantId, TraceId, UnixNano};
 
 const HOUR_MINUTES: u64 = 60;
-/// Maximum number of tenants with sums. A new one replaces the tenant whose last rejection is the oldest.
+/// Maximum number of tenants with rejection counts. A new one replaces the tenant whose last rejection is the oldest.
 const MAX_TENANTS: usize = 256;
 /// Maximum number of traces that are recorded for one request.
 pub const MAX_TRACES_PER_REQUEST: usize = 2048;
-/// Maximum number of traces, where each tenant counts as `TENANT_WEIGHT` more. The largest tenants then lose their older half.
+/// Maximum number of recorded traces, where each tenant counts as `TENANT_WEIGHT` extra traces. Above it, the tenants
+/// with the most traces lose their older half.
 const MAX_TRACES: usize = 200_000;
 const TENANT_WEIGHT: usize = 8;
 const RETENTION: Duration = Duration::from_hours(24);
