@@ -3,10 +3,10 @@ import { BillingService } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import { InvoiceStanding } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 import { useWhole } from "./useWhole";
 
-// What was taken back was no bill.
+// Excludes voided invoices.
 const standings = [InvoiceStanding.DRAFT, InvoiceStanding.FINAL, InvoiceStanding.PAID, InvoiceStanding.WRITTEN_OFF];
 
-/** What everybody was billed for a month, as soon as all of it is there. */
+/** Returns the invoices of all tenants for a month, or undefined until all pages are loaded. */
 export function useBills(period: string | undefined) {
   const request = { period: period ?? "", standings };
   const { pages, more } = useWhole(BillingService.method.listInvoices, request, period !== undefined);

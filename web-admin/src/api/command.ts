@@ -1,4 +1,4 @@
-/** A UUID for a change, so that one that is sent twice is made once. `crypto.randomUUID` is missing where there is no TLS. */
+/** Returns a UUID that makes a change idempotent. Avoids `crypto.randomUUID`, which is unavailable without TLS. */
 export function commandId(): string {
   const bytes = crypto.getRandomValues(new Uint8Array(16));
   bytes[6] = (bytes[6]! & 0x0f) | 0x40;

@@ -1,4 +1,4 @@
-/** Does something for each of many, a few at a time, in their order; what is not begun when `signal` aborts is left out. */
+/** Runs `make` for each item in order, at most `atOnce` at a time. Starts no more items after `signal` aborts. */
 export async function each<T>(
   all: readonly T[],
   atOnce: number,

@@ -2,7 +2,7 @@ import { useMemo } from "react";
 import { TenantService } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { useWhole } from "./useWhole";
 
-/** What people call the tenants, by id; those without a name are not in it. */
+/** Returns the tenants' display names by ID. Omits tenants without a display name. */
 export function useNames(): ReadonlyMap<string, string> {
   const { pages } = useWhole(TenantService.method.listTenants, {});
   return useMemo(() => {

@@ -2,16 +2,16 @@ import type { SignIn } from "takt-admin/gen/takt/admin/v1/session_pb";
 
 const KEY = "takt.signing-in";
 
-/** What is remembered while somebody is at the provider. */
+/** The sign-in state that the tab stores while the user is at the identity provider. */
 type Begun = { issuer: string; state: string; verifier: string; back: string };
 
-/** Where providers send people back to. */
+/** Returns the URL to which the identity provider redirects after sign-in. */
 export const redirectUri = () => `${location.origin}/console/signed-in`;
 
-/** Browsers hash for pages that nobody can have changed on the way: those of HTTPS, and of the machine itself. */
+/** Returns whether OIDC sign-in is possible. It needs `crypto.subtle`, which requires HTTPS or localhost. */
 export const canSignIn = () => window.isSecureContext;
 
-/** Sends the browser to the provider, with the hash of a secret that only this tab knows (RFC 7636). */
+/** Redirects the browser to the identity provider with a PKCE challenge (RFC 7636). */
 export async function leaveFor({ issuer, authorizationEndpoint, clientId }: SignIn) {
   const verifier = random();
   const hash = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(verifier));
@@ -32,11 +32,11 @@ export async function leaveFor({ issuer, authorizationEndpoint, clientId }: Sign
   location.assign(to);
 }
 
-/** What the provider sent back, if this tab has asked it; works once. */
+/** Returns the authorisation code and the stored sign-in state. Works once, in the tab that started the sign-in. */
 export function returned(search: URLSearchParams): { begun: Begun; code: string } {
   const begun = JSON.parse(sessionStorage.getItem(KEY) ?? "null") as Begun | null;
   sessionStorage.removeItem(KEY);
-  // First, since anybody can write a link with words of their own in it.
+  // Check the state first, so that a forged link cannot make the console show its own error text.
   if (!begun || begun.state !== search.get("state"))
     throw new Error("Sign-in was not started in this tab. Sign in again.");
   const code = search.get("code");

@@ -1,4 +1,4 @@
-/** A message, whatever it is. */
+/** A protobuf message of any type. */
 export type Row = Record<string, unknown>;
 
 const said = (request: Row) =>
@@ -10,10 +10,10 @@ const empty = (value: unknown) =>
   value === 0n ||
   (typeof value === "object" && !Object.keys(value ?? {}).length);
 
-/** Whether a row is the one that a request names. */
+/** Returns a predicate that matches the row that a get request identifies. */
 export const strictly = (request: Row) => (row: Row) => said(request).every(([key, wanted]) => row[key] === wanted);
 
-/** Whether a row is among those that a list is asked for; what the request leaves empty does not matter. */
+/** Returns a predicate that applies the filters of a list request. Empty filters are ignored. */
 export function fits(request: Row) {
   const asked = said(request).filter(([, wanted]) => !empty(wanted));
   return (row: Row) => asked.every(([key, wanted]) => holds(key, wanted, row));

@@ -7,7 +7,10 @@ import {
   OverrideSource,
 } from "takt-admin/gen/takt/admin/v1/overrides_pb";
 
-/** One layer of the overrides as it stood, and what held in the end: the uppermost layer that says something. */
+/**
+ * Builds a `GetOverrides` response from the resources at a past revision. Each effective value comes from the most
+ * specific layer that sets it.
+ */
 export function overridesOf(
   { scope }: GetOverridesRequest,
   things: readonly Thing[],

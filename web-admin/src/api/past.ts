@@ -15,22 +15,22 @@ import { Resource } from "takt-admin/gen/takt/admin/v1/subjects_pb";
 import { fits, type Row, strictly } from "./past.fits";
 import { overridesOf } from "./past.overrides";
 
-/** What is the same at any revision, or is about the log itself. */
+/** The methods that go to the server unchanged, because they are the same at every revision or read the log itself. */
 const always = new Set("ListOverrideFields ListPolicyTypes ListScopes WhoAmI ListSignIns Diff At".split(" "));
 
-// Every kind of thing that the log keeps, by the type in which calls answer with it.
+// The kinds of resource that the control log stores, by the name of their message type.
 const kept = new Map(RowSchema.fields.map((field) => [field.message?.typeName, field]));
 const resources: Record<string, Resource> = { ...Resource, COMMITMENT: Resource.CREDIT };
 
 /**
- * The admin API as it would have answered at a revision. Calls that get or list things are answered from what stood in the log
- * then, whatever their kind: the type of the answer says which. All others are refused, and `onUnkept` hears of it.
- * `only` is a tenant, for who may see no more than that.
+ * Returns a transport that emulates the admin API at a past revision. It serves get and list calls from the resources
+ * at that revision, and infers their kind from the response type. For calls that it cannot serve, it calls `onUnkept`
+ * and fails. `only` restricts the data to one tenant, for users who may see no others.
  */
 export function past(present: Transport, revision: bigint, { only = "", onUnkept = () => {} } = {}): Transport {
   const known = new Map<Resource, Promise<Thing[]>>();
   const things = (resource: Resource) => {
-    // Limits are of no use without those that all inherit.
+    // Load all overrides, because a tenant's limits inherit from the defaults.
     const tenant = resource === Resource.OVERRIDES ? "" : only;
     const found = known.get(resource) ?? read(present, revision, resource, tenant);
     known.set(resource, found);
@@ -80,7 +80,7 @@ export function past(present: Transport, revision: bigint, { only = "", onUnkept
     async stream(method, signal, timeout, header, input, context) {
       if (always.has(method.name)) return present.stream(method, signal, timeout, header, input, context);
       if ((method as DescMethod) !== ResourceService.method.watch) throw unkept();
-      // Who begins to watch hears first what there is; here nothing follows.
+      // A watch starts with a snapshot. At a past revision, no changes follow it.
       const all = async function* () {
         for await (const asked of input) {
           const wanted = (asked as { resources?: Resource[] }).resources ?? [];
@@ -106,7 +106,7 @@ async function read(present: Transport, revision: bigint, resource: Resource, te
 function one(field: DescField, rows: Row[], input: Row, revision: bigint): object {
   const found = rows.find(strictly(input));
   if (found) return { [field.localName]: found };
-  // A set that nobody touched is an empty one.
+  // A policy set that was never changed is empty.
   if (field.message?.typeName === "takt.admin.v1.PolicySet") return { [field.localName]: { tenant: input.tenant } };
   throw new ConnectError(`this resource did not exist at revision ${revision}`, Code.NotFound);
 }

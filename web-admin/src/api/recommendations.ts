@@ -5,7 +5,7 @@ import { PolicyService, type PolicySet } from "takt-admin/gen/takt/admin/v1/poli
 
 const MINUTE = 60_000;
 
-/** The server reads traces for these. So they are asked for once for the policies as they are, whatever else changes. */
+/** Loads policy recommendations. The server reads traces for them, so only a change of the policies refetches them. */
 export function useRecommendations({ tenant, policies }: PolicySet) {
   const client = createClient(PolicyService, useTransport());
   const queries = useQueryClient();

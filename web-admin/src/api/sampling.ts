@@ -3,20 +3,23 @@ import { rest } from "./rest";
 import { ask } from "./tempo";
 import { useHasTraces } from "./whose";
 
-/** What became of a trace, and what the policies of today do with one like it. Times are Unix seconds; shares go from 0 to 1. */
+/**
+ * The sampling decision for a trace, and how the current policies would treat a similar trace. Times are Unix seconds,
+ * and shares range from 0 to 1.
+ */
 export type Fate = {
   traceID: string;
-  /** `unknown`: never acknowledged here, or dropped longer ago than such traces are kept. */
+  /** `unknown` means that Takt never acknowledged the trace, or that its retention as a dropped trace has ended. */
   outcome: "kept" | "dropped" | "waiting" | "refused" | "unknown";
-  /** Beside another outcome: some of its spans were. */
+  /** When and why spans were rejected. With an outcome other than `refused`, only some spans were. */
   refused?: { at: number; reason: string };
   /** The revision of the policies that decided. */
   version?: number;
-  /** Absent if no policy had a say. */
+  /** The time of the decision. Absent if no policy applied. */
   decidedAt?: number;
-  /** Who decided; absent from a dropped one that nobody kept. One that was deleted has no name. */
+  /** The policy that decided. Absent if the trace was dropped because no policy kept it. A deleted one has no name. */
   policy?: { id: number; name?: string };
-  /** So many of the traces like this one are kept. */
+  /** The sample rate of traces like this one. */
   share?: number;
   trace?: {
     rootServiceName?: string;
@@ -25,24 +28,24 @@ export type Fate = {
     durationMs?: number;
     spanCount: number;
     errorCount?: number;
-    /** Spans that came after it was decided. */
+    /** Number of spans that arrived after the decision. */
     lateSpans?: number;
-    /** Spans whose parent never came. */
+    /** Number of spans whose parent never arrived. */
     missingParents?: number;
     hasRoot?: boolean;
   };
-  /** It was dropped, and somebody brought it back. */
+  /** Whether the trace was dropped and later restored. */
   restored?: boolean;
-  /** It was `policy` that did, because of a late span. */
+  /** Whether `policy` restored the trace because of a late span. */
   revived?: boolean;
-  /** Until then a dropped one can be looked at and brought back. */
+  /** The time until which a dropped trace can be viewed and restored. */
   keptUntil?: number;
   policies?: Says[];
 };
 export type Says = {
   id: number;
   name: string;
-  /** `adapt`: keeps such traces or not, by what else comes, and so has no share. */
+  /** `adapt` means that the decision depends on other traffic, so there is no `share`. */
   effect: "keep" | "drop" | "pass" | "adapt";
   share?: number;
   isShadow?: boolean;
@@ -52,7 +55,7 @@ const AGAIN = 2_000;
 
 export const fateKey = (trace: string) => ["fate", trace];
 
-/** What became of a trace; asked again as long as that is open. */
+/** Loads the sampling decision for a trace, and polls while the decision is pending. */
 export const useFate = (trace: string, tenant: string | undefined) =>
   useQuery({
     queryKey: [...fateKey(trace), tenant],
@@ -60,7 +63,7 @@ export const useFate = (trace: string, tenant: string | undefined) =>
     refetchInterval: ({ state }) => state.data?.outcome === "waiting" && AGAIN,
   });
 
-/** Brings a dropped trace back for good. */
+/** Restores a dropped trace permanently. */
 export const restore = (trace: string, tenant: string | undefined) =>
   ask<{ traces: number; spans: number }>(`sampling/restore/${encodeURIComponent(trace)}`, {}, tenant, {
     body: new Uint8Array(),
@@ -68,26 +71,26 @@ export const restore = (trace: string, tenant: string | undefined) =>
 
 type Amount = { traces: number; spans: number; bytes: number };
 
-/** What policies would have kept of a time. */
+/** The result of a backtest: what a set of policies would have kept in a time range. */
 export type Simulated = {
-  /** All there was. */
+  /** All traffic in the time range. */
   seen: Amount;
   kept: Amount;
-  /** What the policies that are in force keep. */
+  /** The traffic that the current policies keep. */
   now: Amount;
   /** Traces with a failed span. */
   errors: { traces: number; kept: number };
   /** Distinct sets of calls. */
   patterns: { seen: number; kept: number };
-  /** By how many there are, at most 100. */
+  /** Trace counts by root service and name, most frequent first. At most 100 entries. */
   kinds?: { rootServiceName?: string; rootTraceName?: string; traces: number; kept: number }[];
-  /** `alone`: kept by no other. */
+  /** Trace counts by policy. `alone` counts the traces that no other policy keeps. */
   policies?: { name: string; kept: number; alone: number }[];
-  /** Which part of the traces was looked at; the numbers are scaled up to all. */
+  /** The fraction of traces that the backtest read. The counts are scaled up to all traces. */
   share: number;
 };
 
-/** What was decided from a midnight on, UTC. A trace counts for the one policy that decided it. */
+/** The sampling decisions of one UTC day. A trace counts only for the policy that decided it. */
 export type Day = {
   start: number;
   traces: number;
@@ -95,10 +98,10 @@ export type Day = {
   policies?: { id: number; effect: "kept" | "dropped" | "would_keep" | "would_drop"; traces: number }[];
 };
 
-/** Milliseconds in which a row that is only scrolled past is out of sight again. */
+/** Delay in milliseconds before a row loads its data, so that rows that are only scrolled past send no request. */
 const PASSING = 150;
 
-/** Today and yesterday, as far as traces came. */
+/** Loads a tenant's sampling statistics for today and yesterday. Days without traces are omitted. */
 export const useDays = (tenant: string, enabled = true) =>
   useQuery({
     enabled: useHasTraces(tenant) && enabled,
@@ -110,7 +113,7 @@ export const useDays = (tenant: string, enabled = true) =>
     retry: false,
   });
 
-/** Something unusual, and the policy that keeps more because of it. */
+/** A detected anomaly, and the policy that keeps more traces because of it. */
 export type Anomaly = {
   policy: { id: number; name: string };
   symptom: string;

@@ -5,7 +5,7 @@ import { useQuery } from "@tanstack/react-query";
 import { type ResourceChange, ResourceService } from "takt-admin/gen/takt/admin/v1/resources_pb";
 import type { Resource } from "takt-admin/gen/takt/admin/v1/subjects_pb";
 
-/** All things of a kind that no call lists: who begins to watch hears first what there is. */
+/** Reads all resources of a kind that has no list method, from the snapshot that starts a watch. */
 async function read(transport: Transport, resource: Resource, signal: AbortSignal): Promise<ResourceChange[]> {
   const all: ResourceChange[] = [];
   const watching = createClient(ResourceService, transport).watch({ resources: [resource] }, { signal });
@@ -18,7 +18,7 @@ async function read(transport: Transport, resource: Resource, signal: AbortSigna
 
 export function useThings(resource: Resource, service: DescService) {
   const transport = useTransport();
-  // A key like those of the service's calls: what makes their answers old makes this one old.
+  // Uses the service's query key as a prefix, so that invalidating the service also invalidates this query.
   const [kind, key] = createConnectQueryKey({ schema: service, transport, cardinality: undefined });
   return useQuery({ queryKey: [kind, key, "all"], queryFn: ({ signal }) => read(transport, resource, signal) });
 }

@@ -5,8 +5,8 @@ import { keepPreviousData, useInfiniteQuery } from "@tanstack/react-query";
 import { useEffect, useMemo } from "react";
 
 /**
- * All pages of a list. The rest comes while the first is read, and in one piece: drawing a list anew for each page costs more than
- * reading it. `more` says that it is not whole yet.
+ * Loads all pages of a list. Returns the first page immediately and all others in one update, because rendering after
+ * each page is slower than fetching it. `more` is true until the list is complete.
  */
 export function useWhole<I extends DescMessage, O extends DescMessage>(
   method: DescMethodUnary<I, O>,
@@ -27,7 +27,7 @@ export function useWhole<I extends DescMessage, O extends DescMessage>(
       const pages: MessageShape<O>[] = [];
       let pageToken = pageParam;
       do {
-        // Every list of the API is asked and answered with these names; the type of this one does not know them.
+        // Every list method has these paging fields, but the generic type does not declare them.
         const page = await callUnaryMethod(
           transport,
           method,

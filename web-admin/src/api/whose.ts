@@ -2,21 +2,21 @@ import { useQuery } from "@connectrpc/connect-query";
 import { useParams, useSearch } from "@tanstack/react-router";
 import { SessionService, type WhoAmIResponse } from "takt-admin/gen/takt/admin/v1/session_pb";
 
-/** Whose traces are shown where `tenant` is what the address says; empty as long as nobody knows. */
+/** Returns the tenant whose traces are shown, given the `tenant` from the URL. Empty while that is unknown. */
 export function useWhose(tenant: string | undefined): string {
   const { data: who } = useQuery(SessionService.method.whoAmI, {});
   if (!who) return "";
-  // Who may see those of one tenant need not say whose.
+  // A user with access to exactly one tenant does not need to choose it.
   const own = who.tenants.length === 1 ? who.tenants[0]?.tenant : undefined;
   return who.onlyTenant || tenant || own || "";
 }
 
-/** Whether the query API answers about this tenant. Without tenants, the traces here are those of another one. */
+/** Returns whether the query API serves this tenant's traces. Without multi-tenancy, it serves only one tenant. */
 export function useHasTraces(tenant: string): boolean {
   return useWhose(tenant) === tenant;
 }
 
-/** The tenant that the page is about, for links to traces; none where those are not told apart. */
+/** Returns the current page's tenant, for links to traces. Undefined without multi-tenancy. */
 export function useTenantInSight(who: WhoAmIResponse | undefined): string | undefined {
   const inPath = useParams({ strict: false, select: ({ tenant }) => tenant });
   const inSearch = useSearch({ strict: false, select: ({ tenant }) => tenant });

@@ -1,4 +1,4 @@
-/** A moment as `<input type="datetime-local">` has it, in UTC; empty for none. */
+/** Formats a timestamp in UTC for `<input type="datetime-local">`. Returns an empty string if there is none. */
 export const momentWritten = (unixNanos: bigint | undefined) =>
   unixNanos ? new Date(Number(unixNanos / 1_000_000n)).toISOString().slice(0, 16) : "";
 

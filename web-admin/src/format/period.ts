@@ -1,7 +1,7 @@
-/** The month before, as in `2026-11`. */
+/** Returns the month before `period`. Both have the form `2026-11`. */
 export const before = (period: string) => shifted(period, -1);
 
-/** This month and those before it, newest first. */
+/** Returns the last `count` months, starting with the current one. */
 export function lastMonths(count: number, now = new Date()): string[] {
   const current = now.toISOString().slice(0, 7);
   return Array.from({ length: count }, (_, ago) => shifted(current, -ago));
@@ -12,9 +12,9 @@ export function shifted(period: string, months: number): string {
   return new Date(Date.UTC(year, number - 1 + months)).toISOString().slice(0, 7);
 }
 
-/** The year before a month and the year from it on, earliest first. */
+/** Returns 24 months in ascending order: the 12 before `period`, and the 12 that start with it. */
 export const around = (period: string) => Array.from({ length: 24 }, (_, at) => shifted(period, at - 12));
 
-/** Of what is dated, earliest first, that which holds as a month begins; before all of them, the first. */
+/** Returns the entry in effect when `period` starts, or the first one if all are later. `dated` must be ascending. */
 export const holding = <T extends { from: string }>(dated: readonly T[], period: string): T | undefined =>
   dated.findLast(({ from }) => from <= period) ?? dated[0];

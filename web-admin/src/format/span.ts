@@ -10,7 +10,7 @@ const UNITS = [
 ] as const;
 const SIZES = new Map<string, bigint>([...UNITS, ["us", 1_000n], ["d", 86_400_000_000_000n]]);
 
-/** A duration that somebody set, exactly: `1.5 s`, `36 h`. */
+/** Formats a configured duration without rounding: `1.5 s`, `36 h`. */
 export function asSpan(nanos: bigint): string {
   for (const [name, size] of UNITS) {
     if (nanos >= size && (nanos * 100n) % size === 0n) return `${Number((nanos * 100n) / size) / 100} ${name}`;
@@ -18,7 +18,7 @@ export function asSpan(nanos: bigint): string {
   return `${nanos} ns`;
 }
 
-/** A duration as people write it, `1h30m` or `1.5 s`, in nanoseconds; nothing if it is none. */
+/** Parses a duration such as `1h30m` or `1.5 s` into nanoseconds. Returns undefined if it is invalid. */
 export function readSpan(text: string): bigint | undefined {
   if (!/^(\s*\d+(\.\d+)?\s*[a-zµ]+)+\s*$/.test(text)) return undefined;
   let sum = 0n;
@@ -30,7 +30,7 @@ export function readSpan(text: string): bigint | undefined {
   return sum;
 }
 
-/** How long something is kept: `for 14 days`. Nothing is for ever. */
+/** Formats a retention period: `for 14 days`, or `forever` if it is zero. */
 export function keptFor(value: string): string {
   if (/^0s?$/.test(value)) return "forever";
   const days = Number(readSpan(value) ?? 0n) / 86_400e9;

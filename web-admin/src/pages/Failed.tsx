@@ -7,7 +7,7 @@ import { Refusal } from "../ui/Refusal";
 
 const AGAIN = 3_000;
 
-/** Instead of a page that cannot be shown; what is around it stays. One that only wants a server comes as soon as there is one. */
+/** Shows an error in place of a page, inside the layout. If the server is unreachable, reloads when it is back. */
 export function Failed({ error }: ErrorComponentProps) {
   useEffect(() => {
     if (!(error instanceof Away)) return;
@@ -26,8 +26,8 @@ export function Failed({ error }: ErrorComponentProps) {
 }
 
 /**
- * Why the code of a page did not come. A server that answers has newer pages, and the router loads the console anew; without one,
- * that would leave nothing of it.
+ * Handles a failure to load a page's code. If the server responds, it has a newer build, and the rethrown error makes
+ * the router reload the console. Otherwise throws `Away`, because a reload would leave a blank page.
  */
 export async function missing(why: unknown): Promise<never> {
   throw (await answers()) ? why : new Away();

@@ -17,7 +17,7 @@ const keys: readonly (readonly [keys: string, what: string])[] = [
   ["z", "In a trace: zoom to the selected span"],
 ];
 
-/** All keys there are. None changes data. */
+/** The dialog that lists all keyboard shortcuts. No shortcut changes data. */
 export const Keys = ({ onClose }: { onClose: () => void }) => (
   <Dialog label="Keyboard shortcuts" onClose={onClose} onSubmit={onClose}>
     <h2>Keyboard shortcuts</h2>

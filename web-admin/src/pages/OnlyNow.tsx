@@ -1,6 +1,6 @@
 import page from "../ui/Page.module.css";
 
-/** In place of a part of a page that the log cannot tell at a revision. */
+/** A placeholder for a part of a page that is not available at a past revision. */
 export const OnlyNow = ({ what }: { what: string }) => (
   <p className={page.faint}>Not available for past revisions: {what}.</p>
 );

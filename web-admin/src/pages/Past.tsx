@@ -13,7 +13,7 @@ import { Closed } from "../ui/Act";
 import { Refusal } from "../ui/Refusal";
 import { Revision } from "./Revision";
 
-/** Pages as they were at a revision. Nothing can be changed there, and there is a way back to now. */
+/** Renders pages read-only at a past revision, with a link back to the current state. */
 export function Past({ at, only = "", children }: { at: number; only: string | undefined; children: ReactNode }) {
   const present = useTransport();
   const router = useRouter();

@@ -2,7 +2,7 @@ import { Link } from "@tanstack/react-router";
 import type { ReactNode } from "react";
 import css from "./Revision.module.css";
 
-/** Stands above a page while a revision is looked at, with the way back to now. */
+/** The banner above a page that shows a past revision, with a link back to the current state. */
 export const Revision = ({ children }: { children: ReactNode }) => (
   <aside className={css.past} aria-label="Revision">
     <p>{children}</p>

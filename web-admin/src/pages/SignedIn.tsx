@@ -7,7 +7,7 @@ import { redirectUri, returned } from "../api/oidc";
 import { session } from "../api/session";
 import { SignIn } from "./SignIn";
 
-/** Where providers send people back to: their code becomes a token, and they are where they were. */
+/** The OIDC callback page. Exchanges the authorisation code for a token, then returns to the original page. */
 export function SignedIn() {
   const transport = useTransport();
   const router = useRouter();

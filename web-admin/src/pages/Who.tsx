@@ -3,14 +3,14 @@ import type { WhoAmIResponse } from "takt-admin/gen/takt/admin/v1/session_pb";
 import { session } from "../api/session";
 import css from "./Shell.module.css";
 
-/** Who one is, and the way out. Where everybody may do everything there is nothing to say. */
+/** Shows the current user and a button to sign in or out. Hidden if anonymous users may manage access. */
 export function Who({ who }: { who: WhoAmIResponse | undefined }) {
   const queries = useQueryClient();
   const anonymous = !who || who.principal === "anonymous";
   if (anonymous && who?.may.includes("access:write")) return null;
   const leave = () => {
     session.end();
-    // Whoever comes next sees nothing of it.
+    // Clear the cache, so that the next user cannot see this user's data.
     queries.clear();
   };
   return (

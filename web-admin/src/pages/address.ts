@@ -1,6 +1,9 @@
 type Readers = Record<string, (value: unknown) => unknown>;
 
-/** Reads each of these words of an address. What cannot be read is said to be undefined: what is left out, the router passes on as it came. */
+/**
+ * Returns a parser for a route's search parameters, with one reader for each. Invalid values are set to undefined
+ * explicitly, because the router passes omitted parameters through unchanged.
+ */
 export const reads =
   <R extends Readers>(readers: R) =>
   (search: Record<string, unknown>) =>
@@ -8,7 +11,7 @@ export const reads =
       [K in keyof R]?: ReturnType<R[K]>;
     };
 
-/** The words of an address are texts. The router's own way reads them as JSON, to which the tenant `1e3` is `1000`. */
+/** Parses search parameters as strings. The router's default parses JSON, which turns the tenant `1e3` into `1000`. */
 export const parseSearch = (search: string) => Object.fromEntries(new URLSearchParams(search));
 
 export function stringifySearch(search: Record<string, unknown>): string {

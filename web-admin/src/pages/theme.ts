@@ -1,4 +1,4 @@
-/** Where the browser keeps which theme somebody has chosen; until then it is the one of the system. */
+/** The local storage key of the chosen theme. Without a choice, the system's theme applies. */
 export const THEME = "takt.theme";
 
 const chosen = localStorage.getItem(THEME);

@@ -2,7 +2,7 @@ import { useNavigate, useRouterState } from "@tanstack/react-router";
 import { useEffect, useRef } from "react";
 import { staying } from "./places";
 
-/** Where `g` and a letter lead. */
+/** The page that each shortcut of `g` and a letter opens. */
 export const letters: Record<string, readonly [to: string, name: string]> = {
   v: ["/services", "Services"],
   m: ["/map", "Service map"],
@@ -23,13 +23,16 @@ const STEPS: Record<string, 1 | -1> = { j: 1, ArrowDown: 1, k: -1, ArrowUp: -1 }
 
 const main = () => document.getElementById("main");
 
-/** `Ctrl K` anywhere; the others where nothing is written: `g t` for tenants, `/` for the filter, `j` into the list or tree, `?` for all keys. */
+/**
+ * Installs the keyboard shortcuts. `Ctrl K` works everywhere. The others work outside text inputs: `g t` for tenants,
+ * `/` for the filter, `j` to enter the list or tree, and `?` for help.
+ */
 export function useKeys(tenant: string | undefined, onGoTo: () => void, onHelp: () => void) {
   const navigate = useNavigate();
-  // Where one has arrived, not where one is going.
+  // The resolved location changes only when a navigation has finished.
   const path = useRouterState({ select: ({ resolvedLocation }) => resolvedLocation?.pathname });
   const first = useRef(path);
-  // Who goes to a page goes on from there, and not from the navigation. A list that one comes back to has the focus already.
+  // After a navigation, move the focus from the menu to the page, unless the page has already taken it.
   useEffect(() => {
     if (first.current !== undefined && first.current !== path && !main()?.contains(document.activeElement))
       main()?.focus();
@@ -64,7 +67,7 @@ export function useKeys(tenant: string | undefined, onGoTo: () => void, onHelp: 
   });
 }
 
-/** To the next row up or down in which there is something to open or to do. */
+/** Moves the focus to the next or previous row that has a link or a button. */
 function step(event: KeyboardEvent) {
   const way = STEPS[event.key];
   if (!way) return;
@@ -74,7 +77,7 @@ function step(event: KeyboardEvent) {
   event.preventDefault();
 }
 
-/** To the tree of a trace, which has keys of its own. It has the focus from the first that it takes. */
+/** Forwards a key to the trace's span tree, which has its own shortcuts. Focuses the tree if it handles the key. */
 function pass(event: KeyboardEvent) {
   const tree = main()?.querySelector<HTMLElement>("[role=treegrid]");
   if (!tree || tree.dispatchEvent(new KeyboardEvent(event.type, event))) return;

@@ -19,7 +19,7 @@ export function Name({ children }: { children: string }) {
 type OperationProps = {
   service: string;
   name: string;
-  /** Leaves all of the width to the name. Screen readers still read the service. */
+  /** Hides the service, so that the name gets the full width. Screen readers still read the service. */
   hidesService?: boolean;
 };
 

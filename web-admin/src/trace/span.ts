@@ -1,4 +1,4 @@
-/** A span with all that it said, as OTLP's JSON has it: what is empty or 0 is left out. */
+/** A span in the JSON form of OTLP, which omits empty and zero fields. */
 export type Span = {
   spanId: string;
   parentSpanId?: string;
@@ -29,7 +29,7 @@ export type Otlp = {
   }[];
 };
 
-/** Ids are Base64 in Tempo's JSON, and hexadecimal everywhere else. */
+/** Converts an ID from Base64, which Tempo's JSON uses, to hexadecimal. */
 export const hexId = (id = "") =>
   Array.from(atob(id), (byte) => byte.charCodeAt(0).toString(16).padStart(2, "0")).join("");
 

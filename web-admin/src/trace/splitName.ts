@@ -1,6 +1,6 @@
 const MAX_END = 24;
 const END_WITHOUT_SEPARATOR = 10;
-/** Many services end like this, so it is their start that tells them apart. */
+/** Matches names that end in "service". Their start tells them apart, so their end need not stay visible. */
 const COMMON_END = /^[\w-]+service$/i;
 
 /** Splits a name into its start and the end that must stay visible. It splits at a separator if there is one. */

@@ -2,18 +2,18 @@ import { type ButtonHTMLAttributes, createContext, type ReactNode, useContext, u
 import { createPortal } from "react-dom";
 import { Button } from "./controls";
 
-/** Why what takes a right cannot be changed here, if it cannot; without one, what the page is about. */
+/** Provides a function that returns why a change is not allowed, or undefined. `right` defaults to that of the page. */
 export const Closed = createContext<(right?: string) => string | undefined>(() => undefined);
 
 type Props = Omit<ButtonHTMLAttributes<HTMLButtonElement>, "form"> & {
   main?: boolean;
-  /** The right that it takes, where that is not the one of its page. */
+  /** The required permission, if it differs from that of the page. */
   needs?: string;
-  /** What it opens: mostly a `Change`. */
+  /** Renders the form that the button opens, usually a `Change`. */
   form: (close: () => void) => ReactNode;
 };
 
-/** A button that opens a form to change something. Where nothing can be changed it is disabled and says why. */
+/** A button that opens a form for a change. If the change is not allowed, it is disabled and its tooltip says why. */
 export function Act({ form, needs, disabled, title, ...rest }: Props) {
   const [open, turn] = useState(false);
   const why = useContext(Closed)(needs);

@@ -19,30 +19,30 @@ import { Prose } from "./Prose";
 
 type Props<I extends DescMessage, O extends DescMessage> = {
   title: string;
-  /** What cannot be undone, or reaches further than it seems. */
+  /** A warning about irreversible or unexpected effects. */
   warning?: ReactNode;
   method: DescMethodUnary<I, O>;
-  /** The request without `change`; absent as long as there is nothing to ask. */
+  /** The request without its `change` field, or undefined while the form is incomplete. */
   request: MessageInitShape<I> | undefined;
-  /** The version of what is changed, so that nobody's change of meanwhile is lost. */
+  /** The expected version of the resource, which prevents overwriting a concurrent change. */
   ifMatch?: bigint | undefined;
-  /** What the button says: what will happen. */
+  /** The label of the submit button, which names the action. */
   action: string;
   children?: ReactNode;
-  /** What else the server says before it is done. */
+  /** Renders further details of the dry run's response. */
   also?: (plan: MessageShape<O>) => ReactNode;
-  /** What the server answered, once it is done. */
+  /** Called with the server's response after the change succeeds. */
   onDone?: (answer: MessageShape<O>) => void;
   onClose: () => void;
 };
 
-/** A form for a change. The server is asked what it would write while one types, and then to write it: every rule is the server's. */
+/** A form for a change. It sends dry runs while the user types, so the server previews and validates the change. */
 export function Change<I extends DescMessage, O extends DescMessage>(props: Props<I, O>) {
   const { title, warning, method, request, ifMatch, action, children, also, onDone, onClose } = props;
   const queries = useQueryClient();
   const [id] = useState(commandId);
   const asked = useDeferredValue(request);
-  // Every request that changes something has a field `change`; the type of this one does not know it.
+  // Every mutating request has a `change` field, but the generic type does not declare it.
   const ask = (request: MessageInitShape<I>, how: MessageInitShape<typeof ChangeSchema>) =>
     ({ ...(request as object), change: { ...how, ...(ifMatch && { ifMatch }) } }) as unknown as MessageInitShape<I>;
   const plan = useQuery(method, asked ? ask(asked, { dryRun: true }) : skipToken, {
@@ -61,11 +61,11 @@ export function Change<I extends DescMessage, O extends DescMessage>(props: Prop
   });
   const { sentences = [], warnings = [] } = (plan.data as { outcome?: Outcome } | undefined)?.outcome ?? {};
   const isUnanswered = [Code.Unavailable, Code.DeadlineExceeded].some((code) => code === made.error?.code);
-  // The newer word counts; and once it is written, what would be written again is nobody's question.
+  // Show the more recent error. While the change is being saved, ignore the errors of dry runs.
   const last = (!isUnanswered && made.submittedAt > plan.dataUpdatedAt && made.error) || plan.error;
   const refused = request && !made.isPending && last;
-  // What is shown is what this request comes to, and not one from before the last letter.
-  // By value: each drawing of the page behind makes a new request, and a click on a button that flickers is lost.
+  // Allow submitting only if the preview is for the current input. Requests are compared by value, because each render
+  // of the parent page creates a new object, and a button that is briefly disabled loses clicks.
   const { input } = method;
   const isAsked =
     asked === request || (!!asked && !!request && equals(input, create(input, asked), create(input, request)));

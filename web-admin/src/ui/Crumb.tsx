@@ -1,7 +1,7 @@
 import { Link, type LinkProps } from "@tanstack/react-router";
 import css from "./Page.module.css";
 
-/** The list that a page belongs to, before its name; and the way back to it. */
+/** A breadcrumb link to the parent list, shown before a page's title. */
 export const Crumb = (to: LinkProps & { children: string }) => (
   <span className={css.crumb}>
     <Link {...to} /> /{" "}

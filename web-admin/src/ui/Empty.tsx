@@ -1,5 +1,5 @@
 import type { ReactNode } from "react";
 import page from "./Page.module.css";
 
-/** Instead of all that a page would show: in bold that there is nothing, then why, or the next step. */
+/** The empty state of a page. Its content is a bold statement, followed by the reason or the next step. */
 export const Empty = ({ children }: { children: ReactNode }) => <p className={page.empty}>{children}</p>;

@@ -8,11 +8,11 @@ type Props<T> = {
   columns: readonly Column<T>[];
   rows: readonly T[];
   id: (row: T) => string;
-  /** What to say when there are none: a text in a part of a page, and what `Empty` takes where they are all of it. */
+  /** The empty state. A string is shown as a plain paragraph, and other content as a page-wide `Empty`. */
   empty: ReactNode;
 };
 
-/** A short list of things that have no page of their own; rows are as high as what they say. */
+/** A simple table for short lists of items that have no page of their own. Rows grow to fit their content. */
 export function Plain<T>({ label, columns, rows, id, empty }: Props<T>) {
   if (rows.length === 0)
     return typeof empty === "string" ? <p className={css.empty}>{empty}</p> : <Empty>{empty}</Empty>;

@@ -1,7 +1,7 @@
 import type { ReactNode } from "react";
 import css from "./Section.module.css";
 
-/** A part of a page with its heading, and what can be done about it. */
+/** A section of a page, with a heading and optional actions. */
 export const Section = ({ title, act, children }: { title: string; act?: ReactNode; children: ReactNode }) => (
   <section className={css.section} aria-label={title}>
     <header>
@@ -14,7 +14,7 @@ export const Section = ({ title, act, children }: { title: string; act?: ReactNo
 
 export const Sections = ({ children }: { children: ReactNode }) => <div className={css.sections}>{children}</div>;
 
-/** Facts in a row: what they are called, and what they are. */
+/** A row of labelled values. */
 export const Facts = ({ of }: { of: readonly (readonly [name: string, value: ReactNode])[] }) => (
   <dl className={css.facts}>
     {of.map(([name, value]) => (

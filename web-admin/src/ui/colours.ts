@@ -1,4 +1,4 @@
-/** What a token is now, as canvases want it. */
+/** Resolves a CSS colour token to its current value, for drawing on a canvas. */
 export function colour(token: string): string {
   const element = document.createElement("i");
   element.style.color = `var(${token})`;
@@ -8,7 +8,7 @@ export function colour(token: string): string {
   return color;
 }
 
-/** Calls `paint` when colours turn, whether somebody chose so or the system did; answers with what ends that. */
+/** Calls `paint` when the user or the system changes the theme. Returns a function that unsubscribes. */
 export function onTurn(paint: () => void): () => void {
   const chosen = new MutationObserver(paint);
   chosen.observe(document.documentElement, { attributeFilter: ["data-theme"] });

@@ -1,4 +1,4 @@
-/** To the clipboard, which browsers give to pages without TLS only through a selection. */
+/** Copies text to the clipboard. Without TLS the Clipboard API is unavailable, so it copies a selection instead. */
 export async function copy(text: string): Promise<void> {
   if (navigator.clipboard) return navigator.clipboard.writeText(text);
   const area = document.createElement("textarea");

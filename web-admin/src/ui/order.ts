@@ -1,11 +1,11 @@
-/** What a column is called in the address, and what its rows are compared by. */
+/** A column's sort key in the URL, and the function that returns a row's sort value. */
 export type Order<T> = readonly [key: string, of: (row: T) => string | number | bigint | undefined];
 
 let collator: Intl.Collator | undefined;
 
 /**
- * Rows by the column that `order` names: texts from A, numbers from the largest, and the other way round after a `-`.
- * Those without a value come last either way; those that are alike stay as they were.
+ * Sorts rows by the column that `order` names: strings ascending and numbers descending, or the reverse if `order`
+ * starts with `-`. Rows without a value always come last. The sort is stable.
  */
 export function ordered<T>(rows: readonly T[], columns: readonly { order?: Order<T> }[], order = ""): readonly T[] {
   const of = columns.find((column) => column.order?.[0] === order.replace(/^-/, ""))?.order?.[1];
@@ -22,7 +22,7 @@ export function ordered<T>(rows: readonly T[], columns: readonly { order?: Order
     .map(({ row }) => row);
 }
 
-/** Which way a column runs, if it is the one that `order` names. */
+/** Returns a column's sort direction, or undefined if the rows are not sorted by it. */
 export function way(key: string, isNumber: boolean, order: string | undefined) {
   if (order !== key && order !== `-${key}`) return undefined;
   return (order === key) === isNumber ? "descending" : "ascending";

@@ -1,4 +1,4 @@
-/** Gives the browser a file to keep. */
+/** Makes the browser download `parts` as a file. */
 export function saveAs(name: string, type: string, ...parts: BlobPart[]) {
   const link = document.createElement("a");
   link.href = URL.createObjectURL(new Blob(parts, { type }));

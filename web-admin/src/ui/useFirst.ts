@@ -1,7 +1,7 @@
 import { useState } from "react";
 
 /**
- * What something was when a form was opened. A form that holds a copy of a thing names that version, and not the one that the page has
- * heard of since: else it would undo what somebody changed meanwhile.
+ * Returns the value from the first render. A form uses it to submit the version that it copied, instead of a newer one
+ * that the page has loaded since. Otherwise it would overwrite a concurrent change.
  */
 export const useFirst = <T>(value: T): T => useState(() => value)[0];

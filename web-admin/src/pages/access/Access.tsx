@@ -21,7 +21,7 @@ const tabs: readonly (readonly [AccessTab, string])[] = [
   ["refused", "Rejected requests"],
 ];
 
-/** Who may do what: policies, what stands for them, and who was refused. */
+/** The Access page: access policies, tokens, OIDC issuers and rejected requests. */
 export function Access() {
   const { tab = "policies" } = route.useSearch();
   const navigate = useNavigate({ from: "/access" });

@@ -69,7 +69,7 @@ export function CreateToken({ suggested, onMade, onClose }: Props) {
 
 type SecretProps = { made: CreateTokenResponse; closeLabel?: string; onClose: () => void };
 
-/** The one time that a secret is seen. It stays until it is put away by hand. */
+/** Shows a new token's secret until the user dismisses it. The secret cannot be shown again. */
 export function Secret({ made, closeLabel = "Dismiss", onClose }: SecretProps) {
   const [copied, setCopied] = useState(false);
   return (

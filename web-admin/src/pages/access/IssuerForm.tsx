@@ -9,7 +9,7 @@ import { ALGORITHMS, type IssuerDraft, mapping, read, written } from "./issuer";
 
 const { createOidcIssuer, updateOidcIssuer } = OidcIssuerService.method;
 
-/** Makes an issuer, or changes the one it is given. */
+/** The form that creates an OIDC issuer, or edits `issuer`. */
 export function IssuerForm({ issuer, onClose }: { issuer?: OidcIssuer; onClose: () => void }) {
   const [name, setName] = useState(issuer?.name ?? "");
   const opened = useFirst(issuer?.version);
@@ -101,7 +101,7 @@ export function IssuerForm({ issuer, onClose }: { issuer?: OidcIssuer; onClose: 
   );
 }
 
-/** Which policies follow from what a token claims. */
+/** The fields that map a token's claims to access policies. */
 function Mappings({ draft: { mappings }, put }: { draft: IssuerDraft; put: (part: Partial<IssuerDraft>) => void }) {
   const one = (at: number, part: Partial<typeof mapping>) =>
     put({ mappings: mappings.with(at, { ...(mappings[at] ?? mapping), ...part }) });

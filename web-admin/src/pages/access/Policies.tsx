@@ -13,7 +13,7 @@ import { sentences } from "./sentences";
 
 const { deleteAccessPolicy, listAccessPolicies, listScopes } = AccessPolicyService.method;
 
-/** All policies, or those that reach a tenant. */
+/** Lists all access policies, or only those that apply to `tenant`. */
 export function Policies({ tenant = "" }: { tenant?: string }) {
   const scopes = useQuery(listScopes, {}).data?.scopes;
   const { pages, error } = useWhole(listAccessPolicies, { tenant });

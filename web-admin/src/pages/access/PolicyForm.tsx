@@ -16,7 +16,7 @@ import { type PolicyDraft, read, realm, stamp, written } from "./policy";
 
 const { createAccessPolicy, listScopes, updateAccessPolicy } = AccessPolicyService.method;
 
-/** Makes a policy, or changes the one it is given. */
+/** The form that creates an access policy, or edits `policy`. */
 export function PolicyForm({ policy, onClose }: { policy?: AccessPolicy; onClose: () => void }) {
   const [name, setName] = useState(policy?.name ?? "");
   const opened = useFirst(policy?.version);
@@ -118,7 +118,7 @@ export function PolicyForm({ policy, onClose }: { policy?: AccessPolicy; onClose
 
 type Part = { draft: PolicyDraft; put: (part: Partial<PolicyDraft>) => void };
 
-/** Whose data, and which part of it. */
+/** The fields for a policy's tenants, and for the selectors that allow or hide their spans. */
 function Realms({ draft: { realms, mode, reveal }, put }: Part) {
   const one = (at: number, part: Partial<typeof realm>) =>
     put({ realms: realms.with(at, { ...(realms[at] ?? realm), ...part }) });
@@ -187,7 +187,7 @@ function Realms({ draft: { realms, mode, reveal }, put }: Part) {
   );
 }
 
-/** What spans have to say of themselves. */
+/** The fields for the resource attributes that incoming spans must have. */
 function Stamps({ draft: { stamps }, put }: Part) {
   const one = (at: number, part: Partial<typeof stamp>) =>
     put({ stamps: stamps.with(at, { ...(stamps[at] ?? stamp), ...part }) });

@@ -44,15 +44,15 @@ const columns: readonly Column<Refused>[] = [
   },
 ];
 
-/** `/takt.admin.v1.TenantService/ListTenants` is `List tenants`. */
+/** Turns a method path such as `/takt.admin.v1.TenantService/ListTenants` into `List tenants`. */
 const call = (method: string) => sentence(method.split("/").at(-1) ?? method);
 const sentence = (name: string) =>
   name.charAt(0) + name.slice(1).replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
 
-// What was refused because it made no sense is nobody's matter but the caller's: forms ask while they are written.
+// Only access errors are listed. Validation errors are routine, because forms send dry runs while the user types.
 const denied = ({ code }: Refused) => code === Code.Unauthenticated || code === Code.PermissionDenied;
 
-/** Whom this server did not let in, or not do something. */
+/** Lists the requests that this server rejected as unauthenticated or not permitted. */
 export function Refusals() {
   const isPast = useContext(Then) !== undefined;
   const { data, error } = useQuery(AuditService.method.listRefusals, {}, { refetchInterval: 5_000, enabled: !isPast });

@@ -52,7 +52,7 @@ const columns: readonly Column<Token>[] = [
   },
 ];
 
-/** All tokens, or those of some policies. */
+/** Lists all tokens, or only those of the access policies in `of`. */
 export function Tokens({ of }: { of?: ReadonlySet<string> }) {
   const { pages, error } = useWhole(listTokens, {});
   if (error) return <Refusal error={error} />;

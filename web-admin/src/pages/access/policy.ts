@@ -2,7 +2,7 @@ import { type AccessPolicySpec, RedactionMode, StampAction } from "takt-admin/ge
 import { momentRead, momentWritten } from "../../format/input";
 import { readLabels, writeLabels } from "../tenants/labels";
 
-/** A policy while it is written: lists of selectors are a line each, other lists have spaces or commas between. */
+/** The form state of an access policy. Selectors are one per line; other lists are separated by spaces or commas. */
 export type PolicyDraft = {
   displayName: string;
   scopes: readonly string[];
@@ -57,7 +57,7 @@ export function read(draft: PolicyDraft) {
     networks: words(draft.networks),
     inactive: draft.inactive,
     labels: readLabels(draft.labels).labels,
-    // What is so anyhow is not said.
+    // Omit the redaction settings if they are the defaults.
     ...((mode !== RedactionMode.ATTRIBUTES || reveal.length > 0) && { redaction: { mode, reveal } }),
     stamps: draft.stamps
       .filter(({ key }) => key)

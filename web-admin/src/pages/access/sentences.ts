@@ -9,7 +9,7 @@ import { asMoment } from "../../format/time";
 
 const and = new Intl.ListFormat("en-GB");
 
-/** What a policy allows, and what binds it, in sentences. `scopes` are the server's, with what each means. */
+/** Describes a policy's permissions and restrictions in sentences. `scopes` has the server's text for each scope. */
 export function sentences(spec: AccessPolicySpec, scopes: readonly AccessScope[]): string[] {
   const meanings = new Map(scopes.map(({ name, meaning }) => [name, meaning]));
   const whose = tenants(spec.realms);
@@ -50,7 +50,7 @@ function seen({ tenant, allow, deny }: Realm): string[] {
   ];
 }
 
-/** Of interest only where a part of the spans is hidden. */
+/** Describes how hidden spans appear in traces. Returns no sentences if the policy has no selectors. */
 function redacted({ realms, redaction }: AccessPolicySpec): string[] {
   if (!realms.some(({ allow, deny }) => allow.length + deny.length > 0)) return [];
   const { mode = RedactionMode.UNSPECIFIED, reveal = [] } = redaction ?? {};

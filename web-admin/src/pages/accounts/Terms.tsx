@@ -63,10 +63,10 @@ const typed = (terms: DatedTerms["terms"]) => ({
 
 type Form = { account: Account; period?: string; onClose: () => void };
 
-/** What is not touched stays as it is in the month that is chosen. */
+/** The form for a tenant's billing terms. Unedited fields keep the values that apply in the chosen month. */
 export function SetTerms({ account, period = lastMonths(1)[0] ?? "", onClose }: Form) {
   const opened = useFirst(account);
-  // Its version moves with every report of usage, too; only other terms are to stop the form.
+  // Usage reports also change the account's version. Only a change of the terms should cause a conflict.
   const isSame = equals(AccountSchema, opened, { ...opened, terms: account.terms });
   const { tenant, version, terms } = isSame ? account : opened;
   const cards = useQuery(listRateCards, {}).data?.cards ?? [];
@@ -79,7 +79,7 @@ export function SetTerms({ account, period = lastMonths(1)[0] ?? "", onClose }: 
   const least = minimum.trim() ? micro(minimum) : null;
   const ppm = scaled(tax, 10_000n);
   const own = read(prices, 0n);
-  // When service began concerns its first month alone, and an end that has passed is none of what is agreed from now on.
+  // The service start applies only to its first month, and an end date before the new terms is dropped.
   const since = last?.from === from ? now?.since : undefined;
   const begins = BigInt(Date.parse(from)) * 1_000_000n;
   const until = now?.until && now.until > begins ? now.until : undefined;

@@ -10,7 +10,7 @@ import { Section } from "../../ui/Section";
 import type { Column } from "../../ui/Table";
 import { OnlyNow } from "../OnlyNow";
 
-/** What a tenant used, month by month. */
+/** Shows a tenant's usage by month. */
 export function Used({ tenant }: { tenant: string }) {
   const isPast = useContext(Then) !== undefined;
   const { data } = useQuery(LedgerService.method.getUsage, { tenant }, { enabled: !isPast });

@@ -1,13 +1,13 @@
 import { LedgerAccount } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 import { micro } from "../../format/money";
 
-/** What is moved from one account to another, while it is written. */
+/** The form state of a ledger entry, which moves an amount between two accounts. */
 export type EntryDraft = { amount: string; debit: LedgerAccount; credit: LedgerAccount };
 
-/** Less to pay is what is booked by hand most. */
+/** The default entry, which reduces what the tenant owes. It is the most common manual entry. */
 export const lessToPay: EntryDraft = { amount: "", debit: LedgerAccount.ADJUSTMENTS, credit: LedgerAccount.RECEIVABLE };
 
-/** The two lines of the entry; nothing while the amount is none. */
+/** Returns the debit and credit lines of an entry, or undefined if the amount is invalid. */
 export function lines({ amount, debit, credit }: EntryDraft, currency: string) {
   const moved = micro(amount);
   if (moved === undefined) return undefined;
@@ -17,7 +17,7 @@ export function lines({ amount, debit, credit }: EntryDraft, currency: string) {
   ];
 }
 
-/** Those that are booked by hand: credits and commitments have changes of their own, and revenue goes by SKU. */
+/** The accounts for manual entries. Credits and commitments have their own commands, and revenue is booked by SKU. */
 export const byHand = [
   LedgerAccount.RECEIVABLE,
   LedgerAccount.ADJUSTMENTS,

@@ -1,6 +1,6 @@
 import { CreditStanding, EntryCause, LedgerAccount } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 
-/** The accounts of the books, as a book-keeper calls them. */
+/** The labels of the ledger's accounts. */
 export const accounts: Record<LedgerAccount, string> = {
   [LedgerAccount.UNSPECIFIED]: "Unknown",
   [LedgerAccount.RECEIVABLE]: "Receivable",

@@ -11,10 +11,10 @@ import { TraceAccess } from "../access/TraceAccess";
 import css from "./Attention.module.css";
 import { Next } from "./Next";
 
-// What changes is heard of at once; a voter that falls silent changes nothing.
+// Polling interval in milliseconds. Most changes arrive live, but an unresponsive voter causes no event.
 const AGAIN = 10_000;
 
-/** What needs a person, and nothing else. An empty page is the good news. */
+/** The Attention page, which lists only the items that need an operator's action. */
 export function Attention() {
   const { data, error } = useQuery(AttentionService.method.getAttention, {}, { refetchInterval: AGAIN });
   const lacksTraces = useLacksTraces();

@@ -6,7 +6,7 @@ import { Retry } from "../cluster/Jobs";
 import { isPurpose } from "../cluster/purposes";
 import css from "./Attention.module.css";
 
-/** What to do about a need: a form, or the page where it is done. */
+/** The action for an item on the Attention page: a form, or a link to the relevant page. */
 export function Next({ need: { subject, why } }: { need: Need }) {
   const { resource, tenant = "", name = "" } = subject ?? {};
   switch (resource) {

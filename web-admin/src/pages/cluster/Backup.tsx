@@ -9,7 +9,7 @@ import { Button } from "../../ui/controls";
 import { Refusal } from "../../ui/Refusal";
 import { saveAs } from "../../ui/save";
 
-/** All of the control log as a file, which `takt ctl log restore` makes a log of again. */
+/** Downloads a backup of the whole control log, for use with `takt ctl log restore`. */
 export function Backup() {
   const transport = useTransport();
   const [bytes, say] = useState<number>();

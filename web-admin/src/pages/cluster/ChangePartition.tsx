@@ -10,7 +10,7 @@ const { activatePartition, assignPartition, cancelHandover, deactivatePartition,
 
 type Props = { partition: Partition; onClose: () => void };
 
-/** Another owner in its zone: at once where nobody is there, and otherwise as soon as the new one is ready. */
+/** The form that moves a partition to a node: immediately if its zone has no owner, or else once the node is ready. */
 export function Move({
   partition: { ring, partition, seats, version },
   able,

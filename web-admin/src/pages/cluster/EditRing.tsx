@@ -19,7 +19,7 @@ const spans = [
 ] as const;
 type Name = (typeof numbers)[number][0] | (typeof spans)[number][0];
 
-/** How many partitions a ring should have and when they move. The control plane brings it there by itself. */
+/** The form for a ring's target partition count and reassignment settings. The control plane then applies them. */
 export function EditRing({
   purpose,
   ring,
@@ -76,7 +76,7 @@ const milliseconds = (text: string) => {
   return nanos === undefined ? undefined : nanos / 1_000_000n;
 };
 
-/** What is said of each, read; what is not said is left out. */
+/** Parses the text of each field with `read`. Omits empty fields. */
 function each<N extends Name, T>(
   fields: readonly (readonly [N, string, string])[],
   said: Partial<Record<Name, string>>,

@@ -28,7 +28,7 @@ const choices = [
 ] as const;
 const wanted = { all: [], failed: [POISONED], open: [LEASED, WAITING], over: [DONE, CANCELLED] };
 
-/** Work for workers, with what was given up first: somebody has to look at it. */
+/** The list of background jobs. Abandoned jobs come first, because they need an operator. */
 export function Jobs() {
   const { state = "all" } = route.useSearch();
   const navigate = route.useNavigate();
@@ -66,7 +66,7 @@ export function Jobs() {
   );
 }
 
-// Those that need somebody come first; nobody reads the thousandth that is done.
+// Maximum number of jobs shown. The urgent ones sort first, so the rest are rarely of interest.
 const SHOWN = 500;
 const said = (number: number, more: boolean) =>
   number > SHOWN ? `The first ${SHOWN} of ${count(number)}${more ? "+" : ""} jobs` : several(number, "job");

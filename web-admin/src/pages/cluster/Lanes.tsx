@@ -14,7 +14,7 @@ import type { Column } from "../../ui/Table";
 import css from "./cluster.module.css";
 import { isOverKafka, type Lane, lanes, type Takeover, takeovers } from "./journals";
 
-/** Who answers for whose recent spans, and whose journals were brought into blocks by another. */
+/** Shows which process serves the recent spans of each journal, and the history of journal takeovers. */
 export function Lanes() {
   const nodes = useWhole(NodeService.method.listNodes, {});
   const leases = useWhole(NodeService.method.listLeases, {});

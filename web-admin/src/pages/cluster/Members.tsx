@@ -16,7 +16,7 @@ import { AddMember, MemberActs } from "./ChangeMember";
 
 const { getCluster } = ClusterService.method;
 
-/** The nodes that keep the control log, and how far each of them is. */
+/** Lists the members of the control plane with their replication progress. */
 export function Members() {
   const isPast = useContext(Then) !== undefined;
   const { data, error } = useQuery(getCluster, {}, { refetchInterval: 2_000, enabled: !isPast });
@@ -62,7 +62,7 @@ export function Members() {
   );
 }
 
-/** A majority of the voters has to be there. */
+/** Formats the failure tolerance: how many more voters can fail before the majority is lost. */
 function loss({ members }: Cluster): string {
   const voters = members.filter(({ role }) => role === ClusterRole.LEADER || role === ClusterRole.VOTER);
   const bears = voters.filter(({ answers }) => answers).length - (Math.floor(voters.length / 2) + 1);

@@ -16,7 +16,7 @@ import { nodeStates } from "./words";
 
 const { getNode, listLeases } = NodeService.method;
 
-/** One node: what it owns, and what it alone may do. */
+/** The page of one node, with its partitions and leases. */
 export function NodePage() {
   const { node } = route.useParams();
   const { data, error } = useQuery(getNode, { node });

@@ -17,7 +17,7 @@ const choices = [
 ] as const;
 const wanted = { all: undefined, lost: NodeState.LOST, draining: NodeState.DRAINING };
 
-/** The processes that take part, those that are lost first. */
+/** Lists the nodes of the cluster, with lost ones first. */
 export function Nodes() {
   const { q = "", state = "all" } = route.useSearch();
   const navigate = route.useNavigate();

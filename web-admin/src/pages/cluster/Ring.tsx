@@ -21,7 +21,7 @@ import { purposes } from "./words";
 
 const { listPartitions, listRings, previewPlan } = RingService.method;
 
-/** The partitions of a ring by zones, each with its owner, and with its heir while it is handed over. */
+/** Lists a ring's partitions with their owner in each zone, and the next owner during a handover. */
 export function Ring() {
   const { purpose } = route.useParams();
   const navigate = useNavigate();
@@ -80,7 +80,7 @@ export function Ring() {
 
 const choices = (Object.keys(purposes) as Purpose[]).map((one) => [one, purposes[one].name] as const);
 
-/** What the control plane would do next; more may follow from it. */
+/** Renders the steps that the control plane plans next. They may lead to further steps. */
 const due = (steps: PlannedStep[]) =>
   steps.length
     ? steps.flatMap(({ sentences }) => sentences).map((sentence) => <div key={sentence}>{sentence}</div>)

@@ -9,15 +9,15 @@ import { Refusal } from "../../ui/Refusal";
 type Props<I extends DescMessage, O extends DescMessage> = {
   title: string;
   method: DescMethodUnary<I, O>;
-  /** Absent as long as there is nothing to ask. */
+  /** The request to send, or undefined while the form is incomplete. */
   request: MessageInitShape<I> | undefined;
   action: string;
-  /** What comes of it. */
+  /** The form's content, which describes the consequences. */
   children: ReactNode;
   onClose: () => void;
 };
 
-/** A change of the voters. It is no decision in the log, so it cannot be tried before: it is said what comes of it. */
+/** Confirms a membership change. That is not a control log command and has no dry run, so `children` explains it. */
 export function Sure<I extends DescMessage, O extends DescMessage>(props: Props<I, O>) {
   const { title, method, request, action, children, onClose } = props;
   const queries = useQueryClient();

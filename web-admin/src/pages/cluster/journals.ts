@@ -1,20 +1,23 @@
 import { type Lease, type Node, NodeState } from "takt-admin/gen/takt/admin/v1/nodes_pb";
 import type { AuditEntry } from "takt-admin/gen/takt/admin/v1/resources_pb";
 
-/** Who wrote the journal that a lease is for, `journal/NODE.MILLISECONDS.SLOT`; nothing for other leases. */
+/** Returns the node in a journal lease's name, `journal/NODE.MILLISECONDS.SLOT`, or undefined for other leases. */
 const writerOf = (lease: string) => /^journal\/(.+)\.\d+\.\d+$/.exec(lease)?.[1];
 
-/** One process has set out to bring another's journal into blocks. */
+/** A takeover, in which the process `by` writes the journal of the process `writer` to blocks. */
 export type Takeover = {
   id: string;
   writer: string;
   by: string;
   from: bigint;
-  /** Nothing while it goes on. `isLost`: the one that took it over is gone itself. */
+  /** Undefined while the takeover runs. `isLost` means that the process that took over lost the lease too. */
   end: { at: bigint; isLost: boolean } | undefined;
 };
 
-/** From the history of leases; both newest first. The console knows decisions by their sentences only. */
+/**
+ * Extracts the takeovers from the history of leases. Input and result are newest first. It parses the entries'
+ * sentences, because the console does not decode events.
+ */
 export function takeovers(entries: readonly Pick<AuditEntry, "at" | "sentences">[]): Takeover[] {
   const ends = new Map<string, Takeover["end"]>();
   const all: Takeover[] = [];
@@ -22,7 +25,7 @@ export function takeovers(entries: readonly Pick<AuditEntry, "at" | "sentences">
     for (const sentence of [...sentences].reverse()) {
       const [, by = "", verb, lease = ""] = /^Node (\S+) (has|gives back|loses) the lease (\S+)$/.exec(sentence) ?? [];
       const writer = writerOf(lease);
-      // Each process has the lease of its own journal, too.
+      // A process also leases its own journal, which is not a takeover.
       if (!writer || writer === by) continue;
       if (verb === "has") all.push({ id: `${lease} ${at}`, writer, by, from: at, end: ends.get(lease) });
       else ends.set(lease, { at, isLost: verb === "loses" });
@@ -31,15 +34,15 @@ export function takeovers(entries: readonly Pick<AuditEntry, "at" | "sentences">
   return all;
 }
 
-/** The recent spans of one journal, and the process that answers for them: nobody, while its writer is lost and it is not taken over. */
+/** A journal and the process `by` that serves its spans. `by` is absent if the writer is lost and not taken over. */
 export type Lane = { id: string; writer: string; zone: string; by?: string; since: bigint };
 
-/** A live store with a journal of its own is an ingester as well. */
+/** Returns whether the cluster uses Kafka. Without Kafka, every live store also has the ingester role. */
 export function isOverKafka(nodes: readonly Node[]): boolean {
   return nodes.some(({ roles }) => roles.includes("live_store") && !roles.includes("ingester"));
 }
 
-/** What nobody answers for first, then what is taken over. */
+/** Returns all lanes: first those that no process serves, then those that are taken over, then the normal ones. */
 export function lanes(nodes: readonly Node[], leases: readonly Lease[], past: readonly Takeover[]): Lane[] {
   const zoneOf = (name: string) => nodes.find(({ node }) => node === name)?.zone ?? "";
   const held = leases.flatMap(({ lease, node, grantedAt }) => {

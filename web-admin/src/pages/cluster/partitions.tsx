@@ -13,7 +13,7 @@ import { partitionStates } from "./words";
 type Nodes = ReadonlyMap<string, Node>;
 export const isGone = (node: Node | undefined) => node?.state === NodeState.LOST || node?.state === NodeState.LEFT;
 
-/** A column for each zone that owns anything. */
+/** Returns the columns of the partition table, including one for each zone with an assignment. */
 export function columns(
   partitions: readonly Partition[],
   nodes: Nodes,

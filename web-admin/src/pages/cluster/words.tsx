@@ -4,7 +4,7 @@ import { PartitionState, RingPurpose } from "takt-admin/gen/takt/admin/v1/ring_p
 import { State } from "../../ui/controls";
 import type { Purpose } from "./purposes";
 
-/** The rings by their place in an address, each with what it is for and which nodes own its partitions. */
+/** The rings by their name in URLs, each with its label and the node roles that can own its partitions. */
 export const purposes = {
   ingest: { ring: RingPurpose.INGEST, name: "Ingest", roles: ["ingester", "live_store"] },
   build: { ring: RingPurpose.BUILD, name: "Build blocks", roles: ["block_builder"] },

@@ -1,7 +1,7 @@
 import type { JobPayload } from "takt-admin/gen/takt/control/log/v1/jobs_pb";
 import { bytes, several } from "../../format/quantity";
 
-/** What a job is to do, in a sentence. */
+/** Describes a job's task in one sentence. */
 export function work({ kind }: JobPayload): string {
   const { case: name, value: it } = kind;
   switch (name) {

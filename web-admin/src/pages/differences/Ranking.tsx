@@ -13,7 +13,7 @@ import type { DifferencesSearch } from "./search";
 import { commonOperation, selectedTracesWith, tracesWith } from "./selections";
 import { type Difference, type Fraction, type Property, type Ranked, useRefinement } from "./useRefinement";
 
-/** With fewer spans on one side, an empty ranking says little about the attributes. */
+/** With fewer spans than this on either side, an empty ranking is inconclusive. */
 const FEW_SPANS = 10;
 
 type Props = {

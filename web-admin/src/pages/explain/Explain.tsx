@@ -18,7 +18,7 @@ import { became, gaps, likely, refusal } from "./fate";
 import { Missing } from "./Missing";
 import { Policies } from "./Policies";
 
-/** What became of a trace, who decided it, and what can still be done. */
+/** Explains the sampling decision for a trace: its outcome, the deciding policy and the available actions. */
 export function Explain() {
   const { trace: id } = route.useParams();
   const { tenant } = route.useSearch();

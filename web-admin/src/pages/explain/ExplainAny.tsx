@@ -5,7 +5,7 @@ import { Button } from "../../ui/controls";
 import { TextField } from "../../ui/Dialog";
 import css from "../traces/First.module.css";
 
-/** Asks for the trace that somebody misses. */
+/** The form that asks for the ID of a trace whose sampling decision to explain. */
 export function ExplainAny() {
   const search = route.useSearch();
   const navigate = useNavigate();

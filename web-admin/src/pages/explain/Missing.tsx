@@ -12,13 +12,13 @@ import { became } from "./fate";
 type Props = {
   id: string;
   tenant: string | undefined;
-  /** Why there may be more than was found. */
+  /** The reasons why the lookup was incomplete. */
   remarks?: string[];
   onLook: () => void;
   onLeave: () => void;
 };
 
-/** Instead of a trace that is not there: what that can mean, and what to do. */
+/** The page for a trace that was not found, with possible reasons and next steps. */
 export function Missing({ id, tenant, remarks = [], onLook, onLeave }: Props) {
   const { data: fate, error } = useFate(id, tenant);
   const doubts = [...new Set([...remarks, ...(fate?.remarks ?? []), ...(error ? [error.message] : [])])];

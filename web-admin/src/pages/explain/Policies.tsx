@@ -11,12 +11,12 @@ import { does } from "./fate";
 
 type Props = {
   of: Says[];
-  /** The number of the one that decided. */
+  /** The ID of the policy that decided. */
   by: number | undefined;
   tenant: string | undefined;
 };
 
-/** What each policy does with traces like one. Who may not read policies sees their names. */
+/** Shows how each policy treats similar traces. Users who may not read policies see their names but not their rules. */
 export function Policies({ of, by, tenant }: Props) {
   const whose = useWhose(tenant);
   const { data } = useQuery(PolicyService.method.getPolicySet, { tenant: whose }, { enabled: !!whose, retry: false });

@@ -3,10 +3,10 @@ import { part, several } from "../../format/quantity";
 import { spaced } from "../../format/text";
 import { asMoment, seconds } from "../../format/time";
 
-/** Of one that was deleted, the number is left. */
+/** Returns a policy's name, or a label with its ID if the policy was deleted. */
 export const called = ({ id, name }: NonNullable<Fate["policy"]>) => name ?? `policy ${id}`;
 
-/** What became of a trace, as short as it can be said. */
+/** Summarises the sampling outcome of a trace in a few words. */
 export function became({
   outcome,
   policy,
@@ -29,10 +29,10 @@ export function became({
   }
 }
 
-/** How many traces one stands for whose like are kept in part: itself, and those that were dropped. */
+/** Formats the number of traces that one kept trace represents at the sample rate `share`. */
 export const standsFor = (share: number) => Number((1 / share).toPrecision(2)).toLocaleString("en-GB");
 
-/** How likely that was, and what follows from it; nothing if nobody knows. */
+/** Explains the sample rate of similar traces, or a restore by a late span. Returns undefined if neither is known. */
 export function likely({
   outcome,
   share,
@@ -49,7 +49,7 @@ export function likely({
     : `${all}; this trace was not selected.`;
 }
 
-/** What a policy does with traces like one. */
+/** Describes how a policy treats similar traces. */
 export function does({ effect, share = 1, isShadow }: Omit<Says, "id" | "name">): string {
   if (effect === "pass") return "Does not apply";
   if (effect === "adapt") return `${isShadow ? "Would keep" : "Keeps"} some of them, depending on traffic`;
@@ -57,13 +57,13 @@ export function does({ effect, share = 1, isShadow }: Omit<Says, "id" | "name">)
   return `${verb} ${share < 1 ? part(share) : "all"} of them`;
 }
 
-/** When and why spans of it were not taken, if any were not. */
+/** Describes when and why spans of a trace were rejected. Returns undefined if none were. */
 export function refusal({ outcome, refused }: Pick<Fate, "outcome" | "refused">): string | undefined {
   const which = outcome === "refused" ? "The trace's spans" : "Some of the trace's spans";
   return refused && `${which} were rejected on ${asMoment(seconds(refused.at))}: ${spaced(refused.reason)}.`;
 }
 
-/** What policies could not see of a trace. */
+/** Describes the parts of a trace that the policies did not see: late spans, a missing root and missing parents. */
 export const gaps = ({ lateSpans, missingParents, hasRoot }: Partial<NonNullable<Fate["trace"]>> = {}): string =>
   [
     lateSpans && `${several(lateSpans, "span")} arrived after the decision.`,

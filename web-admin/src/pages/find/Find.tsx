@@ -105,7 +105,7 @@ function Results({ found, value, search }: { found: FindResponse; value: string;
     }),
     [search, value],
   );
-  // The search page needs a time range. Without one of the user's, this one contains the results.
+  // The search page needs a time range. If the user chose none, use one that contains the results.
   const range = useMemo(() => {
     if (search.since || search.from !== undefined) return {};
     if (traces.length === 0) return LONGEST_SEARCH;

@@ -13,19 +13,19 @@ import { type Difference, differences } from "./facts";
 import css from "./History.module.css";
 import { kinds } from "./kinds";
 
-// More than that nobody reads; who wants all of it asks `takt ctl log diff`.
+// Maximum number of differences shown. `takt ctl log diff` lists them all.
 const MOST = 500;
 
 type Props = { from: number; to: number | undefined; tenant: string; resources: Resource[] };
 
-/** What stands differently at two revisions, thing by thing. */
+/** Lists the resources that differ between two revisions. */
 export function Between({ from, to, tenant, resources }: Props) {
   const transport = useTransport();
   const { data, error } = useQuery({
     queryKey: ["differences", from, to, tenant, resources],
     placeholderData: keepPreviousData,
     queryFn: async ({ signal }) => {
-      // By name: a thing that is told twice is one.
+      // Keyed by resource, so that one that is sent twice appears once.
       const found = new Map<string, DiffResponse>();
       const asked = { fromRevision: BigInt(from), toRevision: BigInt(to ?? 0), tenant, resources };
       for await (const one of createClient(LogService, transport).diff(asked, { signal, timeoutMs: 60_000 })) {

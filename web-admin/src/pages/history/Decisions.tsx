@@ -18,14 +18,14 @@ import css from "./Decisions.module.css";
 
 type Props = {
   label: string;
-  /** Which decisions, as `ListHistory` is asked. */
+  /** The filters of the `ListHistory` request. */
   about: MessageInitShape<typeof ListHistoryRequestSchema>;
-  /** What can be done about one. */
+  /** Renders the actions for an entry. */
   act?: (entry: AuditEntry) => ReactNode;
   empty: ReactNode;
 };
 
-/** Who decided what and when, newest first. Older ones come when they are asked for. */
+/** Lists control log entries with their author and time, newest first. Loads older entries on request. */
 export function Decisions({ label, about, act, empty }: Props) {
   const { data, error, hasNextPage, isFetchingNextPage, fetchNextPage } = useInfiniteQuery(
     ResourceService.method.listHistory,

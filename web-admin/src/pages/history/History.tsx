@@ -18,7 +18,7 @@ const choices = [
   ["reports", "Node reports"],
 ] as const;
 
-/** Who decided what and when; and what is different between two revisions. */
+/** The History page, which lists the changes in the control log and compares two revisions. */
 export function History() {
   const { about = "all", tenant = "", from, to } = route.useSearch();
   const navigate = route.useNavigate();
@@ -70,7 +70,7 @@ export function History() {
   );
 }
 
-/** Two revisions to compare; the later one may be now. */
+/** The form for choosing two revisions to compare. An empty second field means the current revision. */
 function Revisions({ from, to }: { from: number | undefined; to: number | undefined }) {
   const navigate = route.useNavigate();
   const [first, setFirst] = useState(from === undefined ? "" : String(from));

@@ -1,3 +1,3 @@
-/** What a history can be about. Apart from the kinds of things that are meant, so that the first page does not load those. */
+/** The categories of the History page. They are separate from `kinds.ts`, so that the first page need not load it. */
 export const ABOUTS = ["all", "tenants", "access", "money", "cluster", "reports"] as const;
 export type About = (typeof ABOUTS)[number];

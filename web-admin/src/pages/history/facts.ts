@@ -6,7 +6,7 @@ import { asMoment } from "../../format/time";
 
 export type Difference = { name: string; before: string | undefined; after: string | undefined };
 
-/** Which fields of a thing are not as they were, in the order of their names. */
+/** Returns the fields that differ between two versions of a resource, sorted by name. */
 export function differences(
   schema: DescMessage | undefined,
   before: Message | undefined,
@@ -20,11 +20,11 @@ export function differences(
     .map((name) => ({ name, before: was.get(name), after: is.get(name) }));
 }
 
-/** All that a message says, by the names of its fields, those of inner ones behind those of the outer. */
+/** Flattens a message into formatted values by field name. Nested fields have their parent's name as a prefix. */
 function facts(schema: DescMessage | undefined, message: Message | undefined): Map<string, string> {
   const found = new Map<string, string>();
   if (schema && message) collect(reflect(schema, message), "", found);
-  // They change with every change, and say nothing.
+  // These differ after every change, so they are noise.
   for (const name of ["version", "hash"]) found.delete(name);
   return found;
 }
@@ -33,7 +33,7 @@ function collect(message: ReflectMessage, before: string, found: Map<string, str
   for (const field of message.sortedFields) {
     if (!message.isSet(field)) continue;
     const name = `${before}${wordsOf(field)}`;
-    // What people say of a thing is the thing.
+    // The fields of `spec` are shown as the resource's own, without a prefix.
     const inner = field.name === "spec" ? "" : `${name}, `;
     const add = (at: string, value: unknown) => {
       if (field.message && isMessage(value)) collect(value, at === name ? inner : `${at}, `, found);
@@ -50,7 +50,7 @@ function collect(message: ReflectMessage, before: string, found: Map<string, str
   }
 }
 
-/** One of a list goes by what it is called and of which kind it is; only where it is neither, by its place. */
+/** Flattens a list item. Names it after its string and enum fields, or after its position if it has none. */
 function element(message: ReflectMessage, list: string, at: number, found: Map<string, string>) {
   const names = message.sortedFields.filter(
     (field) => message.isSet(field) && (field.fieldKind === "enum" || field.scalar === ScalarType.STRING),
@@ -69,7 +69,7 @@ const wordsOf = ({ name }: { name: string }) => name.replaceAll("_", " ");
 const isMessage = (value: unknown): value is ReflectMessage =>
   typeof value === "object" && value !== null && "sortedFields" in value;
 
-/** As the API keeps it: `fixed64` are moments, signed numbers of 64 bits are millionths of a currency's unit. */
+/** Formats a field's value. By the API's convention, `fixed64` is a timestamp and `int64` is money in micro-units. */
 function written(value: unknown, scalar: ScalarType | undefined, of: DescEnum | undefined): string {
   if (of) {
     const name = of.value[Number(value)]?.localName ?? String(value);

@@ -1,7 +1,7 @@
 import { Resource } from "takt-admin/gen/takt/admin/v1/subjects_pb";
 import type { About } from "./abouts";
 
-/** What a thing of the control plane is called. */
+/** The label of each kind of resource. */
 export const kinds: Record<Resource, string> = {
   [Resource.UNSPECIFIED]: "Resource",
   [Resource.TENANT]: "Tenant",
@@ -28,7 +28,7 @@ export const kinds: Record<Resource, string> = {
 const { TENANT, OVERRIDES, POLICY_SET, ACCESS_POLICY, TOKEN, OIDC_ISSUER, LICENCE, ACCOUNT, RATE_CARD } = Resource;
 const { CREDIT, INVOICE, USAGE, JOB, NODE, CLUSTER, RING, PARTITION, LEASE, SEGMENT } = Resource;
 
-/** The kinds of each. Usage that nodes report every hour is nobody's decision, and has to be asked for. */
+/** The kinds of resource in each category. "All" omits usage, because nodes report it automatically every hour. */
 export const abouts: Record<About, Resource[]> = {
   all: [
     ...[TENANT, OVERRIDES, POLICY_SET, ACCESS_POLICY, TOKEN, OIDC_ISSUER, LICENCE, ACCOUNT, RATE_CARD, CREDIT],

@@ -17,11 +17,11 @@ import type { InvoiceRow } from "./rows";
 type Refused = { row: InvoiceRow; why: string };
 type Props = { rows: InvoiceRow[]; held: InvoiceRow[]; onClose: () => void };
 
-/** So many are tried out at once; a browser has six connections. */
+/** Number of concurrent dry runs. A browser has only six connections to a server. */
 const AT_ONCE = 4;
 const NAMED = 10;
 
-/** Makes drafts final. Each is tried out first, and it is said of which that is refused. */
+/** The dialog that finalises several drafts. It does a dry run for each first, and lists those that are rejected. */
 export function FinaliseMany({ rows: shown, held, onClose }: Props) {
   const wanted = useFirst(shown); // the list empties while it is worked off
   const [made, setMade] = useState<number>();
@@ -44,7 +44,7 @@ export function FinaliseMany({ rows: shown, held, onClose }: Props) {
       return { rows: wanted.filter((_, at) => sentences[at]), sentence: sentences.find(Boolean), refused };
     },
     staleTime: Number.POSITIVE_INFINITY,
-    // Once the work has begun, those that are final would count as refused.
+    // After finalising has started, a new dry run would report the finalised invoices as rejected.
     enabled: made === undefined,
   });
   const { rows = wanted, sentence } = plan ?? {};
@@ -58,7 +58,7 @@ export function FinaliseMany({ rows: shown, held, onClose }: Props) {
         .catch((error: unknown) => fail((before) => [...before, { row, why: ConnectError.from(error).rawMessage }]));
       setMade((made = 0) => made + 1);
     };
-    // One after the other, so that their numbers are in the order of the list.
+    // One at a time, so that the invoice numbers follow the order of the list.
     await each(rows, 1, one, stop.current.signal);
     await queries.invalidateQueries({
       queryKey: createConnectQueryKey({ schema: BillingService, cardinality: undefined }),

@@ -44,7 +44,7 @@ export function Invoices() {
   const names = useNames();
   const { pages, more, error } = useWhole(listInvoices, { period: month, standings: asked[tab] });
   const all = useMemo(() => pages?.flatMap((one) => one.invoices), [pages]);
-  // Where all are of one month, each stands beside the one before.
+  // If all invoices are for one month, compare each with that of the previous month.
   const period = month || (all && new Set(all.map((one) => one.period)).size === 1 ? all[0]?.period : undefined);
   const bills = useBills(period && before(period));
   const last = useMemo(() => new Map(bills?.map((one) => [`${one.tenant} ${one.currency}`, one])), [bills]);
@@ -55,7 +55,7 @@ export function Invoices() {
   const isHeld = useIsHeld();
   const final = shown?.filter(({ invoice }) => !isHeld(invoice)) ?? [];
   const held = shown?.filter(({ invoice }) => isHeld(invoice)) ?? [];
-  // The server has counted those, too, that are still to come.
+  // The server's count includes the pages that are not loaded yet.
   const counted = more && !q ? pages?.[0] : undefined;
   const lacks = (rows = 0) => (more ? "The list is still loading" : rows ? undefined : "No invoices to include");
   const save = () =>
@@ -126,7 +126,7 @@ export function Invoices() {
 
 const amount = ({ invoice }: InvoiceRow) => [invoice.currency, invoice.total] as const;
 
-/** Space or `x` on a row leaves it out, or takes it in again. */
+/** Handles Space and `x` on a row, which exclude the draft from finalising or include it again. */
 function leaveOut(event: KeyboardEvent) {
   const box = (event.target as HTMLElement).closest("[role=row]")?.querySelector<HTMLElement>("[role=checkbox]");
   if (!box || (event.key !== "x" && event.key !== " ")) return;
@@ -134,7 +134,7 @@ function leaveOut(event: KeyboardEvent) {
   event.preventDefault();
 }
 
-/** Who has a number in hand does not know how its invoice stands. */
+/** Links to the other tabs that have matches. A user who searches for an invoice number may not know its state. */
 function Fits({ q, month, names }: { q: string; month: string; names: ReadonlyMap<string, string> }) {
   const { pages = [] } = useWhole(listInvoices, { period: month });
   const found = rowsOf(

@@ -10,9 +10,9 @@ import { title } from "./lines";
 type Props = {
   invoice: Invoice;
   name: string;
-  /** That of the month before; its amounts stand beside these, but not on paper. */
+  /** The previous month's invoice. Its amounts are shown for comparison, but not printed. */
   before: Invoice | undefined;
-  /** What credits and commitments were given for, by id. */
+  /** The reason for each credit and commitment, by ID. */
   reasons: ReadonlyMap<string, string>;
 };
 

@@ -13,7 +13,7 @@ import css from "./Invoice.module.css";
 const { draftInvoice, finaliseInvoice, payInvoice, voidInvoice, writeOffInvoice } = BillingService.method;
 type Props = { invoice: Invoice; name: string };
 
-/** The one thing to do next with an invoice, what it entails, and what else can be done. */
+/** Shows the next step for an invoice with its consequences, and the other available actions. */
 export function Steps({ invoice, name }: Props) {
   const owed = money(invoice.total, invoice.currency);
   const correct = (

@@ -11,7 +11,7 @@ import css from "./Invoice.module.css";
 
 const FEW = 10;
 
-/** Whose usage it is that is billed, where the tenant tells its costs apart by labels such as a team or a service. */
+/** Shows an invoice's usage by cost attribution label, such as team or service, if the tenant has such labels. */
 export function ToldApart({ invoice, before }: { invoice: Invoice; before: Invoice | undefined }) {
   const [all, show] = useState(false);
   const rows = toldApart(invoice.lines, before?.lines ?? []).sort((a, b) => Number(b.now - a.now));

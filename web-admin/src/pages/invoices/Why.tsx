@@ -4,7 +4,7 @@ import { differences, type Whose } from "./compare";
 import css from "./Invoice.module.css";
 import { title } from "./lines";
 
-/** What makes a bill higher or lower than the one before. */
+/** Explains why an invoice is higher or lower than the previous one. */
 export function Why({ now, before }: { now: Invoice; before: Invoice }) {
   const more = now.total - before.total;
   const parts = differences(now, before);
@@ -41,7 +41,7 @@ const grown = ({ now, before }: Pick<Whose, "now" | "before">, currency: string)
 
 const FEW = 4;
 
-/** Whose the difference is: who makes most of it, and all others as one. */
+/** Breaks down a difference by label values. Lists the largest contributors and sums up the rest. */
 function Shares({ of, currency }: { of: readonly Whose[]; currency: string }) {
   const [few, rest] = of.length > FEW + 1 ? [of.slice(0, FEW), of.slice(FEW)] : [of, []];
   const others = rest.reduce((all, { now, before }) => ({ now: all.now + now, before: all.before + before }), {

@@ -24,7 +24,7 @@ const number: Column<InvoiceRow> = {
   order: ["number", ({ invoice }) => invoice.number || undefined],
   width: "48px",
   number: true,
-  // A draft that was taken back has none.
+  // A voided draft has no number.
   cell: ({ invoice }) => invoice.number > 0n && String(invoice.number),
 };
 const period: Column<InvoiceRow> = {
@@ -78,7 +78,7 @@ const taken: Column<InvoiceRow> = {
   cell: ({ invoice }) => <Taken invoice={invoice} />,
 };
 
-/** What the list says of invoices that stand alike. */
+/** The columns of the invoice list for each tab. */
 export const columns: Record<Tab, readonly Column<InvoiceRow>[]> = {
   draft: [taken, tenant, period, before, change, total],
   due: [number, tenant, period, day("Finalised", "finalisedAt"), total],
@@ -86,7 +86,7 @@ export const columns: Record<Tab, readonly Column<InvoiceRow>[]> = {
   over: [number, tenant, period, standing, reference, total],
 };
 
-/** What is half as much again asks for a look. */
+/** Shows the change from the previous month, with a warning for an increase of more than 50 %. */
 function Grown({ now, before }: { now: bigint; before: bigint }) {
   const text = percent(now, before);
   if (!text) return null;

@@ -1,17 +1,17 @@
 import { type Invoice, type InvoiceLine, InvoiceLineKind } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 import { namesOf } from "../money/labels";
 
-/** What of a bill is of one kind: all tiers of a SKU, or all credits. */
+/** The sum of related invoice lines, such as all tiers of a SKU or all credits, in this and the previous month. */
 export type Part = { kind: InvoiceLineKind; name: string; now: bigint; before: bigint; whose: Whose[] };
-/** What somebody's usage brought to it, by the labels that the tenant tells its costs apart with. */
+/** The amount attributed to one set of cost attribution labels, in this and the previous month. */
 export type Whose = { name: string; now: bigint; before: bigint };
 
-// Credits and commitments go by ids, which say nothing from one month to the next.
+// Credits and commitments are named by ID, which is useless for matching lines across months.
 const nameOf = ({ kind, name }: InvoiceLine) => (kind === InvoiceLineKind.USAGE ? name : "");
 
 export const keyOf = (line: InvoiceLine) => `${line.kind} ${nameOf(line)} ${line.tier}`;
 
-/** Where two bills differ, the largest difference first. */
+/** Returns the parts in which two invoices differ, largest difference first. */
 export function differences(now: Invoice, before: Invoice): Part[] {
   const parts = new Map<string, Part>();
   for (const line of [...now.lines, ...before.lines]) {
@@ -23,13 +23,13 @@ export function differences(now: Invoice, before: Invoice): Part[] {
   return changed([...parts.values()]);
 }
 
-/** Whose it is that differs. Nobody knows, where it was not told apart in both months. */
+/** Returns the label sets whose amounts changed. Returns none unless both months have cost attribution. */
 export const whose = (now: readonly InvoiceLine[], before: readonly InvoiceLine[]): Whose[] =>
   [now, before].some((lines) => lines.some(({ amount, parts }) => amount > 0n && parts.length === 0))
     ? []
     : changed(toldApart(now, before));
 
-/** What the usage with the same labels brought to the lines of two months. */
+/** Sums the lines of two months by their cost attribution labels. */
 export function toldApart(now: readonly InvoiceLine[], before: readonly InvoiceLine[]): Whose[] {
   const all = new Map<string, Whose>();
   const add = (lines: readonly InvoiceLine[], when: "now" | "before") => {
@@ -53,7 +53,7 @@ function changed<T extends { now: bigint; before: bigint }>(all: T[]): T[] {
 
 const abs = (value: bigint) => (value < 0n ? -value : value);
 
-/** How much more or less, in whole percent; nothing where there was nothing. */
+/** Formats the relative change in whole percent. Returns undefined if `before` is not positive. */
 export function percent(now: bigint, before: bigint): string | undefined {
   if (before <= 0n) return undefined;
   const change = Number(((now - before) * 1000n) / before) / 10;

@@ -9,7 +9,7 @@ const HEAD = "number,tenant,name,month,currency,total,standing,rate card,drafted
 /** Other programs match on these values, so they stay fixed where the console's labels differ. */
 const states = { ...words, [InvoiceStanding.FINAL]: "To be paid", [InvoiceStanding.VOID]: "Taken back" };
 
-/** Invoices as a table for other programs: amounts as plain numbers, days as in ISO 8601. */
+/** Formats invoices as CSV for other programs, with plain numbers and ISO 8601 dates. */
 export function csv(invoices: Invoice[], names: ReadonlyMap<string, string>): string {
   const rows = invoices.map((it) =>
     [
@@ -25,7 +25,7 @@ export function csv(invoices: Invoice[], names: ReadonlyMap<string, string>): st
 
 const day = (unixNanos: bigint) => (unixNanos ? date(unixNanos).toISOString().slice(0, 10) : "");
 
-/** What a spreadsheet would take for a formula gets an apostrophe; a number stays one. */
+/** Escapes a CSV cell. Prefixes an apostrophe if a spreadsheet would read it as a formula, unless it is a number. */
 function cell(text: string): string {
   const safe = /^[=+@\t\r-]/.test(text) && !/^-?[\d.]+$/.test(text) ? `'${text}` : text;
   return /[",\r\n]/.test(safe) ? `"${safe.replaceAll('"', '""')}"` : safe;

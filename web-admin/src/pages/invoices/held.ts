@@ -1,15 +1,15 @@
 import { useSyncExternalStore } from "react";
 import type { Invoice } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 
-// Drafts that are left out when many are made final. Who holds one back opens it and corrects it, so the tab remembers them, and by
-// tenant and month: a draft that is made anew has another id.
+// The drafts that are excluded from bulk finalising. Users leave the list to correct them, so session storage keeps
+// them. They are keyed by tenant and month, because a recreated draft has a new ID.
 const KEY = "takt.held-back";
 const heard = new Set<() => void>();
 let held: ReadonlySet<string> = new Set(sessionStorage.getItem(KEY)?.split(" "));
 
 const nameOf = ({ tenant, period }: Invoice) => `${tenant}/${period}`;
 
-/** Leaves a draft out, or takes it in again. */
+/** Toggles whether a draft is excluded from bulk finalising. */
 export function turn(invoice: Invoice) {
   const next = new Set(held);
   if (!next.delete(nameOf(invoice))) next.add(nameOf(invoice));

@@ -16,11 +16,11 @@ const said: Record<InvoiceLineKind, string> = {
   [InvoiceLineKind.PURCHASE]: "Commitment",
 };
 
-/** What a line is called; `name` is its SKU, and the id of a credit or commitment says nothing to anybody. */
+/** Returns the title of an invoice line: the SKU for usage, and otherwise a label for its kind instead of an ID. */
 export const title = ({ kind, name }: Pick<InvoiceLine, "kind" | "name">) =>
   kind === InvoiceLineKind.USAGE ? capital(name) : said[kind];
 
-/** What credits and commitments were given for, by id. */
+/** Returns the reason for each credit and commitment, by ID. */
 export const reasons = (credits: Credit[] = [], commitments: Commitment[] = []): ReadonlyMap<string, string> =>
   new Map([
     ...credits.map(({ credit, grant }) => [credit, grant?.reason ?? ""] as const),

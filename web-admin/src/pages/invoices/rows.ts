@@ -2,7 +2,7 @@ import type { Invoice } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 
 export type InvoiceRow = { invoice: Invoice; name: string; before?: Invoice | undefined };
 
-/** Invoices with the names of their tenants and those of the month before, as far as they fit the text; by name, then by month. */
+/** Returns a row for each invoice that matches `text` by tenant or number, sorted by tenant name and month. */
 export function rows(
   invoices: Invoice[],
   text: string,
@@ -23,6 +23,6 @@ export function rows(
     .sort((a, b) => a.name.localeCompare(b.name, "en") || a.invoice.period.localeCompare(b.invoice.period));
 }
 
-/** How many times that of the month before it is. */
+/** Returns the ratio of an invoice's total to that of the previous month. */
 export const grown = ({ invoice, before }: InvoiceRow) =>
   before?.total ? Number(invoice.total) / Number(before.total) : undefined;

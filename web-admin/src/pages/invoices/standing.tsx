@@ -12,7 +12,7 @@ export const words: Record<InvoiceStanding, string> = {
   [InvoiceStanding.WRITTEN_OFF]: "Written off",
 };
 
-/** What each tab asks for. */
+/** The invoice states that each tab lists. */
 export const asked: Record<Tab, InvoiceStanding[]> = {
   draft: [InvoiceStanding.DRAFT],
   due: [InvoiceStanding.FINAL],
@@ -20,7 +20,7 @@ export const asked: Record<Tab, InvoiceStanding[]> = {
   over: [InvoiceStanding.VOID, InvoiceStanding.WRITTEN_OFF],
 };
 
-/** Colour only where somebody still has to do something, or nobody can any more. */
+/** Shows an invoice's state. Only unpaid and written-off invoices get a colour. */
 export function Standing({ of }: { of: Invoice }) {
   if (of.standing === InvoiceStanding.FINAL) return <State tone="warn">{words[of.standing]}</State>;
   if (of.standing === InvoiceStanding.WRITTEN_OFF) return <State tone="bad">{words[of.standing]}</State>;

@@ -1,3 +1,3 @@
-/** The tabs of the list of invoices. Apart from what they ask for, so that the first page does not load that. */
+/** The tabs of the invoice list. They are separate from `standing.tsx`, so that the first page need not load it. */
 export const TABS = ["draft", "due", "paid", "over"] as const;
 export type Tab = (typeof TABS)[number];

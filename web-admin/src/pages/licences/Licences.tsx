@@ -114,7 +114,7 @@ export function Licences() {
   );
 }
 
-/** How they stand, and which of their limits are passed: those needs are about no licence in particular. */
+/** Shows the combined state of all licences, and the exceeded limits (the Attention items that name no licence). */
 function Together({ status }: { status: GetLicenceStatusResponse }) {
   const needs = useQuery(AttentionService.method.getAttention, {}).data?.needs ?? [];
   const passed = needs.filter(({ subject }) => subject?.resource === Resource.LICENCE && !subject.name);

@@ -1,7 +1,7 @@
 import { LicenceState } from "takt-admin/gen/takt/admin/v1/licences_pb";
 import { LicenceStanding } from "takt-admin/gen/takt/control/log/v1/licences_pb";
 
-/** What all licences together come to. */
+/** The message for each combined state of all licences. */
 export const states: Record<LicenceState, string> = {
   [LicenceState.UNSPECIFIED]: "The licence status is unknown.",
   [LicenceState.UNLICENSED]: "No licence is installed, and nothing is restricted.",
@@ -12,7 +12,7 @@ export const states: Record<LicenceState, string> = {
     "All licences have expired. You cannot create tenants or policies. Ingestion and queries continue.",
 };
 
-/** How one licence stands, with a colour where somebody should look. */
+/** The label for each state of a single licence, with a colour if it needs attention. */
 export const standings: Record<LicenceStanding, readonly [text: string, tone?: "warn" | "bad"]> = {
   [LicenceStanding.UNSPECIFIED]: ["Unknown"],
   [LicenceStanding.PENDING]: ["Not yet valid"],

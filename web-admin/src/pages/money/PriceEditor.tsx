@@ -18,7 +18,7 @@ const units = [1n, 1_000n, 1_000_000n, 1_000_000_000n, 1_000_000_000_000n];
 
 type Props = { currency: string; prices: PriceDraft[]; onWrite: (prices: PriceDraft[]) => void };
 
-/** Prices by SKU with their tiers. */
+/** The editor for a price list, with the tiers of each SKU. */
 export function PriceEditor({ currency, prices, onWrite }: Props) {
   const put = (at: number, price: PriceDraft) => onWrite(prices.with(at, price));
   return (

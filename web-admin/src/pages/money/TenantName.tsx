@@ -1,6 +1,6 @@
 import css from "./TenantName.module.css";
 
-/** What people call a tenant, and its id, where that is something else. */
+/** Shows a tenant's display name, and its ID if that differs. */
 export const TenantName = ({ id, name }: { id: string; name: string }) => (
   <>
     <b className={css.name}>{name}</b>

@@ -1,13 +1,13 @@
-/** Under this value of a label stands what has none, as the server writes it. */
+/** The label value that the server reports for usage without the label. */
 export const NOBODY = "__missing__";
-/** And under this one, what is of too many to tell them apart. */
+/** The label value that the server reports for usage beyond the limit on distinct label values. */
 export const OTHERS = "__overflow__";
 
-/** A value of a label, as people read it. */
+/** Formats a label value for display. */
 export const nameOf = (value: string) =>
   value === NOBODY ? "Unattributed" : value === OTHERS ? "Other (too many label values)" : value;
 
-/** Several labels as one name; those that say nothing are left out. */
+/** Joins the values of several labels into one name. Omits missing and repeated values. */
 export function namesOf(labels: Record<string, string>): string {
   const said = [...new Set(Object.values(labels))].filter((value) => value !== NOBODY);
   return said.map(nameOf).join(", ") || nameOf(NOBODY);

@@ -2,18 +2,18 @@ import { create } from "@bufbuild/protobuf";
 import { type Price, type PriceList, PriceListSchema, PriceScheme } from "takt-admin/gen/takt/control/log/v1/ledger_pb";
 import { micro, plain, scaled } from "../../format/money";
 
-/** A price while it is written. Quantities are in `step(unit)`, amounts in the unit of the currency. */
+/** The form state of a price. Quantities are multiples of `step(unit)`, and amounts are in currency units. */
 export type PriceDraft = {
   sku: string;
   dimension: string;
   unit: bigint;
   included: string;
   scheme: PriceScheme;
-  /** The last has no bound, whatever it says. */
+  /** The price tiers. The last one is unlimited, so its `upTo` is ignored. */
   tiers: { upTo: string; price: string }[];
 };
 
-/** What quantities of a price are written in: gigabytes, where a gigabyte has a price; 3,600 seconds have no decimals. */
+/** Returns the unit for entering quantities: the pricing unit if it is a power of ten (1 GB), otherwise 1 (3,600 s). */
 export const step = (unit: bigint) => (/^10*$/.test(String(unit)) ? unit : 1n);
 
 export const GB = 1_000_000_000n;
@@ -27,7 +27,7 @@ export const fresh = (): PriceDraft => ({
   tiers: [{ upTo: "", price: "" }],
 });
 
-/** How prices stand, to be changed. */
+/** Converts prices to their form state. */
 export const written = (prices: Record<string, Price>): PriceDraft[] =>
   Object.entries(prices).map(([sku, price]) => ({
     sku,
@@ -41,13 +41,13 @@ export const written = (prices: Record<string, Price>): PriceDraft[] =>
     })),
   }));
 
-/** Whether something that was typed for a number is none. */
+/** Returns whether any numeric field contains text that is not a valid number. */
 export const isMistyped = ({ unit, included, tiers }: PriceDraft) =>
   [included, ...tiers.slice(0, -1).map(({ upTo }) => upTo)].some(
     (text) => text && scaled(text, step(unit)) === undefined,
   ) || tiers.some(({ price }) => price && micro(price) === undefined);
 
-/** What was written, as the server takes it; nothing while a number is missing or is none. */
+/** Converts the form state to a price list. Returns undefined if a SKU or a number is missing or invalid. */
 export function read(drafts: PriceDraft[], minimum: bigint): PriceList | undefined {
   const prices: Record<string, Price> = {};
   for (const { sku, dimension, unit, included, scheme, tiers } of drafts) {
@@ -74,7 +74,7 @@ export function read(drafts: PriceDraft[], minimum: bigint): PriceList | undefin
   return create(PriceListSchema, { prices, minimum });
 }
 
-/** `quantity` of `unit` with all its digits; `unit` is a power of ten. */
+/** Formats `quantity / unit` as an exact decimal. `unit` must be a power of ten. */
 function decimal(quantity: bigint, unit: bigint): string {
   const places = String(unit).length - 1;
   const part = String(quantity % unit)

@@ -124,7 +124,7 @@ const Delete = ({ card, onClose }: { card: RateCard; onClose: () => void }) => (
   />
 );
 
-/** How many tenants pay by each card this month. */
+/** Returns the number of tenants on each rate card in the month shown. */
 function useUsers(): ReadonlyMap<string, number> {
   const { pages } = useWhole(LedgerService.method.listAccounts, {});
   const [now = ""] = lastMonths(1, useShownDate());

@@ -7,14 +7,14 @@ import { Field, TextField } from "../../ui/Dialog";
 import { PriceEditor } from "../money/PriceEditor";
 import { fresh, type PriceDraft, read, written } from "../money/prices";
 
-/** New prices of `card`, or a card of its own that may begin as one `like` another. */
+/** The form that sets new prices for `card`, or creates a rate card, optionally as a copy of `like`. */
 export function SetPrices({ card, like, onClose }: { card?: RateCard; like?: RateCard; onClose: () => void }) {
   const [now = "", before = ""] = lastMonths(2);
   const [name, setName] = useState(card?.card ?? "");
   const [currency, setCurrency] = useState((card ?? like)?.currency ?? "EUR");
-  // A new card begins with the last month, to be tried on its bills.
+  // A new card starts in the previous month, so that it can be simulated on that month's invoices.
   const [from, setFrom] = useState(card ? now : before);
-  // What is not touched stays as it is in the month that is chosen.
+  // Unedited fields keep the values that apply in the chosen month.
   const last = (card ? holding(card.prices, from) : like?.prices.at(-1))?.list;
   const [minimum = last?.minimum ? plain(last.minimum) : "", setMinimum] = useState<string>();
   const [prices = last ? written(last.prices) : [fresh()], setPrices] = useState<PriceDraft[]>();

@@ -45,7 +45,7 @@ const untried = columns.slice(0, -2);
 const to = ({ invoice: { tenant, invoice } }: Row) =>
   ({ to: "/invoices/$tenant/$invoice", params: { tenant, invoice } }) as const;
 
-/** Last month's bills, had everybody paid by one card. Nothing is written. */
+/** Simulates last month's invoices as if every tenant with the card's currency had used it. Changes nothing. */
 export function Tried() {
   const { card } = route.useParams();
   const scroller = useRef<HTMLDivElement>(null);

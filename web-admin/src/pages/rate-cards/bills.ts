@@ -1,6 +1,6 @@
 import { type Invoice, InvoiceLineKind } from "takt-admin/gen/takt/admin/v1/ledger_pb";
 
-/** What usage came to, the minimum included. Credits and tax are left out: those of then are used up by now. */
+/** Sums an invoice's usage and minimum charges. Excludes tax, and credits because those have been used up since. */
 export const charges = ({ lines }: Invoice): bigint =>
   lines
     .filter(({ kind }) => kind === InvoiceLineKind.USAGE || kind === InvoiceLineKind.MINIMUM)

@@ -5,10 +5,10 @@ import { BillingService, type Invoice } from "takt-admin/gen/takt/admin/v1/ledge
 import { each } from "../../api/each";
 import { charges } from "./bills";
 
-/** What a bill would be by the card, or why there is none. */
+/** The simulated charges under a rate card, or the error that prevented the simulation. */
 export type Tried = { amount: bigint } | { why: string };
 
-/** What the usage behind each invoice would cost by another card, by tenant: asked four at a time, and told as it comes. */
+/** Prices each invoice's usage with `card`, four requests at a time. Returns the results by tenant as they arrive. */
 export function useTried(card: string, invoices: readonly Invoice[] | undefined): ReadonlyMap<string, Tried> {
   const transport = useTransport();
   const [tried, tell] = useState<ReadonlyMap<string, Tried>>(new Map());
@@ -23,7 +23,7 @@ export function useTried(card: string, invoices: readonly Invoice[] | undefined)
         (error: unknown): Tried => ({ why: ConnectError.from(error).rawMessage }),
       );
       found.set(tenant, answer);
-      // The page is drawn again for every tenth, not for each.
+      // Render after every tenth result instead of after each one.
       if (!stop.signal.aborted && (found.size % 10 === 0 || found.size === invoices.length)) tell(new Map(found));
     };
     void each(invoices, 4, ask, stop.signal);

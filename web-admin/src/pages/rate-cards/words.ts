@@ -2,7 +2,7 @@ import { type Price, PriceScheme } from "takt-admin/gen/takt/control/log/v1/ledg
 import { price as written } from "../../format/money";
 import { billed } from "../../format/quantity";
 
-/** What a price says: `0.40 up to 1,000 GB, then 0.25`. */
+/** Describes the tiers of a price: `0.40 up to 1,000 GB, then 0.25`. */
 export function tiers({ tiers, unit, dimension, scheme }: Price): string {
   const parts = tiers.map(({ upTo, unitPrice }, at) => {
     const bound = upTo === undefined ? "" : ` up to ${billed(upTo, unit, dimension)}`;

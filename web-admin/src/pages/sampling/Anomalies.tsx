@@ -38,7 +38,7 @@ const columns: readonly Column<Anomaly>[] = [
   },
 ];
 
-/** What policies have found to be unusual; nothing as long as all is as ever. */
+/** Lists the anomalies that a tenant's policies have detected. Renders nothing if there are none. */
 export function Anomalies({ tenant }: { tenant: string }) {
   const { data } = useQuery({
     queryKey: ["anomalies", tenant],

@@ -6,14 +6,14 @@ import { TextField } from "../../ui/Dialog";
 
 type Props = { tenant: string; spec: JsonObject; onChange: (spec: JsonObject) => void };
 
-/** What a policy may cost. The server makes bytes a second of it, and those go when it goes. */
+/** The field for a policy's monthly budget. The server derives a byte rate from it; clearing the budget clears both. */
 export function Budget({ tenant, spec, onChange }: Props) {
   const currency = usePriced(tenant, {}).bill?.currency;
   const [{ max_amount_per_month: was, max_bytes_per_second: bytes = null }] = useState(spec);
   const [text, type] = useState(was ? price(BigInt(String(was))) : "");
   const write = (text: string) => {
     type(text);
-    // What is no amount leaves no policy that could be sent.
+    // An invalid amount makes the whole policy invalid, so that it cannot be submitted.
     const amount = text.trim() ? String(micro(text) ?? "unreadable") : null;
     onChange({ ...spec, max_amount_per_month: amount, max_bytes_per_second: was || amount ? null : bytes });
   };

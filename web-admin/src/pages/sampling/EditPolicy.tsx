@@ -17,14 +17,14 @@ const { createPolicy, updatePolicy, listPolicyTypes } = PolicyService.method;
 
 type Props = {
   tenant: string;
-  /** The one to change; without it, a new one is made. */
+  /** The policy to edit. Without one, the form creates a policy. */
   policy?: Policy;
-  /** The version of the tenant's set. */
+  /** The version of the tenant's policy set. */
   version: bigint;
   onClose: () => void;
 };
 
-/** A policy in a form that is made from what the server says of its types. */
+/** The form for a sampling policy. Its fields are generated from the server's description of the policy types. */
 export function EditPolicy({ tenant, policy, version, onClose }: Props) {
   const { data } = useQuery(listPolicyTypes, {});
   const others = useOthers(tenant, policy?.id);
@@ -102,7 +102,7 @@ export function EditPolicy({ tenant, policy, version, onClose }: Props) {
   );
 }
 
-/** Nothing, as long as something that was typed is not what it should be. */
+/** Parses the form's JSON into a policy. Returns undefined if any input is invalid. */
 function read(json: JsonObject): PolicySpec | undefined {
   try {
     return fromJson(PolicySpecSchema, json);
@@ -111,7 +111,7 @@ function read(json: JsonObject): PolicySpec | undefined {
   }
 }
 
-/** What is odd about a set, with the policy that it is about. */
+/** Lists the lint findings of a policy set, each with the policy that it concerns. */
 export const Findings = ({ of }: { of: PolicyFinding[] }) =>
   of.map(({ code, policy, becauseOf, message }) => (
     <p key={`${code} ${policy} ${becauseOf}`}>

@@ -14,7 +14,7 @@ import type { Column } from "../../ui/Table";
 import { forecast, MEASURES } from "./forecast";
 import { Apply, Dismiss } from "./Recommended";
 
-/** What would serve a tenant better, each with what would have been kept with it. */
+/** Lists the recommended policy changes for a tenant, each with a forecast of what it would keep. */
 export function Recommendations({ set }: { set: PolicySet }) {
   const { data, error, onDismissed } = useRecommendations(set);
   const [all, showAll] = useState(false);

@@ -7,7 +7,7 @@ import { count } from "../../format/quantity";
 import { Change } from "../../ui/Change";
 import { Refusal } from "../../ui/Refusal";
 
-/** Makes a tenant's policies what they were after a decision. */
+/** The form that restores a tenant's sampling policies to their state at `revision`. */
 export function RollBack({ tenant, revision, onClose }: { tenant: string; revision: bigint; onClose: () => void }) {
   const present = useTransport();
   const now = useAnswer(PolicyService.method.getPolicySet, { tenant }).data?.set;

@@ -12,12 +12,12 @@ import { options } from "./types";
 
 export type Described = Pick<PolicyTypeField, "name" | "description" | "values" | "fields">;
 
-/** What the server says of every type of policy: rules may stand in rules. */
+/** The server's descriptions of all policy types. It is a context because rules can be nested. */
 export const Catalogue = createContext<readonly Described[]>([]);
 
 type Of<T> = { of: readonly Described[]; value: T; onChange: (value: T) => void };
 
-/** A form for a message, as the server describes it. The value is its JSON, with names as they are in the contract. */
+/** A form generated from a message's schema. `value` is the message's JSON, with the `.proto` file's field names. */
 export function MessageForm({ desc, of, value, onChange }: Of<JsonObject> & { desc: DescMessage }) {
   const catalogue = useContext(Catalogue);
   const known = desc.typeName === PolicyRuleSchema.typeName ? catalogue : of;
@@ -41,7 +41,7 @@ function put(value: JsonObject, name: string, next: JsonValue | undefined): Json
   return next === undefined ? rest : { ...rest, [name]: next };
 }
 
-/** One of several: which, and what belongs to it. */
+/** The fields for a protobuf oneof: a selector for the case, and the form of the selected case. */
 function OneOf({ oneof, of, value, onChange }: Of<JsonObject> & { oneof: DescOneof }) {
   const chosen = oneof.fields.find(({ name }) => name in value);
   const said = of.find(({ name }) => name === chosen?.name);
@@ -144,7 +144,7 @@ function Value({ field, said, value, onChange }: ValueProps) {
 const asObject = (value: JsonValue | undefined): JsonObject =>
   typeof value === "object" && value !== null && !Array.isArray(value) ? value : {};
 
-/** Several of a kind, in their order. */
+/** The fields for a repeated message, with buttons to add and remove items. */
 function Several({ field, desc, said, value, onChange }: ValueProps & { desc: DescMessage }) {
   const all = Array.isArray(value) ? value : [];
   const one = { policies: "rule", cases: "case", parts: "part", conditions: "condition" }[field.name] ?? field.name;
@@ -153,7 +153,7 @@ function Several({ field, desc, said, value, onChange }: ValueProps & { desc: De
       <legend>{words(field.name === "policies" ? "rules" : field.name)}</legend>
       <small>{said && <Prose>{explain("text", said.description)}</Prose>}</small>
       {all.map((item, index) => (
-        // Their place is all that tells them apart; with another number of them, what is typed is read anew.
+        // Items have no IDs. The key includes the length, so that adding or removing one resets the inputs.
         <div key={`${index} of ${all.length}`} className={css.part}>
           <MessageForm
             desc={desc}

@@ -23,7 +23,7 @@ import { told } from "./days";
 
 type Row = { set: PolicySet; name: string; findings: PolicyFinding[] };
 
-/** Whose traces are sampled, those with something odd about their policies first. */
+/** Lists the tenants that have sampling policies. Those with lint findings come first. */
 export function SamplingOverview() {
   const scroller = useRef<HTMLDivElement>(null);
   const isPast = useContext(Then) !== undefined;
@@ -74,7 +74,7 @@ export function SamplingOverview() {
   );
 }
 
-/** That every trace is dropped cannot wait. */
+/** Returns 1 if the policies drop every trace, which is urgent and sorts first, and 0 otherwise. */
 const grave = ({ findings }: Row) => Number(findings.some(({ code }) => code === PolicyOddity.KEEPS_NOTHING));
 const to = ({ set: { tenant } }: Row) => ({ to: "/tenants/$tenant/sampling" as const, params: { tenant } });
 
@@ -118,7 +118,7 @@ const columns: readonly Column<Row>[] = [
 
 const counts = columns.slice(0, -2);
 
-/** Each row asks for itself, and only those in sight exist. */
+/** Shows the fraction of a tenant's traces that are kept. Only visible rows render, and each loads its own data. */
 function Kept({ tenant }: { tenant: string }) {
   const { data, error } = useDays(tenant);
   const day = told(data);

@@ -13,7 +13,7 @@ type Props = {
   onChange: (value: JsonValue | undefined) => void;
 };
 
-/** One value, or a line for each of several. */
+/** The input for a scalar field. Lists and maps have one entry per line. */
 export function Scalar({ field, label, help, value, onChange }: Props) {
   const unit = unitOf(field, help);
   const [typed, type] = useState(() => written(value, (one) => show(unit, one)));

@@ -22,22 +22,22 @@ const LAST: readonly (readonly [string, string])[] = [
   ["21600", "6 hours"],
   ["86400", "1 day"],
 ];
-/** Milliseconds without a letter, after which somebody has written what they want to try. */
+/** Delay in milliseconds after the last keystroke before the backtest runs. */
 const REST = 400;
 const SHOWN = 8;
 
 type Props = {
-  /** What stands before the choice of `1 hour` and so on. */
+  /** The label before the choice of time range. */
   label?: string;
   tenant: string;
-  /** All policies there would be, each with effect; absent as long as one of them is not finished. */
+  /** All policies to test, none of them in shadow mode. Undefined while one is incomplete. */
   specs: PolicySpec[] | undefined;
-  /** Whether that is other than what holds now. */
+  /** Whether `specs` differs from the current policies. */
   isChange?: boolean;
   children?: ((simulated: Simulated) => ReactNode) | undefined;
 };
 
-/** What policies would have kept of the last hours, before anybody relies on them. */
+/** Backtests policies on recent traces, and shows what they would have kept. */
 export function Trial({ label = "Backtest on the last", tenant, specs, isChange = true, children }: Props) {
   const [last, choose] = useState("");
   const hasTraces = useHasTraces(tenant);
@@ -81,7 +81,7 @@ export function Trial({ label = "Backtest on the last", tenant, specs, isChange 
   );
 }
 
-/** Where it comes below a long form, or a long list. */
+/** Scrolls the result into view, because it can appear below a long form or list. */
 const show = (element: HTMLElement | null) => element?.scrollIntoView({ block: "nearest" });
 
 type OutcomeProps = { simulated: Simulated; seconds: number } & Pick<Props, "tenant" | "isChange" | "children">;

@@ -6,7 +6,7 @@ import { inEffect } from "./others";
 import { Trial } from "./Trial";
 import css from "./Trial.module.css";
 
-/** What the policies of a tenant keep, each by itself too, and what would be kept with others of them in effect. */
+/** Backtests a tenant's policies with results for each policy. The user can include or exclude each one. */
 export function WhatIf({ tenant, policies }: { tenant: string; policies: Policy[] }) {
   const [turned, turn] = useState<readonly number[]>([]);
   const counts = ({ id, spec }: Policy) => turned.includes(id) === Boolean(spec?.shadow);

@@ -6,16 +6,16 @@ const DAY = 86_400;
 
 export type Told = Day & { when: "yesterday" | "today so far" };
 
-/** The day to tell of: a whole one if there is one. `days` are the newest first. */
+/** Returns the day to show: the oldest one with traces, so a complete day if possible. `days` is newest first. */
 export function told(days: readonly Day[] = [], now = Date.now() / 1000): Told | undefined {
   const day = days.findLast(({ traces }) => traces > 0);
   return day && { ...day, when: day !== days[0] || day.start + DAY <= now ? "yesterday" : "today so far" };
 }
 
-/** `12 % of 3,000 traces`. */
+/** Formats the kept fraction of a day's traces: `12 % of 3,000 traces`. */
 export const keptOf = ({ kept, traces }: Day) => `${part(kept / traces)} of ${several(traces, "trace")}`;
 
-/** What a policy decided that day, and which part of all traces that is. */
+/** Describes a policy's decisions on one day, each with its fraction of all traces. */
 export const decided = (day: Day, policy: number) =>
   (day.policies ?? [])
     .filter(({ id, traces }) => id === policy && traces > 0)

@@ -7,7 +7,7 @@ export const MEASURES = [
   ["patterns", "Patterns kept"],
 ] as const;
 
-/** Which part of what was `seen` would be kept, and which is now if that is another; nothing where none was seen. */
+/** Formats the kept fraction after a change, and the current one if it differs. Returns undefined if `seen` is 0. */
 export function forecast(seen = 0n, now = 0n, after = 0n): { after: string; now?: string } | undefined {
   if (seen === 0n) return undefined;
   const of = (kept: bigint) => part(Number(kept) / Number(seen));

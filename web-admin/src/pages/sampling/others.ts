@@ -2,10 +2,10 @@ import { useQuery } from "@connectrpc/connect-query";
 import { type Policy, PolicyService } from "takt-admin/gen/takt/admin/v1/policies_pb";
 import type { PolicySpec } from "takt-admin/gen/takt/control/log/v1/policies_pb";
 
-/** What a policy would say if it were not only counted. */
+/** Returns a policy's spec with shadow mode turned off, as a list of at most one. */
 export const inEffect = ({ spec }: Pick<Policy, "spec">): PolicySpec[] => (spec ? [{ ...spec, shadow: false }] : []);
 
-/** The policies of a tenant that have an effect, without one of them. */
+/** Returns a tenant's policies, except for shadow policies and the one with the ID `than`. */
 export function useOthers(tenant: string, than: number | undefined): PolicySpec[] | undefined {
   const { data } = useQuery(PolicyService.method.getPolicySet, { tenant });
   return data?.set?.policies.flatMap(({ id, spec }) => (spec && !spec.shadow && id !== than ? [spec] : []));

@@ -12,7 +12,7 @@ import { useOthers } from "./others";
 import { notes, sentence } from "./sentence";
 import { Trial } from "./Trial";
 
-/** A policy as a row: its sentence, what is odd about it, and what it decided on `day`. */
+/** Returns the columns of the policy table: name, rule, lint findings and the decisions on `day`. */
 export const policyColumns = (
   findings: PolicyFinding[],
   day: Told | undefined,

@@ -2,7 +2,7 @@ import { type DescField, type JsonValue, ScalarType } from "@bufbuild/protobuf";
 import { asSpan, readSpan } from "../../format/span";
 import { capital } from "../../format/text";
 
-/** What a field is counted in. Its name and its description say so; on the wire all are whole numbers. */
+/** The unit of a field, inferred from its type, name and description. On the wire, all numbers are integers. */
 export type Unit = "text" | "number" | "duration" | "percent";
 
 export function unitOf(field: DescField, description: string): Unit {
@@ -11,7 +11,7 @@ export function unitOf(field: DescField, description: string): Unit {
   return /\bbillionths\b/i.test(description) ? "percent" : "number";
 }
 
-/** What is kept of what somebody typed. What cannot be read stays as it is, for whoever refuses it. */
+/** Converts typed text to the field's wire value. Invalid text passes through, so that validation rejects it. */
 export function keep(unit: Unit, text: string): string {
   if (unit === "duration") return String(readSpan(text) ?? text);
   if (unit === "percent" && /^\s*\d+(\.\d{1,7})?\s*%?\s*$/.test(text))
@@ -19,14 +19,14 @@ export function keep(unit: Unit, text: string): string {
   return unit === "text" ? text : text.trim();
 }
 
-/** The other way round. */
+/** Formats a field's wire value for editing. It is the inverse of `keep`. */
 export function show(unit: Unit, kept: string): string {
   if (!/^\d+$/.test(kept)) return kept;
   if (unit === "duration") return asSpan(BigInt(kept));
   return unit === "percent" ? `${Number(kept) / 1e7} %` : kept;
 }
 
-/** Whether a rule, or one within it, is about durations and says none. The server reads that as `0`, and would keep everything. */
+/** Returns whether a rule contains a latency rule without limits. The server would read 0 and keep every trace. */
 export const isBoundless = (rule: JsonValue | undefined): boolean =>
   typeof rule === "object" &&
   rule !== null &&
@@ -34,7 +34,7 @@ export const isBoundless = (rule: JsonValue | undefined): boolean =>
     ([name, value]) => (name === "latency" && Object.keys(value as object).length === 0) || isBoundless(value),
   );
 
-/** A description in the unit in which people write. */
+/** Rewrites a field's description for the unit that the user types, such as percent instead of billionths. */
 export function explain(unit: Unit, description: string): string {
   if (unit === "duration") return description.replace(/\s*\bNanoseconds[,.]\s*/, " ").trim();
   if (unit === "percent")
@@ -42,12 +42,12 @@ export function explain(unit: Unit, description: string): string {
   return description;
 }
 
-/** `max_spans_per_second` as words. */
+/** Turns a field name such as `max_spans_per_second` into a label. */
 export function words(name: string): string {
   return capital(name.replace(/_ns$/, "").replaceAll("_", " ").toLowerCase());
 }
 
-/** `SPAN_STATUS_ERROR` without what all values of its kind begin with. */
+/** Turns an enum value such as `SPAN_STATUS_ERROR` into a label, without the prefix that `all` values share. */
 export function choice(name: string, all: readonly string[]): string {
   const parts = all.map((one) => one.split("_"));
   let same = 0;

@@ -11,13 +11,13 @@ import { asSpan } from "../../format/span";
 import { capital } from "../../format/text";
 import { asDay } from "../../format/time";
 
-/** What a policy does, as people say it: `Keep 50 % of traces longer than 2 s`. */
+/** Describes a rule in a sentence: `Keep 50 % of traces longer than 2 s`. */
 export function sentence(rule: PolicyRule | undefined): string {
   if (rule?.rule.case === "drop") return `Drop ${traces(rule.rule.value.policies)}`;
   return rule ? `Keep ${traces([rule])}` : "No rule";
 }
 
-/** What else is said of a policy: when it holds, and how far. */
+/** Describes a policy's shadow mode, limits and schedule. */
 export function notes(spec: PolicySpec, currency?: string): string {
   const { shadow, maxAmountPerMonth, maxSpansPerSecond, maxBytesPerSecond, startsAt, expiresAt, windows } = spec;
   const all = [
@@ -38,7 +38,7 @@ export function notes(spec: PolicySpec, currency?: string): string {
   return capital(all);
 }
 
-/** Traces that all of these rules keep: how many of them, and which. */
+/** Describes the traces that match all of `rules`, with the amount first and then the conditions. */
 function traces(rules: PolicyRule[]): string {
   const all = rules.flatMap((rule) => (rule.rule.case === "and" ? rule.rule.value.policies : [rule]));
   const parts = all.map(said);
@@ -50,7 +50,7 @@ function traces(rules: PolicyRule[]): string {
   return [...amounts, kept].join(" of ");
 }
 
-/** `isWhole`: the amount needs no “of all traces”. */
+/** The phrases for one rule. `isWhole` means that `amount` is complete without “of all traces”. */
 type Said = { amount?: string; which?: string; isWhole?: boolean };
 
 function said({ rule }: PolicyRule): Said {
@@ -158,7 +158,7 @@ function between(least: bigint | undefined, most: bigint | undefined): string {
 const DAYS = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
 const two = (value: number) => String(value).padStart(2, "0");
 
-/** `Mon, Tue 22:00 to 24:00`, from minutes of the week. */
+/** Formats weekly time windows, which are given in minutes of the week: `Mon, Tue 22:00 to 24:00`. */
 function within(windows: WeekWindow[]): string {
   const days = new Map<string, string[]>();
   for (const { fromMinute, toMinute } of windows) {

@@ -8,7 +8,7 @@ const MONTH = 30 * 86_400;
 
 type Row = { what: string; now: string; tried: string };
 
-/** What is kept now, and would be. `seconds` is how long the time was that was looked at. */
+/** Returns rows that compare the current policies with the tested ones. `seconds` is the length of the backtest. */
 export function compared({ seen, now, kept }: Simulated, seconds: number): Row[] {
   const monthly = (value: number) => Number(((value * MONTH) / seconds).toPrecision(3));
   const share = (traces: number) => part(traces / seen.traces);
@@ -19,7 +19,10 @@ export function compared({ seen, now, kept }: Simulated, seconds: number): Row[]
   ];
 }
 
-/** What is billed in a month in which so many of the bytes that were seen are kept. Those are of spans alone, and a bill counts whole requests: `sent` tells their size. */
+/**
+ * Extrapolates a backtest that keeps `kept` bytes to a month's billable usage. A backtest counts only the bytes of
+ * spans, but billing counts whole requests, so it scales the bytes by the tenant's actual usage in `sent`.
+ */
 export function used({ seen }: Simulated, kept: number, seconds: number, sent: Record<string, bigint> = {}) {
   const perSpan = Number(sent.received_bytes) / Number(sent.received_spans);
   const scale = (perSpan * seen.spans) / seen.bytes;
@@ -32,14 +35,14 @@ export function used({ seen }: Simulated, kept: number, seconds: number, sent: R
   };
 }
 
-/** What the usage on a bill costs: minimum, credits and tax have nothing to do with policies. */
+/** Formats the usage cost of an invoice. Excludes the minimum charge, credits and tax, as unrelated to policies. */
 export const cost = ({ lines, currency }: Invoice) =>
   money(
     lines.reduce((sum, { kind, amount }) => (kind === InvoiceLineKind.USAGE ? sum + amount : sum), 0n),
     currency,
   );
 
-/** What the cost is of, or why there is none. */
+/** Explains what the estimated cost includes, or why no cost is shown. */
 export function costRemark(error: Pick<ConnectError, "code" | "rawMessage"> | null): string {
   if (!error)
     return "The cost covers received and kept spans. It excludes storage, queries, the minimum charge, credits and tax.";
@@ -49,13 +52,13 @@ export function costRemark(error: Pick<ConnectError, "code" | "rawMessage"> | nu
   return `No cost is shown: ${error.rawMessage}.`;
 }
 
-/** How many of the ways in which operations call each other would still be seen. */
+/** Describes how many of the call patterns the policies keep. */
 export const patternsKept = ({ patterns: { seen, kept } }: Simulated) =>
   kept >= seen
     ? "All call patterns are kept."
     : `${count(kept)} of ${several(seen, "call pattern")} ${kept === 1 ? "is" : "are"} kept.`;
 
-/** Whether traces with an error are lost; `bad` if so. */
+/** Describes how many traces with errors are dropped. `bad` is true if any are. */
 export function failing({ errors: { traces, kept } }: Simulated): { says: string; bad: boolean } {
   if (traces === 0) return { says: "No traces had errors in this time range.", bad: false };
   if (kept >= traces) return { says: `All traces with errors are kept (${several(traces, "trace")}).`, bad: false };
@@ -64,7 +67,7 @@ export function failing({ errors: { traces, kept } }: Simulated): { says: string
 
 type Kind = { name: string; traces: number };
 
-/** Kinds of trace of which none would be kept, the most frequent first. */
+/** Returns the root operations of which no trace would be kept, most frequent first. */
 export const vanishing = ({ kinds = [] }: Simulated): Kind[] =>
   kinds
     .filter(({ kept }) => kept === 0)
@@ -73,7 +76,7 @@ export const vanishing = ({ kinds = [] }: Simulated): Kind[] =>
       traces,
     }));
 
-/** What to know about the numbers. */
+/** Returns the caveats for a backtest's figures. */
 export const remarks = ({ share, kinds = [] }: Simulated): string[] => [
   "Monthly figures are extrapolated from this time range.",
   ...(share < 1

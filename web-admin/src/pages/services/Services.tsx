@@ -28,7 +28,7 @@ const COLUMNS: Column<Service>[] = [
   ...measureColumns<Service>(),
 ];
 
-/** The first page: all services, the unhealthy ones first. */
+/** The start page, which lists all services with the unhealthy ones first. */
 export function Services() {
   const search = route.useSearch();
   return (

@@ -47,7 +47,7 @@ function assignColumns(ids: readonly string[], links: readonly Link[]): Map<stri
 /** Sorts the items of a column by `y`, and moves them apart as little as possible (by pooling adjacent violators). */
 function spread(items: Item[]) {
   items.sort((a, b) => a.y - b.y);
-  // Each block is a stack of items without gaps. `sum` adds up the tops that its items would like the block to have.
+  // Each block is a stack of items without gaps. `sum` adds up the block's ideal top position for each of its items.
   const blocks: { items: Item[]; height: number; sum: number }[] = [];
   const top = (block: (typeof blocks)[number]) => block.sum / block.items.length;
   for (const item of items) {

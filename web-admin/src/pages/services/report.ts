@@ -34,7 +34,7 @@ export const nodeId = ({ kind, name }: Node) => `${kind}:${name}`;
 
 export const errorRatio = (totals: Totals | undefined) => totals && totals.errors / totals.requests;
 
-/** Whether the error ratio deserves the colour of errors. The server applies the same rule to services. */
+/** Whether the error ratio is high enough to highlight. The server applies the same rule to services. */
 export const isFailing = (totals: Totals | undefined) =>
   totals !== undefined && totals.errors >= 3 && totals.errors >= 0.02 * totals.requests;
 

@@ -10,7 +10,7 @@ import type { SlowerSearch } from "./search";
 type Props = {
   cause: Cause;
   rank: number;
-  /** The nanoseconds that fill a bar. */
+  /** The duration in nanoseconds that a full-width bar represents. */
   scale: number;
   search: SlowerSearch;
 };

@@ -44,7 +44,7 @@ export type Comparison = Pair<{
   requestTypes: RequestType[];
 };
 
-/** A change of the mix is mentioned from this fraction of the baseline's mean duration. */
+/** A change of the request mix is mentioned if it is at least this fraction of the baseline's mean duration. */
 const NOTABLE_MIX = 0.1;
 /** Requests count as faster overall if their mean duration has dropped by this fraction. */
 const NOTABLE_DROP = 0.05;

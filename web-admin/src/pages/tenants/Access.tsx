@@ -5,7 +5,7 @@ import { Section, Sections } from "../../ui/Section";
 import { Policies } from "../access/Policies";
 import { Tokens } from "../access/Tokens";
 
-/** Whose requests reach a tenant: policies that say so, and the tokens that stand for them. */
+/** Lists the access policies that apply to a tenant, and their tokens. */
 export function Access() {
   const { tenant } = route.useParams();
   const { pages } = useWhole(AccessPolicyService.method.listAccessPolicies, { tenant });

@@ -30,7 +30,7 @@ const columns: readonly Column<Budget>[] = [
   },
 ];
 
-/** What this month is expected to bring, and what it comes to if it goes on like this. */
+/** Lists a tenant's budgets for this month, each with a forecast. */
 export function Budgets({ tenant }: { tenant: string }) {
   const { data } = useQuery(LedgerService.method.getUsage, { tenant });
   if (!data) return null;

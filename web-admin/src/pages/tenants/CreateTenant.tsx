@@ -8,7 +8,7 @@ import { type Said, TenantFields } from "./TenantForm";
 
 const nothing: Said = { displayName: "", labels: "", blockFormat: BlockFormat.UNSPECIFIED, cell: "" };
 
-/** `id` is how it will be called if nobody says otherwise. */
+/** The form that creates a tenant. `id` is the initial value of the ID field. */
 export function CreateTenant({ id = "", onClose }: { id?: string | undefined; onClose: () => void }) {
   const navigate = useNavigate();
   const [tenant, name] = useState(id);

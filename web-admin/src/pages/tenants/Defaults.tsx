@@ -7,7 +7,7 @@ import { Refusal } from "../../ui/Refusal";
 import { LimitTable } from "./LimitTable";
 import { RollBack } from "./RollBack";
 
-/** What every tenant inherits. */
+/** The page of the default limits, which every tenant inherits. */
 export function Defaults() {
   const search = route.useSearch();
   const navigate = route.useNavigate();

@@ -5,7 +5,7 @@ import { Act } from "../../ui/Act";
 import { Undelete } from "./Delete";
 import css from "./Overview.module.css";
 
-/** How far a deletion has come, and whether it can be taken back. */
+/** Shows the progress of a tenant's deletion. Offers to restore the tenant until its first block is deleted. */
 export function Deletion({ tenant }: { tenant: Tenant }) {
   const { deletedAt = 0n, blocksPurged = 0n, bytesPurged = 0n, lastFailure = "" } = tenant.purge ?? {};
   const gone = tenant.state === TenantState.DELETED;

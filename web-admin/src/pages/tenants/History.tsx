@@ -11,7 +11,7 @@ import { RollBack } from "./RollBack";
 
 const { TENANT, OVERRIDES, POLICY_SET, ACCESS_POLICY, TOKEN, JOB, ACCOUNT, CREDIT, INVOICE } = Resource;
 
-// What was used is told every hour and is nobody's decision; the tab for usage has it.
+// Hourly usage reports are omitted, because they are automatic and the Usage tab shows them.
 const kinds = {
   all: [TENANT, OVERRIDES, POLICY_SET, ACCESS_POLICY, TOKEN, JOB, ACCOUNT, CREDIT, INVOICE],
   limits: [OVERRIDES],
@@ -30,7 +30,7 @@ const ways = {
   sampling: { what: "policies", needs: "sampling:write", Form: RollBackPolicies },
 };
 
-/** Every decision about a tenant; limits and policies can be made again what they were. */
+/** Lists the changes to a tenant, and offers to roll back its limits or sampling policies. */
 export function History() {
   const { tenant } = route.useParams();
   const { about = "all" } = route.useSearch();

@@ -14,24 +14,24 @@ import { type LimitRow, rows } from "./limits";
 const names = ["Built-in", "All tenants", "This tenant", "Set by tenant"];
 
 type Props = {
-  /** Above what is built in, lowest first. */
+  /** The layers of overrides above the built-in values, lowest priority first. */
   layers: GetOverridesResponse[];
-  /** The one that is changed here. */
+  /** The layer that this table edits. */
   layer: GetOverridesResponse;
-  /** Who is changed, for people. */
+  /** The text that names the affected tenants, such as "all tenants". */
   whose: string;
   search: LimitsSearch;
   onSearch: (search: LimitsSearch) => void;
   children?: ReactNode;
 };
 
-/** By name or by what it is for, written as people write. */
+/** Returns whether a limit's name or description contains `text`. Spaces match the underscores in names. */
 const fits = ({ name, doc }: { name: string; doc: string }, text: string) => {
   const wanted = text.trim().toLowerCase();
   return name.includes(wanted.replaceAll(" ", "_")) || doc.toLowerCase().includes(wanted);
 };
 
-/** A row a limit, a column a layer: the rightmost value holds, and what it overrides stays readable. */
+/** A table with a row for each limit and a column for each layer. The rightmost value applies. */
 export function LimitTable({ layers, layer, whose, search: { q = "", only }, onSearch, children }: Props) {
   const { data } = useQuery(OverridesService.method.listOverrideFields, {});
   if (!data) return null;

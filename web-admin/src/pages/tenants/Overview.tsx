@@ -81,7 +81,7 @@ const shown = [
   [RETENTION, "Traces are kept"],
 ] as const;
 
-/** What it may send, and what of it was refused. */
+/** Shows a tenant's main limits and its rejected spans. */
 function Allowed({ tenant }: { tenant: string }) {
   const then = useContext(Then);
   const hasTraces = useHasTraces(tenant);

@@ -5,7 +5,7 @@ import { useThings } from "../../api/things";
 import { useWhole } from "../../api/useWhole";
 import { count, several } from "../../format/quantity";
 
-/** How many tenants a change of a default reaches: those that have no value of their own. */
+/** Shows how many tenants a change of a default limit affects: those that do not override it. */
 export function Reach({ limit }: { limit: string }) {
   const { data: layers } = useThings(Resource.OVERRIDES, OverridesService);
   const { pages, more } = useWhole(TenantService.method.listTenants, {});

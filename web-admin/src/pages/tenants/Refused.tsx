@@ -6,7 +6,7 @@ import { State } from "../../ui/controls";
 
 type Refusals = { refusals?: { reason: string; spans: number; bytes: number }[] };
 
-/** What was not taken in the last hour, with the reasons. Of a request that nobody read, only the size is known. */
+/** Shows the last hour's rejected spans by reason. For a request that was rejected unread, only the size is known. */
 export function Refused({ tenant }: { tenant: string }) {
   const { data, error } = useQuery({
     queryKey: ["refusals", tenant],

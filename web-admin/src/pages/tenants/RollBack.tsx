@@ -8,14 +8,14 @@ import { Field } from "../../ui/Dialog";
 import css from "./Limits.module.css";
 
 type Props = {
-  /** Whose limits; absent: those that every tenant inherits. */
+  /** The tenant whose limits to roll back, or undefined for the defaults. */
   tenant?: string;
-  /** What they were after this decision; asked for if it is absent. */
+  /** The revision to roll back to. If it is undefined, the form asks for it. */
   revision?: bigint;
   onClose: () => void;
 };
 
-/** Makes the limits of one layer what they were. */
+/** The form that restores one layer of limits to an earlier revision. */
 export function RollBack({ tenant, revision, onClose }: Props) {
   const scope = {
     scope: tenant ? { case: "tenant" as const, value: tenant } : { case: "defaults" as const, value: true },

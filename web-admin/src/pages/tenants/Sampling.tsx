@@ -24,7 +24,7 @@ import css from "./Sampling.module.css";
 
 const { getPolicySet, lintPolicySet } = PolicyService.method;
 
-/** Which traces of a tenant are kept: a sentence for each policy, and what is odd about it beside it. */
+/** Lists a tenant's sampling policies, each as a sentence with its lint findings. */
 export function Sampling() {
   const { tenant } = route.useParams();
   const { data, error } = useQuery(getPolicySet, { tenant });

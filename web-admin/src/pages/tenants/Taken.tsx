@@ -15,7 +15,7 @@ const DAY = 86_400;
 const HOUR = 3600;
 const STEP = 60;
 
-/** How many spans came in the last hour, or in the one before the moment that is shown. */
+/** Charts a tenant's span rate over the last hour, or over the hour before the revision shown. */
 export function Taken({ tenant }: { tenant: string }) {
   const { data: who } = useAnswer(SessionService.method.whoAmI, {});
   const isOthers = who && who.onlyTenant !== "" && who.onlyTenant !== tenant;

@@ -1,7 +1,7 @@
 import { BlockFormat } from "takt-admin/gen/takt/admin/v1/tenants_pb";
 import { Field, TextField } from "../../ui/Dialog";
 
-/** What people say of a tenant, as they type it. */
+/** The form state of a tenant's editable fields. */
 export type Said = { displayName: string; labels: string; blockFormat: BlockFormat; cell: string };
 
 export const formats = {

@@ -6,7 +6,7 @@ import { Used } from "../accounts/Used";
 import { Budgets } from "./Budgets";
 import css from "./Limits.module.css";
 
-/** What a tenant used and what it was billed, month by month. Its account has the rest. */
+/** Shows a tenant's monthly usage, budgets and invoices, with a link to its account. */
 export function Usage() {
   const { tenant } = route.useParams();
   return (

@@ -1,6 +1,6 @@
 const LABEL = /(?<=^|\s)([A-Za-z][\w./-]*)=(?:"((?:\\.|[^"])*)"?|(\S*))/g;
 
-/** Labels as people write them, `team=core env="load test"`, and whatever else stands there. */
+/** Parses labels such as `team=core env="load test"` from a text. `rest` is the remaining text. */
 export function readLabels(text: string): { labels: Record<string, string>; rest: string } {
   const labels: Record<string, string> = {};
   const rest = text.replace(LABEL, (_, key: string, quoted: string | undefined, bare = "") => {

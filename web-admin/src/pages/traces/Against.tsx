@@ -11,7 +11,7 @@ import type { TracesSearch } from "./range";
 
 const AROUND = 3600;
 
-/** Chooses what to compare a trace with: one that did the same at about that time, or any by its id. */
+/** The dialog for choosing a trace to compare with: one with the same root operation at a similar time, or any ID. */
 export function Against({ trace, search, onClose }: { trace: Trace; search: TracesSearch; onClose: () => void }) {
   const { tenant } = search;
   const [text, type] = useState("");
@@ -29,7 +29,7 @@ export function Against({ trace, search, onClose }: { trace: Trace; search: Trac
   const others = (data?.traces ?? [])
     .filter((hit) => hit.traceID.padStart(32, "0") !== trace.id.padStart(32, "0"))
     .sort((a, b) => (a.durationMs ?? 0) - (b.durationMs ?? 0));
-  // The fastest, the one in the middle and the slowest say most.
+  // Offer the fastest, the median and the slowest trace.
   const shown = [...new Set([others[0], others[others.length >> 1], others.at(-1)])].filter((hit) => hit !== undefined);
   const to = (other: string) => ({
     to: "/traces/$trace/against/$other" as const,

@@ -9,7 +9,7 @@ import css from "./Compare.module.css";
 import { type Composed, type Place, rows, type Side, said } from "./difference";
 import { OfTenant, Whose } from "./Whose";
 
-/** Two traces: what the second did that the first did not, and what took it longer. */
+/** Compares a trace with a baseline trace, and shows the spans that were added, removed or changed. */
 export function Compare() {
   const { trace, other } = route.useParams();
   const search = route.useSearch();

@@ -76,7 +76,7 @@ function Misdirected() {
   );
 }
 
-/** Three ways to send something. The page turns into the search as soon as a span is there. */
+/** Shows three ways to send spans to an empty tenant. The normal page replaces it when the first span arrives. */
 export function FirstSpans({ tenant, whose }: { tenant: string | undefined; whose: ReactNode }) {
   const { data } = useQuery({
     queryKey: ["receivers"],

@@ -7,12 +7,12 @@ import { keptFor } from "../../format/span";
 const { getOverrides } = OverridesService.method;
 const name = "compaction.block_retention";
 
-/** How long traces of a tenant are kept, and where that is set. Who may not read limits sees nothing. */
+/** Shows a tenant's retention, with a link to its setting. Renders nothing if the user may not read limits. */
 export function Kept({ tenant }: { tenant: string | undefined }) {
   const whose = useWhose(tenant);
   const enabled = whose !== "";
   const own = useQuery(getOverrides, { scope: { scope: { case: "tenant", value: whose } } }, { enabled, retry: false });
-  // A tenant that nobody created has the limits of all.
+  // A tenant that was never created has the default limits.
   const all = useQuery(
     getOverrides,
     { scope: { scope: { case: "defaults", value: true } } },

@@ -9,7 +9,7 @@ import css from "./First.module.css";
 
 type Shown = { says?: string; tenant: string | undefined; onLeave: () => void };
 
-/** Whose traces a page shows, and the way to those of another; nothing where they are not told apart. */
+/** Shows the current tenant with a button to switch it. Renders nothing if no tenant is selected. */
 export const OfTenant = ({ says = "Tenant", tenant, onLeave }: Shown) =>
   tenant ? (
     <span className={css.whose}>
@@ -24,7 +24,7 @@ export const OfTenant = ({ says = "Tenant", tenant, onLeave }: Shown) =>
 
 const MOST = 20;
 
-/** Where tenants are told apart, nobody sees traces before it is said whose. */
+/** The form that asks for a tenant, which a multi-tenant server needs before it returns traces. */
 export function Whose({ onChoose }: { onChoose: (tenant: string) => void }) {
   const [text, type] = useState("");
   const { data } = useQuery(
@@ -32,7 +32,7 @@ export function Whose({ onChoose }: { onChoose: (tenant: string) => void }) {
     { search: text, pageSize: MOST },
     { placeholderData: keepPreviousData, retry: false },
   );
-  // Who may not list tenants knows those that the token names.
+  // Users who may not list tenants can choose among the tenants of their token.
   const own = useQuery(SessionService.method.whoAmI, {}).data?.tenants.flatMap(({ tenant }) => tenant || []) ?? [];
   const choose = (event: FormEvent) => {
     event.preventDefault();

@@ -2,7 +2,7 @@ import { part } from "../../format/quantity";
 import { standsFor } from "../explain/fate";
 import type { Hit } from "./explore/rows";
 
-/** How likely it was that a trace is here, unless that was sure. */
+/** Formats the sample rate of a search result. Returns undefined if the result has no sampling probability. */
 export function chance({ spanSet }: Pick<Hit, "spanSet">): string | undefined {
   const said = spanSet?.attributes?.find(({ key }) => key === "sampling.probability");
   if (!said) return undefined;

@@ -28,7 +28,10 @@ export type Patch = {
 };
 export type Composed = { summary: Summary; patch?: Patch; patchOmitted?: { bytes: number } };
 
-/** A span that differs. Durations are nanoseconds: absent where there is no such span, `null` where both took about as long. */
+/**
+ * A span that differs between two traces. Durations are in nanoseconds. They are undefined if a trace lacks the span,
+ * and `null` if they are about equal.
+ */
 export type Place = {
   key: string;
   service: string;
@@ -36,13 +39,13 @@ export type Place = {
   before: number | null | undefined;
   after: number | null | undefined;
   delta: number;
-  /** What else differs, in words: of the span itself, and of its attributes. */
+  /** Descriptions of the changes to the span's other fields. `attributes` has those of its attributes. */
   fields: string[];
   attributes: string[];
   isWorse: boolean;
 };
 
-/** `This trace took 1.2 s longer, with 3 more spans and 1 more error`. */
+/** Summarises a comparison: `This trace took 1.2 s longer, with 3 more spans and 1 more error`. */
 export function said({ stats }: Summary): string {
   const { traceLatencyDeltaMs: time, spanCountDelta: spans, errorSpanDelta: errors } = stats;
   const took = time === 0 ? "as long as the other" : `${millis(Math.abs(time))} ${time > 0 ? "longer" : "less"}`;
@@ -52,7 +55,7 @@ export function said({ stats }: Summary): string {
   return `This trace took ${took}${rest.length ? `, with ${rest.join(" and ")}` : ""}`;
 }
 
-/** The spans that differ: first those that fail now, then those that cost most time. */
+/** Returns the spans that differ: first the newly failing ones, then those that cost the most time. */
 export function rows({ modified, added, removed }: Patch): Place[] {
   const changed = modified.map(({ span, changes }): Place => {
     const took = changes.find(({ target }) => target.type === "field" && target.name === "duration_nanos");

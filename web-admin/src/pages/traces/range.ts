@@ -1,6 +1,6 @@
 import { reads, text, whole } from "../address";
 
-/** Which time is looked at: the last seconds until now, or from one moment to another. Unix seconds. */
+/** A time range: the last `since` seconds, or a fixed range in Unix seconds. */
 export type Range = { since: string } | { from: number; to: number };
 export type TracesSearch = ReturnType<typeof words>;
 
@@ -11,7 +11,7 @@ export const LAST = [
   ["86400", "1 day"],
 ] as const;
 const STEPS = 90;
-/** Tempo's API has seconds in 32 bits. */
+/** The latest time that the query API accepts, because it uses 32-bit seconds. */
 export const LAST_SECOND = 2 ** 32 - 1;
 
 const ago = (value: unknown) => (/^[1-9]\d{0,8}$/.test(String(value)) ? String(value) : undefined);
@@ -30,7 +30,7 @@ export const rangeOf = ({ since = "3600", from, to }: TracesSearch): Range =>
 /** Returns the search parameters for a range. Spread them over the current ones to replace the range. */
 export const rangeParams = (range: Range) => ({ since: undefined, from: undefined, to: undefined, ...range });
 
-/** As the query API wants it. */
+/** Returns the start and end of a range in Unix seconds, for the query API. */
 export function bounds(range: Range): { start: number; end: number } {
   if ("from" in range) return { start: range.from, end: range.to };
   const end = Math.ceil(Date.now() / 1000);

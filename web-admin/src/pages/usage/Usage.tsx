@@ -23,7 +23,7 @@ import css from "./Usage.module.css";
 
 const [now = "", last = ""] = lastMonths(2);
 
-/** What this month comes to beside the last one: by tenant, or by what tells costs apart. */
+/** The Usage page, which compares this month's costs with last month's, by tenant or by cost attribution label. */
 export function Usage() {
   const isPast = useContext(Then) !== undefined;
   const { q = "", order, ...apart } = route.useSearch();

@@ -9,7 +9,7 @@ import { NOBODY } from "../money/labels";
 import { TenantName } from "../money/TenantName";
 import type { Share } from "./shares";
 
-/** A tenant, or a value of a label; what it comes to this month and came to in the last one. */
+/** A tenant or a label value, with its usage in this month and the last. */
 export type Row = {
   id: string;
   name: string;
@@ -22,11 +22,11 @@ type Known = {
   now: ReadonlyMap<string, Share>;
   last: ReadonlyMap<string, Share>;
   called: (id: string) => string;
-  /** Who has an account is there, whether or not anything was used. */
+  /** The accounts whose tenants get a row even without usage. */
   owing: readonly Account[];
 };
 
-/** Those that fit the text; what cost most in the last month comes first, and what is nobody's last. */
+/** Returns the rows that match `text`, sorted by last month's cost, highest first. Unattributed usage comes last. */
 export function rowsOf({ now, last, called, owing }: Known, text: string): Row[] {
   const accounts = new Map(owing.map((account) => [account.tenant, account]));
   const wanted = text.trim().toLowerCase();
@@ -42,14 +42,14 @@ export function rowsOf({ now, last, called, owing }: Known, text: string): Row[]
     );
 }
 
-/** For their order alone: of several currencies it is no amount. */
+/** Adds up amounts regardless of their currency. Use the result only for sorting. */
 const sum = (share: Share | undefined) =>
   [...(share?.amounts.values() ?? [])].reduce((all, one) => all + Number(one), 0);
 const cost = (share: Share | undefined) => share && totals(share.amounts);
 
 const SUM = "minmax(116px, 1fr)";
 
-/** `by` is the label whose values the rows are; without it they are tenants. */
+/** Returns the columns of the usage table. The rows are the values of the label `by`, or tenants if it is undefined. */
 export function columnsBy(of: {
   now: string;
   last: string;
@@ -59,7 +59,7 @@ export function columnsBy(of: {
 }): Column<Row>[] {
   const called = (period: string) => month(period).split(" ")[0];
   const { by } = of;
-  // A tenant pays in one currency; a team may be of several tenants.
+  // A tenant has one currency, but a label value can span tenants with different currencies.
   const sums = by === undefined ? SUM : "minmax(116px, 2fr)";
   const who: Column<Row> =
     by === undefined
@@ -115,7 +115,7 @@ const forecast: Column<Row> = {
 
 const due = ({ account }: Row) => account?.balances.filter(({ account }) => account === LedgerAccount.RECEIVABLE) ?? [];
 
-/** What is owed; or what was paid too much. */
+/** The column for the balance due, or for the credit if the tenant has overpaid. */
 const owes: Column<Row> = {
   name: "Balance due",
   width: SUM,

@@ -1,24 +1,24 @@
 import type { Cost } from "takt-admin/gen/takt/admin/v1/costs_pb";
 import { NOBODY } from "../money/labels";
 
-/** What some usage comes to: its bytes, and what they cost by currency. Only whole tenants have a forecast. */
+/** An amount of usage: its bytes, and its cost by currency. Only whole tenants have a forecast. */
 export type Share = {
   bytes: bigint;
   amounts: Map<string, bigint>;
   forecast?: readonly [currency: string, micro: bigint];
 };
 
-/** By what costs are told apart. */
+/** Returns the sorted names of all cost attribution labels in `costs`. */
 export const labelsOf = (costs: readonly Cost[]) =>
   [...new Set(costs.flatMap(({ parts }) => parts.flatMap(({ labels }) => Object.keys(labels))))].sort();
 
-/** Costs by tenant; by the values of a label; or those of one value, by tenant again. */
+/** Groups costs by tenant, or by the values of the label `by`. With `of`, groups that value's costs by tenant. */
 export const shares = (costs: readonly Cost[], by: string | undefined, of: string | undefined) =>
   by === undefined
     ? byTenant(costs)
     : byLabel(costs, by, (tenant, value) => (of === undefined ? value : value === of && tenant));
 
-/** What each tenant's month comes to, as it is on its invoice. */
+/** Returns each tenant's monthly total, as on its invoice. */
 const byTenant = (costs: readonly Cost[]): Map<string, Share> =>
   new Map(
     costs.map(({ tenant, receivedBytes: bytes, currency, total, forecast }) => [
@@ -32,8 +32,8 @@ const byTenant = (costs: readonly Cost[]): Map<string, Share> =>
   );
 
 /**
- * Usage by whatever `key` makes of a tenant and the value that a label has; what it makes nothing of is left out. Nothing else is:
- * what no label is known for, such as storage, is nobody's.
+ * Sums usage by the group that `key` returns for a tenant and a label value, and skips usage for which it returns
+ * false. Usage without a label value, such as storage, counts as unattributed.
  */
 function byLabel(costs: readonly Cost[], label: string, key: (tenant: string, value: string) => string | false) {
   const all = new Map<string, Share>();

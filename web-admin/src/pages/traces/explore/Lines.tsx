@@ -26,7 +26,7 @@ import {
 } from "./series";
 import type { SeriesResult } from "./useSeries";
 
-/** There are this many colours. */
+/** Maximum number of lines in a chart, which is the number of colours. */
 const MAX_LINES = 12;
 const STATISTICS = [
   ["min", "Minimum"],

@@ -3,7 +3,7 @@
 import { ask, Refused } from "../../../api/tempo";
 import type { Range } from "../range";
 
-/** After this time the server gets a long query again, because an operator may have raised the limit. */
+/** How long a reported limit is cached. It expires because an operator may have raised the limit. */
 const REMEMBER_MS = 60_000;
 
 const rejections = new Map<string | undefined, { error: unknown; maxSeconds: number; until: number }>();
