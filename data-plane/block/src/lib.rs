@@ -1,15 +1,18 @@
-//! Blocks: span columns in, a few objects out, and back. Bytes only: no files, no clock. Tempo's formats are in [`vparquet`].
+//! The block format: encodes span columns as the objects of a block, and decodes them. It has no I/O and no clock.
 //!
-//! A native block is `data.parquet` (one plain Parquet file, one row per span, readable by anyone), `index`
-//! (what lets Takt's readers find a trace, prune and answer tag queries without reading columns) and
-//! `meta.json` (stored last; its presence makes the block). `docs/developers/block-format.md` describes every byte.
+//! The block builder and compaction write blocks with this crate, and `takt-store-reader` reads them. Tempo's formats
+//! are in [`vparquet`].
 //!
-//! It promises:
-//! - What was written comes back, span for span and field for field.
-//! - A damaged byte is an error that names the place: the Parquet decoder only ever sees pages whose
-//!   checksum matches.
-//! - A reader fetches what the query names: [`Opened::ranges`] says which bytes, [`Opened::decode`] takes them.
-//! - A block of any released version can be read for ever; `tests/corpus` holds one of each.
+//! A native block has three objects, which `docs/developers/block-format.md` specifies:
+//! - `data.parquet` is a standard Parquet file with one row per span.
+//! - `index` lets readers find a trace, skip data and list tags without reading columns.
+//! - `meta.json` is stored last, and makes the block visible.
+//!
+//! The crate guarantees:
+//! - A reader gets back every span and field that was written.
+//! - Corruption causes an error that gives its location. The Parquet decoder sees only pages with a valid checksum.
+//! - A reader fetches only what its query needs: [`Opened::ranges`] lists the bytes, and [`Opened::decode`] reads them.
+//! - Blocks of every released version stay readable. `tests/corpus` has one of each.
 //!
 //! Large blocks consist of [stripes](Stripe), and a [`partition`] indexes several blocks.
 //!

@@ -1,12 +1,14 @@
-//! What becomes of blocks after they were stored: small ones are merged, old ones deleted, traces taken out of them.
+//! Maintains stored blocks: merges small ones, deletes expired ones, and removes redacted traces.
 //!
-//! - The planner looks after one tenant after the other, plans what is due as jobs of the control plane, and keeps the
+//! The `takt` binary starts the two background tasks with [`spawn_planner`] and [`spawn_worker`].
+//!
+//! - The planner visits each tenant in turn, submits the work that is due as jobs to the control plane, and keeps the
 //!   tenant's index current.
-//! - The worker leases jobs and carries them out. A worker that dies loses its lease and nothing else; two on the
-//!   same blocks cannot both commit, since that is decided in the object store ([`takt_store::Catalogue::replace`]).
-//! - Large tenants get [partitions](index), which index their blocks of kept and of dropped traces. The planner registers the
-//!   partitions of sampled traces with the control plane, as decision segments.
-//! - What is replaced stays readable until every reader has moved on.
+//! - A worker leases jobs and runs them. If it crashes, only its lease is lost. Two workers cannot both replace the
+//!   same blocks, because the commit happens in the object store ([`takt_store::Catalogue::replace`]).
+//! - Large tenants get [partitions](index), which index their blocks of kept and of dropped traces. The planner
+//!   registers the partitions of sampled traces with the control plane, as decision segments.
+//! - Replaced blocks stay readable until all readers have switched to the new ones.
 //!
 //! Start reading at [`plan`], then `work`.
 

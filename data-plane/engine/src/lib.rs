@@ -1,13 +1,14 @@
-//! Runs TraceQL over span columns. Pure: no clock, no I/O, the same answer every time.
+//! Evaluates TraceQL on span columns. It is deterministic, and has no clock and no I/O.
 //!
-//! How a query runs:
-//! - [`SearchPlan`] turns a pipeline into steps, and each filter into leaves (one field against one
-//!   literal) under `&&`, `||`, `!`.
-//! - Leaves are decided on dictionaries and tables first, then on codes, and give a [`Bitmap`] over rows.
-//! - What is no leaf (arithmetic, field against field) is decided row by row, over the rows still possible.
-//! - The spansets of all traces are one such bitmap, so that operators, aggregates and groups work on all
-//!   traces at once.
-//! - Only spans of the traces in the answer are looked at again, to show what the query touched.
+//! `takt-query` calls it for segments and blocks. Sampling, compaction and `takt-trace-view` also use it.
+//!
+//! A search runs in these steps:
+//! - [`SearchPlan`] compiles a pipeline into steps, and each filter into a tree of `&&`, `||` and `!`. The *leaves* of
+//!   that tree compare one field with one literal.
+//! - A leaf is evaluated on dictionaries and tables first, then on the rows' codes. It yields a [`Bitmap`] of rows.
+//! - Other conditions, such as arithmetic or a comparison of two fields, are evaluated on each remaining row.
+//! - One bitmap represents the spansets of all traces, so operators, aggregates and groups process all traces at once.
+//! - Only the traces in the result are read again, to return the fields that the query refers to.
 //!
 //! Start reading at [`search`](search()).
 

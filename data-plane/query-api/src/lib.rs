@@ -1,7 +1,8 @@
 //! Tempo's query API over HTTP, streaming gRPC and MCP, with the sampling routes and the status pages.
 //!
-//! A handler identifies the tenants and the caller, parses the parameters ([`request`]), calls an operation of `takt-query` or
-//! `takt-sampling-ops`, and encodes the result. Start reading at [`router`].
+//! The `takt` binary serves its routes. A handler identifies the tenants and the caller, parses the parameters
+//! ([`request`]), calls an operation of `takt-query` or `takt-sampling-ops`, and encodes the result. Start reading at
+//! [`router`].
 
 mod caller;
 mod http;

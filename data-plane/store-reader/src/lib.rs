@@ -1,6 +1,7 @@
 //! Reads blocks from object storage, and keeps each tenant's list of blocks current.
 //!
-//! This crate has no code that changes the object store, and it does not hand out its client. `takt-store` adds the writes.
+//! `takt-query` reads through this crate. It has no code that changes the object store, and it does not expose its
+//! client. `takt-store` adds the writes.
 //!
 //! - A block is `<prefix>/<tenant>/<block>/{data.parquet, index, meta.json}`. `meta.json` is stored last, so a listed block is
 //!   complete. Tempo's blocks are read in place.

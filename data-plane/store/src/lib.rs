@@ -1,8 +1,9 @@
 //! Connects to object storage, and writes blocks and each tenant's list of blocks.
 //!
-//! [`Store`] and [`Catalogue`] dereference to the readers of `takt-store-reader`, which also describes the layout of the objects.
-//! Tempo's blocks are not changed unless they are [adopted](Settings::adopt). Every request has a deadline, within which it is
-//! retried with jitter.
+//! The block builder, compaction and the restoring of dropped traces write through this crate. [`Store`] and
+//! [`Catalogue`] dereference to the readers of `takt-store-reader`, which also describes the layout of the objects.
+//! Tempo's blocks are not changed unless they are [adopted](Settings::adopt). Every request has a deadline, within
+//! which it is retried with jitter.
 //!
 //! Start reading at [`Store::put_block`], then [`Catalogue::replace`].
 
