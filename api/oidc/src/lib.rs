@@ -83,7 +83,7 @@ impl Refused {
 }
 
 /// Returns the error for a token that Takt cannot verify yet. It is retryable, because exporters drop their spans on
-/// 401.
+/// status 401.
 #[must_use]
 pub fn keys_unavailable() -> Reject {
     let text = "cannot verify the token because the current signing keys of its OIDC issuer are unavailable; retry later";

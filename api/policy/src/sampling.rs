@@ -140,7 +140,7 @@ pub struct PolicyId(pub u32);
 /// One policy's decision on one trace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Vote {
-    /// The policy does not apply to the trace.
+    /// The policy abstains: it does not match the trace, or does not select it. Other votes decide.
     Pass,
     /// Keep the trace if its randomness is at least the threshold.
     Keep(Threshold),

@@ -166,8 +166,8 @@ fn field<'a>(state: &'a str, name: &str) -> Option<&'a str> {
 /// Returns the number of spans that a span with this trace state represents.
 ///
 /// A sampler drops the spans whose randomness is below the threshold `th`, so each kept span represents
-/// `2^56 / (2^56 - th)` spans, regardless of `rv`. A restored span for which [`Told::is_weightless`] is true has weight
-/// 0.
+/// `2^56 / (2^56 - th)` spans, regardless of `rv`. A restored span for which [`Told::is_weightless`] is true has
+/// weight 0.
 #[must_use]
 pub fn weight(state: &str) -> f64 {
     if Told::of(state).is_some_and(|told| told.is_weightless()) {
