@@ -210,13 +210,7 @@ async fn carry_out(
     tell: &mut dyn FnMut(&str) -> Result<()>,
 ) -> Result<()> {
     let output = matches.get_one("output").copied().unwrap_or(Output::Table);
-    let mut request = flags::request(verb, matches).map_err(Failure::Arguments)?;
-    if let Some(said) = flags::said(verb, matches) {
-        if verb.name == "update" {
-            update::fill(client, noun, &mut request, &said).await?;
-        }
-        agreed::fill(client, verb, &mut request, &said).await?;
-    }
+    let request = flags::request(verb, matches).map_err(Failure::Arguments)?;
     if verb.method.is_client_streaming() {
         bail!(
             "`{}` needs a stream of requests, which `takt ctl` cannot send; call it through the API",
@@ -239,7 +233,10 @@ async fn carry_out(
         };
         return watch::watch(schema, client, &request, ask, tell).await;
     }
-    let answer = ask(client, verb, request, whole).await?;
+    let answer = match flags::said(verb, matches) {
+        Some(said) if !verb.reads() => update::send(client, (noun, verb), request, &said).await?,
+        _ => ask(client, verb, request, whole).await?,
+    };
     tell(&show::show(&answer, output)?)
 }
 

@@ -16,7 +16,7 @@ use serde_json::{Map, Value};
 
 use documents::Document;
 
-use super::call::Client;
+use super::call::{Client, reason};
 use super::schema::{CHANGE, Noun, Schema, Verb};
 use super::{flags, show, update, warnings};
 
@@ -363,11 +363,7 @@ fn waits_for(made: &[String], error: &anyhow::Error) -> Option<String> {
 }
 
 fn already_gone(error: &anyhow::Error) -> bool {
-    use tonic_types::StatusExt as _;
-    let Some(status) = error.downcast_ref::<tonic::Status>() else {
-        return false;
-    };
-    let reason = status.get_details_error_info().map(|info| info.reason);
-    status.code() == tonic::Code::NotFound
-        || reason.is_some_and(|reason| reason.ends_with("_DELETED"))
+    let status = error.downcast_ref::<tonic::Status>();
+    status.is_some_and(|it| it.code() == tonic::Code::NotFound)
+        || reason(error).is_some_and(|it| it.ends_with("_DELETED"))
 }

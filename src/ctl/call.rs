@@ -173,6 +173,12 @@ fn retry_in(status: &Status) -> Option<Duration> {
     status.get_error_details().retry_info()?.retry_delay
 }
 
+/// Returns the reason code, such as `VERSION_MISMATCH`, if the error is a rejection by the server.
+pub(super) fn reason(error: &anyhow::Error) -> Option<String> {
+    let info = error.downcast_ref::<Status>()?.get_details_error_info();
+    info.map(|info| info.reason)
+}
+
 fn encode(message: &DynamicMessage) -> Bytes {
     message.encode_to_vec().into()
 }

@@ -509,7 +509,8 @@ impl Server {
             .await
             .unwrap();
         let routes = Services::new(log, views, clock, Limits::default()).routes(&guard);
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        // At 127.0.0.1, `takt ctl` would send the admin token that `make run` has left in the checkout.
+        let listener = TcpListener::bind("127.0.0.2:0").await.unwrap();
         let endpoint = format!("http://{}", listener.local_addr().unwrap());
         let serve = tonic::transport::Server::builder()
             .add_routes(routes)

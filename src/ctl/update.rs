@@ -8,17 +8,51 @@ use std::borrow::Cow;
 use anyhow::Result;
 use prost_reflect::{DynamicMessage, FieldDescriptor, ReflectMessage as _, Value};
 
-use super::call::Client;
-use super::schema::Noun;
+use super::agreed;
+use super::call::{Client, reason};
+use super::schema::{Noun, Verb};
 
 const SPEC: &str = "spec";
+const MAX_ATTEMPTS: usize = 5;
+
+/// Sends a command. If it is a partial update, completes it first with the fields that are not in `said`.
+///
+/// The resource can change between the read and the write. For example, each usage report changes a tenant's account.
+/// This function then reads the resource again, unless the user has named the version to change.
+///
+/// # Errors
+/// Fails if the resource cannot be read, or if the server rejects the command.
+pub(super) async fn send(
+    client: &Client,
+    (noun, verb): (&Noun, &Verb),
+    request: DynamicMessage,
+    said: &[Vec<FieldDescriptor>],
+) -> Result<DynamicMessage> {
+    let names_version = part(&request, "change").is_some_and(|it| it.has_field_by_name("if_match"));
+    let mut retries = if names_version { 0 } else { MAX_ATTEMPTS - 1 };
+    loop {
+        let mut complete = request.clone();
+        if verb.name == "update" {
+            fill(client, noun, &mut complete, said).await?;
+        }
+        agreed::fill(client, verb, &mut complete, said).await?;
+        match client.unary(verb, complete).await {
+            Err(error)
+                if retries > 0 && reason(&error).is_some_and(|it| it == "VERSION_MISMATCH") =>
+            {
+                retries -= 1
+            }
+            response => return response,
+        }
+    }
+}
 
 /// Completes an update with the resource's current values for all fields that are not in `said`, and makes it
 /// conditional on the version that was read.
 ///
 /// # Errors
 /// Fails if the resource cannot be read.
-pub(super) async fn fill(
+async fn fill(
     client: &Client,
     noun: &Noun,
     request: &mut DynamicMessage,

@@ -103,3 +103,26 @@ async fn an_invalid_amount_is_named_by_its_flag() {
     let told = format!("{refused:#}");
     assert!(told.contains("--amount: `2,50` is not an amount"), "{told}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn concurrent_partial_updates_keep_each_others_values() {
+    let server = Server::start().await;
+    server.ctl("tenant create a").await;
+    let card = format!("billing update-rate-card standard --currency XTS --from 2023-11 {INGEST}");
+    server.ctl(&card).await;
+    let set = "billing set-terms a --from 2023-11";
+    server.ctl(&format!("{set} --card standard")).await;
+    for value in 1..=10 {
+        let tax = format!("{set} --tax-ppm {value}");
+        let minimum = format!("{set} --minimum {value}");
+        tokio::join!(server.ctl(&tax), server.ctl(&minimum));
+        let terms = &last(&server, "ledger get-account a", "account.terms").await["terms"];
+        let found = ["tax_ppm", "minimum"].map(|field| terms[field].as_i64());
+        assert_eq!(found, [Some(value); 2], "{terms}");
+    }
+    let stale = server
+        .try_ctl(&format!("{set} --minimum 1 --if-match 1"))
+        .await;
+    assert!(stale.unwrap_err().to_string().contains("VERSION_MISMATCH"));
+    server.stop().await;
+}
