@@ -82,8 +82,8 @@ FAULT_SIZES := CLUSTER_SECONDS=10 KILLS=4 AWAY_SECONDS=10 LAG_SECONDS=5 ACCIDENT
 # The simulations and the fuzzer have their own clocks, so they can use the processor time in which the other tests wait.
 test-all: test ## also runs the tests that need servers, Go, Java or a browser, and installs those
 	@$(FAULT_SIZES) $(STAGES) 'build-programs test-programs' test-random tools --then \
-		'test-servers test-console cluster-test scale-test sampling-test' \
-		'test-compat-kafka crash-test test-sdks test-deploy test-docs' \
+		'test-servers test-console crash-test cluster-test scale-test sampling-test' \
+		'low: test-sdks test-deploy test-docs test-compat-kafka' \
 		'idle: sim fuzz' 'idle: sim-journal accident-test' --note 'The fault tests ran with $(FAULT_SIZES).'
 
 build-tests: native $(CONSOLE)
@@ -361,10 +361,10 @@ web-admin/dist/console/index.html.gz: $(MODULES) web-admin/vite.config.ts web-ad
 $(CHROMIUM) $(HAPROXY) $(SHELLCHECK):
 	$(INSTALL) $(@F)
 
-# librdkafka is built with the rest, against the system's OpenSSL. The tests need `kill` and `venv`, and must not need root for them.
+# librdkafka is built with the rest, against the system's OpenSSL. The second line is for `make test`, which must not need root.
 native:
 	@{ command -v cmake && pkg-config --exists openssl; } >/dev/null || $(INSTALL) cmake g++ pkg-config libssl-dev
-	@{ env kill -l && python3 -c 'import ensurepip'; } >/dev/null 2>&1 || $(INSTALL) procps python3-venv
+	@{ env kill -l && curl -V && xz -V && python3 -c 'import ensurepip'; } >/dev/null 2>&1 || $(INSTALL) curl procps python3-venv xz-utils
 
 $(KAFKA):
 	command -v mvn >/dev/null || $(INSTALL) maven default-jre-headless
@@ -377,7 +377,7 @@ test-tools: $(TEST_PYTHON) $(NODE)
 tools: test-tools $(PYTHON) debian-packages $(CHROMIUM) $(KAFKA) $(VERSITYGW) $(COLLECTOR) ## installs everything that the tests need
 
 debian-packages: deploy-tools
-	$(INSTALL) memcached nftables prometheus
+	$(INSTALL) iproute2 memcached nftables prometheus
 
 deploy-tools:
 	$(INSTALL) binutils buildah ca-certificates curl dpkg-dev jq openssh-client podman runc systemd zip zstd

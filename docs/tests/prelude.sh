@@ -16,7 +16,7 @@ make() {
 	case $1 in
 	scale) until_up deploy/scale/run "$PAGE_TAKT" "$TOOLS/bin/versitygw" ;;
 	roles) until_up deploy/roles/run "$PAGE_TAKT" "$TOOLS/kafka" ;;
-	*) command make --silent --old-file=native CONSOLE= QUICK=takt "$@" ;;
+	*) command make --silent --old-file=quick CONSOLE= QUICK=takt "$@" ;;
 	esac
 }
 

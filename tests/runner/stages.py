@@ -1,8 +1,8 @@
 """Runs make targets as timed stages, and ends with one summary.
 
 Each argument is a queue: targets that run one after the other. Queues run at the same time. `--then` starts a new
-phase, which runs only if all stages before it have passed. A queue that starts with `idle:` gets only the processor
-time that the others leave.
+phase, which runs only if all stages before it have passed. A queue that starts with `low:` has a lower priority,
+and one that starts with `idle:` gets only the processor time that the others leave.
 """
 
 import argparse
@@ -20,6 +20,7 @@ from pathlib import Path
 # Names a file that collects the stages of several commands. The summary then covers all of them.
 HISTORY = "TAKT_STAGES"
 SLOWEST = 10
+NICENESS = {"": 0, "low": 10, "idle": 19}
 # The closing lines of nextest, unittest, Vitest and Playwright.
 TEST_COUNT = re.compile(
     r" *(?:Summary \[.*\] +(\d+)\S* tests? run|Ran (\d+) tests? |Tests .*\((\d+)\)|(\d+) passed \()"
@@ -51,9 +52,9 @@ class Stage:
                 self.durations[test["name"]] = float(test["time"]) * (60 if test["unit"] == "m" else 1)
 
 
-def run_stage(target: str, is_idle: bool) -> Stage:
+def run_stage(target: str, niceness: int) -> Stage:
     stage, start = Stage(target), time.monotonic()
-    command = [*(["nice", "-n", "19"] if is_idle else []), "make", "--no-print-directory", target]
+    command = ["nice", "-n", str(niceness), "make", "--no-print-directory", target]
     with subprocess.Popen(
         command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace"
     ) as make:
@@ -69,7 +70,8 @@ def run_stage(target: str, is_idle: bool) -> Stage:
 
 
 def run_queue(queue: str) -> list[Stage]:
-    return [run_stage(target, queue.startswith("idle:")) for target in queue.removeprefix("idle:").split()]
+    priority, _, targets = queue.rpartition(":")
+    return [run_stage(target, NICENESS[priority]) for target in targets.split()]
 
 
 def run_phases(phases: list[list[str]]) -> list[Stage]:
@@ -114,9 +116,10 @@ def main() -> int:
     args = parser.parse_args()
     start = time.monotonic()
     stages = run_phases([args.queues, *args.then])
-    print(summary(with_history(stages)))
+    stages = with_history(stages)
+    print(summary(stages))
     failed = [stage.target for stage in stages if not stage.passed]
-    print(f"\n{'Failed' if failed else 'Passed'} in {clock(time.monotonic() - start)}.")
+    print(f"\n{'Failed' if failed else 'Passed'}. This command took {clock(time.monotonic() - start)}.")
     if failed:
         print(f"To repeat the failed stages, run: make --keep-going {' '.join(failed)}")
     if args.note:

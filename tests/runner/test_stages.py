@@ -37,7 +37,7 @@ class Stages(unittest.TestCase):
         self.run_stages("good")
         done = self.run_stages("later", "--note", "Goodbye.")
         self.assertEqual(done.returncode, 0)
-        self.assertRegex(done.stdout, r"good +passed .*\nlater +passed .*\n\nPassed in .*\nGoodbye.\n$")
+        self.assertRegex(done.stdout, r"good +passed .*\nlater +passed .*\n\nPassed. .*\nGoodbye.\n$")
 
     def test_counts_and_durations_are_read_from_each_test_runner(self) -> None:
         stage = Stage("test")

@@ -86,7 +86,8 @@ def build(checkout: Path, target: Path) -> dict[str, list[Test]]:
         if artifact["profile"]["test"]:
             listed = subprocess.run([program, "--list"], stdout=subprocess.PIPE, text=True, check=True).stdout
             for name in re.findall(r"^(\S+): test$", listed, re.MULTILINE):
-                tests.setdefault(name.split("::")[-1], []).append(Test([program, "--exact", name], directory))
+                test = Test([program, "--include-ignored", "--exact", name], directory)
+                tests.setdefault(name.split("::")[-1], []).append(test)
         elif artifact["target"]["name"] == "takt-accidents":
             tests[SIMULATION] = [Test([program, "--seeds", str(SIMULATION_SEEDS)], directory)]
     return tests

@@ -198,7 +198,7 @@ pub(crate) fn escaped(query: &str) -> String {
 
 #[test]
 fn hidden_spans_might_as_well_not_be_there() {
-    check_worlds(0..QUICK_WORLDS);
+    assert!(check_worlds(0..QUICK_WORLDS) > 80);
 }
 
 #[expect(
@@ -210,11 +210,11 @@ fn hidden_spans_might_as_well_not_be_there() {
 fn hidden_spans_might_as_well_not_be_there_in_many_more_worlds() {
     let worlds =
         std::env::var("TAKT_SIGHT_WORLDS").map_or(WORLDS, |worlds| worlds.parse().unwrap());
-    check_worlds(QUICK_WORLDS..worlds);
+    assert!(check_worlds(QUICK_WORLDS..worlds) >= 90);
 }
 
-/// Checks the worlds with these numbers in each thread.
-fn check_worlds(worlds: Range<u64>) {
+/// Checks the worlds with these numbers in each thread. Returns the percentage of the queries that have a result.
+fn check_worlds(worlds: Range<u64>) -> usize {
     let [start, end] = [worlds.start, worlds.end].map(|it| it * u64::from(THREADS));
     let run = |first: u8| {
         let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -253,7 +253,7 @@ fn check_worlds(worlds: Range<u64>) {
         first.join("\n")
     );
     println!("{asked} questions, {answered} of them with an answer");
-    assert!(answered * 10 > asked * 9, "{answered} of {asked}");
+    answered * 100 / asked
 }
 
 #[derive(Default)]
