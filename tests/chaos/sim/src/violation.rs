@@ -35,24 +35,6 @@ pub(crate) enum Id {
 }
 
 impl Id {
-    /// Every one.
-    pub(crate) const ALL: [Self; 14] = [
-        Self::ElectionSafety,
-        Self::LogMatching,
-        Self::FactsImmutable,
-        Self::SameState,
-        Self::State,
-        Self::CommandOnce,
-        Self::DecidedRightly,
-        Self::NothingFromNothing,
-        Self::AcknowledgedKept,
-        Self::Linearizable,
-        Self::TermsRise,
-        Self::RevisionsRise,
-        Self::Heals,
-        Self::NoPanic,
-    ];
-
     pub(crate) fn violated(self, what: String) -> Violation {
         Violation { id: self, what }
     }
