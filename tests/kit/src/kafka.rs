@@ -99,7 +99,6 @@ impl Broker {
             .args([
                 "-XX:+UseSerialGC",
                 "-XX:TieredStopAtLevel=1",
-                "-XX:-BytecodeVerificationRemote",
                 "-Xmx384m",
                 "-cp",
             ])
