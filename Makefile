@@ -65,7 +65,7 @@ lint: clippy $(PYTHON) ## checks the formatting and lints of the Rust code and t
 
 clippy: native $(CONSOLE)
 	cargo fmt --all --check
-	cargo clippy --workspace --all-targets --locked -- -D warnings
+	cargo clippy --workspace --all-targets --locked --keep-going -- -D warnings
 
 # The example selects the features of the tests, like the test in BUILD.
 rustdoc: native $(CONSOLE)

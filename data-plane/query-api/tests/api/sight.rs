@@ -252,7 +252,6 @@ fn check_worlds(worlds: Range<u64>) -> usize {
         wrong.len(),
         first.join("\n")
     );
-    println!("{asked} questions, {answered} of them with an answer");
     answered * 100 / asked
 }
 
