@@ -33,7 +33,7 @@ def write_fixture(binary: str, scenario: str, archive: Path) -> Json:
 
 def record_scenario(binary: str, release: str, scenario: str) -> Json:
     fixture = write_fixture(binary, scenario, RELEASES / release / f"{scenario}.tar.xz")
-    spans = fixture["spans"]
+    spans: dict[str, int] = fixture["spans"]
     stored = {tenant: count + fixture["copies"].get(tenant, 0) for tenant, count in spans.items()}
     first_seen: dict[str, float] = {}
 
