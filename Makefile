@@ -48,7 +48,7 @@ UNITTEST := $(BUILT) $(TOOLS)/python/bin/python -m unittest discover --durations
 in_sdks = for sdk in $1; do flock --close sdk-clients/$$sdk $(MAKE) --directory sdk-clients/$$sdk $(BUILT) $2 || exit; done
 INSTALL := tests/services/install
 
-.PHONY: run quick console check lint clippy rustdoc test test-all build-tests build-programs test-rust test-servers test-random test-programs test-runner test-compat-files test-compat-kafka test-console-units test-console test-sdks test-deploy test-docs test-applications application-tools test-compat docs budgets verify verify-contract fix bench bench-blocks bench-control bench-growth bench-sampling compare-imports bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test sampling-test tempo-test upgrade-test kubernetes-test outage-test store-test week-test fuzz worst-request differential explore accident-test guard-test sim dist-binary image release release-key release-contract deploy-tools tools test-tools debian-packages native
+.PHONY: run quick console check lint clippy rustdoc test test-all build-tests build-programs test-rust test-servers test-random test-programs test-runner test-compat-files test-compat-kafka test-console-units test-console test-sdks test-deploy test-docs test-applications application-tools test-compat docs budgets verify verify-contract fix bench bench-blocks bench-control bench-growth bench-sampling compare-imports bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test sampling-test tempo-test upgrade-test kubernetes-test outage-test store-test week-test fuzz worst-request differential model-test explore accident-test guard-test sim dist-binary image release release-key release-contract deploy-tools tools test-tools debian-packages native
 
 run: quick ## runs the server on localhost with its data in ./takt-data; CONFIG=FILE selects another configuration
 	$(QUICK) serve --config $(or $(CONFIG),deploy/try.yaml)
@@ -305,6 +305,9 @@ fuzz: ## fuzzes each parser of untrusted input for FUZZ_SECONDS
 worst-request: $(KAFKA) ## measures the cost per byte of known expensive requests, then searches for worse ones for FUZZ_SECONDS
 	$(BUILD_QUICK) --bin takt --bin takt-fuzz
 	$(QUICK)-fuzz --seconds $(FUZZ_SECONDS) --kafka $(dir $(KAFKA)) --worst-request $(QUICK)
+
+model-test: test-tools ## compares every read route with a model for SEEDS seeds from FIRST
+	TAKT_MODEL_SEEDS=$(SEEDS) TAKT_MODEL_FIRST=$(or $(FIRST),0) $(NEXTEST) --test api --run-ignored only --no-capture differential::model
 
 differential: ## compares the engine with the reference evaluator on CASES random queries, starting at SEED
 	cargo build --locked --release --workspace --example differential

@@ -13,11 +13,12 @@ use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value};
 use opentelemetry_proto::tonic::trace::v1::Span;
 use serde_json::Value;
 use takt_block::TraceFilter;
+use takt_block::partition::SortedPostingRun;
 use takt_kit::{Clock as _, SystemClock};
 use takt_model::{TenantId, TraceId};
 use takt_store::{Backend, Catalogue, Metrics, S3, Settings, Store, TenantBlocks, catalogue};
 use takt_testkit::{Bucket, Client, Cluster, Deployment, Server, eventually};
-use takt_trace::aggregates::mix_bits;
+use takt_trace::span_groups::mix_bits;
 use takt_trace::{SpanColumns, reorder};
 
 use super::kafka::{broker, deployment, reaches};
@@ -30,7 +31,7 @@ const WAIT: Duration = Duration::from_secs(60);
 const TENANT: &str = "single-tenant";
 const FLUSHING: &str = "ingest: { max_block_age: 100ms, trace_idle: 0s }\n";
 const NOT_COMPACTING: &str = "compaction: { enabled: false }\n";
-/// Configuration in which a stripe has at most 31 traces, and a tenant is indexed once it has 125 traces.
+/// Configuration in which a stripe has at most 31 traces.
 const COMPACTING: &str = "compaction: { cycle: 1s, block_spans: 1000 }\n";
 
 const BATCHES: u64 = 8;
@@ -295,10 +296,14 @@ impl Stored {
             let reader = self.store.partition_reader(&self.tenant, partition);
             let runs = [partition.traces, partition.values];
             for ((count, run), hash) in counts.iter_mut().zip(runs).zip(hashes) {
+                let bits = SortedPostingRun::VALUE_BITS;
+                let hash = SortedPostingRun::truncate_hash(hash, bits);
                 let bucket = reader
                     .read_buckets(run, run.bucket_range(&(hash..=hash)))
                     .await;
-                let found = bucket.expect("the partition is readable").find(hash);
+                let found = bucket
+                    .expect("the partition is readable")
+                    .find(&[hash], bits);
                 *count += found.expect("the partition is intact").len();
             }
         }

@@ -115,13 +115,6 @@ fn read_all_parts(opened: &NativeBlock, data: &FetchedRanges) -> Result<usize, E
     if opened.trace_count() > 0 {
         opened.trace_summary(0)?;
     }
-    if opened.aggregates_size() > 0 {
-        let aggregates = opened.aggregates()?;
-        std::hint::black_box((
-            aggregates.to_rows_with_counts(),
-            aggregates.exemplar_rows(opened.trace_ids()),
-        ));
-    }
     for group in 0..opened.group_count().min(4) {
         std::hint::black_box(opened.group_time_range(group));
         opened.byte_ranges(group, &Projection::All, None)?;
@@ -145,7 +138,6 @@ struct BlockObjects {
 fn seed_blocks(golden: &Path) -> anyhow::Result<Vec<BlockObjects>> {
     let corpus = Corpus::open(&golden.join("shop-3k.otlp.zst"))?;
     let mut blocks = Vec::new();
-    // The last block has enough similar spans to get aggregates.
     for (request, times, group_rows) in [(0, 1, 3), (1, 1, 3), (2, 64, 1000)] {
         let request = first_spans(&corpus.request(request, ReplayOptions::default())).repeat(times);
         let mut columns = SpanColumns::default();
@@ -161,7 +153,6 @@ fn seed_blocks(golden: &Path) -> anyhow::Result<Vec<BlockObjects>> {
             TenantId::for_single_tenant_mode(),
         );
         let block = takt_block::write_with_group_size(&columns, &spec, group_rows)?;
-        anyhow::ensure!(block.meta.takt.is_aggregated == (times > 1));
         blocks.push(BlockObjects {
             meta: block.meta.to_json(),
             index: block.index,

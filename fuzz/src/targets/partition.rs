@@ -55,6 +55,8 @@ fn run(input: &[u8]) -> Effect {
         directory: [&zero[..], &crc[..], &end[..]].concat().into(),
         data: Bytes::copy_from_slice(input),
     };
-    let stripes = bucket.find(1 << 56).map(|stripes| stripes.len().min(8));
+    let stripes = bucket
+        .find(&[1 << 56], SortedPostingRun::TRACE_BITS)
+        .map(|stripes| stripes.len().min(8));
     hash_effect(&format!("{traces:?} {stripes:?}"))
 }

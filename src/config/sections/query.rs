@@ -18,7 +18,7 @@ pub(super) fn read_section(
             "max_memory",
             server.memory_divided_by(4),
             "a quarter of `server.max_memory`",
-            "Memory limit for all queries together. A query that would exceed it fails with an error. Each tenant gets a share of this memory. A tenant can use more than its share only if a quarter of the total stays free.",
+            "Memory limit for all queries together. A query that would exceed it waits up to five seconds, and then fails with an error. Each tenant gets a share of this memory. A tenant can use more than its share only if a quarter of the total stays free.",
         );
         let one = fields.value_or(
             "max_memory_per_query",
@@ -36,7 +36,7 @@ pub(super) fn read_section(
             "trace_index_bytes",
             server.memory_divided_by(32),
             "a 32nd of `server.max_memory`",
-            "Memory for finding traces whose spans are in several blocks and that the stored index does not list yet, 20 to 40 bytes per compared trace. If a tenant's traces do not all fit, queries compare only the blocks that are close in time. See docs/limits.md.",
+            "Limit for one query on finding the traces whose spans are in several places and that the index does not list yet. It applies to memory, 13 bytes for each unindexed trace, and to the bytes that the query reads for this. Beyond it, results are marked as partial.",
         );
         let seen = fields.value_or(
             "seen_cache_bytes",

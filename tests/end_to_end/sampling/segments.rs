@@ -6,7 +6,7 @@ use serde_json::Value;
 use takt_kit::{Clock as _, SystemClock};
 use takt_model::TraceId;
 use takt_testkit::{Server, eventually};
-use takt_trace::aggregates::mix_bits;
+use takt_trace::span_groups::mix_bits;
 
 use super::timing::send_spans;
 use super::{SOON, get, keep_errors_and_half};

@@ -762,6 +762,9 @@ pub struct Segment {
     /// Instead of those, where one trace is wanted.
     #[prost(message, optional, tag = "5")]
     pub spans: ::core::option::Option<Spans>,
+    /// Where the other parts of its traces can be: JSON, like `splitHints` in a block's metadata. Earlier releases leave it empty.
+    #[prost(bytes = "vec", tag = "6")]
+    pub split_hints: ::prost::alloc::vec::Vec<u8>,
 }
 /// What the caller may not know yet of a tenant's blocks.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

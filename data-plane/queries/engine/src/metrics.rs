@@ -12,7 +12,6 @@
 
 mod accumulate;
 mod aggregate_rows;
-mod aggregated;
 mod batch;
 mod codes;
 mod compare;
@@ -26,6 +25,7 @@ mod interval;
 mod kernel;
 mod matching;
 mod measure;
+mod minute_counts;
 mod narrow;
 mod operators;
 mod partial;
@@ -39,7 +39,6 @@ mod sum;
 pub(crate) mod weight;
 
 pub use accumulate::{compute_partial_metrics, compute_partial_with_cutoffs};
-pub use aggregated::partial_from_block_aggregates;
 pub use compare::{
     AttributeCounts, ComparisonCounts, LargestKeptValues, SortableValueKey, TRACE_BUCKETS,
     ValueCount,
@@ -184,7 +183,7 @@ impl MetricsPlan {
         Ok(plan)
     }
 
-    /// Whether the plan counts in fine buckets. It then needs the detail of a rollup, and cannot use aggregates.
+    /// Whether the plan counts in fine buckets. It then needs the detail of a rollup.
     #[must_use]
     pub fn uses_fine_buckets(&self) -> bool {
         let has_buckets = matches!(

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use takt_model::{TimeRange, format_float, named};
+use takt_model::{format_float, named};
 use takt_trace::{AttrTable, KeyColumn, SpanColumns, SparseColumn};
 use takt_traceql::{Field, FieldKind, Filter, Intrinsic, Kind, Scope, Status};
 
@@ -10,7 +10,7 @@ use crate::array;
 use crate::bitmap::Bitmap;
 use crate::bounded_set::BoundedSet;
 use crate::evaluator::ColumnEvaluator;
-use crate::guard::{self, EvalAborted, ResourceGuard};
+use crate::guard::{EvalAborted, EvalContext, ResourceGuard};
 use crate::plan::compile_filter;
 use crate::row::{SpanCursor, read_scope_intrinsic, read_trace_intrinsic};
 use crate::value::FieldValue;
@@ -92,22 +92,20 @@ pub struct TagValues {
     pub truncated: bool,
 }
 
-/// The names of the attributes that spans have: of those that match `filter`, in traces that overlap `window`.
+/// The names of the attributes that spans have: of those that match `filter`, in the traces that `evaluation` covers.
 ///
 /// # Errors
-/// When `keep_going` says no.
+/// When the evaluation is cancelled.
 pub fn tag_names(
     columns: &SpanColumns,
     scope: Option<TagScope>,
     filter: Option<&Filter>,
-    window: TimeRange,
     bounds: TagLimits,
-    keep_going: &dyn Fn() -> bool,
+    evaluation: &EvalContext<'_>,
 ) -> Result<TagNames, EvalAborted> {
     let filter = filter.filter(|filter| filter.expr.is_some());
-    let evaluation = guard::EvalContext::new(window, keep_going);
-    let search = ColumnEvaluator::new(columns, &evaluation);
-    let mut rows = search.rows_in_scope(&evaluation)?;
+    let search = ColumnEvaluator::new(columns, evaluation);
+    let mut rows = search.rows_in_scope(evaluation)?;
     if let Some(filter) = filter {
         rows = search.eval_filter(&compile_filter(filter), &rows)?;
     }
@@ -134,23 +132,21 @@ pub fn tag_names(
     Ok(names)
 }
 
-/// The values that `field` has: on spans that match `filter`, in traces that overlap `window`.
+/// The values that `field` has: on spans that match `filter`, in the traces that `evaluation` covers.
 ///
 /// Durations and what is told by numbers alone (ids, places in the tree) have no list of values.
 ///
 /// # Errors
-/// When `keep_going` says no.
+/// When the evaluation is cancelled.
 pub fn tag_values(
     columns: &SpanColumns,
     field: &Field,
     filter: Option<&Filter>,
-    window: TimeRange,
     bounds: TagLimits,
-    keep_going: &dyn Fn() -> bool,
+    evaluation: &EvalContext<'_>,
 ) -> Result<TagValues, EvalAborted> {
-    let evaluation = guard::EvalContext::new(window, keep_going);
-    let search = ColumnEvaluator::new(columns, &evaluation);
-    let mut rows = search.rows_in_scope(&evaluation)?;
+    let search = ColumnEvaluator::new(columns, evaluation);
+    let mut rows = search.rows_in_scope(evaluation)?;
     if let Some(filter) = filter {
         rows = search.eval_filter(&compile_filter(filter), &rows)?;
     }

@@ -6,12 +6,13 @@
 //! part; what is remembered of a block is what those see of it who see the same. Metrics that judge each span alone have the selectors as their first condition instead.
 
 mod sampling_decisions;
+mod scope;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use futures::TryStreamExt as _;
+use futures::{FutureExt as _, TryStreamExt as _};
 use moka::sync::Cache;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::KeyValue;
@@ -27,9 +28,10 @@ use takt_trace::{Projection, SpanColumns, encode, reorder};
 use takt_traceql::{BinaryOp, Expr, Filter, Static, UnaryOp};
 
 use self::sampling_decisions::ReadPurpose;
+pub(crate) use self::scope::VisibleScope;
 use crate::context::RequestContext;
 use crate::error::QueryError;
-use crate::execution::job::{QueryCost, load_columns, with_eval_context};
+use crate::execution::job::{QueryCost, load_columns, trace_ordinals, with_eval_context};
 use crate::recent::RecentSegment;
 use crate::sources::QuerySources;
 use crate::stripes::list_stripes;
@@ -106,92 +108,127 @@ impl CompiledAccessFilter {
         is_same.then_some(Filter { expr })
     }
 
-    /// What there is for the caller, of one tenant, in the place of everything: of `window`, or of one trace.
+    /// Replaces the sources of one tenant by segments with the spans that the caller may see.
     pub(crate) async fn filter_sources(
         &self,
         context: &RequestContext,
         tenant: &TenantId,
-        sources: QuerySources,
-        window: TimeRange,
-        trace_id: Option<TraceId>,
+        sources: &mut QuerySources,
+        scope: &VisibleScope,
         handle: &QueryHandle,
-    ) -> Result<QuerySources, QueryError> {
+    ) -> Result<(), QueryError> {
         let Some(rules) = self.rules.get(tenant) else {
-            return Ok(sources);
+            return Ok(());
         };
-        // Of what is looked through, only what they see is held against their query.
+        let trace_id = match scope {
+            VisibleScope::Trace(id) => Some(*id),
+            VisibleScope::Window { .. } => None,
+        };
+        // Only the visible spans count toward the query's own memory limit.
         let (all, mut lease) = (
             handle.without_query_memory_limit(),
             handle.new_memory_lease(),
         );
-        let mut looked_through = all.new_memory_lease();
-        let mut parts = Vec::new();
+        let (mut parts, mut parts_lease) = (Vec::new(), all.new_memory_lease());
         for segment in &sources.fetch_segments(context, &all).await? {
             let compiled = Arc::clone(&rules.compiled);
-            let part = context
-                .workers()
-                .run_on_segment(segment, &all, move |columns, handle| {
-                    filter_columns(columns, &compiled, trace_id, handle)
-                });
-            parts.push(part.await?);
-            looked_through.resize(total_bytes(&parts))?;
+            let filter = move |columns: &SpanColumns, handle: &QueryHandle| {
+                filter_columns(columns, &compiled, trace_id, handle)
+            };
+            parts.push(
+                context
+                    .workers()
+                    .run_on_segment(segment, &all, filter)
+                    .await?,
+            );
+            parts_lease.resize_waiting(total_bytes(&parts)).await?;
         }
-        let segments = match trace_id {
-            Some(id) => {
-                let stored = sources.blocks.iter().map(|meta| {
-                    let stored = filter_stored_trace(context, meta, &rules.compiled, id, &all);
-                    all.job_tolerating_block_errors(meta.key(), stored)
-                });
-                let at_once = context.settings().concurrent_blocks;
-                let mut stored = buffered_in_order(stored.collect(), at_once);
-                while let Some(part) = stored.try_next().await? {
-                    parts.extend(part);
-                    looked_through.resize(total_bytes(&parts))?;
-                }
-                vec![
-                    self.decode_segment(context, parts, ReadPurpose::Response, handle)
-                        .await?,
-                ]
+        let mut purpose = ReadPurpose::Evaluation;
+        if let Some(id) = trace_id {
+            purpose = ReadPurpose::Response;
+            let stored = sources.blocks.iter().map(|meta| {
+                let stored = filter_stored_trace(context, meta, &rules.compiled, id, &all);
+                all.job_tolerating_block_errors(meta.key(), stored)
+            });
+            let mut stored =
+                buffered_in_order(stored.collect(), context.settings().concurrent_blocks);
+            while let Some(part) = stored.try_next().await? {
+                parts.extend(part);
+                parts_lease.resize_waiting(total_bytes(&parts)).await?;
             }
-            None => {
-                let mut segments = vec![
-                    self.decode_segment(context, parts, ReadPurpose::Evaluation, handle)
-                        .await?,
-                ];
-                let mut bytes = segments[0].columns().memory();
-                let is_in_window = |meta: &BlockMeta| meta.overlaps(window);
-                let stripes = Box::pin(list_stripes(
-                    context.store(),
-                    &sources.blocks,
-                    &is_in_window,
-                ))
-                .await;
-                for meta in &stripes.skip_failed_blocks(handle) {
-                    let block = Box::pin(self.visible_segment(context, meta, rules, handle)).await;
-                    let Some(block) = handle.tolerate_block_error(meta.key(), block)? else {
-                        continue;
-                    };
-                    bytes += block.columns().memory();
-                    lease.resize(bytes)?;
-                    segments.push(block);
-                }
-                segments
-            }
-        };
-        let bytes = segments.iter().map(|segment| segment.columns().memory());
-        lease.resize(bytes.sum())?;
+        }
+        let mut segments = vec![self.decode_segment(context, parts, purpose, handle).await?];
+        lease.resize_waiting(segments[0].columns().memory()).await?;
+        segments.extend(
+            Box::pin(self.visible_stripes(context, tenant, &sources.blocks, scope, handle)).await?,
+        );
         handle.retain_lease(lease);
-        let segments = segments.into_iter();
-        let segments = segments.filter(|segment| !segment.columns().is_empty());
+        segments.retain(|segment| !segment.columns().is_empty());
         // Each has a lane of its own, because two of them can hold copies of one span.
         let recent = |(lane, segment)| RecentSegment {
             lane,
             location: crate::recent::SegmentLocation::Local(segment),
         };
-        Ok(QuerySources {
-            recent: segments.enumerate().map(recent).collect(),
+        *sources = QuerySources {
+            recent: segments.into_iter().enumerate().map(recent).collect(),
+            trace: sources.trace,
+            warnings: std::mem::take(&mut sources.warnings),
             ..QuerySources::default()
-        })
+        };
+        Ok(())
+    }
+
+    /// Returns the visible spans of each stripe that a query of a time range needs.
+    async fn visible_stripes(
+        &self,
+        context: &RequestContext,
+        tenant: &TenantId,
+        blocks: &[Arc<BlockMeta>],
+        scope: &VisibleScope,
+        handle: &QueryHandle,
+    ) -> Result<Vec<Segment>, QueryError> {
+        let (VisibleScope::Window { window, outside }, Some(rules)) =
+            (scope, self.rules.get(tenant))
+        else {
+            return Ok(Vec::new());
+        };
+        let (mut segments, mut bytes, mut lease) = (Vec::new(), 0, handle.new_memory_lease());
+        let is_in_window = |meta: &BlockMeta| meta.may_have_spans_in(*window);
+        let within = Box::pin(list_stripes(context.store(), blocks, &is_in_window)).await;
+        let within = within
+            .skip_failed_blocks(handle)
+            .into_iter()
+            .map(|meta| (meta, None));
+        let outside = outside.values().filter(|(meta, _)| meta.tenant == *tenant);
+        let stripes = Vec::from_iter(
+            within.chain(outside.map(|(meta, traces)| (Arc::clone(meta), Some(traces)))),
+        );
+        for (meta, traces) in stripes {
+            let visible = handle
+                .retry_for_memory(|| self.visible_segment(context, &meta, rules, handle).boxed());
+            let Some(mut segment) = handle.tolerate_block_error(meta.key(), visible.await)? else {
+                continue;
+            };
+            if let Some(traces) = traces.cloned() {
+                let select = move |spans: &SpanColumns, _: &QueryHandle| {
+                    Ok(reorder::select_traces(
+                        spans,
+                        &trace_ordinals(spans, &traces),
+                    ))
+                };
+                segment = Segment::new(
+                    context
+                        .workers()
+                        .run_on_segment(&segment, handle, select)
+                        .await?,
+                );
+            }
+            bytes += segment.columns().memory();
+            lease.resize_waiting(bytes).await?;
+            segments.push(segment);
+        }
+        handle.retain_lease(lease);
+        Ok(segments)
     }
 
     /// What a block has for all who see the same of it. It never changes, so it is kept for the next question.

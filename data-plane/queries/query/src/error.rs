@@ -160,6 +160,14 @@ impl QueryError {
         matches!(self, Self::Store(_) | Self::Block(_) | Self::Unreadable(_))
     }
 
+    /// Whether the memory that all queries share was in use.
+    pub(crate) fn is_memory_shortage(&self) -> bool {
+        matches!(
+            self,
+            Self::Memory(_) | Self::OverFairShare { .. } | Self::OutOfMemory
+        )
+    }
+
     /// Whether the same may succeed when it is tried again at once.
     pub(crate) fn is_retryable(&self) -> bool {
         matches!(

@@ -1,24 +1,24 @@
-//! A query under way, step by step: every source is asked, newest first, several at once, and what they
-//! find is joined in their order. Who runs it may look at what is there after every step.
+//! Executes a query step by step. It starts jobs for several sources at a time, newest first, and merges their results in that order.
+//! The caller can read the result so far after every step.
 //!
-//! What is found does not depend on where the parts of a trace lie. The traces that lie in several places
-//! are put together from all of them and asked once ([`split_traces`], [`gather`]):
+//! The result does not depend on where the parts of a trace are stored. The query [locates](locate) its split traces, leaves them out
+//! of each scan ([`split_traces`]), and evaluates each of them once as a whole ([`gather`]):
 //!
-//! - for a question about whole traces, all of them;
-//! - for a search that judges spans one by one, those of which a part matches: order and window are about
-//!   the whole trace;
-//! - for metrics over single spans, those of which a span came twice.
+//! - A query about whole traces does this for all split traces.
+//! - A search that tests each span separately does it for those with a matching part, because its order and time range refer to whole
+//!   traces.
+//! - A metrics query on single spans does it for those that may have a span twice.
 
 mod candidates;
 mod dispatch;
 pub(crate) mod gather;
 pub(crate) mod job;
+pub(crate) mod locate;
 pub(crate) mod prefetch;
 mod row_groups;
 mod schedule;
 mod source_table;
 mod split_traces;
-mod unindexed;
 pub(crate) mod wire;
 
 use std::collections::{BTreeMap, HashSet, VecDeque};
@@ -36,14 +36,13 @@ use takt_trace::TraceSummary;
 
 use self::job::{BlockJob, JobOutput, PartialResult, QueryCost};
 use self::schedule::{ScanAction, ScanSchedule, ScanTask, ScheduleInput};
-use self::unindexed::SplitTraceCoverage;
 use crate::context::RequestContext;
 use crate::error::QueryError;
 use crate::plan::QueryPlan;
 use crate::recent;
 use crate::slow_queries::QueryTimer;
 use crate::sources::{QuerySources, list_sources_for_plan};
-use crate::trace_index::TraceFingerprint;
+use crate::stripes::TraceFingerprint;
 use crate::work::{MemoryLease, QueryHandle, RunningQuery};
 
 pub(crate) use dispatch::JobDispatcher;
@@ -54,16 +53,10 @@ pub(crate) use split_traces::SplitTraceSources;
 /// Found traces are there as they were found, as a message, and as its text, which is longer.
 const RESPONSE_EXPANSION: usize = 5;
 
-const SPLIT_TRACES_WARNING: &str = "a trace whose spans are far apart in time may appear as several traces, and spans that were sent twice may be counted twice: Takt has not yet checked all blocks for such spans";
-
 /// A query under way.
 #[derive(Debug)]
 pub(crate) struct QueryExecution {
-    context: RequestContext,
-    plan: Arc<QueryPlan>,
     running: RunningQuery,
-    /// What its pieces work with.
-    handle: QueryHandle,
     /// How much it may read; 0 is no bound.
     max_bytes: u64,
     input: Arc<ScheduleInput>,
@@ -74,26 +67,30 @@ pub(crate) struct QueryExecution {
     started_jobs: usize,
     /// The stripes in which a search has found traces.
     found_in: HashSet<SpanSourceId>,
-    /// Traces that will be put together if a part of them matches.
-    deferred_splits: BTreeMap<TraceFingerprint, Vec<SpanSourceId>>,
-    /// Memory of both.
+    splits: SplitTraceQueue,
     schedule_lease: MemoryLease,
     /// Memory of what was found so far.
     result_lease: MemoryLease,
-    /// Batches of traces to be put together.
-    to_gather: VecDeque<Vec<SplitTraceSources>>,
-    /// How many such batches are waiting or under way.
-    gathering: usize,
-    /// The heads of found traces that were put together.
-    summaries: BTreeMap<TraceId, TraceSummary>,
     /// The newest moment that is not read yet, once a block is.
     newest_unread: Option<UnixNano>,
     in_flight: InFlightJobs,
-    /// What a search puts together, so that it goes on when the places have nothing to add.
-    gathers: InFlightJobs,
     pub(crate) result: MergedResult,
     pub(crate) progress: QueryProgress,
     _timer: QueryTimer,
+}
+
+/// The split traces that a query evaluates as a whole.
+#[derive(Debug, Default)]
+struct SplitTraceQueue {
+    /// Traces that are evaluated only if one of their parts matches.
+    deferred: BTreeMap<TraceFingerprint, Vec<SpanSourceId>>,
+    waiting: VecDeque<Vec<SplitTraceSources>>,
+    /// Number of batches that are waiting or running.
+    unfinished: usize,
+    /// The running batches of a search. They are kept apart from the scans, because they go on when the search stops early.
+    in_flight: InFlightJobs,
+    /// The summaries of the split traces that a search has found.
+    summaries: BTreeMap<TraceId, TraceSummary>,
 }
 
 type InFlightJobs = FuturesOrdered<BoxFuture<'static, Result<CompletedJob, QueryError>>>;
@@ -145,7 +142,8 @@ pub(crate) struct QueryProgress {
 impl QueryExecution {
     /// Counts what it has read, now that it is over.
     pub(crate) fn record_cost(&self) {
-        self.context
+        self.input
+            .context
             .executor()
             .record_bytes_read(&self.input.tenants, self.progress.cost.bytes);
     }
@@ -173,17 +171,17 @@ impl QueryExecution {
         (mut sources, running): (QuerySources, RunningQuery),
         timer: QueryTimer,
     ) -> Self {
-        let (executor, window) = (context.executor(), plan.window());
+        let executor = context.executor();
         if plan.never_matches() {
             sources.recent.clear();
             sources.blocks.clear();
         }
         let mut progress = QueryProgress {
             hides_cost: !context.has_full_access(tenants),
-            warnings: sources.warnings,
+            warnings: std::mem::take(&mut sources.warnings),
             ..QueryProgress::default()
         };
-        for meta in sources.blocks.iter().filter(|meta| meta.overlaps(window)) {
+        for meta in sources.blocks.iter().filter(|meta| plan.may_match_in(meta)) {
             progress.total_blocks += 1;
             progress.total_block_bytes += meta.size;
         }
@@ -200,13 +198,10 @@ impl QueryExecution {
             plan: Arc::clone(&plan),
             handle: handle.clone(),
             tenants: tenants.to_vec(),
-            live: sources.recent,
-            blocks: sources.blocks,
-            partitions: sources.partitions,
+            sources,
             can_stop_early: matches!(&merged_result, MergedResult::Search(best) if best.can_stop_early()),
         };
         Self {
-            context: context.clone(),
             // Whoever sees a part of what is read must not learn how much that is.
             max_bytes: match &*plan {
                 QueryPlan::Metrics(metrics) if metrics.access_filter.is_some() => 0,
@@ -217,26 +212,20 @@ impl QueryExecution {
             started_live: 0,
             started_jobs: 0,
             found_in: HashSet::new(),
-            deferred_splits: BTreeMap::new(),
+            splits: SplitTraceQueue::default(),
             schedule_lease: handle.new_memory_lease(),
             result_lease: running.handle().new_memory_lease(),
-            handle,
             running,
-            to_gather: VecDeque::new(),
-            gathering: 0,
-            summaries: BTreeMap::new(),
             newest_unread: None,
             in_flight: FuturesOrdered::new(),
-            gathers: FuturesOrdered::new(),
             result: merged_result,
-            plan,
             progress,
             _timer: timer,
         }
     }
 
     pub(crate) fn query_plan(&self) -> &Arc<QueryPlan> {
-        &self.plan
+        &self.input.plan
     }
 
     pub(crate) fn handle(&self) -> &QueryHandle {
@@ -256,7 +245,7 @@ impl QueryExecution {
 
     /// What is known of a found trace as a whole, if it was put together.
     pub(crate) fn trace_summary(&self, trace: TraceId) -> Option<&TraceSummary> {
-        self.summaries.get(&trace)
+        self.splits.summaries.get(&trace)
     }
 
     /// Joins what the next piece found. False when all is found.
@@ -273,7 +262,7 @@ impl QueryExecution {
         started?;
         let step = tokio::select! {
             biased;
-            Some(step) = self.gathers.next() => step?,
+            Some(step) = self.splits.in_flight.next() => step?,
             Some(step) = self.in_flight.next() => step?,
             else => return Ok(false),
         };
@@ -286,11 +275,12 @@ impl QueryExecution {
         {
             self.found_in.extend(source_id.filter(|_| !hits.is_empty()));
         }
-        self.merge_output(step.output)?;
+        self.merge_output(step.output).await?;
         match step.kind {
             CompletedJobKind::Gathered(heads) => {
-                self.gathering -= 1;
-                self.summaries
+                self.splits.unfinished -= 1;
+                self.splits
+                    .summaries
                     .extend(heads.into_iter().map(|head| (head.id, head)));
             }
             // What comes later is older: results come in the order of their sources.
@@ -300,7 +290,7 @@ impl QueryExecution {
             CompletedJobKind::Live => {}
         }
         // But a trace that is being put together may be of any age.
-        if self.gathering == 0 {
+        if self.splits.unfinished == 0 {
             self.progress.complete_from = self.newest_unread;
         }
         self.stop_early_if_complete();
@@ -332,16 +322,16 @@ impl QueryExecution {
         Ok(())
     }
 
-    pub(crate) fn merge_output(&mut self, output: JobOutput) -> Result<(), QueryError> {
+    pub(crate) async fn merge_output(&mut self, output: JobOutput) -> Result<(), QueryError> {
         self.add_cost(output.cost)?;
         match (&mut self.result, output.result) {
             (MergedResult::Search(best), PartialResult::Search(mut hits)) => {
                 let mut parts = Vec::new();
-                if self.plan.can_match_trace_fragments() {
+                if self.input.plan.can_match_trace_fragments() {
                     let named = hits.extract_if(.., |hit| hit.sets.is_empty());
                     parts.extend(named.filter_map(|hit| {
                         let trace = TraceFilter::fingerprint(hit.trace);
-                        let places = self.deferred_splits.remove(&trace)?;
+                        let places = self.splits.deferred.remove(&trace)?;
                         Some((hit.start, (trace, places)))
                     }));
                 }
@@ -351,18 +341,20 @@ impl QueryExecution {
                 let bytes = best.memory();
                 self.queue_split_traces(parts.into_iter().map(|(_, split)| split).collect());
                 self.result_lease
-                    .resize(bytes.saturating_mul(RESPONSE_EXPANSION))
+                    .resize_waiting(bytes.saturating_mul(RESPONSE_EXPANSION))
+                    .await
             }
             (MergedResult::Merged(sum), partial_result) => {
                 sum.merge(partial_result);
                 if let PartialResult::Metrics(partials) = sum
                     && let [partial] = &partials[..]
                 {
-                    self.handle
+                    self.input
+                        .handle
                         .set_largest_kept_values(partial.comparison.largest_kept_values());
                 }
                 let bytes = sum.memory();
-                self.result_lease.resize(bytes)
+                self.result_lease.resize_waiting(bytes).await
             }
             (MergedResult::Search(_), PartialResult::Metrics(_) | PartialResult::List(_)) => {
                 debug_assert!(false, "pieces of one query answer one question");
@@ -373,73 +365,47 @@ impl QueryExecution {
 
     async fn build_schedule(&mut self) -> Result<ScanSchedule, QueryError> {
         let schedule = Box::pin(ScanSchedule::new(Arc::clone(&self.input))).await?;
-        self.update_progress_from_schedule(&schedule)?;
+        self.update_progress_from_schedule(&schedule).await?;
         Ok(schedule)
     }
 
-    /// Warns that the result may have parts of traces, unless all split traces are known.
-    pub(crate) fn check_split_trace_coverage(&mut self) {
-        if self
-            .schedule
-            .as_ref()
-            .is_some_and(|it| it.coverage != SplitTraceCoverage::All)
-        {
-            self.add_split_trace_warning();
-        }
-    }
-
-    fn add_split_trace_warning(&mut self) {
-        if !self
-            .progress
-            .warnings
-            .iter()
-            .any(|it| it == SPLIT_TRACES_WARNING)
-        {
-            self.progress.warnings.push(SPLIT_TRACES_WARNING.to_owned());
-        }
-    }
-
     /// Takes note of what the schedule has learned.
-    fn update_progress_from_schedule(&mut self, schedule: &ScanSchedule) -> Result<(), QueryError> {
-        match schedule.coverage {
-            SplitTraceCoverage::All => {}
-            // A search that judges spans one by one still finds them. It warns if it returns a part without its root.
-            SplitTraceCoverage::Nearby if self.plan.evaluates_spans_independently() => {}
-            SplitTraceCoverage::Nearby | SplitTraceCoverage::Partial => {
-                self.add_split_trace_warning()
-            }
-        }
+    async fn update_progress_from_schedule(
+        &mut self,
+        schedule: &ScanSchedule,
+    ) -> Result<(), QueryError> {
         // A block counts as one job until it is expanded.
         let (blocks, tasks) = schedule.remaining_blocks_and_tasks();
         let jobs: usize = tasks
             .iter()
             .map(|task| self.job_row_groups(task).len())
             .sum();
-        let waiting = self.input.live.len() - self.started_live + self.to_gather.len();
+        let waiting =
+            self.input.sources.recent.len() - self.started_live + self.splits.waiting.len();
         let total = self.started_jobs + waiting + blocks + jobs;
         self.progress.total_jobs = u32::try_from(total).unwrap_or(u32::MAX);
-        self.schedule_lease.resize(schedule.memory())
+        self.schedule_lease.resize_waiting(schedule.memory()).await
     }
 
     /// Keeps as many pieces under way as may be.
     async fn start_jobs(&mut self, schedule: &mut ScanSchedule) -> Result<(), QueryError> {
-        self.handle_new_split_traces(schedule);
         // Every process works for itself, and none of them can be left out.
-        while self.context.executor().peers().is_some() && self.started_live < self.input.live.len()
+        while self.input.context.executor().peers().is_some()
+            && self.started_live < self.input.sources.recent.len()
         {
             self.start_live_job(schedule);
         }
-        while self.in_flight.len() + self.gathers.len() < self.concurrency() {
-            if let Some(batch) = self.to_gather.pop_front() {
+        while self.in_flight.len() + self.splits.in_flight.len() < self.concurrency() {
+            if let Some(batch) = self.splits.waiting.pop_front() {
                 self.start_split_trace_job(batch, schedule);
-            } else if self.started_live < self.input.live.len() {
+            } else if self.started_live < self.input.sources.recent.len() {
                 self.start_live_job(schedule);
             } else if let Some((task, skip)) = schedule.next_task() {
                 self.handle_new_split_traces(schedule);
                 self.start_task(task, skip, schedule.newest_unread_time());
             } else if schedule.needs_more_tasks() {
                 Box::pin(schedule.schedule_next_blocks()).await;
-                self.update_progress_from_schedule(schedule)?;
+                self.update_progress_from_schedule(schedule).await?;
             } else {
                 break;
             }
@@ -450,7 +416,7 @@ impl QueryExecution {
     /// A search that may end early begins with two pieces and goes on with more each time one was not
     /// enough: what is begun for nothing holds up the others.
     fn concurrency(&self) -> usize {
-        let max = self.context.settings().concurrent_blocks.max(1);
+        let max = self.input.context.settings().concurrent_blocks.max(1);
         match &self.result {
             MergedResult::Search(best) if best.can_stop_early() => {
                 max.min(2 + 2 * self.progress.completed_jobs as usize)
@@ -461,12 +427,13 @@ impl QueryExecution {
 
     fn start_live_job(&mut self, schedule: &mut ScanSchedule) {
         let source_id = SpanSourceId::try_from(self.started_live).expect("a query has few places");
-        let recent = self.input.live[self.started_live].clone();
+        let recent = self.input.sources.recent[self.started_live].clone();
         self.started_live += 1;
         self.started_jobs += 1;
         let skip = Arc::new(schedule.take_traces_to_skip(source_id));
-        let (context, plan) = (self.context.clone(), Arc::clone(&self.plan));
-        let handle = self.handle.clone();
+        self.handle_new_split_traces(schedule);
+        let (context, plan) = (self.input.context.clone(), Arc::clone(&self.input.plan));
+        let handle = self.input.handle.clone();
         let live = async move {
             Ok(CompletedJob {
                 output: query_recent_segment(&context, &recent, plan, skip, &handle).await?,
@@ -493,13 +460,13 @@ impl QueryExecution {
         self.started_jobs += count;
         for (at, groups) in jobs.into_iter().enumerate() {
             let job = BlockJob {
-                plan: Arc::clone(&self.plan),
+                plan: Arc::clone(&self.input.plan),
                 meta: Arc::clone(&task.meta),
                 groups,
                 skip: Arc::clone(&skip),
                 rollup: rollup.clone(),
             };
-            let (context, handle) = (self.context.clone(), self.handle.clone());
+            let (context, handle) = (self.input.context.clone(), self.input.handle.clone());
             let newest_left = (at + 1 == count).then(|| newest_left.unwrap_or(UnixNano::MIN));
             let stored = async move {
                 Ok(CompletedJob {
@@ -518,11 +485,9 @@ impl QueryExecution {
     fn job_row_groups(&self, task: &ScanTask) -> Vec<Range<usize>> {
         let target = match task.work {
             ScanAction::FindSplits(_) => return Vec::new(),
-            // Aggregates and rollups are of all row groups.
-            ScanAction::Scan(_) if self.plan.plans_for_aggregates(&task.meta).is_none() => {
-                self.context.settings().target_bytes_per_job
-            }
-            ScanAction::Scan(_) | ScanAction::Rollup(_) => u64::MAX,
+            ScanAction::Scan(_) => self.input.context.settings().target_bytes_per_job,
+            // A rollup covers all row groups.
+            ScanAction::Rollup(_) => u64::MAX,
         };
         split_row_groups(&task.meta, target)
     }
@@ -530,40 +495,38 @@ impl QueryExecution {
     /// Traces that lie in several places are put together: now, or when a part of them matches.
     fn handle_new_split_traces(&mut self, schedule: &mut ScanSchedule) {
         let splits = schedule.take_new_split_traces();
-        if !self.plan.can_match_trace_fragments() {
+        if !self.input.plan.can_match_trace_fragments() {
             return self.queue_split_traces(splits);
         }
         // A part that no job reads may be the one that matches.
         let (parts, whole): (Vec<_>, Vec<_>) = splits
             .into_iter()
             .partition(|(_, places)| places.iter().all(|it| schedule.scan_covers_source(*it)));
-        self.deferred_splits.extend(parts);
+        self.splits.deferred.extend(parts);
         self.queue_split_traces(whole);
     }
 
     fn queue_split_traces(&mut self, splits: Vec<SplitTraceSources>) {
         for batch in splits.chunks(gather::BATCH) {
-            self.to_gather.push_back(batch.to_vec());
-            self.gathering += 1;
+            self.splits.waiting.push_back(batch.to_vec());
+            self.splits.unfinished += 1;
             self.progress.total_jobs += 1;
         }
     }
 
     fn start_split_trace_job(&mut self, batch: Vec<SplitTraceSources>, schedule: &ScanSchedule) {
         self.started_jobs += 1;
-        let (context, plan) = (self.context.clone(), Arc::clone(&self.plan));
-        let (places, handle) = (schedule.source_table.clone(), self.handle.clone());
+        let (input, sources) = (Arc::clone(&self.input), schedule.sources().clone());
         let gathered = async move {
-            let gathered =
-                gather::query_split_traces(&context, plan, places.sources(), &batch, &handle);
-            let gathered = gathered.await?;
+            let gather = || gather::query_split_traces(&input, sources.sources(), &batch).boxed();
+            let gathered = input.handle.retry_for_memory(gather).await?;
             Ok(CompletedJob {
                 output: gathered.output,
                 kind: CompletedJobKind::Gathered(gathered.summaries),
             })
         };
         let queue = match &self.result {
-            MergedResult::Search(_) => &mut self.gathers,
+            MergedResult::Search(_) => &mut self.splits.in_flight,
             // Sums of floats depend on their order.
             MergedResult::Merged(_) => &mut self.in_flight,
         };
@@ -592,7 +555,9 @@ async fn run_block_job(
 ) -> Result<JobOutput, QueryError> {
     let (block, nothing) = (job.meta.key(), JobOutput::empty(&job.plan));
     let dispatch = &context.executor().state().dispatch;
-    let output = dispatch.run(context, job, handle).await;
+    let output = handle
+        .retry_for_memory(|| dispatch.run(context, job.clone(), handle).boxed())
+        .await;
     Ok(handle
         .tolerate_block_error(block, output)?
         .unwrap_or(nothing))
@@ -608,7 +573,17 @@ async fn query_recent_segment(
 ) -> Result<JobOutput, QueryError> {
     match &recent.location {
         recent::SegmentLocation::Local(segment) => {
-            query_local_segment(context, segment, plan, skip, handle).await
+            let query = || {
+                query_local_segment(
+                    context,
+                    segment,
+                    Arc::clone(&plan),
+                    Arc::clone(&skip),
+                    handle,
+                )
+                .boxed()
+            };
+            handle.retry_for_memory(query).await
         }
         recent::SegmentLocation::Remote(remote) => remote.run_query(&plan, &skip, handle).await,
     }

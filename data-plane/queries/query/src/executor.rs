@@ -19,7 +19,6 @@ use crate::metrics::Metrics;
 use crate::remote::QuerierClient;
 use crate::settings::Settings;
 use crate::slow_queries::SlowQuery;
-use crate::trace_index::TraceIndexCache;
 use crate::work::{AdmissionControl, WorkerPool};
 
 /// Concurrent trace lookups per worker for callers with a label policy. The number is low enough that each lookup ends long before
@@ -65,7 +64,6 @@ pub(crate) struct ExecutorState {
     /// The memory budget of all queries.
     pub(crate) memory: FairBudget,
     pub(crate) dispatch: JobDispatcher,
-    pub(crate) trace_indexes: TraceIndexCache,
     pub(crate) visible_blocks: FilteredBlockCache,
     pub(crate) restored_traces: RestoredTraceCache,
 }
@@ -90,7 +88,6 @@ impl Executor {
             admission: AdmissionControl::new(settings.max_outstanding_per_tenant, metrics.clone()),
             memory: FairBudget::new(settings.memory_bytes, reserved_bytes),
             dispatch: JobDispatcher::new(settings, queriers, metrics.clone()),
-            trace_indexes: TraceIndexCache::new(settings.trace_index_bytes),
             visible_blocks: FilteredBlockCache::new(settings.visible_cache_bytes),
             restored_traces: RestoredTraceCache::default(),
             deps,

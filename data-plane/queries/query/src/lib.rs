@@ -37,7 +37,6 @@ mod sources;
 mod stripes;
 mod tags;
 mod trace_by_id;
-mod trace_index;
 pub mod work;
 
 pub use context::{CellScope, RequestContext};

@@ -5,6 +5,7 @@ use takt_engine::{
     MetricsOptions, MetricsPlan, SearchOptions, SearchPlan, SteppedTimeRange, TagSearch,
 };
 use takt_model::{TimeRange, UnixNano};
+use takt_store_reader::splits::SplitScope;
 use takt_trace::Projection;
 use takt_traceql::{
     Field, FieldKind, Filter, Intrinsic, MetricsExpr, MetricsFunction, MetricsQuery, Pipeline,
@@ -14,7 +15,7 @@ use takt_traceql::{
 use crate::error::{InvalidRequest, QueryError};
 use crate::hints::{EXTRAPOLATE, RANKING};
 use crate::services::ServiceSpanCounter;
-use crate::tags::TagListQuery;
+use crate::tags::{TagListQuery, TagListTarget};
 use crate::work::QueryHandle;
 
 /// Parses TraceQL, and returns the query with the parser's warnings.
@@ -241,11 +242,11 @@ impl QueryPlan {
         }
     }
 
-    /// The time that an evaluation looks at; metrics and lists say it themselves.
+    /// Returns the time range that the evaluated traces must overlap. A metrics plan applies its own range to each span.
     pub(crate) fn eval_window(&self) -> TimeRange {
         match self {
-            Self::Search(_) | Self::Tags(_) => self.window(),
-            Self::Metrics(_) | Self::List(_) => TimeRange::ALL,
+            Self::Search(_) | Self::Tags(_) | Self::List(_) => self.window(),
+            Self::Metrics(_) => TimeRange::ALL,
         }
     }
 
@@ -264,16 +265,6 @@ impl QueryPlan {
         };
         (metrics.access_filter.is_none() && metrics.services.is_none())
             .then_some(metrics.plans.as_slice())
-    }
-
-    /// The plans, if the aggregates of a block can answer them all.
-    pub(crate) fn plans_for_aggregates(&self, block: &BlockMeta) -> Option<&[MetricsPlan]> {
-        let plans = self.unrestricted_metrics_plans()?;
-        let starts = block.takt.starts.filter(|_| block.takt.is_aggregated)?;
-        plans
-            .iter()
-            .all(|plan| plan.can_use_block_aggregates(starts))
-            .then_some(plans)
     }
 
     /// Returns the plans if the rollup of a block or stripe can answer them all.
@@ -311,9 +302,32 @@ impl QueryPlan {
         }
     }
 
-    /// Whether it matters that spans belong together. A list is of spans, one by one, however often they came.
-    pub(crate) fn needs_split_trace_detection(&self) -> bool {
-        !matches!(self, Self::List(_))
+    /// Returns the split traces that the query must evaluate as a whole.
+    pub(crate) fn split_scope(&self) -> SplitScope {
+        match self {
+            Self::Metrics(_) if self.evaluates_spans_independently() => SplitScope::Duplicated,
+            _ => SplitScope::All,
+        }
+    }
+
+    /// Whether the query needs the split traces whose parts all lie within `time`. A tag list of single spans does not, if `time` is
+    /// within its own time range: it lists the same tags for the parts as for the whole.
+    pub(crate) fn needs_split_traces_within(&self, time: TimeRange) -> bool {
+        let is_within = self.window().contains(time.start) && self.window().contains(time.end);
+        !(is_within && matches!(self, Self::List(_)) && self.evaluates_spans_independently())
+    }
+
+    /// Whether the time range applies to whole traces. A metrics query applies it to the start of each span.
+    pub(crate) fn selects_traces_by_time(&self) -> bool {
+        !matches!(self, Self::Metrics(_))
+    }
+
+    /// Whether a block or stripe has anything in the query's time range.
+    pub(crate) fn may_match_in(&self, meta: &BlockMeta) -> bool {
+        match self.selects_traces_by_time() {
+            true => meta.overlaps(self.window()),
+            false => meta.may_have_spans_in(self.window()),
+        }
     }
 
     /// Whether a search can tell of a part of a trace if the whole trace matches. Where it stands among the
@@ -328,7 +342,13 @@ impl QueryPlan {
         match self {
             // Each tag may be on another span.
             Self::Tags(_) => false,
-            Self::List(_) => true,
+            Self::List(list) => {
+                let is_own_field = match &list.target {
+                    TagListTarget::Names(_) => true,
+                    TagListTarget::Values(field) => field_reads_only_own_span(field),
+                };
+                is_own_field && list.filter.as_ref().is_none_or(filter_reads_only_own_span)
+            }
             Self::Search(search) => pipeline_reads_only_own_span(&search.pipeline),
             Self::Metrics(metrics) => metrics.evaluates_spans_independently(),
         }

@@ -29,7 +29,7 @@ pub(crate) use self::remote::RemoteSegment;
 use self::remote::peer_snapshot;
 pub use self::service::RecentSpansService;
 use crate::context::{KeptOrDropped, RequestContext};
-use crate::trace_index::TraceFingerprint;
+use crate::stripes::TraceFingerprint;
 use crate::work::RunningQuery;
 
 /// So many logs are named in an answer that lacks them; a header has to hold it.

@@ -185,9 +185,6 @@ impl SearchRun {
         }
         let mut next_page = next_page.map(|page| page.to_token(self.fingerprint));
         let mut message = self.build_response(hits).await?;
-        if (message.traces.iter()).any(|it| it.root_service_name == respond::NO_ROOT) {
-            self.run.check_split_trace_coverage();
-        }
         self.warnings.append(&mut self.run.progress.warnings);
         // Last, because completing the traces reads blocks too.
         partial_reasons.extend(self.run.partial_reasons()?);

@@ -2,20 +2,21 @@
 //!
 //! Blocks with a rollup contribute that rollup. All other spans are read by a metrics query whose jobs compute a rollup and count
 //! it in the same way. The report therefore shares the scheduling, label policies, limits and protocol of metrics queries.
+//!
+//! A rollup counts the part of a split trace as if it were whole. The query subtracts those parts again, and counts the whole trace.
 
 mod count;
 pub(crate) mod report_key;
 
-use std::collections::HashSet;
 use std::sync::Arc;
 
 use futures::{FutureExt as _, TryStreamExt as _};
 use takt_block::BlockMeta;
 use takt_engine::{GroupStepValues, PartialMetrics, SteppedTimeRange};
 use takt_model::TenantId;
-use takt_trace::aggregates::MINUTE;
 use takt_trace::rollup::RollupDetailLevel;
 use takt_trace::services::ServiceName;
+use takt_trace::span_groups::MINUTE;
 use takt_traceql::{Filter, Query};
 
 pub(crate) use self::count::ServiceSpanCounter;
@@ -33,8 +34,8 @@ use crate::work::{QueryHandle, buffered_in_order};
 /// Maximum number of blocks whose rollups are in memory together.
 const ROLLUP_BATCH: usize = 64;
 
-const DUPLICATES_WARNING: &str =
-    "some spans were sent twice, and may be counted twice until compaction has merged their blocks";
+/// A count below this is the rounding error of a correction. A span that counts at all has a weight of at least 1.
+const MIN_COUNT: f64 = 0.01;
 
 /// The services that a report is about. The default selects all.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -150,9 +151,8 @@ pub async fn count_spans_by_service(
     let (mut sources, running) = Box::pin(list_sources_for_plan(context, tenants, &plan)).await?;
     let stored = count_spans_in_rollups(context, &plan, &mut sources, running.handle());
     let stored = Box::pin(stored).await?;
-    warnings.extend(stored.has_duplicates.then(|| DUPLICATES_WARNING.to_owned()));
     let mut run = QueryExecution::from_sources(context, tenants, plan, (sources, running), timer);
-    run.merge_output(stored.output)?;
+    run.merge_output(stored).await?;
     while run.advance().await? {}
     run.record_cost();
     missing.extend(run.partial_reasons()?);
@@ -162,7 +162,8 @@ pub async fn count_spans_by_service(
         let why = "internal error: a service report ran as a search query";
         return Err(QueryError::Internal(why.to_owned()));
     };
-    let partial = partials.pop().unwrap_or_default();
+    let mut partial = partials.pop().unwrap_or_default();
+    remove_cancelled_counts(&mut partial);
     let counts = QueryResponse {
         warnings,
         ..QueryResponse::new(partial, missing)
@@ -197,14 +198,7 @@ fn compile(
     Ok(Arc::new(QueryPlan::Metrics(metrics)))
 }
 
-/// The contribution of the stored rollups.
-struct RollupTotals {
-    output: JobOutput,
-    /// Whether a span of one of their blocks is also in another block.
-    has_duplicates: bool,
-}
-
-/// Counts the blocks that have a readable rollup, and removes them from `sources`.
+/// Counts the blocks that have a readable rollup, and adds them to [`QuerySources::rolled_up`].
 ///
 /// Under a label policy `sources` has no blocks, only the visible spans. The rollups then stay unread.
 async fn count_spans_in_rollups(
@@ -212,60 +206,87 @@ async fn count_spans_in_rollups(
     plan: &Arc<QueryPlan>,
     sources: &mut QuerySources,
     handle: &QueryHandle,
-) -> Result<RollupTotals, QueryError> {
-    let mut stored = RollupTotals {
-        output: JobOutput::empty(plan),
-        has_duplicates: false,
-    };
+) -> Result<JobOutput, QueryError> {
+    let mut total = JobOutput::empty(plan);
     let counter = match &**plan {
         QueryPlan::Metrics(metrics) => metrics.services.as_deref(),
         _ => None,
     };
     let Some(counter) = counter.filter(|it| it.counts_all_spans()) else {
-        return Ok(stored);
+        return Ok(total);
     };
-    let (window, partitions) = (plan.window(), &sources.partitions);
-    let has_rollup = |meta: &BlockMeta| {
-        let indexed = partitions.find_block(meta);
-        indexed.is_some_and(|(_, indexed)| indexed.rollup_detail.is_some())
-    };
-    // Otherwise the query would search these blocks for the other parts of its traces.
-    (sources.blocks).retain(|meta| meta.overlaps(window) || !has_rollup(meta));
-    let mut blocks = sources.blocks.clone();
-    blocks.retain(|meta| has_rollup(meta));
-    let (mut counted, mut lease) = (HashSet::new(), handle.new_memory_lease());
+    let blocks = Vec::from_iter(
+        sources
+            .blocks
+            .iter()
+            .filter(|it| plan.may_match_in(it))
+            .cloned(),
+    );
+    let mut lease = handle.new_memory_lease();
     for batch in blocks.chunks(ROLLUP_BATCH) {
-        let mut rollups =
-            Box::pin(read_block_rollups(context.store(), batch, partitions, true)).await;
+        let mut rollups = Box::pin(read_block_rollups(
+            context.store(),
+            batch,
+            &sources.partitions,
+            true,
+        ))
+        .await;
         let encoded_bytes: usize = rollups.values().map(EncodedRollup::size).sum();
-        lease.resize(encoded_bytes + stored.output.result.memory())?;
+        lease
+            .resize_waiting(encoded_bytes + total.result.memory())
+            .await?;
         let mut jobs = Vec::new();
         for meta in batch {
             let Some(rollup) = rollups.remove(&meta.key()) else {
                 continue;
             };
-            let (counter, meta) = (counter.clone(), Arc::clone(meta));
-            let count = move |handle: &QueryHandle| {
-                let output = count_spans_in_rollup(&counter, &rollup, &meta, handle)?;
-                Ok(output.map(|output| (meta, output)))
+            let job = move || {
+                let (counter, meta, rollup) = (counter.clone(), Arc::clone(meta), rollup.clone());
+                let count = move |handle: &QueryHandle| {
+                    let output = count_spans_in_rollup(&counter, &rollup, &meta, handle)?;
+                    Ok(output.map(|output| (meta.key(), output)))
+                };
+                context.workers().run(handle, count).boxed()
             };
-            jobs.push(context.workers().run(handle, count).boxed());
+            jobs.push(handle.retry_for_memory(job).boxed());
         }
         let mut results = buffered_in_order(jobs, context.settings().workers);
         while let Some(result) = results.try_next().await? {
-            let Some((meta, output)) = result else {
-                continue;
-            };
-            counted.insert(meta.key());
-            stored.output.result.merge(output.result);
-            stored.output.cost += output.cost;
-            lease.resize(encoded_bytes + stored.output.result.memory())?;
-            let mut lists = partitions.0[&meta.tenant].split_trace_lists(meta.block);
-            stored.has_duplicates |= lists.any(|(_, lists)| lists.copied.is_some());
+            if let Some((block, output)) = result {
+                sources.rolled_up.insert(block);
+                total.result.merge(output.result);
+                total.cost += output.cost;
+                lease
+                    .resize_waiting(encoded_bytes + total.result.memory())
+                    .await?;
+            }
         }
     }
-    sources.blocks.retain(|meta| !counted.contains(&meta.key()));
-    Ok(stored)
+    Ok(total)
+}
+
+/// Returns a result that cancels the counts of `result` when the two are merged.
+pub(crate) fn negate_counts(mut result: PartialResult) -> PartialResult {
+    if let PartialResult::Metrics(partials) = &mut result {
+        for group in partials.iter_mut().flat_map(|it| &mut it.groups) {
+            if let GroupStepValues::Counts(cells) = &mut group.cells {
+                cells.iter_mut().for_each(|(_, count)| *count = -*count);
+            }
+        }
+    }
+    result
+}
+
+/// Removes the cells and groups whose counts were [cancelled](negate_counts).
+fn remove_cancelled_counts(partial: &mut PartialMetrics) {
+    partial.normalize();
+    partial.groups.retain_mut(|group| match &mut group.cells {
+        GroupStepValues::Counts(cells) => {
+            cells.retain(|(_, count)| *count >= MIN_COUNT);
+            !cells.is_empty()
+        }
+        _ => true,
+    });
 }
 
 /// Returns `None` if the rollup cannot be decoded, or if its format predates the service model. The query then reads the block's spans.

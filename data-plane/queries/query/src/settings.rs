@@ -39,7 +39,7 @@ pub struct Settings {
     pub hedge_jobs_at: Duration,
     /// Memory for what jobs found, in bytes, so that the same question need not be asked again.
     pub job_cache_bytes: usize,
-    /// Memory for knowing which blocks hold which trace, in bytes.
+    /// Limit on the memory and on the reads of one query for finding the split traces that no partition lists yet, in bytes.
     pub trace_index_bytes: usize,
     /// Memory for what blocks have for callers who see a part of them, in bytes.
     pub visible_cache_bytes: usize,

@@ -1,22 +1,23 @@
 //! What a query reads: the live segments and the blocks of its tenants, each span in one of the two.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use futures::future::join_all;
-use takt_block::BlockMeta;
+use takt_block::{BlockKey, BlockMeta};
 use takt_model::{BlockId, TenantId, TimeRange, TraceId};
 use takt_peers::{JournalTracker, Peers};
 use takt_trace::Segment;
 
+use crate::access_filter::VisibleScope;
 use crate::context::{KeptOrDropped, RequestContext};
 use crate::dropped::pending_restore::sources_with_pending_restores;
 use crate::error::QueryError;
 use crate::plan::QueryPlan;
 use crate::recent::{LiveTraceState, RecentSegment, SegmentLocation, snapshot_recent};
+use crate::stripes::widen_by_one_hour;
 use crate::stripes::{IndexPartitionsByTenant, locate_trace};
-use crate::trace_index::widen_by_one_hour;
 use crate::work::{QueryHandle, RunningQuery};
 
 /// A consistent list of the live segments and blocks that a query reads.
@@ -26,6 +27,8 @@ pub struct QuerySources {
     /// Newest end first. For a query about one trace, these are the stripes that may have it.
     pub blocks: Vec<Arc<BlockMeta>>,
     pub(crate) partitions: IndexPartitionsByTenant,
+    /// The blocks whose rollups a service report has counted. It reads only their split traces.
+    pub(crate) rolled_up: HashSet<BlockKey>,
     pub trace: LiveTraceState,
     /// Warnings for the response that do not make it partial.
     pub(crate) warnings: Vec<String>,
@@ -93,9 +96,7 @@ pub(crate) async fn list_sources_for_plan(
         running.mark_partial(elsewhere.to_string());
     }
     let within = match plan {
-        QueryPlan::Metrics(_) | QueryPlan::List(_) if plan.evaluates_spans_independently() => {
-            window
-        }
+        QueryPlan::Metrics(_) if plan.evaluates_spans_independently() => window,
         // A part of a trace matters even if it lies outside the window.
         _ => widen_by_one_hour(window),
     };
@@ -176,41 +177,56 @@ pub(crate) async fn sources_by_tenant(
 async fn visible_sources(
     context: &RequestContext,
     tenants: &[TenantId],
-    each: Vec<QuerySources>,
+    mut each: Vec<QuerySources>,
     window: TimeRange,
     trace_id: Option<TraceId>,
     running: &RunningQuery,
 ) -> Result<QuerySources, QueryError> {
-    let mut all = QuerySources::default();
-    for (at, (tenant, mut sources)) in tenants.iter().zip(each).enumerate() {
-        all.trace = sources.trace;
-        all.warnings.append(&mut sources.warnings);
-        match context.access_filter() {
-            Some(seen) => {
-                sources = Box::pin(seen.filter_sources(
+    let mut scope = None;
+    if !context.has_full_access(tenants) {
+        scope = Some(match trace_id {
+            Some(id) => VisibleScope::Trace(id),
+            None => {
+                Box::pin(VisibleScope::for_window(
                     context,
-                    tenant,
-                    sources,
+                    &merge_sources(each.clone()),
                     window,
-                    trace_id,
                     running.handle(),
                 ))
                 .await?
             }
+        });
+    }
+    for (tenant, sources) in tenants.iter().zip(&mut each) {
+        match context.access_filter().zip(scope.as_ref()) {
+            Some((filter, scope)) => {
+                Box::pin(filter.filter_sources(context, tenant, sources, scope, running.handle()))
+                    .await?
+            }
             None if !sources.recent.is_empty() => running.record_recent_spans_read(),
             None => {}
         }
+    }
+    Ok(merge_sources(each))
+}
+
+/// Merges the sources of several tenants.
+fn merge_sources(each: Vec<QuerySources>) -> QuerySources {
+    let (mut all, tenants) = (QuerySources::default(), each.len());
+    for (at, mut sources) in each.into_iter().enumerate() {
+        all.trace = sources.trace;
+        all.warnings.append(&mut sources.warnings);
         // A lane removes copies of a span within one tenant only.
         for recent in &mut sources.recent {
-            recent.lane = recent.lane * tenants.len() + at;
+            recent.lane = recent.lane * tenants + at;
         }
         all.recent.append(&mut sources.recent);
         all.blocks.append(&mut sources.blocks);
         all.partitions.0.append(&mut sources.partitions.0);
     }
-    if tenants.len() > 1 {
+    if tenants > 1 {
         all.blocks
             .sort_by_key(|meta| (Reverse(meta.end), meta.block));
     }
-    Ok(all)
+    all
 }

@@ -3,11 +3,12 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
-use takt_block::partition::{IndexPartition, IndexedBlock};
+use takt_block::partition::{IndexPartition, IndexedBlock, PartitionId, SortedPostingRun};
 use takt_block::{BlockKey, BlockMeta, StripeKey, TraceFilter};
-use takt_model::{BlockId, TenantId, TraceId};
+use takt_model::{BlockFormat, BlockId, TenantId, TimeRange, TraceId};
 use takt_store_reader::{Error, IndexPartitions, StoreReader, TenantBlocks};
 
 use crate::error::QueryError;
@@ -20,11 +21,37 @@ const FILTER_READS: usize = 8;
 /// With the sampling decisions.
 const FILTER_BYTES_PER_TRACE: u64 = 6;
 
+/// The [fingerprint](TraceFilter::fingerprint) of a trace ID.
+pub(crate) type TraceFingerprint = u64;
+
+/// Whether a block is native but too old to have a trace filter.
+pub(crate) fn lacks_trace_filter(meta: &BlockMeta) -> bool {
+    !meta.has_trace_filter() && meta.block_format() == BlockFormat::Native
+}
+
+/// Returns the time range in which blocks without an index are searched for other parts of the traces of `time`.
+pub(crate) fn widen_by_one_hour(time: TimeRange) -> TimeRange {
+    const MARGIN: Duration = Duration::from_hours(1);
+    TimeRange {
+        start: time.start.minus(MARGIN),
+        end: time.end.plus(MARGIN),
+    }
+}
+
 /// The partitions of each tenant of a query.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct IndexPartitionsByTenant(pub(crate) BTreeMap<TenantId, Arc<IndexPartitions>>);
 
 impl IndexPartitionsByTenant {
+    /// Returns the partitions except `ignored`, whose blocks then count as not indexed.
+    pub(crate) fn without(&self, ignored: &[PartitionId]) -> Self {
+        let mut others = self.clone();
+        for partitions in others.0.values_mut().filter(|_| !ignored.is_empty()) {
+            *partitions = Arc::new(partitions.without(ignored));
+        }
+        others
+    }
+
     /// Returns the partition that indexes a block, and its entry for the block.
     pub(crate) fn find_block(
         &self,
@@ -129,8 +156,9 @@ pub(crate) async fn locate_trace(
     let lookups = partitions.iter().map(|partition| {
         let lookup = async move {
             let reader = store.partition_reader(tenant, partition);
+            let hashes = [TraceFilter::hash(id)];
             Ok(reader
-                .find_stripes(partition.traces, TraceFilter::hash(id))
+                .find_stripes(partition.traces, &hashes, SortedPostingRun::TRACE_BITS)
                 .await?)
         };
         lookup.boxed()
@@ -140,7 +168,7 @@ pub(crate) async fn locate_trace(
     for (partition, found) in partitions.iter().zip(lookups.await) {
         match found {
             Ok(found) => {
-                for stripe in found {
+                for (_, stripe) in found {
                     located.entry(stripe.block).or_default().push(stripe.number);
                 }
             }

@@ -26,7 +26,7 @@ use crate::execution::job::EXPANSION;
 use crate::request::TraceLookupRequest;
 use crate::response::EncodedTrace;
 use crate::sources::{QuerySources, list_sources};
-use crate::trace_index::{lacks_trace_filter, widen_by_one_hour};
+use crate::stripes::{lacks_trace_filter, widen_by_one_hour};
 use crate::work::{MemoryLease, QueryHandle, buffered_in_order};
 
 pub use views::{TraceDiffError, trace_diff, trace_view};

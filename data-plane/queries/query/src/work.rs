@@ -26,7 +26,7 @@ use takt_store_reader::UnreadableBlock;
 use takt_trace::Segment;
 use takt_trace::SpanColumns;
 use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
+use tokio::sync::{RwLock, Semaphore, SemaphorePermit, oneshot};
 use tokio::task::JoinError;
 use tokio::time::Instant;
 
@@ -35,6 +35,7 @@ use crate::error::QueryError;
 use crate::metrics::Metrics;
 use fair_semaphore::{FairSemaphore, WorkerPermit};
 pub use memory::MemoryLease;
+use memory::MemoryWait;
 pub(crate) use memory::QueryMemory;
 use partial_reasons::PartialResultReasons;
 
@@ -155,6 +156,8 @@ struct QueryState {
     /// Who pays for that; nobody here if who asks does.
     usage: Option<UsageRecorder>,
     ahead: Semaphore,
+    /// Jobs share this lock. A job that was short of memory takes it exclusively.
+    turns: RwLock<()>,
     cutoffs: Mutex<Arc<LargestKeptValues>>,
 }
 
@@ -199,6 +202,33 @@ impl QueryHandle {
         let fit = self.query.memory.available_bytes() / PLENTY / bytes.max(1);
         let free = std::iter::from_fn(|| self.query.ahead.try_acquire().ok());
         free.take(wanted.min(fit)).collect()
+    }
+
+    /// Runs a job. If it is short of memory, runs it again without the query's other jobs, and waits briefly for other queries to
+    /// release memory. `job` must not call this function itself.
+    ///
+    /// # Errors
+    /// The error of the last attempt.
+    pub async fn retry_for_memory<'a, T>(
+        &self,
+        job: impl Fn() -> JobFuture<'a, T>,
+    ) -> Result<T, QueryError> {
+        let shared = self.query.turns.read().await;
+        match job().await {
+            Err(error)
+                if error.is_memory_shortage() || matches!(error, QueryError::QueryTooLarge(_)) =>
+            {
+                drop(shared)
+            }
+            result => return result,
+        }
+        let (_alone, mut wait) = (self.query.turns.write().await, MemoryWait::begin());
+        loop {
+            match job().await {
+                Err(error) => wait.pause(error, &self.query.memory).await?,
+                done => return done,
+            }
+        }
     }
 
     /// Returns an empty reservation in the query's memory.
@@ -287,6 +317,7 @@ impl RunningQuery {
             leases: Mutex::default(),
             cutoffs: Mutex::default(),
             ahead: Semaphore::new(GROUPS_AHEAD),
+            turns: RwLock::default(),
         };
         Self(QueryHandle {
             query: Arc::new(query),
@@ -512,6 +543,42 @@ mod tests {
         let message = tokio::time::timeout(Duration::from_secs(30), message).await;
         assert_eq!(message.expect("no deadlock").unwrap(), "message");
         assert_eq!(piece.await.unwrap(), "piece");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_job_waits_briefly_for_the_memory_of_other_queries() {
+        let all = FairBudget::new(100, 0);
+        let query = || {
+            RunningQuery::new(
+                QueryMemory::new(&all, TenantId::for_single_tenant_mode(), None, 80),
+                None,
+            )
+        };
+        let (other, own) = (query(), query());
+        let job = |bytes: usize| {
+            let handle = own.handle();
+            handle.retry_for_memory(move || {
+                let hold = async move {
+                    let mut lease = handle.new_memory_lease();
+                    lease.resize(bytes)?;
+                    tokio::time::sleep(Duration::from_secs(60)).await;
+                    Ok(())
+                };
+                hold.boxed()
+            })
+        };
+        // Jobs that do not fit in the query's own limit together take turns.
+        futures::try_join!(job(60), job(60), job(60)).unwrap();
+        assert!(matches!(job(81).await, Err(QueryError::QueryTooLarge(80))));
+
+        let mut held = other.handle().new_memory_lease();
+        held.resize(70).unwrap();
+        assert!(matches!(job(60).await, Err(QueryError::Memory(_))));
+        let release = async {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            drop(held);
+        };
+        futures::join!(job(60), release).0.unwrap();
     }
 
     #[tokio::test]

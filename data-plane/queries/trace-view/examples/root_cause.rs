@@ -10,7 +10,7 @@ use std::{fmt, fs};
 
 use serde::Deserialize;
 use takt_model::{SpanId, TraceId};
-use takt_trace::aggregates::mix_bits;
+use takt_trace::span_groups::mix_bits;
 use takt_trace_view::slowdown::{LatencyVerdict, TraceLatencyProfile, compare};
 use takt_trace_view::span_tree::{SpanTree, TimedSpan};
 

@@ -11,7 +11,6 @@
 //!
 //! Start reading at [`columns`], then `decode` and `encode`.
 
-pub mod aggregates;
 pub mod attribution;
 pub mod attrs;
 pub mod columns;
@@ -26,6 +25,7 @@ pub mod rollup;
 pub mod scan;
 mod segment;
 pub mod services;
+pub mod span_groups;
 pub mod split;
 pub mod stamp;
 pub mod truncation;

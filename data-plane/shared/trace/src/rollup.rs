@@ -1,7 +1,7 @@
 //! Rollups: span counts by minute that are independent of any block and can be merged.
 //!
-//! A rollup groups spans like [`SpanAggregates`](crate::aggregates::SpanAggregates), and calls each group a *cell*. It
-//! adds sample weights, finer duration histograms and the results of the [service model](crate::services).
+//! A rollup groups spans by [`SpanGroupKey`], and calls each group a *cell*. It has duration histograms, sample weights,
+//! exemplars and the results of the [service model](crate::services).
 //! `docs/developers/rollup-format.md` defines the measures and the stored bytes.
 
 mod activity;
@@ -12,11 +12,11 @@ use std::borrow::Cow;
 
 use takt_model::TraceId;
 
-use crate::aggregates::{
+use crate::services::SpanWorkKind;
+use crate::span_groups::{
     SpanExemplar, SpanGroupKey, append_synthetic_span, empty_columns, exemplar_trace_rank,
     offer_exemplar,
 };
-use crate::services::SpanWorkKind;
 use crate::{Dict, SpanColumns};
 
 pub use activity::{

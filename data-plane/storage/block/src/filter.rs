@@ -18,9 +18,17 @@ const FINGERPRINT_BYTES: usize = 5;
 const MAX_INTERPOLATION_STEPS: usize = 8;
 
 impl TraceFilter {
+    /// Number of leading bits of a trace's [hash](Self::hash) that make up its fingerprint.
+    pub const BITS: u32 = 40;
+
     #[must_use]
     pub fn from_ids<'a>(ids: impl IntoIterator<Item = &'a TraceId>) -> Self {
-        let mut numbers: Vec<u64> = ids.into_iter().map(|id| Self::fingerprint(*id)).collect();
+        Self::from_fingerprints(ids.into_iter().map(|id| Self::fingerprint(*id)).collect())
+    }
+
+    /// Creates a filter from [fingerprints](Self::fingerprint) in any order.
+    #[must_use]
+    pub fn from_fingerprints(mut numbers: Vec<u64>) -> Self {
         numbers.sort_unstable();
         numbers.dedup();
         Self(numbers.into_iter().map(encode_fingerprint).collect())
@@ -84,10 +92,12 @@ impl TraceFilter {
     /// The [number](Self::fingerprint) of the trace with a [hash](Self::hash).
     #[must_use]
     pub fn fingerprint_from_hash(hash: u64) -> u64 {
-        hash >> 24
+        hash >> (u64::BITS - Self::BITS)
     }
 
-    pub(crate) fn memory(&self) -> usize {
+    /// Returns the size of the fingerprints in bytes.
+    #[must_use]
+    pub fn memory(&self) -> usize {
         self.0.len() * FINGERPRINT_BYTES
     }
 }

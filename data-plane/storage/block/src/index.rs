@@ -2,7 +2,6 @@
 //!
 //! The layout is described byte by byte in `docs/developers/block-format.md`; this file and its children are that page in code.
 
-pub(crate) mod aggregates;
 pub(crate) mod column_directory;
 pub(crate) mod groups;
 pub(crate) mod tables;
@@ -41,10 +40,8 @@ named! {
         Scopes = 4 => "scopes",
         Catalogue = 5 => "catalogue",
         Values = 6 => "values",
-        /// Not in blocks of early days.
+        /// Absent in the oldest blocks. Section 8, which earlier releases wrote, is ignored.
         Ends = 7 => "ends",
-        /// Likewise.
-        Aggregates = 8 => "aggregates",
     }
 }
 
@@ -59,7 +56,7 @@ pub(crate) struct IndexHeader {
 }
 
 /// Joins sections, given in the order of [`IndexSection::ALL`], to an index.
-pub(crate) fn encode_index(header: &IndexHeader, sections: [Vec<u8>; 8]) -> Result<Bytes, Error> {
+pub(crate) fn encode_index(header: &IndexHeader, sections: [Vec<u8>; 7]) -> Result<Bytes, Error> {
     let too_large = |_| Error::TooLarge("an index section cannot be compressed");
     let stored = (IndexSection::ALL.iter().zip(&sections))
         .map(|(section, raw)| compress_section(*section, raw).map_err(too_large))
@@ -71,7 +68,7 @@ pub(crate) fn encode_index(header: &IndexHeader, sections: [Vec<u8>; 8]) -> Resu
     out.put_raw(&header.data_size.to_le_bytes());
     out.put_raw(&header.tail_size.to_le_bytes());
     out.put_raw(&header.tail_crc.to_le_bytes());
-    out.put_raw(&8_u32.to_le_bytes());
+    out.put_raw(&7_u32.to_le_bytes());
     for ((section, raw), stored) in IndexSection::ALL.iter().zip(&sections).zip(&stored) {
         out.put_raw(&(*section as u32).to_le_bytes());
         out.put_raw(&(stored.len() as u64).to_le_bytes());
@@ -174,7 +171,7 @@ impl IndexFile {
         self.sections.iter().find(|it| it.kind == section as u32)
     }
 
-    /// Bytes of a section once it is unpacked.
+    /// Returns the size of a section after decompression.
     pub(crate) fn decompressed_size(&self, section: IndexSection) -> usize {
         let found = self.find(section);
         found.map_or(0, |stored| usize::try_from(stored.raw).unwrap_or(0))
@@ -239,7 +236,7 @@ mod tests {
             tail_size: 0,
             tail_crc: 0,
         };
-        let mut sections: [Vec<u8>; 8] = Default::default();
+        let mut sections: [Vec<u8>; 7] = Default::default();
         sections[IndexSection::Values as usize - 1] = section;
         encode_index(&header, sections).unwrap()
     }

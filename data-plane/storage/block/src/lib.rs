@@ -32,7 +32,9 @@ pub mod partition;
 mod read;
 mod reader;
 pub mod rollup;
+mod split_hints;
 mod stripe;
+mod trace_matcher;
 pub mod vparquet;
 mod write;
 
@@ -52,7 +54,9 @@ pub use meta::{
 };
 pub use read::{ColumnReusePlan, FetchedRanges, NativeBlock, TraceLocation};
 pub use reader::{BlockReader, RowSelector};
+pub use split_hints::SplitHints;
 pub use stripe::StripeLocation;
+pub use trace_matcher::TraceMatcher;
 pub use write::{
     AttributeKeyCounts, BytesToAppend, EncodedBlock, StripedBlockWriter, write,
     write_with_group_size,

@@ -10,7 +10,9 @@ use uuid::Uuid;
 
 use crate::partition::StripeId;
 use crate::vparquet::DedicatedColumnSpec;
-use crate::{Error, SamplingDecisionIndex, StoredSamplingDecision, StripeLocation, TraceFilter};
+use crate::{
+    Error, SamplingDecisionIndex, SplitHints, StoredSamplingDecision, StripeLocation, TraceFilter,
+};
 
 /// The `format` of native blocks in `meta.json`.
 pub const FORMAT: &str = "takt1";
@@ -18,8 +20,8 @@ pub const FORMAT: &str = "takt1";
 pub const VERSION: u32 = STRIPED_VERSION;
 /// The version of blocks that consist of [stripes](StripeLocation).
 pub(crate) const STRIPED_VERSION: u32 = 3;
-/// The version of other blocks that compaction writes.
-pub(crate) const MERGED_VERSION: u32 = 2;
+/// The version of new blocks without stripes.
+pub(crate) const UNSTRIPED_VERSION: u32 = 2;
 
 /// A group of a block in one of Tempo's formats has about so many bytes, or spans where those are known, at most.
 const GROUP_BYTES: u64 = 16 << 20;
@@ -38,15 +40,6 @@ fn parse_format(name: &str) -> Option<BlockFormat> {
     BlockFormat::ALL
         .into_iter()
         .find(|format| format_name(*format) == name)
-}
-
-/// The version of a block that was rewritten so often: fresh ones can still be read by builds that know version 1 alone.
-pub(crate) const fn version_for_compaction_level(compaction_level: u32) -> u32 {
-    if compaction_level == 0 {
-        1
-    } else {
-        MERGED_VERSION
-    }
 }
 
 /// Returns the smallest time range that covers all of `ranges`, unless there are none.
@@ -73,6 +66,8 @@ pub struct BlockSpec {
     pub replaces: Vec<BlockId>,
     /// When to look at it again, if it is kept longer than others of its tenant.
     pub expires: Option<UnixNano>,
+    /// See [`NativeMeta::origins`].
+    pub origins: Vec<BlockId>,
 }
 
 impl BlockSpec {
@@ -88,6 +83,7 @@ impl BlockSpec {
             compaction_level: 0,
             replaces: Vec::new(),
             expires: None,
+            origins: Vec::new(),
         }
     }
 }
@@ -195,6 +191,9 @@ pub struct NativeMeta {
     /// The earliest and the latest start of its spans, whatever their clocks were.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "range")]
     pub starts: Option<TimeRange>,
+    /// The start times of the spans that start after `end`, because their sender's clock was ahead.
+    #[serde(default, skip_serializing_if = "Option::is_none", with = "range")]
+    pub future_starts: Option<TimeRange>,
     /// From the earliest start to the latest end of traces that lie more than a day before they came in. One
     /// clock that is wrong by years does not make the block one of all those years.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "range")]
@@ -204,9 +203,9 @@ pub struct NativeMeta {
     /// Whether it has only some of the spans of what it replaces, and a later block the last.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_part: bool,
-    /// Whether its index has aggregates.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_aggregated: bool,
+    /// The blocks from which retention took this block's traces, even through several rewrites. Restoring them makes this block redundant.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub origins: Vec<BlockId>,
     /// When to look at it again, if it is kept longer than others of its tenant; Unix nanoseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<UnixNano>,
@@ -219,7 +218,10 @@ pub struct NativeMeta {
     /// Absent where no sampler has seen a span, and in early blocks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decisions: Option<SamplingDecisionIndex>,
-    /// Whether `filter` and `decisions` were left out to save memory, and can be read from the store.
+    /// Absent in striped blocks and in the blocks of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub split_hints: Option<SplitHints>,
+    /// Whether `filter`, `decisions` and `split_hints` were left out to save memory, and can be read from the store.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_filter_omitted: bool,
     /// Set if this is the metadata of one stripe. All sizes, counts and times are then those of the stripe.
@@ -265,6 +267,15 @@ impl BlockMeta {
     #[must_use]
     pub fn has_trace_filter(&self) -> bool {
         self.takt.filter.is_some() || self.takt.is_filter_omitted
+    }
+
+    /// Returns the block's [origins](NativeMeta::origins), or its own ID if it has none.
+    #[must_use]
+    pub fn origins_or_self(&self) -> &[BlockId] {
+        match &self.takt.origins[..] {
+            [] => std::slice::from_ref(&self.block),
+            origins => origins,
+        }
     }
 
     /// Orders blocks by when their first spans came in.
@@ -355,6 +366,31 @@ impl BlockMeta {
         self.time_ranges().any(|it| time.overlaps(it.start, it.end))
     }
 
+    /// Returns the start times of the spans that start after the block's end.
+    ///
+    /// A trace that is far in the future is filed under its arrival time, but its spans keep their timestamps.
+    #[must_use]
+    pub fn future_starts(&self) -> Option<TimeRange> {
+        // Earlier releases stored only the latest start.
+        let latest = self
+            .takt
+            .starts
+            .map(|it| it.end)
+            .filter(|it| *it > self.end);
+        let estimate = latest.map(|end| TimeRange {
+            start: self.end,
+            end,
+        });
+        self.takt.future_starts.or(estimate)
+    }
+
+    /// Whether the block may have a trace that overlaps `time`, or a span that starts within it.
+    #[must_use]
+    pub fn may_have_spans_in(&self, time: TimeRange) -> bool {
+        let future = self.future_starts();
+        self.overlaps(time) || future.is_some_and(|it| time.overlaps(it.start, it.end))
+    }
+
     /// Whether all of its traces lie within a time range.
     #[must_use]
     pub fn is_within(&self, time: TimeRange) -> bool {
@@ -394,6 +430,7 @@ impl BlockMeta {
     #[must_use]
     pub fn memory(&self) -> usize {
         self.takt.filter.as_ref().map_or(0, TraceFilter::memory)
+            + self.takt.split_hints.as_ref().map_or(0, SplitHints::memory)
             + self
                 .takt
                 .decisions
@@ -405,7 +442,7 @@ impl BlockMeta {
     #[must_use]
     pub fn without_trace_filter(&self) -> Self {
         let mut meta = self.clone();
-        (meta.takt.filter, meta.takt.decisions) = (None, None);
+        (meta.takt.filter, meta.takt.decisions, meta.takt.split_hints) = (None, None, None);
         meta.takt.is_filter_omitted = self.has_trace_filter();
         meta
     }
@@ -417,8 +454,8 @@ impl BlockMeta {
     }
 }
 
-/// Two moments as text.
-mod range {
+/// Serializes an optional time range as two RFC 3339 timestamps.
+pub(crate) mod range {
     use super::*;
 
     #[derive(Serialize, Deserialize)]
@@ -429,7 +466,7 @@ mod range {
         to: UnixNano,
     }
 
-    pub(super) fn serialize<S: Serializer>(
+    pub(crate) fn serialize<S: Serializer>(
         range: &Option<TimeRange>,
         to: S,
     ) -> Result<S::Ok, S::Error> {
@@ -440,7 +477,7 @@ mod range {
         written.serialize(to)
     }
 
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
         from: D,
     ) -> Result<Option<TimeRange>, D::Error> {
         let written = Option::<SerializedTimeRange>::deserialize(from)?;

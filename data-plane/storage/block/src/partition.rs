@@ -8,7 +8,7 @@ mod run;
 mod splits;
 
 use serde::{Deserialize, Serialize};
-use takt_model::{BlockId, UnixNano};
+use takt_model::{BlockId, TimeRange, UnixNano};
 use uuid::Uuid;
 
 pub use self::decisions::SamplingDecisionBounds;
@@ -22,6 +22,9 @@ pub type PartitionId = Uuid;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct IndexPartition {
+    /// The format version. It is 0 in partitions of release 613eef3b, which have the layout of version 1.
+    #[serde(default)]
+    pub version: u32,
     /// A UUID of version 7, so it contains the time of creation.
     pub id: PartitionId,
     /// Size and CRC-32 of the whole object.
@@ -34,6 +37,9 @@ pub struct IndexPartition {
     /// Maps the hash of an attribute value, or of a linked trace id, to the stripes that have it.
     pub values: SortedPostingRun,
     pub compared: ComparisonCoverage,
+    /// Whether its [rootless traces](crate::SplitHints::rootless) were too many to look up in the other partitions.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_unchecked_traces: bool,
     /// Also has lists for blocks of other partitions that share traces with this one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub splits: Vec<SplitTraceLists>,
@@ -63,7 +69,7 @@ pub struct IndexedBlock {
 #[serde(rename_all = "camelCase")]
 pub enum ComparisonCoverage {
     All,
-    /// At least those that overlap it in time. That finds every span that is stored twice.
+    /// Only the stripes that its [hints](crate::SplitHints) point to. That finds every span that is stored twice.
     Overlapping,
     /// There were too many split traces to list, so queries compare the blocks themselves.
     Nothing,
@@ -77,9 +83,26 @@ pub struct SplitTraceLists {
     /// Only the traces that have a span in several places.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copied: Option<Extent>,
+    /// The time range that covers all parts of the listed traces. Absent in partitions of version 0.
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        with = "crate::meta::range"
+    )]
+    pub times: Option<TimeRange>,
 }
 
 impl IndexPartition {
+    /// The version that this build writes. It ignores partitions of later versions.
+    pub const VERSION: u32 = 1;
+
+    /// Whether its lists may lack traces whose parts are far apart in time.
+    #[must_use]
+    pub fn may_lack_split_traces(&self) -> bool {
+        self.compared == ComparisonCoverage::Overlapping
+            && (self.has_unchecked_traces || self.version == 0)
+    }
+
     /// Returns the stripe that a posting refers to, unless its block was removed.
     #[must_use]
     pub fn stripe_for_posting(&self, mut number: u32) -> Option<StripeId> {

@@ -6,19 +6,20 @@
 mod detail;
 mod frame;
 mod histogram;
+mod keys;
 #[cfg(test)]
 mod tests;
 
 use takt_model::TraceId;
-use takt_trace::aggregates::{MAX_EXEMPLARS, MINUTE, SpanExemplar, SpanGroupKey};
 use takt_trace::rollup::{
     MAX_POWER, PEER_GROUPINGS, Rollup, RollupDetailLevel, ServiceActivity, SpanGroupRollup,
     span_group_sort_key,
 };
+use takt_trace::span_groups::{MAX_EXEMPLARS, MINUTE, SpanExemplar, SpanGroupKey};
 
+use self::keys::{put_exemplar, put_key, read_exemplar, read_key};
 use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
-use crate::index::aggregates::{put_exemplar, put_key, read_exemplar, read_key};
 use crate::index::tables::{put_dict, read_dict};
 use frame::{COUNTS, DETAIL};
 use histogram::{non_negative_float, put_histogram, read_histogram};

@@ -17,17 +17,16 @@ use parquet::arrow::arrow_writer::{ArrowWriterOptions, compute_leaves};
 use parquet::file::metadata::ParquetMetaData;
 use takt_model::{BlockFormat, TimeRange, UnixNano};
 use takt_trace::SpanColumns;
-use takt_trace::aggregates::SpanAggregates;
 
 use crate::index::column_directory::{AttributeScope, ColumnDirectory, collect_keys};
 use crate::index::groups::{self, PageInfo, RowGroupMeta};
-use crate::index::{self, IndexHeader, aggregates, tables, traces, values};
+use crate::index::{self, IndexHeader, tables, traces, values};
 use crate::layout::ColumnLayout;
 use crate::meta::{
-    BlockMeta, BlockSpec, NativeMeta, STRIPED_VERSION, covering_range, format_name,
-    version_for_compaction_level,
+    BlockMeta, BlockSpec, NativeMeta, UNSTRIPED_VERSION, covering_range, format_name,
 };
-use crate::{Error, SamplingDecisionIndex, TraceFilter, pages};
+use crate::split_hints::future_starts;
+use crate::{Error, SamplingDecisionIndex, SplitHints, TraceFilter, pages};
 use arrays::{ArrayBuilder, LeafNullMask, OutputColumn, attr_table};
 use chunks::ColumnChunkWriter;
 pub use schema::AttributeKeyCounts;
@@ -77,11 +76,15 @@ pub fn write_with_group_size(
     let group_ranges = split_row_groups(&columns, group_rows);
     let ends: Vec<u32> = group_ranges.iter().map(|range| range.rows.end).collect();
     let rows = values::map_rows_to_groups(&columns, &ends);
-    let (catalogue, version) = (
-        build_column_directory(&columns, &rows),
-        version_for_compaction_level(spec.compaction_level),
-    );
-    encode_native_block(&columns, catalogue, &rows, &group_ranges, spec, version)
+    let catalogue = build_column_directory(&columns, &rows);
+    encode_native_block(
+        &columns,
+        catalogue,
+        &rows,
+        &group_ranges,
+        spec,
+        UNSTRIPED_VERSION,
+    )
 }
 
 /// Encodes clustered spans as a native block, or as a stripe of one.
@@ -97,7 +100,7 @@ fn encode_native_block(
     let texts = overflow::build_json_columns(columns, &catalogue, &layout);
     catalogue.codings = encoding::choose_encodings(columns, &layout, &texts);
 
-    let (data, present) = encode_parquet(columns, &layout, &catalogue, &texts, group_ranges, spec)?;
+    let (data, present) = encode_parquet(columns, &layout, &catalogue, &texts, group_ranges)?;
     let size = data.len() as u64;
     let footer = pages::parse_footer(&data, size)?;
     let tail = pages::page_index_start(&footer)
@@ -110,11 +113,6 @@ fn encode_native_block(
         tail_crc: crc32fast::hash(&data[offset_to_usize(tail)..]),
     };
     let groups = build_row_group_metas(columns, group_ranges, &footer, tail, &data, &present)?;
-    let counted = match version {
-        // A stripe has a rollup instead.
-        STRIPED_VERSION => None,
-        _ => SpanAggregates::from_spans(columns, columns.len() / aggregates::MIN_SPANS_PER_CELL),
-    };
     let index = index::encode_index(
         &header,
         [
@@ -125,13 +123,11 @@ fn encode_native_block(
             catalogue.encode(),
             values::encode(columns, &catalogue, rows),
             tables::encode_end_time_corrections(&columns.ends_before),
-            counted.as_ref().map(aggregates::encode).unwrap_or_default(),
         ],
     )?;
     let mut meta = BlockMeta::from_spans(columns, spec, &data, &index, groups.len())?;
     meta.takt.version = version;
     meta.takt.tail_size = header.tail_size;
-    meta.takt.is_aggregated = counted.is_some();
     let blooms = Vec::new();
     Ok(EncodedBlock {
         meta,
@@ -201,7 +197,6 @@ fn encode_parquet(
     catalogue: &ColumnDirectory,
     texts: &[Option<overflow::JsonColumn>],
     group_ranges: &[RowGroupRange],
-    spec: &BlockSpec,
 ) -> Result<(Bytes, Vec<Vec<LeafNullMask>>), Error> {
     let source = ArrayBuilder {
         columns,
@@ -209,7 +204,6 @@ fn encode_parquet(
         schema: layout.write_schema(),
         codings: &catalogue.codings,
         texts,
-        is_merged: spec.compaction_level > 0,
     };
     let options = ArrowWriterOptions::new()
         .with_properties(encoding::writer_properties(layout, &catalogue.codings)?)
@@ -343,7 +337,7 @@ impl BlockMeta {
             dedicated_columns: Vec::new(),
             replication_factor: 1,
             takt: NativeMeta {
-                version: version_for_compaction_level(spec.compaction_level),
+                version: UNSTRIPED_VERSION,
                 spans: columns.len() as u64,
                 memory: Some(columns.memory() as u64),
                 index_size: index.len() as u64,
@@ -354,9 +348,12 @@ impl BlockMeta {
                     .min()
                     .zip(starts().max())
                     .map(|(start, end)| TimeRange { start, end }),
+                future_starts: future_starts(columns),
                 strays,
                 replaces: spec.replaces.clone(),
                 expires: spec.expires,
+                origins: spec.origins.clone(),
+                split_hints: Some(SplitHints::from_spans(columns)),
                 decisions: SamplingDecisionIndex::from_spans(columns, &filter),
                 filter: Some(filter),
                 ..NativeMeta::default()

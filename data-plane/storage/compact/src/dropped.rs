@@ -99,10 +99,7 @@ impl DroppedTraceStore {
         let policy = parts.dropped_trace_merge_policy(settings, tenant);
         let has_expired = self.remove_expired_blocks(tenant, &blocks, parts).await?;
         // Queries and index jobs would report a partition or block as damaged if it were deleted while they still read it.
-        let traces: u64 = blocks.metas.iter().map(|meta| meta.traces).sum();
-        let is_indexed =
-            traces >= policy.sizes.min_indexed_traces() || !blocks.partitions.all().is_empty();
-        if has_expired && !is_indexed {
+        if has_expired && blocks.partitions.all().is_empty() {
             catalogue.clean_up(tenant, Duration::ZERO).await?;
         } else if has_expired || catalogue.needs_cleanup(tenant) {
             catalogue.clean_up(tenant, settings.grace).await?;

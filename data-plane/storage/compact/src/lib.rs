@@ -6,11 +6,11 @@
 //!   tenant's index current.
 //! - A worker leases jobs and runs them. If it crashes, only its lease is lost. Two workers cannot both replace the
 //!   same blocks, because the commit happens in the object store ([`takt_store::Catalogue::replace_blocks`]).
-//! - Large tenants get [partitions](index), which index their blocks of kept and of dropped traces. The planner
+//! - [Partitions](index) index a tenant's blocks of kept and of dropped traces. The planner
 //!   registers the partitions of sampled traces with the control plane, as decision segments.
 //! - Replaced blocks stay readable until all readers have switched to the new ones.
 //!
-//! Start reading at [`plan`], then `work`.
+//! Start reading at [`plan`], then `worker`.
 
 mod clock;
 mod control;
@@ -26,6 +26,7 @@ pub mod retention;
 mod rewrite;
 mod select;
 mod sizes;
+mod split_traces;
 mod striped;
 #[cfg(test)]
 mod tests;

@@ -47,12 +47,17 @@ impl MergePolicy {
         let (load, limit) = self.merge_cost_and_limit(meta);
         // Tempo has merged its own blocks. A merge that ran out of memory wrote the parts, and would do so again.
         let is_final = meta.is_written_by_tempo() || meta.takt.is_part && meta.is_striped();
-        !is_final && meta.takt.spans < self.target_spans() / 2 && 2 * load <= limit
+        !is_final
+            && meta.takt.spans < self.target_spans() / 2
+            && 2 * load <= limit
+            && 2 * meta.size <= MAX_MERGE_BYTES
     }
 }
 
 /// Target size of a merge that holds all of its spans in memory.
 const IN_MEMORY_SPANS: u64 = 1_000_000;
+/// Maximum stored size of the sources of a merge. With large attributes, this limit applies before the number of spans does.
+const MAX_MERGE_BYTES: u64 = 1 << 30;
 /// The control plane takes no longer lists.
 const MAX_BLOCKS: usize = 256;
 /// This many tiny blocks are merged before their window is over.
@@ -161,14 +166,16 @@ fn split_into_merges(
     has_rest: bool,
 ) -> Vec<Vec<BlockId>> {
     let (mut batches, mut batch) = (Vec::new(), Vec::<&Arc<BlockMeta>>::new());
-    let (mut spans, mut total) = (0, 0);
+    let (mut spans, mut bytes, mut total) = (0, 0, 0);
     for meta in group {
         let (load, limit) = policy.merge_cost_and_limit(meta);
-        if spans >= policy.target_spans() || total + load > limit || batch.len() == MAX_BLOCKS {
+        let is_full = spans >= policy.target_spans() || batch.len() == MAX_BLOCKS;
+        if is_full || total + load > limit || bytes + meta.size > MAX_MERGE_BYTES {
             batches.push(std::mem::take(&mut batch));
-            (spans, total) = (0, 0);
+            (spans, bytes, total) = (0, 0, 0);
         }
         spans += meta.takt.spans;
+        bytes += meta.size;
         total += load;
         batch.push(meta);
     }
@@ -418,6 +425,25 @@ mod tests {
             );
             assert!(often < 3.5, "{often} times, {spans} spans each 30 s");
         }
+    }
+
+    #[test]
+    fn a_merge_of_large_spans_is_limited_by_its_bytes() {
+        let of_size = |(id, megabytes): (u128, u64)| {
+            let mut meta = BlockMeta::clone(&block(id, HOUR + 60, 2_000, 0));
+            meta.size = megabytes << 20;
+            Arc::new(meta)
+        };
+        let blocks = Vec::from_iter((1..).zip([300, 300, 300, 300, 300, 600]).map(of_size));
+        let policy = MergePolicy {
+            now: UnixNano::from_secs(10 * HOUR),
+            window: Some(Duration::from_secs(HOUR)),
+            quiet_period: Duration::ZERO,
+            sizes: crate::Settings::default().size_limits(),
+            is_native: true,
+        };
+        let sizes = Vec::from_iter(plan_merges(&blocks, &policy).iter().map(Vec::len));
+        assert_eq!(sizes, [3, 2]);
     }
 
     #[test]

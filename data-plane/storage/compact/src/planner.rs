@@ -171,7 +171,8 @@ impl<S: ControlChannel> CompactionPlanner<S> {
             let pause = Box::pin(self.verify_object(&next))
                 .await
                 .unwrap_or_else(|| {
-                    self.verify_queue.push_front(next);
+                    // An object that keeps failing must not hold up the others.
+                    self.verify_queue.push_back(next);
                     RETRY
                 });
             // At least half of the time is for tenants.

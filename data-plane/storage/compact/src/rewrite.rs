@@ -1,5 +1,6 @@
 //! Blocks in the place of others: read, join, write, commit.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -150,6 +151,10 @@ pub async fn rewrite_in_parts(
             };
             let mut encoded = takt_kit::blocking(encode).await?;
             encoded.meta.takt.is_part = !is_last;
+            if !is_last || !adds.is_empty() {
+                // No single part can stand for the source.
+                encoded.meta.takt.origins.clear();
+            }
             encoded.meta.replication_factor = meta.replication_factor;
             catalogue.stage_block(&encoded).await?;
             done.add_block(&encoded.meta);
@@ -192,8 +197,20 @@ pub(crate) fn output_spec(
         compaction_level: level.map_or(1, |level| level.saturating_add(1)),
         replaces: blocks.iter().map(|meta| meta.block).collect(),
         expires: options.expires,
+        origins: output_origins(blocks, options.disposal),
         ..BlockSpec::new(takt_kit::ids::new_block_id(clock), tenant.clone())
     }
+}
+
+/// Returns the [origins](takt_block::NativeMeta::origins) of a block that replaces `sources`.
+fn output_origins(sources: &[Arc<BlockMeta>], disposal: BlockDisposal) -> Vec<BlockId> {
+    let is_kept =
+        |meta: &Arc<BlockMeta>| meta.takt.expires.is_some() && !meta.takt.origins.is_empty();
+    if disposal == BlockDisposal::Delete && !sources.iter().all(is_kept) {
+        return Vec::new();
+    }
+    let origins = sources.iter().flat_map(|meta| meta.origins_or_self());
+    Vec::from_iter(BTreeSet::from_iter(origins.copied()))
 }
 
 /// Bytes of its objects, but for the meta.

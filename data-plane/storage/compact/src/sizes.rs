@@ -48,9 +48,9 @@ impl SizeLimits {
         self.memory_bytes / 512
     }
 
-    /// Tenants with fewer traces get no partitions: their trace filters take under a megabyte.
-    pub(crate) fn min_indexed_traces(&self) -> u64 {
-        self.target_stripe_spans()
+    /// Maximum number of bytes that a job reads to look up the rootless traces of a new partition.
+    pub(crate) fn max_rootless_lookup_bytes(&self) -> u64 {
+        self.memory_bytes as u64 / 4
     }
 
     /// Whether the spans of some blocks need more than one stripe.

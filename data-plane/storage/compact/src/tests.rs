@@ -20,8 +20,8 @@ use takt_model::{TenantId, TraceId, UnixNano};
 use takt_store::{Catalogue, Metrics, Store, TenantBlocks, catalogue};
 use takt_testkit::StoreProxy;
 use takt_trace::SpanColumns;
-use takt_trace::aggregates::mix_bits;
 use takt_trace::decode::{DecodeLimits, Decoder};
+use takt_trace::span_groups::mix_bits;
 use takt_trace::wire::{put_bytes, put_fixed64, put_message};
 
 use self::snapshot::Snapshot;
@@ -30,7 +30,7 @@ use crate::plan::{MergePolicy, unindexed_blocks};
 use crate::{RewriteOptions, SizeLimits, SpanFilterFn, TenantCompactor};
 
 const HOUR: Duration = Duration::from_hours(1);
-/// A stripe has at most 10 traces, and a tenant is indexed from 40 traces on.
+/// A stripe has at most 10 traces.
 const TINY: SizeLimits = SizeLimits {
     block_spans: 320,
     memory_bytes: 64 << 20,

@@ -324,9 +324,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
             None => spans,
         };
         // Blocks of dropped traces are never merged, so they stay small enough without stripes.
-        let is_striped = options.format == BlockFormat::Native
-            && !self.is_for_dropped_traces
-            && job.sizes.needs_stripes(metas.iter().map(Arc::as_ref));
+        let is_striped = options.format == BlockFormat::Native && !self.is_for_dropped_traces;
         let done = match metas {
             [large] if large.is_written_by_tempo() || large.is_striped() && !is_striped => {
                 let within = (options, self.settings.memory_bytes);

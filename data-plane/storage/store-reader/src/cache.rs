@@ -8,7 +8,7 @@ use bytes::Bytes;
 use moka::future::Cache;
 use moka::policy::EvictionPolicy;
 use takt_block::partition::FetchedPostingBuckets;
-use takt_block::{BlockMeta, BlockReader, Extent, RowSelector, StripeKey};
+use takt_block::{BlockMeta, BlockReader, Extent, RowSelector, StripeKey, TraceFilter};
 use takt_model::TenantId;
 use takt_trace::{Column, SpanColumns};
 use uuid::Uuid;
@@ -58,12 +58,15 @@ pub(crate) enum CachedIndexPart {
     Bucket(FetchedPostingBuckets),
     /// The stripes of a block, or one stripe with its filter.
     Metas(Arc<[Arc<BlockMeta>]>),
+    /// The traces of a block that stores no filter.
+    Filter(TraceFilter),
 }
 
 impl CachedIndexPart {
     fn memory(&self) -> usize {
         let held = match self {
             Self::Bytes(bytes) => bytes.len(),
+            Self::Filter(filter) => filter.memory(),
             Self::Bucket(bucket) => bucket.data.len(),
             Self::Metas(metas) => metas.iter().map(|it| META_BYTES + it.memory()).sum(),
         };

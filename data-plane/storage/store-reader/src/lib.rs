@@ -6,7 +6,8 @@
 //! - A block is `<prefix>/<tenant>/<block>/{data.parquet, index, meta.json}`. `meta.json` is stored last, so a listed block is
 //!   complete. Tempo's blocks are read in place.
 //! - [`CatalogueReader`] loads a tenant's list of blocks on first use.
-//! - [`IndexPartitions`] index the blocks of large tenants, so that a query finds a trace or a value without opening the blocks.
+//! - [`IndexPartitions`] index blocks, so that a query finds a trace or a value without opening them.
+//! - [`splits`] finds the traces that are stored in several places.
 //! - A read fetches only the bytes that a query needs, and merges nearby ranges into one request.
 //! - Caches have a size limit, and can have [shared] caches behind them.
 //!
@@ -24,6 +25,7 @@ mod partitions;
 mod ranges;
 mod read;
 pub mod shared;
+pub mod splits;
 mod stripes;
 pub mod tempo;
 

@@ -1,19 +1,28 @@
 //! Reads the objects of partitions: `<tenant>/takt/partitions/<id>` (ADR 87).
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use object_store::ObjectStoreExt as _;
 use object_store::path::Path;
 use takt_block::Extent;
 use takt_block::partition::{
-    FetchedPostingBuckets, IndexPartition, PartitionId, SortedPostingRun, StripeId,
+    FetchedPostingBuckets, IndexPartition, PartitionId, Posting, SortedPostingRun, StripeId,
 };
 use takt_model::TenantId;
 
 use crate::cache::{CachedIndexPart, IndexPartKey};
 use crate::objects::{PARTITIONS, TAKT_DIR};
 use crate::{Error, StoreReader, object_error};
+
+/// Maximum number of buckets that one request reads, which is about 3 MB.
+const SCAN_BUCKETS: u64 = 2048;
+/// A range of buckets is read as a whole if at least one in this many is needed.
+const MAX_SCAN_RATIO: u64 = 8;
+const CONCURRENT_LOOKUPS: usize = 32;
+const CONCURRENT_SCANS: usize = 4;
 
 /// Reads one partition. Damage is reported as [`Error::Partition`], and makes [`CatalogueReader::suspect_partitions`](crate::CatalogueReader::suspect_partitions)
 /// return the partition.
@@ -50,34 +59,92 @@ impl StoreReader {
 }
 
 impl PartitionReader<'_> {
-    /// Returns the stripes that may have a hash, according to one of the partition's runs.
+    /// Looks up the first `bits` bits of some hashes in one of the partition's runs. Returns each match with the truncated hash.
+    ///
+    /// A hash usually takes one request. Many hashes share requests.
     ///
     /// # Errors
     /// When the run is unreadable or damaged.
     pub async fn find_stripes(
         &self,
         run: SortedPostingRun,
-        hash: u64,
-    ) -> Result<Vec<StripeId>, Error> {
-        let numbers = run.bucket_range(&(hash..=hash));
-        let offset = run.directory_range(&numbers).start;
-        let key = IndexPartKey::new(self.tenant, self.partition.id, offset);
-        let (bucket, is_cached) = match self.store.caches.get_part(&key) {
-            Some(CachedIndexPart::Bucket(bucket)) => (bucket, true),
-            _ => (self.read_buckets(run, numbers).await?, false),
+        hashes: &[u64],
+        bits: u32,
+    ) -> Result<Vec<(u64, StripeId)>, Error> {
+        let truncated = hashes
+            .iter()
+            .map(|it| SortedPostingRun::truncate_hash(*it, bits));
+        let mut hashes = Vec::from_iter(truncated);
+        hashes.sort_unstable();
+        let mut buckets = Vec::from_iter(hashes.iter().map(|it| run.bucket_for_hash(*it)));
+        buckets.dedup();
+        let (hashes, mut lookups, mut scans) = (Arc::<[u64]>::from(hashes), Vec::new(), Vec::new());
+        for close in buckets.chunk_by(|one, next| one / SCAN_BUCKETS == next / SCAN_BUCKETS) {
+            let numbers = close[0]..close[close.len() - 1] + 1;
+            match close.len() > 2
+                && close.len() as u64 * MAX_SCAN_RATIO > numbers.end - numbers.start
+            {
+                true => scans.push(
+                    self.scan_buckets(run, numbers, Arc::clone(&hashes), bits)
+                        .boxed(),
+                ),
+                false => lookups.extend(
+                    close
+                        .iter()
+                        .map(|it| self.look_in_bucket(run, *it, &hashes, bits).boxed()),
+                ),
+            }
+        }
+        let lookups = stream::iter(lookups).buffered(CONCURRENT_LOOKUPS);
+        let found = lookups.chain(stream::iter(scans).buffered(CONCURRENT_SCANS));
+        let found = found.try_concat().await?.into_iter();
+        let located =
+            found.filter_map(|it| Some((it.hash, self.partition.stripe_for_posting(it.stripe)?)));
+        Ok(located.collect())
+    }
+
+    async fn look_in_bucket(
+        &self,
+        run: SortedPostingRun,
+        number: u64,
+        hashes: &[u64],
+        bits: u32,
+    ) -> Result<Vec<Posting>, Error> {
+        let (numbers, caches) = (number..number + 1, &self.store.caches);
+        let key = IndexPartKey::new(
+            self.tenant,
+            self.partition.id,
+            run.directory_range(&numbers).start,
+        );
+        if let Some(CachedIndexPart::Bucket(bucket)) = caches.get_part(&key) {
+            return bucket
+                .find(hashes, bits)
+                .map_err(|it| self.report_damage(it));
+        }
+        let slot = self
+            .read_range(run.slot_range(number).unwrap_or_default())
+            .await?;
+        let bucket = match run.bucket_from_slot(number, slot) {
+            Some(bucket) => bucket,
+            None => self.read_buckets(run, numbers).await?,
         };
         let found = bucket
-            .find(hash)
-            .map_err(|source| self.report_damage(source))?;
-        if !is_cached {
-            self.store
-                .caches
-                .insert_part(key, CachedIndexPart::Bucket(bucket));
-        }
-        let stripes = found.into_iter();
-        Ok(stripes
-            .filter_map(|it| self.partition.stripe_for_posting(it))
-            .collect())
+            .find(hashes, bits)
+            .map_err(|it| self.report_damage(it))?;
+        caches.insert_part(key, CachedIndexPart::Bucket(bucket));
+        Ok(found)
+    }
+
+    async fn scan_buckets(
+        &self,
+        run: SortedPostingRun,
+        numbers: Range<u64>,
+        hashes: Arc<[u64]>,
+        bits: u32,
+    ) -> Result<Vec<Posting>, Error> {
+        let buckets = self.read_buckets(run, numbers).await?;
+        let found = takt_kit::spawn_blocking(move || buckets.find(&hashes, bits)).await?;
+        found.map_err(|it| self.report_damage(it))
     }
 
     /// Reads consecutive buckets of a run. Their checksums are verified when they are decoded.
@@ -133,7 +200,11 @@ impl PartitionReader<'_> {
     /// # Errors
     /// When it is unreadable or damaged.
     pub async fn verify(&self) -> Result<(), Error> {
-        let crc = match self.store.compute_crc(&self.path()).await {
+        let crc = match self
+            .store
+            .compute_crc(&self.path(), self.partition.size)
+            .await
+        {
             Ok(crc) => crc,
             Err(source) => return Err(self.classify_error(source).await),
         };

@@ -4,9 +4,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::TryStreamExt as _;
-use object_store::ObjectStoreExt as _;
 use object_store::path::Path;
+use object_store::{GetOptions, ObjectStoreExt as _};
 use takt_block::{
     BlockMeta, BlockReader, ColumnReusePlan, NativeBlock, RowSelector, StripeLocation,
 };
@@ -17,6 +16,9 @@ use tokio::time::timeout;
 use crate::shared::{CacheRole, SharedCacheKey, SharedCaches};
 use crate::stripes::{LENGTH_CHECK_TIMEOUT, to_block_error};
 use crate::{DATA, Error, INDEX, StoreReader, object_error};
+
+/// Maximum size of one request for an object that is verified. A request for a whole large object would time out.
+const VERIFY_REQUEST_BYTES: u64 = 8 << 20;
 
 /// The decoding of fetched bytes, which takes CPU time.
 pub type DecodeTask = Box<dyn FnOnce() -> DecodeResult + Send>;
@@ -142,18 +144,53 @@ impl StoreReader {
             .await
     }
 
+    /// Reads some columns of the traces with the given sorted fingerprints from a stripe, without the caches.
+    ///
+    /// # Errors
+    /// When they cannot be read.
+    pub async fn read_traces_uncached(
+        &self,
+        stripe: &BlockMeta,
+        fingerprints: &[u64],
+        projection: &Projection,
+    ) -> Result<Vec<SpanColumns>, Error> {
+        let opened = self.open_verified_uncached(stripe).await?;
+        let (mut parts, found) = (Vec::new(), opened.find_by_fingerprints(fingerprints));
+        for of_group in found.chunk_by(|one, next| one.1.group == next.1.group) {
+            let rows = RowSelector::Ranges(of_group.iter().map(|it| it.1.rows.clone()).collect());
+            let spans = self
+                .read_uncached(&opened, of_group[0].1.group, projection, rows)
+                .await?;
+            // Tempo's formats also return the traces between the requested ones.
+            let requested = of_group.iter().filter_map(|(id, _)| spans.traces.find(*id));
+            parts.push(match spans.traces.len() > of_group.len() {
+                true => reorder::select_traces(&spans, &Vec::from_iter(requested)),
+                false => SpanColumns::clone(&spans),
+            });
+        }
+        Ok(parts)
+    }
+
     async fn data_crc(&self, meta: &BlockMeta) -> Result<Option<u32>, Error> {
         let path = self.block_object_path(&meta.tenant, meta.block, DATA);
-        let crc = self.compute_crc(&path).await;
+        let crc = self.compute_crc(&path, meta.size).await;
         crc.map(Some).map_err(|source| object_error(&path, source))
     }
 
-    /// Computes the checksum of an object without holding it in memory.
-    pub(crate) async fn compute_crc(&self, path: &Path) -> Result<u32, object_store::Error> {
-        let mut data = self.objects.get(path).await?.into_stream();
-        let mut crc = crc32fast::Hasher::new();
-        while let Some(bytes) = data.try_next().await? {
-            crc.update(&bytes);
+    /// Computes the checksum of an object that should have `expected_size` bytes, without holding it in memory.
+    pub(crate) async fn compute_crc(
+        &self,
+        path: &Path,
+        expected_size: u64,
+    ) -> Result<u32, object_store::Error> {
+        let (mut crc, mut offset, mut size) = (crc32fast::Hasher::new(), 0, expected_size);
+        while offset < size {
+            let range = (size > VERIFY_REQUEST_BYTES)
+                .then(|| offset..size.min(offset + VERIFY_REQUEST_BYTES));
+            let options = GetOptions::new().with_range(range);
+            let found = self.uncached_objects.get_opts(path, options).await?;
+            (offset, size) = (found.range.end, found.meta.size);
+            crc.update(&found.bytes().await?);
         }
         Ok(crc.finalize())
     }

@@ -96,8 +96,17 @@ impl StoreReader {
         if let Some(filter) = &self.load_meta_with_filter(meta).await?.takt.filter {
             return Ok(filter.clone());
         }
+        // Tempo can rewrite a block under the same ID, so the key includes the size.
+        let key = IndexPartKey::new(&meta.tenant, meta.block.0, META_OFFSET - 1 - meta.size);
+        if let Some(CachedIndexPart::Filter(filter)) = self.caches.get_part(&key) {
+            return Ok(filter);
+        }
         let opened = self.open_cached(meta).await?;
-        Ok(takt_kit::spawn_blocking(move || TraceFilter::from_ids(opened.trace_ids())).await?)
+        let filter =
+            takt_kit::spawn_blocking(move || TraceFilter::from_ids(opened.trace_ids())).await?;
+        self.caches
+            .insert_part(key, CachedIndexPart::Filter(filter.clone()));
+        Ok(filter)
     }
 
     /// Returns parts of a block's `index` object, and caches them.

@@ -27,7 +27,7 @@ use takt_kit::{StoreAccess, StoreAccessLevel};
 use takt_model::UnixNano;
 pub use takt_store_reader::{
     CatalogueDelta, Error, IndexPartitions, Metrics, PartitionReader, RowGroupSpans,
-    RowGroupStream, TenantBlocks, UnreadableBlock, shared,
+    RowGroupStream, TenantBlocks, UnreadableBlock, shared, splits,
 };
 use takt_store_reader::{LocalDirectory, StoreConnection, StoreReader};
 

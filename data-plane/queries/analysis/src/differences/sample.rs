@@ -15,7 +15,7 @@ use takt_engine::metrics::{ComparisonCounts, ValueCount};
 use takt_query::QueryError;
 use takt_query::scan::{RowGroup, SpanComparisonRun};
 use takt_query::work::MemoryLease;
-use takt_trace::aggregates::mix_bits;
+use takt_trace::span_groups::mix_bits;
 
 use super::{DifferencesRequest, SampleSize};
 

@@ -18,7 +18,7 @@ use takt_model::{TenantId, TraceId};
 use takt_query::scan::{TraceReader, TraceTimes};
 use takt_query::work::QueryHandle;
 use takt_query::{QueryError, QueryResponse, RequestContext};
-use takt_trace::aggregates::exemplar_trace_rank;
+use takt_trace::span_groups::exemplar_trace_rank;
 use takt_trace::{Column, Projection, SpanColumns};
 use takt_trace_view::slowdown::TraceLatencyProfile;
 use takt_trace_view::span_tree::TimedSpan;

@@ -1,7 +1,7 @@
 //! The time range of a service report.
 
 use takt_model::UnixNano;
-use takt_trace::aggregates::MINUTE;
+use takt_trace::span_groups::MINUTE;
 
 use super::ServicesRequest;
 

@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use takt_model::TraceId;
 use takt_trace::Value;
-use takt_trace::aggregates::{self, exemplar_span_rank};
+use takt_trace::span_groups::{self, exemplar_span_rank};
 use takt_traceql::{Field, MetricsFunction};
 
 use super::accumulate::MetricsScan;
@@ -54,7 +54,7 @@ impl ExemplarCollector {
         }
         let (highest, mut lowest) = (u64::MAX / traces * wanted, Vec::new());
         guard.for_each((0..).zip(&columns.traces.id), |(trace, id)| {
-            let rank = aggregates::exemplar_trace_rank(*id);
+            let rank = span_groups::exemplar_trace_rank(*id);
             lowest.extend((rank <= highest).then_some((rank, trace)));
         })?;
         guard.reserve_items::<(u64, u32)>(lowest.capacity())?;
@@ -127,7 +127,7 @@ impl ExemplarCollector {
             }
             if columns.trace[*row as usize] != trace {
                 trace = columns.trace[*row as usize];
-                rank = aggregates::exemplar_trace_rank(columns.traces.id[trace as usize]);
+                rank = span_groups::exemplar_trace_rank(columns.traces.id[trace as usize]);
             }
             if *its_step != step {
                 step = *its_step;

@@ -5,7 +5,7 @@
 
 use takt_model::TraceId;
 use takt_trace::Value;
-use takt_trace::aggregates::exemplar_trace_rank;
+use takt_trace::span_groups::exemplar_trace_rank;
 use takt_traceql::{
     Expr, Field, FieldKind, Filter, MetricsFunction, MetricsQuery, SpansetExpr, Stage,
 };

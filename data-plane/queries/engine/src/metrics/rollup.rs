@@ -4,13 +4,13 @@ use std::borrow::Cow;
 
 use takt_model::TimeRange;
 use takt_trace::SpanColumns;
-use takt_trace::aggregates::{MAX_EXEMPLARS, SpanGroupKey};
 use takt_trace::rollup::{
     PEER_GROUPINGS, Rollup, SpanGroupRollup, fine_bucket_duration, variance_group_keys,
 };
+use takt_trace::span_groups::{MAX_EXEMPLARS, SpanGroupKey};
 
 use super::accumulate::compute_partial_metrics;
-use super::aggregated::fill_groups_from_counts;
+use super::minute_counts::fill_groups_from_counts;
 use super::partial::PartialMetrics;
 use super::sampling::SamplingStats;
 use super::{MetricsPlan, matching, measured_field};

@@ -1,6 +1,6 @@
 //! Looking at a part of the traces only, and how wrong the answer may then be.
 
-use takt_trace::aggregates::exemplar_trace_rank;
+use takt_trace::span_groups::exemplar_trace_rank;
 
 use super::accumulate::MetricsScan;
 use super::confidence::Z;
@@ -141,7 +141,7 @@ pub(super) fn hash_threshold(ratio: f64) -> u64 {
 #[cfg(test)]
 mod tests {
     use takt_model::TraceId;
-    use takt_trace::aggregates::mix_bits;
+    use takt_trace::span_groups::mix_bits;
 
     use super::*;
 

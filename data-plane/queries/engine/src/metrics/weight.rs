@@ -49,7 +49,7 @@ impl<'a> RowWeights<'a> {
 #[cfg(test)]
 mod tests {
     use takt_policy::sampling::Threshold;
-    use takt_trace::aggregates::mix_bits;
+    use takt_trace::span_groups::mix_bits;
 
     use super::*;
 

@@ -11,8 +11,9 @@ use opentelemetry_proto::tonic::common::v1::{AnyValue, any_value};
 use prost::Message as _;
 use serde_json::{Map, Value as Json, json};
 use takt_engine::{
-    EvalAborted, EvalContext as Evaluation, NEWEST_FIRST, SearchOptions, SearchPlan, SpansetHit,
-    TagLimits, TagScope, TopTraces, TraceHit, Value, search, tag_names, tag_values, top_traces,
+    EvalAborted, EvalContext, EvalContext as Evaluation, NEWEST_FIRST, SearchOptions, SearchPlan,
+    SpansetHit, TagLimits, TagScope, TopTraces, TraceHit, Value, search, tag_names, tag_values,
+    top_traces,
 };
 use takt_model::{TimeRange, UnixNano};
 use takt_trace::SpanColumns;
@@ -315,7 +316,14 @@ const NOT_LISTED_BY_TEMPO: [&str; 4] = [
 fn tag_names_are_those_of_tempo_and_none_is_missing() {
     for (scope, _, expected, _) in rows("tags1") {
         let scope = TagScope::ALL.into_iter().find(|s| s.name() == scope);
-        let found = tag_names(&COLUMNS, scope, None, WINDOW, TagLimits::NONE, &|| true).unwrap();
+        let found = tag_names(
+            &COLUMNS,
+            scope,
+            None,
+            TagLimits::NONE,
+            &EvalContext::new(WINDOW, &|| true),
+        )
+        .unwrap();
         let all: BTreeSet<String> = found.scopes.into_values().flatten().collect();
         assert!(NOT_LISTED_BY_TEMPO.iter().all(|name| all.contains(*name)));
         let names = as_tempo_lists(all);
@@ -341,9 +349,8 @@ fn tag_names_are_those_of_tempo_and_none_is_missing() {
             &COLUMNS,
             scope,
             filter.as_ref(),
-            WINDOW,
             TagLimits::NONE,
-            &|| true,
+            &EvalContext::new(WINDOW, &|| true),
         );
         let scopes: Map<String, Json> = found
             .unwrap()
@@ -364,7 +371,14 @@ fn as_tempo_lists(mut names: BTreeSet<String>) -> BTreeSet<String> {
 fn tag_values_are_those_of_tempo() {
     for (tag, _, expected, _) in rows("values1") {
         let field = Field::attribute(Scope::Any, tag.as_str());
-        let found = tag_values(&COLUMNS, &field, None, WINDOW, TagLimits::NONE, &|| true).unwrap();
+        let found = tag_values(
+            &COLUMNS,
+            &field,
+            None,
+            TagLimits::NONE,
+            &EvalContext::new(WINDOW, &|| true),
+        )
+        .unwrap();
         let mut values: Vec<String> = found
             .values
             .iter()
@@ -381,9 +395,8 @@ fn tag_values_are_those_of_tempo() {
             &COLUMNS,
             &field,
             filter.as_ref(),
-            WINDOW,
             TagLimits::NONE,
-            &|| true,
+            &EvalContext::new(WINDOW, &|| true),
         );
         let mut values: Vec<String> = found
             .unwrap()
@@ -402,7 +415,16 @@ fn tag_values_are_those_of_tempo() {
 #[test]
 fn a_bounded_answer_says_that_it_was_cut() {
     let field = parse_tag("resource.service.name").unwrap();
-    let of = |bounds| tag_values(&COLUMNS, &field, None, WINDOW, bounds, &|| true).unwrap();
+    let of = |bounds| {
+        tag_values(
+            &COLUMNS,
+            &field,
+            None,
+            bounds,
+            &EvalContext::new(WINDOW, &|| true),
+        )
+        .unwrap()
+    };
     let whole = of(TagLimits::NONE);
     assert_eq!((whole.values.len(), whole.truncated), (17, false));
     let few = of(TagLimits {
@@ -420,12 +442,11 @@ fn a_bounded_answer_says_that_it_was_cut() {
         &COLUMNS,
         Some(TagScope::Span),
         None,
-        WINDOW,
         TagLimits {
             entries: 3,
             bytes: 0,
         },
-        &|| true,
+        &EvalContext::new(WINDOW, &|| true),
     );
     let names = names.unwrap();
     assert_eq!(

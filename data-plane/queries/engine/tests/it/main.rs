@@ -6,10 +6,10 @@ mod corpus;
 mod differential;
 mod golden;
 mod metrics;
-mod metrics_aggregates;
 mod metrics_bounds;
 mod metrics_golden;
 mod metrics_options;
+mod metrics_rollups;
 mod spansets;
 
 /// The server's allocator, which also makes these tests faster.

@@ -401,7 +401,11 @@ fn settings() -> Settings {
 }
 
 /// Returns the HTTP API as it is behind a gateway that gives the caller a label policy.
-fn for_caller(executor: &Executor, rules: Vec<VisibilityRule>, redaction: Redaction) -> Router {
+pub(crate) fn for_caller(
+    executor: &Executor,
+    rules: Vec<VisibilityRule>,
+    redaction: Redaction,
+) -> Router {
     let rules = [(TenantId::for_single_tenant_mode(), rules)].into();
     pages_of(executor).layer(Extension(Arc::new(AccessFilter { rules, redaction })))
 }

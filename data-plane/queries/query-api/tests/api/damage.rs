@@ -171,7 +171,13 @@ async fn a_damaged_partition_changes_no_result_and_is_rebuilt() {
         let process = fixture.start_process(Settings::default());
         let found = Box::pin(results(&process)).await;
         wrong.extend(differences(&format!("{damage:?}"), &found, &expected));
-        let is_read = damage != PartitionDamage::RollupDetails;
+        // A lookup reads a directory only if its bucket is not in its slot.
+        let is_read = !matches!(
+            damage,
+            PartitionDamage::RollupDetails
+                | PartitionDamage::TraceDirectory
+                | PartitionDamage::ValueDirectory
+        );
         let noticed = process.damaged_partitions();
         assert_eq!(noticed, usize::from(is_read), "{damage:?}");
 

@@ -1,6 +1,7 @@
 //! Compares the results from striped and indexed blocks with the results from the live store, on random traces.
 
 mod corpus;
+mod model;
 
 use serde_json::json;
 use takt_compact::SizeLimits;

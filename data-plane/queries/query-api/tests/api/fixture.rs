@@ -33,7 +33,7 @@ use takt_kit::{Clock, SystemClock, Tasks};
 use takt_lane::{Lane, Lanes};
 use takt_live::{LiveStore, Segment};
 use takt_meter::Meter;
-use takt_model::{BlockId, Limits, OverridesPatch, TenantId, TraceId};
+use takt_model::{BlockId, Limits, OverridesPatch, TenantId, TimeRange, TraceId, UnixNano};
 use takt_query::{DroppedSpanStores, Executor, ExecutorDeps, Settings};
 use takt_query_api::{ApiState, BuildInfo, StatusPages, StreamingService};
 use takt_sampling_ops::DroppedTraceRestorer;
@@ -470,6 +470,16 @@ impl Fixture {
         assert!(self.live.catch_up(WAIT).await);
     }
 
+    /// Sends a request of the single tenant that arrives at the time `at`.
+    pub(crate) async fn send_at(&self, spans: &[Span], at: UnixNano) {
+        let tenant = TenantId::for_single_tenant_mode();
+        self.journal
+            .append(&tenant, at, encode(spans))
+            .await
+            .unwrap();
+        assert!(self.live.catch_up(WAIT).await);
+    }
+
     pub(crate) async fn append(&self, tenant: &str, spans: &[Span]) {
         self.append_request(tenant, encode(spans)).await;
     }
@@ -499,18 +509,35 @@ impl Fixture {
     pub(crate) async fn store_as(&self, tenant: &str, segment: &Segment, block: BlockId) {
         let (tenant, now) = (TenantId::new(tenant).unwrap(), SystemClock.now());
         let spec = BlockSpec {
-            arrived: Some(takt_model::TimeRange {
+            arrived: Some(TimeRange {
                 start: now,
                 end: now,
             }),
-            ..BlockSpec::new(block, tenant.clone())
+            ..BlockSpec::new(block, tenant)
         };
+        self.store_segment(segment, &spec, GROUP_ROWS).await;
+    }
+
+    /// Writes the single tenant's live spans to a block that says that they `arrived` then.
+    pub(crate) async fn flush(&self, arrived: TimeRange, group_rows: u32) {
+        let segment = self.seal(TenantId::SINGLE);
+        let spec = BlockSpec {
+            arrived: Some(arrived),
+            ..BlockSpec::new(
+                segment.target_block().unwrap(),
+                TenantId::for_single_tenant_mode(),
+            )
+        };
+        self.store_segment(&segment, &spec, group_rows).await;
+    }
+
+    async fn store_segment(&self, segment: &Segment, spec: &BlockSpec, group_rows: u32) {
         let encoded =
-            takt_block::write_with_group_size(segment.columns(), &spec, GROUP_ROWS).unwrap();
+            takt_block::write_with_group_size(segment.columns(), spec, group_rows).unwrap();
         self.catalogue.store().put_block(&encoded).await.unwrap();
         self.catalogue.add_block(encoded.meta);
         self.live
-            .release_sealed_segment(&tenant, segment.target_block().unwrap());
+            .release_sealed_segment(&spec.tenant, segment.target_block().unwrap());
     }
 
     /// Gives a tenant a sampling policy. No sampler runs: tests put spans where one would have put them.

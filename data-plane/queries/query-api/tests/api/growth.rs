@@ -25,9 +25,9 @@ const START: u64 = 240 * HOUR;
 /// Step of the metrics queries, in seconds.
 const STEP: u64 = 1800;
 
-/// Limits for each partition. A lookup reads a directory entry and a bucket.
-const MAX_PARTITION_REQUESTS: usize = 2;
-const MAX_LOOKUP_BYTES: u64 = 2048;
+/// Limits for each partition. A lookup reads one slot.
+const MAX_PARTITION_REQUESTS: usize = 1;
+const MAX_LOOKUP_BYTES: u64 = 2560;
 
 /// Duration of each request to the store, on a paused clock.
 const LATENCY: Duration = Duration::from_millis(100);

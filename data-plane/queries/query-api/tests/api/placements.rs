@@ -366,7 +366,7 @@ async fn partitions_find_split_traces_when_a_query_has_no_memory_to_compare_stri
 }
 
 #[tokio::test]
-async fn aggregates_answer_like_spans_and_count_no_copy_twice() {
+async fn rollups_answer_like_spans_and_count_no_copy_twice() {
     // Roots in one request, their children in the other; enough of each kind in a minute for a block to count them.
     let requests = [1, 2].map(|id| {
         let each = (1..=900).map(|n: u64| {
@@ -388,17 +388,17 @@ async fn aggregates_answer_like_spans_and_count_no_copy_twice() {
         let mut expected = None;
         for (steps, is_counted) in [
             (&[Send(0), Send(1)][..], false),
-            (&[Send(0), Send(1), Store], true),
-            (&[Send(0), Store, Send(1), Store], true),
-            (&[Send(0), Store, Send(1)], false),
-            (&[Send(0), Send(1), Store, Send(0), Store], false),
+            (&[Send(0), Send(1), Store, Index], true),
+            (&[Send(0), Store, Send(1), Store, Index], true),
+            (&[Send(0), Store, Index, Send(1)], false),
+            (&[Send(0), Send(1), Store, Send(0), Store, Index], false),
         ] {
             let fixture = placed(&requests, steps).await;
             let answer = fixture.get(&path).await.json();
             let bytes = answer["metrics"]["inspectedBytes"]
                 .as_str()
                 .expect("it is told");
-            let reads_no_spans = bytes.parse::<u64>().expect("a number") < 1000;
+            let reads_no_spans = bytes.parse::<u64>().expect("a number") < 2000;
             assert_eq!(reads_no_spans, is_counted, "{steps:?}: {bytes}");
             assert!(answer["series"][0]["exemplars"][0].is_object(), "{answer}");
             assert_eq!(

@@ -453,7 +453,7 @@ async fn precise_percentiles_fail_if_a_querier_ignores_the_hint() {
     fixture
         .fill(&[order(0, 650, 100, false)], Where::Blocks)
         .await;
-    // The condition on the duration rules out aggregates and rollups.
+    // The condition on the duration rules out rollups.
     let query = "{ duration > 4s } | quantile_over_time(duration, .5) with (precise=true)";
     let path = instant_query(query, "start=600&end=720");
     let ask = async |querier: Routes| {

@@ -10,7 +10,7 @@ use takt_block::{BlockMeta, TraceFilter};
 use takt_model::UnixNano;
 
 use crate::execution::{SpanSource, SpanSourceId};
-use crate::trace_index::TraceFingerprint;
+use crate::stripes::TraceFingerprint;
 
 /// Maximum age of the blocks in which parts of a trace are looked for. Samplers remember their decisions no longer.
 pub(super) const LOOK_BACK: Duration = Duration::from_hours(2);

@@ -25,8 +25,8 @@ use crate::error::QueryError;
 use crate::execution::{SpanSource, SplitTraceSources, gather};
 use crate::recent::{RecentSegment, SegmentLocation};
 use crate::sources::{QuerySources, sources_by_tenant};
+use crate::stripes::TraceFingerprint;
 use crate::stripes::{list_stripes, load_trace_filters};
-use crate::trace_index::TraceFingerprint;
 use crate::work::{QueryHandle, RunningQuery};
 
 /// Maximum number of traces whose parts one query compares.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use futures::{FutureExt as _, StreamExt as _};
-use takt_block::partition::{IndexPartition, PartitionId};
+use takt_block::partition::{IndexPartition, PartitionId, SortedPostingRun};
 use takt_block::{BlockKey, BlockMeta, StripeKey};
 use takt_model::TenantId;
 
@@ -48,24 +48,25 @@ impl CandidateStripes {
         let mut lookups = Vec::new();
         for (tenant, partition) in wanted.values().copied() {
             for (clause, hashes) in clauses.iter().enumerate() {
-                lookups.extend(hashes.iter().copied().map(|hash| {
-                    let lookup = async move {
-                        let reader = context.store().partition_reader(tenant, partition);
-                        let found = reader.find_stripes(partition.values, hash).await;
-                        Ok((tenant, partition.id, clause, found))
-                    };
-                    lookup.boxed()
-                }));
+                let lookup = async move {
+                    let reader = context.store().partition_reader(tenant, partition);
+                    let found = reader
+                        .find_stripes(partition.values, hashes, SortedPostingRun::VALUE_BITS)
+                        .await;
+                    Ok((tenant, partition.id, clause, found))
+                };
+                lookups.push(lookup.boxed());
             }
         }
-        let lookups = buffered_in_order(lookups, SMALL_READS)
+        let max_hashes = clauses.iter().map(Vec::len).max().unwrap_or(1);
+        let lookups = buffered_in_order(lookups, SMALL_READS / max_hashes.max(1))
             .collect::<Vec<_>>()
             .await;
         let (mut found, mut failed) = (vec![HashSet::new(); clauses.len()], HashSet::new());
         for (tenant, partition, clause, stripes) in lookups.into_iter().flatten() {
             match stripes {
                 Ok(stripes) => {
-                    found[clause].extend(stripes.into_iter().map(|it| (tenant.clone(), it)))
+                    found[clause].extend(stripes.into_iter().map(|(_, it)| (tenant.clone(), it)))
                 }
                 Err(_) => _ = failed.insert(partition),
             }

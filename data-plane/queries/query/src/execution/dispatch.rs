@@ -39,7 +39,7 @@ struct JobCacheKey {
     /// With its size: Tempo may rewrite one.
     block: (StripeKey, u64),
     groups: (usize, usize),
-    skip: Arc<Vec<crate::trace_index::TraceFingerprint>>,
+    skip: Arc<Vec<crate::stripes::TraceFingerprint>>,
 }
 
 impl JobCacheKey {

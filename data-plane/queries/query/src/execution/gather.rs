@@ -5,19 +5,21 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use futures::future::try_join_all;
-use futures::{FutureExt as _, TryStreamExt as _};
-use takt_block::{BlockMeta, RowSelector, StripeKey, TraceFilter};
+use futures::{FutureExt as _, TryFutureExt as _, TryStreamExt as _};
+use takt_block::{BlockMeta, RowSelector};
 use takt_model::TimeRange;
 use takt_trace::{Column, Projection, SpanColumns, TraceSummary, reorder};
 
 use super::job::{self, JobOutput, PartialResult, QueryCost, trace_ordinals};
-use super::source_table::{SpanSource, SpanSourceId, SpanSourceTable};
-use super::split_traces::{SplitTraceSources, SplitTraceTracker};
+use super::schedule::ScheduleInput;
+use super::source_table::{SpanSource, SpanSourceId};
+use super::split_traces::SplitTraceSources;
 use crate::context::RequestContext;
 use crate::error::QueryError;
 use crate::plan::{CompiledMetrics, QueryPlan};
 use crate::recent;
-use crate::trace_index::TraceFingerprint;
+use crate::services::negate_counts;
+use crate::stripes::TraceFingerprint;
 use crate::work::{MemoryLease, QueryHandle, buffered_in_order};
 
 /// How many traces are put together at once.
@@ -43,22 +45,36 @@ pub(super) struct SplitTraceOutput {
     pub(super) summaries: Vec<TraceSummary>,
 }
 
-/// Asks `plan` of traces that lie in several places.
+/// Evaluates a query on the whole of some split traces.
 pub(super) async fn query_split_traces(
-    context: &RequestContext,
-    plan: Arc<QueryPlan>,
+    input: &ScheduleInput,
     places: &[SpanSource],
     traces: &[SplitTraceSources],
-    handle: &QueryHandle,
 ) -> Result<SplitTraceOutput, QueryError> {
+    let (context, plan, handle) = (&input.context, Arc::clone(&input.plan), &input.handle);
     let mut columns = plan.columns().union(Projection::only(IDENTITY));
     if !plan.evaluates_spans_independently() {
         columns = columns.union(Projection::only([Column::ParentId]));
     }
     let parts = read_fragments(context, places, traces, &columns, handle).await?;
+    let is_counted = parts.sources.iter().map(|it| match &places[*it as usize] {
+        SpanSource::Block(meta) => input.sources.rolled_up.contains(&meta.key()),
+        SpanSource::Live(_) => false,
+    });
+    let is_counted = Vec::from_iter(is_counted);
     context
         .workers()
         .run(handle, move |handle| {
+            // A rollup has counted each of these parts as if it were a whole trace.
+            let mut correction = PartialResult::empty(&plan);
+            for (part, _) in parts.fragments.iter().zip(is_counted).filter(|it| it.1) {
+                correction.merge(negate_counts(job::evaluate_columns(
+                    &plan,
+                    part,
+                    &[],
+                    handle,
+                )?));
+            }
             let mut whole = reorder::join(&parts.fragments);
             if let QueryPlan::Metrics(CompiledMetrics {
                 access_filter: Some(seen),
@@ -76,7 +92,8 @@ pub(super) async fn query_split_traces(
             drop(parts.fragments);
             cost.spans = whole.len() as u64;
             cost.traces = whole.traces.len() as u64;
-            let partial_result = job::evaluate_columns(&plan, &whole, &[], handle)?;
+            let mut partial_result = job::evaluate_columns(&plan, &whole, &[], handle)?;
+            partial_result.merge(correction);
             let summaries = match &partial_result {
                 PartialResult::Search(hits) => {
                     let partial_result = hits.iter().filter_map(|hit| whole.traces.find(hit.trace));
@@ -98,43 +115,11 @@ pub(super) async fn query_split_traces(
         .await
 }
 
-/// Traces of which a span lies in several places, one of them in `stripes`. Those that nobody has compared
-/// yet are compared now, once for all queries.
-pub(super) async fn find_duplicated_traces(
-    context: &RequestContext,
-    source_table: &SpanSourceTable,
-    splits: &SplitTraceTracker,
-    stripes: &[StripeKey],
-    handle: &QueryHandle,
-) -> Result<Vec<SplitTraceSources>, QueryError> {
-    let (mut comparable, mut copied) = splits.traces_needing_duplicate_check(stripes, source_table);
-    // So that a batch is of few blocks.
-    comparable.sort_unstable_by(|one, other| one.1.cmp(&other.1));
-    for batch in comparable.chunks(BATCH) {
-        let parts = read_fragments(
-            context,
-            source_table.sources(),
-            batch,
-            &Projection::only(IDENTITY),
-            handle,
-        )
-        .await?;
-        let compare = move |_: &QueryHandle| {
-            let joined = reorder::join(&parts.fragments);
-            let again = reorder::duplicate_rows(&joined).into_iter();
-            let id = |row: u32| joined.traces.id[joined.trace[row as usize] as usize];
-            let trace = |row: u32| TraceFilter::fingerprint(id(row));
-            Ok(again.map(trace).collect())
-        };
-        splits.record_duplicate_check(batch, context.workers().run(handle, compare).await?);
-    }
-    copied.extend(splits.duplicated_traces(source_table));
-    Ok(copied)
-}
-
 /// What several places have of the same traces.
 pub(crate) struct TraceFragments {
     fragments: Vec<SpanColumns>,
+    /// The source of each fragment.
+    sources: Vec<SpanSourceId>,
     cost: QueryCost,
     lease: MemoryLease,
 }
@@ -167,6 +152,7 @@ pub(crate) async fn read_fragments(
     }
     let mut parts = TraceFragments {
         fragments: Vec::new(),
+        sources: Vec::new(),
         cost: QueryCost::default(),
         lease: handle.new_memory_lease(),
     };
@@ -179,11 +165,13 @@ pub(crate) async fn read_fragments(
     });
     let each = by_place.into_iter().map(|(place, mut traces)| {
         traces.sort_unstable();
-        read_from_source(context, &places[place as usize], traces, projection, handle).boxed()
+        let read = read_from_source(context, &places[place as usize], traces, projection, handle);
+        read.map_ok(move |read| (place, read)).boxed()
     });
     let mut each = buffered_in_order(each.collect(), CONCURRENT_SOURCES);
-    while let Some((fragments, groups)) = each.try_next().await? {
+    while let Some((source, (fragments, groups))) = each.try_next().await? {
         parts.fragments.extend(fragments);
+        parts.sources.resize(parts.fragments.len(), source);
         parts.cost.groups += groups;
         let bytes = parts.memory();
         parts.lease.resize(bytes)?;

@@ -6,9 +6,7 @@ use std::sync::Arc;
 
 use futures::{FutureExt as _, TryStreamExt as _};
 use takt_block::{BlockMeta, BlockReader, RowSelector, TraceFilter};
-use takt_engine::metrics::{
-    accumulate_rollup, compute_partial_with_cutoffs, partial_from_block_aggregates,
-};
+use takt_engine::metrics::{accumulate_rollup, compute_partial_with_cutoffs};
 use takt_engine::{
     self as engine, Bitmap, EvalContext, MetricsPlan, NEWEST_FIRST, PartialMetrics, SearchOptions,
     TraceHit,
@@ -22,8 +20,8 @@ use crate::error::QueryError;
 
 use crate::plan::{CompiledMetrics, QueryPlan};
 use crate::prune;
+use crate::stripes::TraceFingerprint;
 use crate::tags::TagListResult;
-use crate::trace_index::TraceFingerprint;
 use crate::work::{MemoryLease, QueryHandle, buffered_in_order};
 
 /// Memory a group is expected to take, for each byte that is fetched: pages are compressed.
@@ -201,9 +199,7 @@ pub(crate) fn evaluate_columns(
                     })
                     .collect::<Result<_, _>>()?,
             ),
-            QueryPlan::List(list) => {
-                PartialResult::List(list.scan_columns(columns, scope.keep_going)?)
-            }
+            QueryPlan::List(list) => PartialResult::List(list.scan_columns(columns, scope)?),
         })
     })?;
     if let PartialResult::Search(hits) = &mut found {
@@ -315,12 +311,6 @@ impl BlockJob {
             output.result = PartialResult::List(listed);
             return Ok(output);
         }
-        if let Some(output) = job
-            .metrics_from_aggregates(context, &opened, handle)
-            .await?
-        {
-            return Ok(output);
-        }
         let may = {
             let job = Arc::clone(&job);
             move |opened: &BlockReader, group| job.group_may_match(opened, group)
@@ -377,50 +367,6 @@ impl BlockJob {
             _ => Ok(None),
         };
         context.workers().run(handle, look).await
-    }
-
-    /// What a block has counted beforehand, if that is all that is asked.
-    async fn metrics_from_aggregates(
-        self: &Arc<Self>,
-        context: &RequestContext,
-        opened: &Arc<BlockReader>,
-        handle: &QueryHandle,
-    ) -> Result<Option<JobOutput>, QueryError> {
-        /// As cells and as rows, they take up to so many times their bytes.
-        const GROWTH: usize = 64;
-        let is_all = self.skip.is_empty() && self.groups == (0..opened.group_count());
-        if !is_all || self.plan.plans_for_aggregates(&self.meta).is_none() {
-            return Ok(None);
-        }
-        let (job, opened) = (Arc::clone(self), Arc::clone(opened));
-        let count = move |handle: &QueryHandle| {
-            let Some((plans, index)) = job
-                .plan
-                .plans_for_aggregates(&job.meta)
-                .zip(opened.as_native())
-            else {
-                return Ok(None);
-            };
-            let (bytes, mut lease) = (index.aggregates_size(), handle.new_memory_lease());
-            lease.resize(bytes.saturating_mul(GROWTH))?;
-            let (aggregates, ids) = (index.aggregates()?, index.trace_ids());
-            let partials = with_eval_context(TimeRange::ALL, None, handle, |scope| {
-                let each = |plan| partial_from_block_aggregates(&aggregates, ids, plan, scope);
-                plans.iter().map(each).collect()
-            })?;
-            let mut cost = QueryCost {
-                jobs: 1,
-                bytes: bytes as u64,
-                ..QueryCost::default()
-            };
-            (0..opened.group_count()).for_each(|group| cost.add_row_group(&opened, group));
-            let partial_result = PartialResult::Metrics(partials);
-            Ok(Some(JobOutput {
-                result: partial_result,
-                cost,
-            }))
-        };
-        context.workers().run(handle, count).await
     }
 
     fn group_may_match(&self, opened: &BlockReader, group: usize) -> Result<bool, QueryError> {

@@ -1,19 +1,16 @@
-//! Reads what partitions know about a batch of blocks, with as few round trips as possible.
+//! Reads the rollups of a batch of blocks, with as few round trips as possible.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use takt_block::partition::{
-    IndexPartition, IndexedBlock, PartitionId, SplitTrace, decode_split_traces,
-};
+use takt_block::partition::{IndexPartition, IndexedBlock, PartitionId};
 use takt_block::{BlockKey, BlockMeta, Extent, StripeKey};
-use takt_model::TenantId;
-use takt_store_reader::{Error, StoreReader};
+use takt_store_reader::StoreReader;
+use takt_store_reader::splits::SplitScope;
 use takt_trace::rollup::Rollup;
 
-use super::split_traces::TraceReassemblyMode;
 use crate::stripes::IndexPartitionsByTenant;
 
 /// A rollup as it is stored.
@@ -36,53 +33,11 @@ impl EncodedRollup {
     }
 }
 
-/// The parts that are wanted of one partition, each with the block that it is about.
-struct IndexPartitionRead<'a> {
-    tenant: &'a TenantId,
-    partition: &'a IndexPartition,
-    blocks: Vec<&'a BlockMeta>,
-    extents: Vec<Extent>,
-}
-
-#[derive(Default)]
-struct IndexPartitionReads<'a>(BTreeMap<PartitionId, IndexPartitionRead<'a>>);
-
-impl<'a> IndexPartitionReads<'a> {
-    fn add(&mut self, partition: &'a IndexPartition, block: &'a BlockMeta, extent: Extent) {
-        let request = self
-            .0
-            .entry(partition.id)
-            .or_insert_with(|| IndexPartitionRead {
-                tenant: &block.tenant,
-                partition,
-                blocks: Vec::new(),
-                extents: Vec::new(),
-            });
-        request.blocks.push(block);
-        request.extents.push(extent);
-    }
-
-    async fn read(
-        self,
-        store: &StoreReader,
-    ) -> Vec<(IndexPartitionRead<'a>, Result<Vec<Bytes>, Error>)> {
-        let mut reads = Vec::new();
-        for request in self.0.into_values() {
-            reads.push(async move {
-                let reader = store.partition_reader(request.tenant, request.partition);
-                let parts = reader.read_extents_cached(&request.extents).await;
-                (request, parts)
-            });
-        }
-        join_all(reads).await
-    }
-}
-
 /// Returns the memory that a block's rollup or split traces take once they are read, roughly.
 pub(super) fn estimate_prefetch_memory(
     meta: &BlockMeta,
     partitions: &IndexPartitionsByTenant,
-    split_mode: TraceReassemblyMode,
+    scope: SplitScope,
 ) -> u64 {
     /// A decoded split trace takes this many times its stored size.
     const GROWTH: u64 = 16;
@@ -90,57 +45,12 @@ pub(super) fn estimate_prefetch_memory(
         return 0;
     };
     let lists = of_tenant.split_trace_lists(meta.block);
-    let lists = lists.filter_map(|(_, lists)| split_mode.trace_list_extent(lists));
+    let lists = lists.filter_map(|(_, lists)| scope.list_extent(lists));
     let rollup = partitions
         .find_block(meta)
         .and_then(|(_, indexed)| indexed.rollup);
-    let rollup = rollup.filter(|_| split_mode == TraceReassemblyMode::Duplicated);
+    let rollup = rollup.filter(|_| scope == SplitScope::Duplicated);
     GROWTH * lists.map(|it| it.length).sum::<u64>() + rollup.map_or(0, |it| it.length)
-}
-
-/// The split traces of some blocks.
-#[derive(Default)]
-pub(super) struct LoadedSplitTraces {
-    pub(super) traces: Vec<(TenantId, SplitTrace)>,
-    pub(super) unreadable: Vec<PartitionId>,
-}
-
-pub(super) async fn read_split_trace_lists(
-    store: &StoreReader,
-    blocks: &[Arc<BlockMeta>],
-    partitions: &IndexPartitionsByTenant,
-    ignored: &[PartitionId],
-    split_mode: TraceReassemblyMode,
-) -> LoadedSplitTraces {
-    let mut requests = IndexPartitionReads::default();
-    for meta in blocks {
-        let Some(of_tenant) = partitions.0.get(&meta.tenant) else {
-            continue;
-        };
-        for (partition, lists) in of_tenant.split_trace_lists(meta.block) {
-            let extent = split_mode.trace_list_extent(lists);
-            if let Some(extent) = extent.filter(|_| !ignored.contains(&partition.id)) {
-                requests.add(partition, meta, extent);
-            }
-        }
-    }
-    let mut found = LoadedSplitTraces::default();
-    for (request, parts) in requests.read(store).await {
-        let decode = |parts: Vec<Bytes>| {
-            parts
-                .iter()
-                .map(|it| decode_split_traces(it).ok())
-                .collect()
-        };
-        match parts.ok().and_then::<Vec<_>, _>(decode) {
-            Some(lists) => {
-                let traces = lists.into_iter().flatten();
-                (found.traces).extend(traces.map(|it| (request.tenant.clone(), it)));
-            }
-            None => found.unreadable.push(request.partition.id),
-        }
-    }
-    found
 }
 
 /// Returns the rollups of whole blocks. Those that cannot be read are left out.
@@ -170,20 +80,27 @@ async fn read_rollup_parts(
     partitions: &IndexPartitionsByTenant,
     part: impl Fn(&IndexedBlock) -> Option<Extent>,
 ) -> HashMap<BlockKey, Bytes> {
-    let mut requests = IndexPartitionReads::default();
+    let mut requests = BTreeMap::<PartitionId, (&IndexPartition, Vec<(BlockKey, Extent)>)>::new();
     for meta in blocks {
         if let Some((partition, indexed)) = partitions.find_block(meta)
             && let Some(extent) = part(indexed)
         {
-            requests.add(partition, meta, extent);
+            let (_, parts) = requests
+                .entry(partition.id)
+                .or_insert((partition, Vec::new()));
+            parts.push((meta.key(), extent));
         }
     }
-    let mut rollups = HashMap::new();
-    for (request, parts) in requests.read(store).await {
-        let blocks = request.blocks.iter().map(|meta| meta.key());
-        rollups.extend(blocks.zip(parts.unwrap_or_default()));
+    let mut reads = Vec::new();
+    for (partition, parts) in requests.into_values() {
+        reads.push(async move {
+            let (blocks, extents): (Vec<BlockKey>, Vec<Extent>) = parts.into_iter().unzip();
+            let reader = store.partition_reader(&blocks[0].0, partition);
+            let bytes = reader.read_extents_cached(&extents).await;
+            blocks.into_iter().zip(bytes.unwrap_or_default())
+        });
     }
-    rollups
+    join_all(reads).await.into_iter().flatten().collect()
 }
 
 /// Returns the rollups of stripes, which must be grouped by block. Those that cannot be read are left out.

@@ -58,13 +58,13 @@ impl QueryExecution {
     /// Lists the row groups that may contain matching spans.
     pub(crate) async fn row_groups(&mut self) -> Vec<RowGroup> {
         let input = Arc::clone(&self.input);
-        let (context, window) = (&input.context, input.plan.window());
-        let mut blocks = input.blocks.clone();
-        blocks.retain(|meta| meta.overlaps(window));
-        let candidates = CandidateStripes::find(context, &input.plan, &blocks, &input.partitions);
+        let (context, plan) = (&input.context, &input.plan);
+        let mut blocks = input.sources.blocks.clone();
+        blocks.retain(|meta| plan.may_match_in(meta));
+        let candidates = CandidateStripes::find(context, plan, &blocks, &input.sources.partitions);
         let candidates = Box::pin(candidates).await;
         let may_match =
-            |meta: &BlockMeta| meta.overlaps(window) && candidates.may_match_rarest_clause(meta);
+            |meta: &BlockMeta| plan.may_match_in(meta) && candidates.may_match_rarest_clause(meta);
         let stripes = Box::pin(list_stripes(context.store(), &blocks, &may_match)).await;
         let mut groups = Vec::new();
         for meta in stripes.skip_failed_blocks(&input.handle) {
@@ -87,13 +87,13 @@ impl QueryExecution {
         for group in groups.iter().cloned() {
             let number = group.number as usize;
             let job = BlockJob {
-                plan: Arc::clone(&self.plan),
+                plan: Arc::clone(&self.input.plan),
                 meta: Arc::clone(&group.meta),
                 groups: number..number + 1,
                 skip: Arc::default(),
                 rollup: None,
             };
-            let (context, handle) = (self.context.clone(), self.handle.clone());
+            let (context, handle) = (self.input.context.clone(), self.input.handle.clone());
             let read = async move {
                 let output = run_block_job(&context, job, &handle).await?;
                 Ok((output, group.span_count(&context).await))
@@ -109,9 +109,9 @@ impl QueryExecution {
         visit: impl FnMut(PartialResult) -> Result<(), QueryError>,
     ) -> Result<(), QueryError> {
         let mut reads = Vec::new();
-        for recent in self.input.live.clone() {
-            let (context, handle) = (self.context.clone(), self.handle.clone());
-            let plan = Arc::clone(&self.plan);
+        for recent in self.input.sources.recent.clone() {
+            let (context, handle) = (self.input.context.clone(), self.input.handle.clone());
+            let plan = Arc::clone(&self.input.plan);
             let read = async move {
                 let output =
                     query_recent_segment(&context, &recent, plan, Arc::default(), &handle).await?;

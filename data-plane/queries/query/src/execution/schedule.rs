@@ -3,25 +3,24 @@
 //! A block is *expanded* when the query reaches it: its stripes, its split traces and its rollup are read then. A search that ends
 //! early therefore costs the same, however many older blocks there are.
 
-use std::collections::{HashMap, HashSet, VecDeque};
+use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 
-use takt_block::partition::{ComparisonCoverage, PartitionId, SplitTrace};
-use takt_block::{BlockKey, BlockMeta};
+use takt_block::BlockMeta;
+use takt_block::partition::PartitionId;
 use takt_model::{TenantId, TimeRange, UnixNano};
+use takt_store_reader::splits::SplitScope;
 
 use super::candidates::CandidateStripes;
-use super::prefetch::EncodedRollup;
+use super::locate::SplitTraceLocator;
+use super::prefetch::{self, EncodedRollup};
 use super::source_table::{SpanSource, SpanSourceId, SpanSourceTable};
-use super::split_traces::{SplitTraceSources, SplitTraceTracker, TraceReassemblyMode};
-use super::unindexed::{SplitTraceCoverage, UnindexedSources};
-use super::{gather, prefetch};
+use super::split_traces::{SplitTraceSources, SplitTraceTracker};
 use crate::context::RequestContext;
 use crate::error::QueryError;
 use crate::plan::QueryPlan;
-use crate::recent::RecentSegment;
-use crate::stripes::{IndexPartitionsByTenant, list_stripes};
-use crate::trace_index::{TraceFingerprint, build_trace_index};
+use crate::sources::QuerySources;
+use crate::stripes::{IndexPartitionsByTenant, TraceFingerprint, list_stripes};
 use crate::work::QueryHandle;
 
 /// Maximum number of blocks that are expanded together.
@@ -36,10 +35,7 @@ pub(super) struct ScheduleInput {
     pub(super) plan: Arc<QueryPlan>,
     pub(super) handle: QueryHandle,
     pub(super) tenants: Vec<TenantId>,
-    pub(super) live: Vec<RecentSegment>,
-    /// All blocks of the tenants, the one with the newest end first.
-    pub(super) blocks: Vec<Arc<BlockMeta>>,
-    pub(super) partitions: IndexPartitionsByTenant,
+    pub(super) sources: QuerySources,
     /// Whether the query may end before it has read all blocks.
     pub(super) can_stop_early: bool,
 }
@@ -55,22 +51,18 @@ pub(super) struct ScanTask {
 pub(super) enum ScanAction {
     Scan(SpanSourceId),
     Rollup(EncodedRollup),
-    /// None of its spans match, but its split traces may match elsewhere.
+    /// The stripe needs no scan, but the query must evaluate its split traces.
     FindSplits(SpanSourceId),
 }
 
 #[derive(Debug)]
 pub(super) struct ScanSchedule {
     input: Arc<ScheduleInput>,
-    /// Partitions whose lists of split traces cannot be read.
-    ignored: Vec<PartitionId>,
+    /// The query's partitions, without those that cannot be read.
+    partitions: IndexPartitionsByTenant,
     candidates: CandidateStripes,
-    /// The striped and the indexed blocks, which become places only when they are needed.
-    lazy: HashMap<BlockKey, Arc<BlockMeta>>,
-    pub(super) source_table: SpanSourceTable,
+    locator: SplitTraceLocator,
     splits: SplitTraceTracker,
-    /// Blocks that are answered from their rollup, so no trace can be left out of them any more.
-    rolled_up: HashSet<BlockKey>,
     /// The newest first.
     unexpanded: VecDeque<Arc<BlockMeta>>,
     batch: usize,
@@ -78,7 +70,6 @@ pub(super) struct ScanSchedule {
     ready: Vec<ScanTask>,
     /// Split traces that the query has not been told about.
     new_splits: Vec<SplitTraceSources>,
-    pub(super) coverage: SplitTraceCoverage,
 }
 
 impl ScanSchedule {
@@ -89,123 +80,109 @@ impl ScanSchedule {
     pub(super) async fn new(input: Arc<ScheduleInput>) -> Result<Self, QueryError> {
         let mut ignored = Vec::new();
         loop {
-            let mut this = Box::pin(Self::plan(Arc::clone(&input), ignored.clone())).await?;
-            Box::pin(this.schedule_next_blocks()).await;
-            if this.ignored == ignored {
+            let mut this = Box::pin(Self::plan(Arc::clone(&input), &ignored)).await?;
+            Box::pin(this.expand_next_blocks()).await;
+            if this.locator.unreadable.is_empty() {
                 return Ok(this);
             }
-            // Nothing has run yet, so the blocks of the unreadable partitions can still be compared in memory.
-            ignored = this.ignored;
+            // Nothing has run yet, so the blocks of the unreadable partitions can still be treated as unindexed.
+            ignored.append(&mut this.locator.unreadable);
         }
     }
 
-    async fn plan(
-        input: Arc<ScheduleInput>,
-        ignored: Vec<PartitionId>,
-    ) -> Result<Self, QueryError> {
-        let (question, window) = (&input.plan, input.plan.window());
-        let (mut source_table, mut lazy) = (SpanSourceTable::new(&input.live), HashMap::new());
-        for meta in &input.blocks {
-            match meta.is_striped() || input.partitions.find_block(meta).is_some() {
-                true => _ = lazy.insert(meta.key(), Arc::clone(meta)),
-                false => _ = source_table.add(meta),
+    async fn plan(input: Arc<ScheduleInput>, ignored: &[PartitionId]) -> Result<Self, QueryError> {
+        let ScheduleInput {
+            context,
+            plan,
+            handle,
+            sources,
+            ..
+        } = &*input;
+        let (partitions, window) = (sources.partitions.without(ignored), plan.window());
+        let mut locator = SplitTraceLocator::new(
+            context,
+            handle,
+            sources,
+            &partitions,
+            plan.split_scope(),
+            window,
+        );
+        let blocks = Vec::from_iter(
+            sources
+                .blocks
+                .iter()
+                .filter(|it| plan.may_match_in(it))
+                .cloned(),
+        );
+        let find_unlisted = async {
+            match plan.needs_split_traces_within(TimeRange::ALL) {
+                true => locator.find_unlisted().await,
+                false => Ok(Vec::new()),
             }
-        }
-        let mut blocks = input.blocks.clone();
-        blocks.retain(|meta| meta.overlaps(window));
-        let candidates =
-            CandidateStripes::find(&input.context, question, &blocks, &input.partitions);
-        let candidates = candidates.await;
-        // A trace can match outside the window and reach into it. Its stripes in the window must then be visited to find it.
-        let is_partly_outside = |meta: &&Arc<BlockMeta>| !meta.is_within(window);
-        let mut outside = input.blocks.iter().filter(is_partly_outside);
-        let mode = TraceReassemblyMode::for_plan(question);
-        if mode == TraceReassemblyMode::Duplicated
-            || !outside.any(|meta| candidates.may_match_rarest_clause(meta))
-        {
-            blocks.retain(|meta| candidates.may_match_rarest_clause(meta));
-        }
+        };
+        let (candidates, unlisted) = futures::join!(
+            Box::pin(CandidateStripes::find(context, plan, &blocks, &partitions)),
+            Box::pin(find_unlisted)
+        );
         let mut this = Self {
-            ignored,
+            partitions,
             candidates,
-            lazy,
-            source_table,
-            splits: SplitTraceTracker::new(mode),
-            rolled_up: HashSet::new(),
-            unexpanded: blocks.into(),
+            locator,
+            splits: SplitTraceTracker::default(),
+            unexpanded: VecDeque::new(),
             batch: if input.can_stop_early { 2 } else { MAX_BATCH },
             ready: Vec::new(),
             new_splits: Vec::new(),
-            coverage: SplitTraceCoverage::All,
             input: Arc::clone(&input),
         };
-        if question.needs_split_trace_detection() && input.live.len() + input.blocks.len() > 1 {
-            Box::pin(this.find_unindexed_split_traces()).await?;
-        }
+        this.add_split_traces(unlisted?);
+        this.unexpanded = this.blocks_to_visit().collect();
         Ok(this)
     }
 
-    /// Whether partitions list the traces that a block shares with other indexed blocks.
-    fn has_split_trace_list(&self, meta: &BlockMeta) -> bool {
-        let partition = self.input.partitions.find_block(meta).map(|(it, _)| it);
-        // The partitions of different tenants are not compared.
-        self.input.tenants.len() == 1
-            && partition.is_some_and(|it| {
-                it.compared != ComparisonCoverage::Nothing && !self.ignored.contains(&it.id)
-            })
+    /// Returns the blocks that can have a match, or a part of a split trace that matches.
+    fn blocks_to_visit(&self) -> impl Iterator<Item = Arc<BlockMeta>> {
+        let (plan, all) = (&self.input.plan, &self.input.sources.blocks);
+        let (window, with_splits) = (
+            plan.window(),
+            self.splits.blocks_with_split_traces(self.sources()),
+        );
+        // The time range can lie between the parts of a trace.
+        let reaches_window = move |meta: &BlockMeta| {
+            let mut times = self.locator.listed_times(meta);
+            plan.selects_traces_by_time()
+                && (with_splits.contains(&meta.key())
+                    || times.any(|it| window.overlaps(it.start, it.end)))
+        };
+        // A trace can match outside the time range and reach into it. Its blocks within the range must then be visited to find it.
+        let may_match = |meta: &BlockMeta| self.candidates.may_match_rarest_clause(meta);
+        let may_match_outside = plan.split_scope() == SplitScope::All
+            && all.iter().any(|it| !it.is_within(window) && may_match(it));
+        let is_visited = move |meta: &&Arc<BlockMeta>| {
+            (plan.may_match_in(meta) || reaches_window(meta))
+                && (may_match_outside || may_match(meta))
+        };
+        all.iter().filter(is_visited).cloned()
     }
 
-    /// Finds the split traces that no partition lists.
-    async fn find_unindexed_split_traces(&mut self) -> Result<(), QueryError> {
-        let input = Arc::clone(&self.input);
-        let (context, handle) = (&input.context, &input.handle);
-        let (window, mode) = (input.plan.window(), self.splits.mode());
-        let (listed, unlisted) =
-            (input.blocks.iter().cloned()).partition(|it| self.has_split_trace_list(it));
-        let unindexed = UnindexedSources {
-            live: &input.live,
-            unlisted,
-            listed,
-            partitions: &input.partitions,
-            mode,
-            window,
-        };
-        let chosen = Box::pin(unindexed.choose_stripes_to_compare(context, handle)).await;
-        for stripe in &chosen.stripes {
-            self.source_table.add(stripe);
-        }
-        // A search that may end early does not open every block of its window.
-        let is_needed = |meta: &Arc<BlockMeta>| !input.can_stop_early && meta.overlaps(window);
-        let (needed, others): (Vec<_>, Vec<_>) = chosen.stripes.into_iter().partition(is_needed);
-        let keys = Vec::from_iter(needed.iter().map(|meta| meta.stripe_key()));
-        let index = build_trace_index(context, &input.tenants, needed, others, window, handle);
-        let (index, is_complete) = index.await?;
-        self.coverage = chosen
-            .coverage
-            .min(SplitTraceCoverage::from_complete(is_complete));
-        self.splits.set_index(index);
-        let live = self
-            .splits
-            .live_split_trace_finder(input.live.clone(), &self.source_table);
-        let live = context.workers().run(handle, move |_| Ok(live())).await?;
-        let stored = match mode {
-            TraceReassemblyMode::All => Vec::new(),
-            TraceReassemblyMode::Duplicated => {
-                gather::find_duplicated_traces(
-                    context,
-                    &self.source_table,
-                    &self.splits,
-                    &keys,
-                    handle,
-                )
-                .await?
-            }
-        };
-        self.splits.add(stored.into_iter().chain(live));
-        for source_id in (0..).take(input.live.len()) {
-            self.exclude_split_traces(source_id);
-        }
-        Ok(())
+    /// Tracks those of some split traces that can be part of the result.
+    fn add_split_traces(&mut self, mut splits: Vec<SplitTraceSources>) {
+        splits.retain(|(_, sources)| {
+            let stripes = || sources.iter().map(|it| self.sources().stripe(*it));
+            let is_needed = |meta: &Arc<BlockMeta>| {
+                meta.time_ranges()
+                    .any(|it| self.input.plan.needs_split_traces_within(it))
+            };
+            self.locator.may_overlap_window(sources)
+                && stripes().any(|it| it.is_none_or(is_needed))
+                && stripes()
+                    .any(|it| it.is_none_or(|meta| self.candidates.may_match_rarest_clause(meta)))
+        });
+        self.splits.add(splits);
+    }
+
+    pub(super) fn sources(&self) -> &SpanSourceTable {
+        &self.locator.sources
     }
 
     /// Whether blocks must be expanded before the next task is known.
@@ -232,10 +209,10 @@ impl ScanSchedule {
     }
 
     fn next_block_batch(&mut self) -> Vec<Arc<BlockMeta>> {
-        let (mode, mut bytes) = (self.splits.mode(), 0);
+        let (scope, mut bytes) = (self.input.plan.split_scope(), 0);
         let fits = |meta: &&Arc<BlockMeta>| {
             let fits = bytes <= MAX_BATCH_BYTES;
-            bytes += prefetch::estimate_prefetch_memory(meta, &self.input.partitions, mode);
+            bytes += prefetch::estimate_prefetch_memory(meta, &self.partitions, scope);
             fits
         };
         let count = self
@@ -250,141 +227,88 @@ impl ScanSchedule {
 
     /// Turns the next blocks into tasks.
     pub(super) async fn schedule_next_blocks(&mut self) {
+        self.expand_next_blocks().await;
+        self.locator.report_unreadable_partitions();
+    }
+
+    async fn expand_next_blocks(&mut self) {
         let blocks = self.next_block_batch();
         let input = Arc::clone(&self.input);
-        let (context, plan, partitions) = (&input.context, &input.plan, &input.partitions);
+        let (store, plan, partitions) = (input.context.store(), &input.plan, &self.partitions);
+        let mut with_lists = blocks.clone();
+        with_lists.retain(|meta| {
+            self.locator
+                .listed_times(meta)
+                .any(|it| plan.needs_split_traces_within(it))
+        });
+        let is_read = |meta: &Arc<BlockMeta>| {
+            plan.may_match_in(meta) && !input.sources.rolled_up.contains(&meta.key())
+        };
+        let (read, unread): (Vec<_>, Vec<_>) = blocks.into_iter().partition(is_read);
         let has_rollup = |meta: &Arc<BlockMeta>| {
             let indexed = partitions.find_block(meta);
             plan.plans_for_rollups(meta).is_some()
                 && indexed.is_some_and(|it| it.1.rollup.is_some())
         };
-        let (whole, mut scanned): (Vec<_>, Vec<_>) = blocks.iter().cloned().partition(has_rollup);
-        let about = if plan.needs_split_trace_detection() {
-            &blocks[..]
-        } else {
-            &[]
-        };
-        let (store, mode) = (context.store(), self.splits.mode());
-        let (lists, mut rollups, _heads_are_cached) = futures::join!(
-            Box::pin(prefetch::read_split_trace_lists(
-                store,
-                about,
-                partitions,
-                &self.ignored,
-                mode
-            )),
+        let (whole, mut by_stripe): (Vec<_>, Vec<_>) = read.into_iter().partition(has_rollup);
+        let (listed, mut rollups, _heads_are_cached) = futures::join!(
+            Box::pin(self.locator.read_lists(&with_lists)),
             Box::pin(prefetch::read_block_rollups(
                 store,
                 &whole,
                 partitions,
                 plan.uses_fine_buckets()
             )),
-            Box::pin(list_stripes(context.store(), &scanned, &|_| true)),
+            Box::pin(list_stripes(store, &by_stripe, &|_| true)),
         );
-        if !lists.unreadable.is_empty() {
-            self.coverage = SplitTraceCoverage::Partial;
-        }
-        self.ignored.extend(lists.unreadable);
-        Box::pin(self.add_indexed_split_traces(lists.traces)).await;
-        let with_splits = self.splits.blocks_with_split_traces(&self.source_table);
+        self.add_split_traces(listed);
+        let with_splits = self.splits.blocks_with_split_traces(self.sources());
+        by_stripe.extend(
+            unread
+                .into_iter()
+                .filter(|meta| with_splits.contains(&meta.key())),
+        );
         for meta in whole {
             match rollups.remove(&meta.key()) {
                 Some(rollup) if !with_splits.contains(&meta.key()) => {
-                    self.rolled_up.insert(meta.key());
                     let work = ScanAction::Rollup(rollup);
                     self.ready.push(ScanTask { meta, work });
                 }
-                _ => scanned.push(meta),
+                _ => by_stripe.push(meta),
             }
         }
-        Box::pin(self.add_stripes(&scanned)).await;
+        Box::pin(self.add_stripes(&by_stripe)).await;
         let order = |task: &ScanTask| (task.meta.end, std::cmp::Reverse(task.meta.stripe_id()));
         self.ready.sort_by_key(order);
     }
 
-    /// Makes places of the stripes that listed traces are in, and adds the traces to the split ones.
-    async fn add_indexed_split_traces(&mut self, traces: Vec<(TenantId, SplitTrace)>) {
-        let mut blocks = HashMap::new();
-        for (tenant, trace) in &traces {
-            for stripe in &trace.stripes {
-                let key = (tenant.clone(), stripe.block);
-                if self.source_table.find(&(tenant.clone(), *stripe)).is_none()
-                    && let Some(meta) = self.lazy.get(&key)
-                {
-                    blocks.insert(key, Arc::clone(meta));
-                }
-            }
-        }
-        let mut blocks = Vec::from_iter(blocks.into_values());
-        blocks.sort_unstable_by_key(|meta| meta.key());
-        let stripes = list_stripes(self.input.context.store(), &blocks, &|_| true).await;
-        for stripe in stripes.skip_failed_blocks(&self.input.handle) {
-            self.source_table.add(&stripe);
-        }
-        let splits = traces.into_iter().map(|(tenant, trace)| {
-            let stripes = trace.stripes.into_iter();
-            let places = stripes.filter_map(|it| self.source_table.find(&(tenant.clone(), it)));
-            (trace.fingerprint, places.collect::<Vec<SpanSourceId>>())
-        });
-        let splits =
-            Vec::from_iter(splits.filter(|(_, places)| self.is_relevant_split_trace(places)));
-        self.splits.add(splits.into_iter());
-    }
-
-    /// Whether a trace with spans in these places is split, and can be part of the result.
-    fn is_relevant_split_trace(&self, places: &[SpanSourceId]) -> bool {
-        let stripes = || {
-            places
-                .iter()
-                .map(|source_id| self.source_table.stripe(*source_id))
-        };
-        let window = self.input.plan.window();
-        let begins = |meta: &Arc<BlockMeta>| {
-            meta.overlaps(TimeRange {
-                start: UnixNano::MIN,
-                ..window
-            })
-        };
-        let ends = |meta: &Arc<BlockMeta>| {
-            meta.overlaps(TimeRange {
-                end: UnixNano::MAX,
-                ..window
-            })
-        };
-        places.len() > 1
-            && stripes()
-                .any(|it| it.is_none_or(|meta| self.candidates.may_match_rarest_clause(meta)))
-            && stripes().any(|it| it.is_none_or(begins))
-            && stripes().any(|it| it.is_none_or(ends))
-    }
-
     async fn add_stripes(&mut self, blocks: &[Arc<BlockMeta>]) {
         let input = Arc::clone(&self.input);
-        let (plan, window) = (&input.plan, input.plan.window());
-        let stripes = list_stripes(input.context.store(), blocks, &|_| true).await;
-        let mut stripes = stripes.skip_failed_blocks(&input.handle);
-        // The window can lie between the parts of a split trace, so the stripes outside it are visited too.
-        stripes
-            .retain(|meta| meta.overlaps(window) || self.splits.mode() == TraceReassemblyMode::All);
-        let places = Vec::from_iter(stripes.iter().map(|meta| self.source_table.add(meta)));
-        let countable = stripes.iter().zip(&places).filter(|(meta, source_id)| {
+        let (store, plan) = (input.context.store(), &input.plan);
+        let mut stripes = list_stripes(store, blocks, &|_| true)
+            .await
+            .skip_failed_blocks(&input.handle);
+        stripes.retain(|meta| plan.may_match_in(meta) || plan.selects_traces_by_time());
+        let ids = Vec::from_iter(stripes.iter().map(|meta| self.locator.sources.add(meta)));
+        let countable = stripes.iter().zip(&ids).filter(|(meta, id)| {
             // The rollup of a stripe has no detail.
             plan.plans_for_rollups(meta).is_some()
                 && !plan.uses_fine_buckets()
-                && !self.splits.has_split_traces_in(**source_id)
+                && !self.splits.has_split_traces_in(**id)
         });
         let countable = Vec::from_iter(countable.map(|(meta, _)| Arc::clone(meta)));
-        let mut rollups = prefetch::read_stripe_rollups(input.context.store(), &countable).await;
-        for (meta, source_id) in stripes.into_iter().zip(places) {
+        let mut rollups = prefetch::read_stripe_rollups(store, &countable).await;
+        for (meta, id) in stripes.into_iter().zip(ids) {
+            let is_counted = input.sources.rolled_up.contains(&meta.key());
             let work = match rollups.remove(&meta.stripe_key()) {
-                Some(rollup) => {
-                    self.splits.finalize_traces_to_skip(source_id);
-                    ScanAction::Rollup(rollup)
+                Some(rollup) => ScanAction::Rollup(rollup),
+                None if !is_counted
+                    && plan.may_match_in(&meta)
+                    && self.candidates.may_match(&meta) =>
+                {
+                    ScanAction::Scan(id)
                 }
-                None if meta.overlaps(window) && self.candidates.may_match(&meta) => {
-                    ScanAction::Scan(source_id)
-                }
-                None => ScanAction::FindSplits(source_id),
+                None => ScanAction::FindSplits(id),
             };
             self.ready.push(ScanTask { meta, work });
         }
@@ -397,58 +321,35 @@ impl ScanSchedule {
         }
         let task = self.ready.pop()?;
         let skip = match task.work {
-            ScanAction::Scan(source_id) | ScanAction::FindSplits(source_id) => {
-                self.exclude_split_traces(source_id);
-                self.take_traces_to_skip(source_id)
-            }
+            ScanAction::Scan(id) | ScanAction::FindSplits(id) => self.take_traces_to_skip(id),
             ScanAction::Rollup(_) => Vec::new(),
         };
         Some((task, skip))
     }
 
-    /// Returns the traces that must be left out at a place, in ascending order. Later split traces do not include the place.
-    pub(super) fn take_traces_to_skip(&mut self, source_id: SpanSourceId) -> Vec<TraceFingerprint> {
-        self.splits.finalize_traces_to_skip(source_id)
+    /// Returns the traces that the scan of a source must leave out, in ascending order.
+    pub(super) fn take_traces_to_skip(&mut self, source: SpanSourceId) -> Vec<TraceFingerprint> {
+        self.splits.take(source, &mut self.new_splits)
     }
 
-    /// Takes the split traces of a place out of all their places, if they can be part of the result.
-    fn exclude_split_traces(&mut self, source_id: SpanSourceId) {
-        let mut taken = Vec::new();
-        for (trace, mut places) in self
-            .splits
-            .split_traces_in_source(source_id, &self.source_table)
-        {
-            let stripe = |source_id: &SpanSourceId| self.source_table.stripe(*source_id);
-            places.retain(|it| stripe(it).is_none_or(|meta| !self.rolled_up.contains(&meta.key())));
-            if self.is_relevant_split_trace(&places) {
-                taken.push((trace, places));
-            }
-        }
-        self.splits.exclude_from_scans(&taken);
-        self.new_splits.extend(taken);
-    }
-
-    /// Returns the traces that have been left out of their places since the last call. The query must evaluate them as a whole.
+    /// Returns the traces that have been left out of a scan since the last call. The query must evaluate them as a whole.
     pub(super) fn take_new_split_traces(&mut self) -> Vec<SplitTraceSources> {
         std::mem::take(&mut self.new_splits)
     }
 
-    /// Whether a match in a place would be found by a task.
-    pub(super) fn scan_covers_source(&self, source_id: SpanSourceId) -> bool {
-        let window = self.input.plan.window();
-        let stripe = self.source_table.stripe(source_id);
-        stripe.is_none_or(|meta| meta.overlaps(window) || !self.candidates.may_match(meta))
+    /// Whether a task would find a match in a source.
+    pub(super) fn scan_covers_source(&self, source: SpanSourceId) -> bool {
+        let stripe = self.sources().stripe(source);
+        stripe.is_none_or(|meta| {
+            self.input.plan.may_match_in(meta) || !self.candidates.may_match(meta)
+        })
     }
 
-    /// Returns the places that may have spans of traces that were found in `found_in`.
+    /// Returns the live segments, and the stripes of `found_in`.
     pub(super) fn sources_for_hits(&self, found_in: &HashSet<SpanSourceId>) -> Vec<SpanSource> {
-        let may_hold = |(source_id, source): &(SpanSourceId, &SpanSource)| match source {
-            SpanSource::Live(_) => true,
-            SpanSource::Block(meta) => {
-                found_in.contains(source_id) || !self.lazy.contains_key(&meta.key())
-            }
-        };
-        let sources = (0..).zip(self.source_table.sources()).filter(may_hold);
+        let sources = (0..).zip(self.sources().sources());
+        let sources = sources
+            .filter(|(id, source)| matches!(source, SpanSource::Live(_)) || found_in.contains(id));
         sources.map(|(_, source)| source.clone()).collect()
     }
 
@@ -458,6 +359,6 @@ impl ScanSchedule {
             ScanAction::Rollup(rollup) => rollup.size(),
             ScanAction::Scan(_) | ScanAction::FindSplits(_) => 0,
         });
-        48 * self.source_table.sources().len() + self.splits.memory() + rollups.sum::<usize>()
+        48 * self.sources().sources().len() + self.splits.memory() + rollups.sum::<usize>()
     }
 }

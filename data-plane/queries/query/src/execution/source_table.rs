@@ -20,7 +20,7 @@ pub(crate) enum SpanSource {
 
 /// A cheap handle. A clone does not see the places that are added later.
 #[derive(Debug, Clone, Default)]
-pub(super) struct SpanSourceTable(Arc<SpanSourceTableInner>);
+pub(crate) struct SpanSourceTable(Arc<SpanSourceTableInner>);
 
 #[derive(Debug, Clone, Default)]
 struct SpanSourceTableInner {
@@ -30,7 +30,7 @@ struct SpanSourceTableInner {
 
 impl SpanSourceTable {
     /// Live segments come first.
-    pub(super) fn new(live: &[RecentSegment]) -> Self {
+    pub(crate) fn new(live: &[RecentSegment]) -> Self {
         Self(Arc::new(SpanSourceTableInner {
             sources: live.iter().cloned().map(SpanSource::Live).collect(),
             stripes: HashMap::new(),
@@ -38,7 +38,7 @@ impl SpanSourceTable {
     }
 
     /// Returns the number of a stripe, and adds the stripe if it is new.
-    pub(super) fn add(&mut self, stripe: &Arc<BlockMeta>) -> SpanSourceId {
+    pub(crate) fn add(&mut self, stripe: &Arc<BlockMeta>) -> SpanSourceId {
         let key = stripe.stripe_key();
         if let Some(source_id) = self.find(&key) {
             return source_id;
@@ -51,16 +51,16 @@ impl SpanSourceTable {
         source_id
     }
 
-    pub(super) fn find(&self, stripe: &StripeKey) -> Option<SpanSourceId> {
+    fn find(&self, stripe: &StripeKey) -> Option<SpanSourceId> {
         self.0.stripes.get(stripe).copied()
     }
 
-    pub(super) fn sources(&self) -> &[SpanSource] {
+    pub(crate) fn sources(&self) -> &[SpanSource] {
         &self.0.sources
     }
 
     /// Returns `None` for a live segment.
-    pub(super) fn stripe(&self, source_id: SpanSourceId) -> Option<&Arc<BlockMeta>> {
+    pub(crate) fn stripe(&self, source_id: SpanSourceId) -> Option<&Arc<BlockMeta>> {
         match &self.0.sources[source_id as usize] {
             SpanSource::Live(_) => None,
             SpanSource::Block(meta) => Some(meta),

@@ -19,8 +19,8 @@ use takt_wire::takt::query::v1::{
 use super::job::{BlockJob, JobOutput, PartialResult, QueryCost};
 use crate::error::{InvalidRequest, QueryError};
 use crate::plan::{self, QueryPlan};
+use crate::stripes::TraceFingerprint;
 use crate::tags::{TagListQuery, TagListTarget};
-use crate::trace_index::TraceFingerprint;
 
 /// A job as a message.
 pub(crate) fn encode_job(job: &BlockJob) -> proto::RunRequest {

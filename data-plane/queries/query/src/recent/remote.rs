@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use takt_block::SplitHints;
 use takt_model::{BlockId, TenantId, TraceId};
 use takt_peers::{JournalEpoch, Peer};
 use takt_store_reader::CatalogueDelta;
@@ -22,7 +23,7 @@ use crate::error::QueryError;
 use crate::execution::job::{EXPANSION, JobOutput};
 use crate::plan::QueryPlan;
 use crate::remote::MAX_MESSAGE;
-use crate::trace_index::TraceFingerprint;
+use crate::stripes::TraceFingerprint;
 use crate::work::QueryHandle;
 
 /// How much longer than for its log a process is waited for.
@@ -35,6 +36,7 @@ pub(crate) struct RemoteSegment {
     segment: u32,
     pub(super) block: Option<BlockId>,
     pub(crate) traces: Arc<[TraceFingerprint]>,
+    pub(crate) split_hints: Option<Arc<SplitHints>>,
 }
 
 /// The snapshot is kept as long as this is.
@@ -84,14 +86,7 @@ pub(super) async fn peer_snapshot(
             return None;
         }
     };
-    let lanes = opened.lanes.iter().map(|lane| {
-        let (log, term) = (lane.log.parse().ok()?, lane.term);
-        Some(LaneProgress {
-            epoch: Some(JournalEpoch { log, term }),
-            is_caught_up: !lane.behind,
-            lag: Duration::from_nanos(lane.lag_nanoseconds),
-        })
-    });
+    let lanes = opened.lanes.iter().map(decode_lane);
     let lanes: Vec<_> = lanes.collect::<Option<_>>()?;
     let logs: Vec<_> = lanes
         .iter()
@@ -118,6 +113,9 @@ pub(super) async fn peer_snapshot(
                 segment,
                 block,
                 traces: message.traces.into(),
+                split_hints: serde_json::from_slice(&message.split_hints)
+                    .ok()
+                    .map(Arc::new),
             }),
         };
         (tenant < tenants.len() && lane < lanes.len()).then_some(())?;
@@ -138,6 +136,15 @@ pub(super) async fn peer_snapshot(
             is_oversized: opened.oversized,
             has_buffered_spans: opened.held_back,
         },
+    })
+}
+
+fn decode_lane(lane: &proto::Lane) -> Option<LaneProgress> {
+    let (log, term) = (lane.log.parse().ok()?, lane.term);
+    Some(LaneProgress {
+        epoch: Some(JournalEpoch { log, term }),
+        is_caught_up: !lane.behind,
+        lag: Duration::from_nanos(lane.lag_nanoseconds),
     })
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::stream::{self, BoxStream, StreamExt as _};
 use parking_lot::Mutex;
+use takt_block::SplitHints;
 use takt_model::{TenantId, TraceId};
 use takt_trace::Segment;
 use takt_trace::SpanColumns;
@@ -14,7 +15,9 @@ use takt_wire::takt::query::v1::{self as proto, ask_request::Ask, ask_response::
 use tonic::{Request, Response, Status};
 
 use super::observe::local_ingest_report;
-use super::{RecentSnapshot, SegmentLocation, local_snapshot, trace_fingerprints, wire};
+use super::{
+    LaneProgress, RecentSnapshot, SegmentLocation, local_snapshot, trace_fingerprints, wire,
+};
 use crate::context::RequestContext;
 use crate::error::{InvalidRequest, QueryError};
 use crate::execution::job::trace_ordinals;
@@ -110,21 +113,22 @@ impl RecentSpansService {
                     );
                 }
                 None => {
-                    message.traces = trace_fingerprints(&segment);
+                    let own = segment.clone();
+                    let describe = move || {
+                        (
+                            trace_fingerprints(&own),
+                            SplitHints::from_spans(own.columns()),
+                        )
+                    };
+                    let (traces, hints) = takt_kit::blocking(describe).await;
+                    message.traces = traces;
+                    message.split_hints =
+                        serde_json::to_vec(&hints).expect("text and numbers serialise");
                     kept.push((tenants[at].clone(), segment));
                 }
             }
             messages.push(message);
         }
-        let lanes = lanes.into_iter().map(|lane| proto::Lane {
-            term: lane.epoch.as_ref().map_or(0, |it| it.term),
-            log: lane
-                .journal_name()
-                .map(ToString::to_string)
-                .unwrap_or_default(),
-            behind: !lane.is_caught_up,
-            lag_nanoseconds: u64::try_from(lane.lag.as_nanos()).unwrap_or(u64::MAX),
-        });
         let news = catalogue_updates.into_iter().map(|delta| proto::News {
             blocks: Vec::from_iter(delta.blocks.iter().map(|it| it.0.as_bytes().to_vec())),
             changes: delta.changes,
@@ -132,7 +136,7 @@ impl RecentSpansService {
         let opened = proto::OpenResponse {
             // Not counted: one from before a restart must not be taken for one from after.
             snapshot: takt_kit::ids::random_seed(),
-            lanes: lanes.collect(),
+            lanes: lanes.iter().map(encode_lane).collect(),
             segments: messages,
             news: news.collect(),
             oversized: trace.is_oversized,
@@ -187,6 +191,18 @@ impl RecentSpansService {
                     .await
             }
         }
+    }
+}
+
+fn encode_lane(lane: &LaneProgress) -> proto::Lane {
+    proto::Lane {
+        term: lane.epoch.as_ref().map_or(0, |it| it.term),
+        log: lane
+            .journal_name()
+            .map(ToString::to_string)
+            .unwrap_or_default(),
+        behind: !lane.is_caught_up,
+        lag_nanoseconds: u64::try_from(lane.lag.as_nanos()).unwrap_or(u64::MAX),
     }
 }
 

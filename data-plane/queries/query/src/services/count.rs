@@ -8,11 +8,11 @@ use takt_engine::{
     EvalAborted, EvalContext, GroupStepValues, MetricsGroup, MetricsOptions, PartialMetrics,
     SteppedTimeRange, Value,
 };
-use takt_trace::aggregates::MINUTE;
 use takt_trace::rollup::{
     ActivityKind, DurationHistogram, Rollup, WeightedCount, can_count_in_rollup, tally,
 };
 use takt_trace::services::{self, Node, SpanWorkKind, replace_ids};
+use takt_trace::span_groups::MINUTE;
 use takt_trace::{Dict, Projection, SpanColumns, SpanKind, SpanStatusCode, reorder};
 use takt_traceql::{Expr, Filter, Hint, MetricsExpr, Query, QueryBody, SpansetExpr, Stage, Static};
 

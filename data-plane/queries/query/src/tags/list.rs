@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use takt_block::{AttributeScope as Place, BlockMeta, NativeBlock};
 use takt_engine::{
-    EvalAborted, TagLimits, TagNames, TagScope, TagValue, TagValueType, TagValues, tag_columns,
-    tag_names, tag_values,
+    EvalAborted, EvalContext, TagLimits, TagNames, TagScope, TagValue, TagValueType, TagValues,
+    tag_columns, tag_names, tag_values,
 };
 use takt_model::{TimeRange, format_float};
 use takt_trace::{Column, Projection, SpanColumns, Value};
@@ -111,16 +111,16 @@ impl TagListQuery {
     pub(crate) fn scan_columns(
         &self,
         columns: &SpanColumns,
-        keep_going: &dyn Fn() -> bool,
+        scope: &EvalContext<'_>,
     ) -> Result<TagListResult, EvalAborted> {
-        let (filter, window, bounds) = (self.filter.as_ref(), self.window, self.limits);
+        let (filter, limits) = (self.filter.as_ref(), self.limits);
         Ok(match &self.target {
-            TagListTarget::Names(scope) => self.empty_result().with_names(tag_names(
-                columns, *scope, filter, window, bounds, keep_going,
-            )?),
-            TagListTarget::Values(field) => self.empty_result().with_values(tag_values(
-                columns, field, filter, window, bounds, keep_going,
-            )?),
+            TagListTarget::Names(of) => self
+                .empty_result()
+                .with_names(tag_names(columns, *of, filter, limits, scope)?),
+            TagListTarget::Values(field) => self
+                .empty_result()
+                .with_values(tag_values(columns, field, filter, limits, scope)?),
         })
     }
 }

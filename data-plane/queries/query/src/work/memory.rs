@@ -1,10 +1,12 @@
 //! How much memory one query may take, of what its tenant may, of what all queries together may.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use takt_kit::fair_budget::{FairBudget, FairBudgetError, FairReservation, TenantBudgetHandle};
 use takt_kit::{BudgetExhausted, CredentialKey, MemoryBudget, MemoryReservation};
 use takt_model::TenantId;
+use tokio::time::Instant;
 
 use crate::error::QueryError;
 
@@ -22,6 +24,43 @@ pub struct MemoryLease {
     /// `None` where the query's own bound does not count.
     own: Option<MemoryReservation>,
     share: FairReservation,
+    query: QueryMemory,
+}
+
+/// Maximum time for which a query waits for other queries to release memory.
+const MAX_WAIT: Duration = Duration::from_secs(5);
+const FIRST_PAUSE: Duration = Duration::from_millis(10);
+const MAX_PAUSE: Duration = Duration::from_millis(250);
+
+/// Spaces out the attempts to get memory.
+pub(super) struct MemoryWait {
+    deadline: Instant,
+    pause: Duration,
+}
+
+impl MemoryWait {
+    pub(super) fn begin() -> Self {
+        Self {
+            deadline: Instant::now() + MAX_WAIT,
+            pause: FIRST_PAUSE,
+        }
+    }
+
+    /// Sleeps until the next attempt. Returns `error` if the time is up, or if no other query could release memory.
+    pub(super) async fn pause(
+        &mut self,
+        error: QueryError,
+        memory: &QueryMemory,
+    ) -> Result<(), QueryError> {
+        // The first pause is unconditional, because another query may have released its memory just now.
+        let can_help = self.pause == FIRST_PAUSE || memory.all.used() > memory.own.used();
+        if !error.is_memory_shortage() || !can_help || Instant::now() >= self.deadline {
+            return Err(error);
+        }
+        tokio::time::sleep(self.pause).await;
+        self.pause = MAX_PAUSE.min(2 * self.pause);
+        Ok(())
+    }
 }
 
 impl QueryMemory {
@@ -53,6 +92,7 @@ impl QueryMemory {
         MemoryLease {
             own: Some(self.own.reserve(0).expect("nothing always fits")),
             share: self.budget_handle.new_reservation(),
+            query: self.clone(),
         }
     }
 
@@ -61,11 +101,24 @@ impl QueryMemory {
         MemoryLease {
             own: None,
             share: self.budget_handle.new_reservation(),
+            query: self.clone(),
         }
     }
 }
 
 impl MemoryLease {
+    /// Like [`resize`](Self::resize), but waits briefly if other queries hold the memory.
+    ///
+    /// # Errors
+    /// As [`resize`](Self::resize).
+    pub async fn resize_waiting(&mut self, bytes: usize) -> Result<(), QueryError> {
+        let mut wait = MemoryWait::begin();
+        while let Err(error) = self.resize(bytes) {
+            wait.pause(error, &self.query).await?;
+        }
+        Ok(())
+    }
+
     /// Holds `bytes` in all from now on.
     ///
     /// # Errors

@@ -6,7 +6,7 @@ mod critical_path;
 mod slowdown;
 
 use takt_model::SpanId;
-use takt_trace::aggregates::mix_bits;
+use takt_trace::span_groups::mix_bits;
 use takt_trace_view::span_tree::TimedSpan;
 
 /// Pseudo-random numbers from a fixed seed.

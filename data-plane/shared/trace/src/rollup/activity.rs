@@ -4,8 +4,8 @@
 use hashbrown::HashMap;
 
 use super::{DurationHistogram, merge_sorted};
-use crate::aggregates::MINUTE;
 use crate::services::{CallFailureEffect, CallOutcome, NodeTable, ServiceCall, ServiceModel};
+use crate::span_groups::MINUTE;
 use crate::{Dict, SpanColumns};
 
 /// Number of counters in [`ActivityMeasures::tallies`]. The constants in [`tally`] say what each one counts.
@@ -39,7 +39,7 @@ pub struct ServiceActivity {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ActivityKey {
-    /// The minute, numbered in the same way as [`SpanGroupKey::minute`](crate::aggregates::SpanGroupKey::minute).
+    /// The minute, numbered in the same way as [`SpanGroupKey::minute`](crate::span_groups::SpanGroupKey::minute).
     pub minute: u32,
     pub subject: ActivityKind,
 }

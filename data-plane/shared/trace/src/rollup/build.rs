@@ -7,10 +7,10 @@ use super::{
     NodeRoleDurations, PEER_GROUPINGS, Rollup, ServiceActivity, SpanGroupRollup,
     durations_for_node_role, span_group_sort_key, span_variance_contribution, variance_group_keys,
 };
-use crate::aggregates::{
+use crate::services::ServiceModel;
+use crate::span_groups::{
     self, MINUTE, SERVICE, SpanExemplar, SpanGroupKey, exemplar_trace_rank, offer_exemplar,
 };
-use crate::services::ServiceModel;
 use crate::{NO_ROW, SpanColumns, ValueRef};
 
 /// How far the number of service map nodes and labels in a rollup may exceed `max_cells`. Beyond that, the rollup drops
@@ -50,7 +50,7 @@ impl Rollup {
         max_cells: usize,
         is_selected: impl Fn(u32) -> bool,
     ) -> Option<Self> {
-        let (services, of_resources) = aggregates::service_codes(columns)?;
+        let (services, of_resources) = span_groups::service_codes(columns)?;
         let model = ServiceModel::new(columns);
         let mut builder = RollupBuilder {
             columns,

@@ -1,6 +1,6 @@
 //! Sparse histograms of span durations, with plain and sample-weighted counts.
 
-use crate::aggregates::ceil_log2;
+use crate::span_groups::ceil_log2;
 
 /// Number of buckets into which a fine histogram divides the durations between two consecutive powers of two.
 pub const FINE_PER_POWER: u16 = 16;
@@ -142,7 +142,7 @@ pub fn fine_bucket_duration(index: u16) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::aggregates::mix_bits;
+    use crate::span_groups::mix_bits;
 
     /// Small durations, the neighbours of every bucket boundary, and random durations of every magnitude.
     fn durations() -> Vec<u64> {

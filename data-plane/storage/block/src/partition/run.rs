@@ -1,7 +1,8 @@
-//! A sorted run maps hashes to stripes. A lookup reads 20 bytes of the directory, and then one bucket of about a kilobyte.
+//! A sorted run maps hashes to stripes. A lookup reads one bucket of about a kilobyte.
 //!
 //! The first bits of a hash select its bucket. The buckets are stored in order, followed by the directory, which has the offset and
-//! the checksum of each.
+//! the checksum of each. Filler postings pad the buckets to *slots* of equal size, so a lookup needs the directory only for the rare
+//! bucket that does not fit its slot.
 
 use std::ops::{Range, RangeInclusive};
 
@@ -18,6 +19,12 @@ const MAX_BUCKET_BITS: u32 = 28;
 /// A directory entry is an offset and a CRC-32. The directory ends with one more offset.
 const OFFSET_BYTES: u64 = 8;
 const ENTRY_BYTES: u64 = OFFSET_BYTES + 4;
+/// Postings with this stripe number or a higher one are filler. Release 613eef3b ignores them too, because no such stripe exists.
+const FILLER_STRIPE: u32 = 1 << 21;
+/// The last filler posting of a slot has the slot's checksum, and takes this many bytes.
+const TRAILER_BYTES: usize = 6;
+/// Filler postings take five or six bytes, so they can fill any gap of 25 bytes or more before the trailer.
+const MIN_FILLER_BYTES: u64 = 25 + TRAILER_BYTES as u64;
 
 /// Says that a stripe has something with a hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,6 +43,22 @@ pub struct SortedPostingRun {
     /// Number of leading bits of each hash that are stored.
     hash_bits: u32,
     pub postings: u64,
+    /// Absent in runs of release 613eef3b.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    slots: Option<Slots>,
+}
+
+/// The offset of a run's first slot, and the size of each.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+struct Slots {
+    start: u64,
+    bytes: u64,
+}
+
+impl Slots {
+    fn offset(self, bucket: u64) -> u64 {
+        self.start.saturating_add(bucket.saturating_mul(self.bytes))
+    }
 }
 
 impl SortedPostingRun {
@@ -75,7 +98,38 @@ impl SortedPostingRun {
             .ok_or_else(|| Error::corrupt_index(PART, "its directory has an invalid offset"))
     }
 
-    fn bucket_for_hash(&self, hash: u64) -> u64 {
+    /// Returns the bytes in which a bucket is stored, unless it or an earlier bucket is too large for its slot.
+    #[must_use]
+    pub fn slot_range(&self, bucket: u64) -> Option<Range<u64>> {
+        let range = self
+            .slots
+            .map(|it| it.offset(bucket)..it.offset(bucket + 1));
+        range.filter(|range| range.end <= self.directory)
+    }
+
+    /// Returns the bucket in the bytes of [`slot_range`](Self::slot_range), or `None` if it must be read through the directory.
+    #[must_use]
+    pub fn bucket_from_slot(&self, bucket: u64, data: Bytes) -> Option<FetchedPostingBuckets> {
+        let (postings, stored) = data.split_last_chunk::<TRAILER_BYTES>()?;
+        let is_in_slot = trailer(bucket, postings) == stored;
+        let (crc, end) = (checksum(bucket, &data), data.len() as u64);
+        is_in_slot.then(|| FetchedPostingBuckets {
+            run: *self,
+            numbers: bucket..bucket + 1,
+            directory: [
+                &0_u64.to_le_bytes()[..],
+                &crc.to_le_bytes(),
+                &end.to_le_bytes(),
+            ]
+            .concat()
+            .into(),
+            data,
+        })
+    }
+
+    /// Returns the number of the bucket that has a hash.
+    #[must_use]
+    pub fn bucket_for_hash(&self, hash: u64) -> u64 {
         let bits = self.bucket_bits.min(MAX_BUCKET_BITS);
         hash.checked_shr(u64::BITS - bits).unwrap_or(0)
     }
@@ -96,6 +150,31 @@ fn checksum(bucket: u64, bytes: &[u8]) -> u32 {
     crc.update(&bucket.to_le_bytes());
     crc.update(bytes);
     crc.finalize()
+}
+
+/// Returns the filler posting that ends a slot. Its stripe number has 31 bits of the checksum of the preceding bytes.
+fn trailer(bucket: u64, bytes: &[u8]) -> Vec<u8> {
+    let mut out = ByteWriter::default();
+    out.put_varint(0);
+    out.put_varint((checksum(bucket, bytes) | 1 << 31).into());
+    out.0
+}
+
+/// Appends exactly `length` bytes of filler postings to a bucket, if that is possible.
+fn fill_slot(bucket: u64, out: &mut ByteWriter, mut length: u64) {
+    if length < MIN_FILLER_BYTES {
+        return;
+    }
+    while length > TRAILER_BYTES as u64 {
+        let (stripe, bytes) = match length.is_multiple_of(6) {
+            true => (u32::MAX, 6),
+            false => (FILLER_STRIPE, 5),
+        };
+        out.put_varint(0);
+        out.put_varint(stripe.into());
+        length -= bytes;
+    }
+    out.put_raw(&trailer(bucket, &out.0));
 }
 
 /// Consecutive buckets of a run, as they were read.
@@ -133,24 +212,34 @@ impl FetchedPostingBuckets {
             while input.remaining() > 0 {
                 hash = hash.wrapping_add(input.read_varint()? << shift);
                 let stripe = input.read_varint32()?;
-                visit(Posting { hash, stripe });
+                if stripe < FILLER_STRIPE {
+                    visit(Posting { hash, stripe });
+                }
             }
             start = end;
         }
         Ok(())
     }
 
-    /// Returns the stripes that may have a hash.
+    /// Returns the postings whose first `bits` bits match one of `hashes`, in ascending order. `hashes` must be sorted and
+    /// [truncated](SortedPostingRun::truncate_hash) to `bits`, and so are the hashes of the result.
     ///
     /// # Errors
     /// When a bucket is damaged.
-    pub fn find(&self, hash: u64) -> Result<Vec<u32>, Error> {
-        let (hash, mut stripes) = (
-            SortedPostingRun::truncate_hash(hash, self.run.hash_bits),
+    pub fn find(&self, hashes: &[u64], bits: u32) -> Result<Vec<Posting>, Error> {
+        let first = self.run.first_hash(self.numbers.start);
+        let (mut rest, mut found) = (
+            &hashes[hashes.partition_point(|it| *it < first)..],
             Vec::new(),
         );
-        self.for_each(|posting| stripes.extend((posting.hash == hash).then_some(posting.stripe)))?;
-        Ok(stripes)
+        self.for_each(|Posting { hash, stripe }| {
+            let hash = SortedPostingRun::truncate_hash(hash, bits);
+            while rest.first().is_some_and(|it| *it < hash) {
+                rest = &rest[1..];
+            }
+            found.extend((rest.first() == Some(&hash)).then_some(Posting { hash, stripe }));
+        })?;
+        Ok(found)
     }
 }
 
@@ -173,6 +262,7 @@ impl PostingRunWriter {
             bucket_bits: buckets.ilog2().min(MAX_BUCKET_BITS),
             hash_bits,
             postings: 0,
+            slots: None,
         };
         let directory = Vec::new();
         Self {
@@ -196,23 +286,39 @@ impl PostingRunWriter {
 
     /// Encodes the postings of a slice. They must be sorted, and their hashes [truncated](SortedPostingRun::truncate_hash).
     pub fn write(&mut self, slice: &RangeInclusive<u64>, mut postings: &[Posting]) -> Vec<u8> {
-        let mut out = ByteWriter(Vec::with_capacity(6 * postings.len()));
         self.run.postings += postings.len() as u64;
-        for bucket in self.run.bucket_range(slice) {
+        let (numbers, mut buckets) = (self.run.bucket_range(slice), Vec::new());
+        for bucket in numbers.clone() {
             let count = postings.partition_point(|it| self.run.bucket_for_hash(it.hash) <= bucket);
-            let (start, mut previous) = (out.0.len(), self.run.first_hash(bucket));
+            let (mut out, mut previous) = (ByteWriter::default(), self.run.first_hash(bucket));
             for posting in &postings[..count] {
                 out.put_varint((posting.hash - previous) >> self.run.truncated_hash_bits());
                 out.put_varint(posting.stripe.into());
                 previous = posting.hash;
             }
             postings = &postings[count..];
-            let bytes = &out.0[start..];
-            self.directory.extend(self.offset.to_le_bytes());
-            self.directory.extend(checksum(bucket, bytes).to_le_bytes());
-            self.offset += bytes.len() as u64;
+            buckets.push(out);
         }
-        out.0
+        // Hashes are spread evenly, so the first slice is a sample of all buckets.
+        let slots = *self.run.slots.get_or_insert_with(|| Slots {
+            start: self.offset,
+            bytes: slot_size(&buckets),
+        });
+        let mut all = Vec::new();
+        for (bucket, mut out) in numbers.zip(buckets) {
+            let end = self.offset + out.0.len() as u64;
+            fill_slot(
+                bucket,
+                &mut out,
+                slots.offset(bucket + 1).saturating_sub(end),
+            );
+            self.directory.extend(self.offset.to_le_bytes());
+            self.directory
+                .extend(checksum(bucket, &out.0).to_le_bytes());
+            self.offset += out.0.len() as u64;
+            all.extend(out.0);
+        }
+        all
     }
 
     /// Returns the directory, which is stored after the last slice, and the description of the run.
@@ -224,9 +330,16 @@ impl PostingRunWriter {
     }
 }
 
+/// Returns a slot size that fits all of `buckets`, except those that a very common value makes much larger than the others.
+fn slot_size(buckets: &[ByteWriter]) -> u64 {
+    let sizes = || buckets.iter().map(|it| it.0.len() as u64);
+    let mean = sizes().sum::<u64>() / buckets.len().max(1) as u64;
+    sizes().max().unwrap_or(0).min(mean + mean / 3 + 64) + MIN_FILLER_BYTES
+}
+
 #[cfg(test)]
 mod tests {
-    use takt_trace::aggregates::mix_bits;
+    use takt_trace::span_groups::mix_bits;
 
     use super::*;
 
@@ -288,12 +401,44 @@ mod tests {
             let (object, run) = written(&postings);
             assert_eq!(scan(&object, run).unwrap(), postings);
             for same in postings.chunk_by(|one, next| one.hash == next.hash) {
-                // The bits that are not stored do not matter.
-                let hash = same[0].hash | 1;
-                let found = read(&object, run, hash..=hash).unwrap().find(hash).unwrap();
-                assert!(found.iter().eq(same.iter().map(|it| &it.stripe)));
+                let (hash, bucket) = (same[0].hash, run.bucket_for_hash(same[0].hash));
+                let through_directory = read(&object, run, hash..=hash).unwrap();
+                for fetched in read_slot(&object, run, bucket)
+                    .into_iter()
+                    .chain([through_directory])
+                {
+                    assert_eq!(fetched.find(&[hash], run.hash_bits).unwrap(), same);
+                }
             }
         }
+    }
+
+    fn read_slot(
+        object: &Bytes,
+        run: SortedPostingRun,
+        bucket: u64,
+    ) -> Option<FetchedPostingBuckets> {
+        let Range { start, end } = run.slot_range(bucket)?;
+        let [start, end] = [start, end].map(|offset| usize::try_from(offset).unwrap());
+        run.bucket_from_slot(bucket, object.slice(start..end))
+    }
+
+    #[test]
+    fn nearly_all_buckets_of_distinct_hashes_are_in_their_slots() {
+        let mut postings = postings(600_000);
+        postings.dedup_by_key(|posting| posting.hash);
+        let mut writer =
+            PostingRunWriter::new(0, SortedPostingRun::VALUE_BITS, postings.len() as u64);
+        let mut object = Vec::new();
+        for slice in writer.hash_ranges(512 << 10) {
+            let within = postings.iter().filter(|it| slice.contains(&it.hash));
+            object.extend(writer.write(&slice, &Vec::from_iter(within.copied())));
+        }
+        let (object, run) = (Bytes::from(object), writer.finish().1);
+        let buckets = run.bucket_range(&(0..=u64::MAX));
+        assert_eq!(buckets.end, 4096);
+        let displaced = buckets.filter(|bucket| read_slot(&object, run, *bucket).is_none());
+        assert!(displaced.count() <= 8);
     }
 
     #[test]
@@ -302,7 +447,17 @@ mod tests {
         for at in 6..object.len() {
             let mut damaged = object.to_vec();
             damaged[at] ^= 1;
-            assert!(scan(&damaged.into(), run).is_err(), "byte {at}");
+            let damaged = Bytes::from(damaged);
+            assert!(scan(&damaged, run).is_err(), "byte {at}");
+            let has_byte = |bucket: &u64| {
+                run.slot_range(*bucket)
+                    .is_some_and(|it| it.contains(&(at as u64)))
+            };
+            assert!(
+                (0..2)
+                    .filter(has_byte)
+                    .all(|it| read_slot(&damaged, run, it).is_none())
+            );
         }
         assert!(scan(&vec![0; object.len()].into(), run).is_err());
     }

@@ -1,16 +1,15 @@
 //! What the index answers alone: keys, their values, which row groups cannot have one, and the heads of traces.
 
 use takt_trace::TraceSummary;
-use takt_trace::aggregates::SpanAggregates;
 use zstd::bulk::Decompressor;
 
 use super::NativeBlock;
 use crate::Error;
+use crate::index::IndexSection;
 use crate::index::column_directory::{
     AttributeKey, AttributeScope, AttributeType, AttributeTypeUsage, ValueStorage,
 };
 use crate::index::values::{DistinctValues, Intrinsic, ValueOccurrences};
-use crate::index::{IndexSection, aggregates};
 use crate::layout::LeafContent;
 
 impl NativeBlock {
@@ -88,21 +87,6 @@ impl NativeBlock {
         intrinsic: Intrinsic,
     ) -> Result<Option<&[ValueOccurrences]>, Error> {
         self.distinct_value_index()?.intrinsic_values(intrinsic)
-    }
-
-    /// Bytes of its aggregates once they are unpacked; 0 if it has none.
-    #[must_use]
-    pub fn aggregates_size(&self) -> usize {
-        self.index.decompressed_size(IndexSection::Aggregates)
-    }
-
-    /// # Errors
-    /// When it has none, or the index is damaged.
-    pub fn aggregates(&self) -> Result<SpanAggregates, Error> {
-        let bytes = self
-            .index
-            .decompress_section(IndexSection::Aggregates, &mut Decompressor::default())?;
-        aggregates::decode(&bytes, self.trace_count(), self.traces.row_count().into())
     }
 
     /// What a search result shows of a trace. The first call reads that of all traces; see [`has_decoded_summaries`](Self::has_decoded_summaries).

@@ -31,8 +31,6 @@ pub(crate) struct ArrayBuilder<'a> {
     pub(crate) codings: &'a [ColumnEncoding],
     /// By leaf: values that are stored as JSON text.
     pub(crate) texts: &'a [Option<JsonColumn>],
-    /// Whether ids of parents are left out that stand in the block: the place of the parent tells them.
-    pub(crate) is_merged: bool,
 }
 
 impl ArrayBuilder<'_> {
@@ -189,7 +187,7 @@ impl ArrayBuilder<'_> {
         let is_stored = |row: usize| match parents[row] {
             NO_ROW => ids[row].0 != [0; 8],
             // The server half of a shared span does not name the ID of its parent.
-            parent => !self.is_merged || self.columns.span_id[parent as usize] != ids[row],
+            parent => self.columns.span_id[parent as usize] != ids[row],
         };
         let bytes = Vec::from_iter(ids.iter().map(|id| id.0)).into_flattened();
         let nulls = NullBuffer::new(BooleanBuffer::collect_bool(ids.len(), is_stored));

@@ -117,7 +117,7 @@ pub(crate) fn writer_properties(
         .set_writer_version(WriterVersion::PARQUET_1_0)
         .set_created_by(format!(
             "takt block version {}",
-            crate::meta::MERGED_VERSION
+            crate::meta::UNSTRIPED_VERSION
         ))
         .set_max_row_group_row_count(None)
         .set_data_page_row_count_limit(PAGE_ROWS)

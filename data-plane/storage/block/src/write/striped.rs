@@ -101,7 +101,7 @@ impl StripedBlockWriter {
             decisions: meta.takt.decisions.take(),
         };
         let mut out = Vec::new();
-        meta.takt.is_filter_omitted = true;
+        (meta.takt.is_filter_omitted, meta.takt.split_hints) = (true, None);
         meta.takt.stripe = Some(Box::new(StripeLocation {
             number: u32::try_from(self.stripes.len())
                 .map_err(|_| Error::TooLarge("the block has too many stripes"))?,
@@ -241,9 +241,13 @@ impl StripedBlockWriter {
                 crc: Some(self.data_crc.finalize()),
                 arrived: self.spec.arrived,
                 starts: covering_range(stripes.iter().filter_map(|it| it.takt.starts)),
+                future_starts: covering_range(
+                    stripes.iter().filter_map(|it| it.takt.future_starts),
+                ),
                 strays,
                 replaces: self.spec.replaces,
                 expires: self.spec.expires,
+                origins: self.spec.origins,
                 ..NativeMeta::default()
             },
             ..first.clone()

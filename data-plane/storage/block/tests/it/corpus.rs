@@ -44,10 +44,9 @@ fn every_version_is_read() {
     }
 }
 
-/// Fresh blocks are of version 1, merged ones of version 2: the stored block and one written now hold the same.
 #[test]
 fn the_writer_still_makes_what_the_corpus_holds() {
-    for (compaction_level, stored) in [(0, stored!("1")), (1, stored!("2"))] {
+    for (compaction_level, stored) in [(0, stored!("2")), (1, stored!("2"))] {
         let spec = BlockSpec {
             compaction_level,
             ..spec()

@@ -10,14 +10,15 @@ use takt_block::partition::{
     ComparisonCoverage, IndexPartition, IndexedBlock, Posting, PostingRunWriter,
     SamplingDecisionBounds, SortedPostingRun, StripeId,
 };
-use takt_block::{BlockMeta, Extent, TraceFilter, rollup};
+use takt_block::{BlockMeta, Extent, SplitHints, TraceFilter, rollup};
 use takt_model::BlockId;
 use takt_store::catalogue::CommitError;
+use takt_store::splits::NewTraces;
 use takt_store::{BlockDisposal, Error, ObjectUpload, PartitionChange, Store, TenantBlocks};
 use takt_trace::SpanColumns;
 use takt_trace::rollup::{Rollup, RollupDetailLevel};
 
-use super::compare::SplitTraceFinder;
+use super::compare::{SplitTraceLister, SplitTraceSummary};
 use crate::TenantCompactor;
 use crate::rewrite::RewriteError;
 
@@ -38,6 +39,8 @@ const MAX_STAGED: Duration = Duration::from_mins(5);
 pub(crate) struct SpanIndexData {
     /// Sorted hashes for each [`PostingRunKind`] of run.
     hashes: [Vec<u64>; 2],
+    filter: TraceFilter,
+    hints: SplitHints,
     rollup: Option<Rollup>,
     decisions: Option<SamplingDecisionBounds>,
     spans: usize,
@@ -52,6 +55,8 @@ impl SpanIndexData {
         values.shrink_to_fit();
         Self {
             hashes: [traces, values],
+            filter: TraceFilter::from_ids(&spans.traces.id),
+            hints: SplitHints::from_spans(spans),
             rollup: Rollup::from_spans(spans, spans.len() / SPANS_PER_SHARED_CELL + EXTRA_CELLS),
             decisions: SamplingDecisionBounds::from_spans(spans),
             spans: spans.len(),
@@ -125,6 +130,8 @@ pub(crate) struct IndexPartitionBuilder<'a> {
     max_cells: usize,
     /// The hashes that are not spilled yet, with the number of their stripe.
     hashes: Vec<(u32, [Vec<u64>; 2])>,
+    /// The traces of each row group of the new blocks, with the number of its stripe.
+    new_traces: Vec<(u32, TraceFilter, SplitHints)>,
     /// The sampling decisions of each of `blocks`, and of each part of the block that is being added.
     decisions: HashMap<BlockId, Option<SamplingDecisionBounds>>,
     new_decisions: Vec<SamplingDecisionBounds>,
@@ -142,6 +149,7 @@ impl<'a> IndexPartitionBuilder<'a> {
             rollup: Some(Rollup::default()),
             max_cells: 0,
             hashes: Vec::new(),
+            new_traces: Vec::new(),
             decisions: HashMap::new(),
             new_decisions: Vec::new(),
             spills: Vec::new(),
@@ -162,6 +170,7 @@ impl<'a> IndexPartitionBuilder<'a> {
         self.max_cells += digest.max_rollup_groups();
         self.new_decisions.extend(digest.decisions);
         self.hashes.push((stripe, digest.hashes));
+        self.new_traces.push((stripe, digest.filter, digest.hints));
         if let Some((mut all, part)) = self.rollup.take().zip(digest.rollup) {
             let merge = move || {
                 all.merge(&part);
@@ -334,7 +343,27 @@ impl<'a> IndexPartitionBuilder<'a> {
     ) -> Result<IndexPartition, Error> {
         let own = Vec::from_iter(self.blocks.iter().map(|(meta, _)| Arc::clone(meta)));
         let replaced = Vec::from_iter(self.replaced.iter().map(|it| Arc::clone(&it.partition)));
-        let comparison = SplitTraceFinder::new(self.job, blocks, removes, &own, &replaced).await?;
+        let mut comparison =
+            SplitTraceLister::new(self.job, blocks, removes, &own, &replaced).await?;
+        let new = self
+            .new_traces
+            .iter()
+            .cloned()
+            .map(|(number, filter, hints)| {
+                let stripe = self.stripes[number as usize];
+                let block = own.iter().find(|meta| meta.block == stripe.block);
+                let arrived = block.and_then(|meta| meta.takt.arrived);
+                (
+                    stripe,
+                    NewTraces {
+                        filter,
+                        hints,
+                        arrived,
+                    },
+                )
+            });
+        let new = Vec::from_iter(new);
+        Box::pin(comparison.compare_new_stripes(new, blocks)).await?;
         let inputs = Vec::from_iter(self.spills.iter().chain(&self.replaced));
         self.write(&inputs, Some(comparison)).await
     }
@@ -343,7 +372,7 @@ impl<'a> IndexPartitionBuilder<'a> {
     async fn write(
         &self,
         inputs: &[&SourcePartition],
-        mut comparison: Option<SplitTraceFinder<'_>>,
+        mut comparison: Option<SplitTraceLister<'_>>,
     ) -> Result<IndexPartition, Error> {
         let id = takt_kit::ids::new_block_id(self.job.clock).0;
         let mut upload = self.store.upload_partition(self.job.tenant, id);
@@ -357,22 +386,23 @@ impl<'a> IndexPartitionBuilder<'a> {
         let values =
             Box::pin(self.write_sorted_run(PostingRunKind::Values, inputs, &mut upload, None))
                 .await?;
-        let (mut blocks, mut compared, mut splits) =
-            (Vec::new(), ComparisonCoverage::Nothing, Vec::new());
+        let (mut blocks, mut splits) = (Vec::new(), SplitTraceSummary::NOT_COMPARED);
         if let Some(comparison) = comparison {
-            (compared, splits) = Box::pin(comparison.write_split_trace_lists(&mut upload)).await?;
+            splits = Box::pin(comparison.write_split_trace_lists(&mut upload)).await?;
             blocks = Box::pin(self.write_rollups(&mut upload)).await?;
         }
         let object = upload.finish().await?;
         Ok(IndexPartition {
+            version: IndexPartition::VERSION,
             id,
             size: object.length,
             crc: object.crc,
             blocks,
             traces,
             values,
-            compared,
-            splits,
+            compared: splits.compared,
+            has_unchecked_traces: splits.has_unchecked_traces,
+            splits: splits.lists,
         })
     }
 
@@ -381,7 +411,7 @@ impl<'a> IndexPartitionBuilder<'a> {
         kind: PostingRunKind,
         inputs: &[&SourcePartition],
         upload: &mut ObjectUpload,
-        mut comparison: Option<&mut SplitTraceFinder<'_>>,
+        mut comparison: Option<&mut SplitTraceLister<'_>>,
     ) -> Result<SortedPostingRun, Error> {
         let in_memory = self
             .hashes
@@ -418,9 +448,7 @@ impl<'a> IndexPartitionBuilder<'a> {
             writer = same;
             upload.write(&bytes).await?;
             if let Some(comparison) = &mut comparison {
-                comparison
-                    .compare_postings(&slice, postings, &self.stripes)
-                    .await?;
+                comparison.compare_postings(postings, &self.stripes).await?;
             }
         }
         let (directory, run) = writer.finish();

@@ -1,49 +1,63 @@
-//! Finds the traces that a new partition has in several stripes, or shares with other partitions.
+//! Lists the traces that a new partition has in several stripes, or shares with other partitions.
 //!
-//! Equal hashes meet while the trace run is written. The spans of those traces are then read, to tell which were stored twice.
+//! If the tenant is small enough, every trace is looked up in all other partitions while the trace run is written. Otherwise the
+//! [search for split traces](takt_store::splits) follows the hints of the new blocks, and a later merge looks up every trace. The spans
+//! of the found traces are then read, to tell which were stored twice.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
-use std::time::Duration;
 
-use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use takt_block::partition::{
-    ComparisonCoverage, IndexPartition, Posting, SplitTrace, SplitTraceLists, StripeId,
-    decode_split_traces, encode_split_traces,
+    ComparisonCoverage, IndexPartition, Posting, SortedPostingRun, SplitTrace, SplitTraceLists,
+    StripeId, decode_split_traces, encode_split_traces,
 };
-use takt_block::{BlockMeta, RowSelector, TraceFilter};
-use takt_model::{BlockId, TimeRange};
-use takt_store::{Error, ObjectUpload, Store, TenantBlocks};
-use takt_trace::aggregates::{exemplar_span_rank, exemplar_trace_rank, mix_bits};
+use takt_block::{BlockMeta, TraceFilter, covering_range};
+use takt_model::BlockId;
+use takt_store::splits::{NewTraces, SplitScope, SplitSearch};
+use takt_store::{Error, IndexPartitions, ObjectUpload, Store, TenantBlocks};
+use takt_trace::span_groups::{exemplar_span_rank, exemplar_trace_rank, mix_bits};
 use takt_trace::{Column, Projection, SpanColumns};
 
-use super::plan::{MAX_STALE, is_partition_full};
+use super::plan::{is_due_for_full_comparison, is_partition_full};
 use crate::TenantCompactor;
+use crate::split_traces::read_parts;
 
-/// A partition is compared with others that have at most this many times its traces in total, and with all that overlap it.
+/// Every trace of a partition is looked up if the other partitions have at most this many times its traces.
 const MAX_RATIO: u64 = 64;
-/// Partitions count as overlapping if they are at most this far apart.
-const MARGIN: Duration = Duration::from_mins(5);
-/// Buckets of another partition that one request reads: about 3 MB.
-const BUCKETS_AT_ONCE: usize = 2048;
-const READS_AT_ONCE: usize = 4;
 /// Number of split traces whose spans are compared at a time.
 const TRACES_AT_ONCE: usize = 16 << 10;
 
-pub(super) struct SplitTraceFinder<'a> {
+/// The fields of a partition's catalogue entry that describe its split traces.
+pub(super) struct SplitTraceSummary {
+    pub(super) compared: ComparisonCoverage,
+    pub(super) has_unchecked_traces: bool,
+    pub(super) lists: Vec<SplitTraceLists>,
+}
+
+impl SplitTraceSummary {
+    pub(super) const NOT_COMPARED: Self = Self {
+        compared: ComparisonCoverage::Nothing,
+        has_unchecked_traces: false,
+        lists: Vec::new(),
+    };
+}
+
+pub(super) struct SplitTraceLister<'a> {
     job: TenantCompactor<'a>,
     store: Store,
     /// The blocks that the tenant has after the commit.
     blocks: HashMap<BlockId, Arc<BlockMeta>>,
+    /// The partitions in which every trace is looked up.
     others: Vec<Arc<IndexPartition>>,
     compared: ComparisonCoverage,
-    /// By number: the traces that the replaced partitions list, and the stripes in which this comparison has found traces.
+    has_unchecked_traces: bool,
+    /// The traces that the replaced partitions list, by fingerprint.
     known: BTreeMap<u64, SplitTrace>,
+    /// The stripes in which this comparison has found traces, by fingerprint.
     found: BTreeMap<u64, BTreeSet<StripeId>>,
 }
 
-impl<'a> SplitTraceFinder<'a> {
+impl<'a> SplitTraceLister<'a> {
     /// `own` are the blocks of the new partition, and `replaced` the partitions that it is merged from.
     pub(super) async fn new(
         job: TenantCompactor<'a>,
@@ -63,6 +77,7 @@ impl<'a> SplitTraceFinder<'a> {
             blocks: staying.collect(),
             others: Vec::new(),
             compared: ComparisonCoverage::All,
+            has_unchecked_traces: false,
             known: BTreeMap::new(),
             found: BTreeMap::new(),
         };
@@ -71,7 +86,7 @@ impl<'a> SplitTraceFinder<'a> {
                 .iter()
                 .any(|it| it.compared != ComparisonCoverage::All)
         {
-            this.choose_partitions_to_compare(blocks, own, replaced);
+            this.choose_partitions_to_compare(&blocks.partitions, own, replaced);
         }
         for partition in replaced {
             this.load_known_split_traces(partition).await?;
@@ -81,39 +96,32 @@ impl<'a> SplitTraceFinder<'a> {
 
     fn choose_partitions_to_compare(
         &mut self,
-        blocks: &TenantBlocks,
+        partitions: &IndexPartitions,
         own: &[Arc<BlockMeta>],
         replaced: &[Arc<IndexPartition>],
     ) {
+        let mut others = partitions.all().to_vec();
+        others.retain(|other| {
+            other.compared != ComparisonCoverage::Nothing
+                && !replaced.iter().any(|it| it.id == other.id)
+                && partitions
+                    .live_blocks(other)
+                    .any(|it| self.blocks.contains_key(&it.block))
+        });
         let (now, sizes) = (self.job.clock.now(), &self.job.sizes);
         let traces: u64 = own.iter().map(|meta| meta.traces).sum();
-        let is_old = |it: &Arc<IndexPartition>| now.since(it.created_at()) >= MAX_STALE;
-        let mut budget = match is_partition_full(traces, sizes) || replaced.iter().any(is_old) {
-            true => u64::MAX,
-            false => (MAX_RATIO * traces).max(sizes.block_spans / 2),
+        let other_traces: u64 = others.iter().map(|it| it.traces.postings).sum();
+        let must_compare = |it: &Arc<IndexPartition>| {
+            it.compared == ComparisonCoverage::Nothing || is_due_for_full_comparison(it, now)
         };
-        let times = own
-            .iter()
-            .flat_map(|meta| meta.time_ranges())
-            .map(|it| TimeRange {
-                start: it.start.minus(MARGIN),
-                end: it.end.plus(MARGIN),
-            });
-        let times: Vec<TimeRange> = times.collect();
-        for other in blocks.partitions.all().iter().rev() {
-            let live = blocks.partitions.live_blocks(other);
-            let live = Vec::from_iter(live.filter_map(|it| self.blocks.get(&it.block)));
-            let is_replaced = replaced.iter().any(|it| it.id == other.id);
-            if is_replaced || live.is_empty() || other.compared == ComparisonCoverage::Nothing {
-                continue;
-            }
-            let overlaps = |meta: &&Arc<BlockMeta>| times.iter().any(|time| meta.overlaps(*time));
-            if other.traces.postings <= budget || live.iter().any(overlaps) {
-                budget = budget.saturating_sub(other.traces.postings);
-                self.others.push(Arc::clone(other));
-            } else {
-                self.compared = ComparisonCoverage::Overlapping;
-            }
+        if other_traces <= (MAX_RATIO * traces).max(sizes.block_spans / 2)
+            || is_partition_full(traces, sizes)
+            || replaced.iter().any(must_compare)
+        {
+            self.others = others;
+        } else {
+            self.compared = ComparisonCoverage::Overlapping;
+            self.has_unchecked_traces = replaced.iter().any(|it| it.has_unchecked_traces);
         }
     }
 
@@ -135,88 +143,108 @@ impl<'a> SplitTraceFinder<'a> {
         Ok(())
     }
 
-    /// Compares the postings of one slice of the new trace run with each other, and with the other partitions.
+    /// Follows the hints of newly indexed stripes, unless all of their traces are going to be looked up.
+    pub(super) async fn compare_new_stripes(
+        &mut self,
+        stripes: Vec<(StripeId, NewTraces)>,
+        blocks: &TenantBlocks,
+    ) -> Result<(), Error> {
+        if self.compared != ComparisonCoverage::Overlapping || stripes.is_empty() {
+            return Ok(());
+        }
+        let ((stripes, new), partitions): ((Vec<_>, Vec<_>), _) =
+            (stripes.into_iter().unzip(), &*blocks.partitions);
+        let mut indexed = blocks.metas.clone();
+        indexed.retain(|it| {
+            self.blocks.contains_key(&it.block) && partitions.lists_split_traces_of(it.block)
+        });
+        // A rewritten block may share traces with the same distant blocks as its sources.
+        let sources = stripes
+            .iter()
+            .flat_map(|it| &self.blocks[&it.block].takt.replaces);
+        let sources = BTreeSet::from_iter(sources.copied());
+        let mut listed = self
+            .store
+            .read_split_lists(self.job.tenant, partitions, &sources, SplitScope::All)
+            .await;
+        if let Some((_, error)) = listed.failed_partitions.pop() {
+            return Err(error);
+        }
+        let search = SplitSearch {
+            new,
+            indexed: &indexed,
+            partitions,
+            always_compared: listed
+                .traces
+                .into_iter()
+                .flat_map(|it| it.stripes)
+                .map(|it| it.block)
+                .collect(),
+            scope: SplitScope::All,
+            max_nearby_bytes: u64::MAX,
+            max_rootless_bytes: self.job.sizes.max_rootless_lookup_bytes(),
+        };
+        let found = Box::pin(self.store.find_split_traces(search))
+            .await
+            .fail_if_unreadable()?;
+        self.has_unchecked_traces |= found.has_skipped_rootless;
+        for (fingerprint, parts) in found.traces {
+            self.add_found(
+                fingerprint,
+                parts.new.iter().map(|at| stripes[*at]).chain(parts.indexed),
+            );
+        }
+        Ok(())
+    }
+
+    /// Compares the postings of one slice of the new trace run with each other, and looks them up in the other partitions.
     pub(super) async fn compare_postings(
         &mut self,
-        slice: &RangeInclusive<u64>,
         own: Vec<Posting>,
         stripes: &[StripeId],
     ) -> Result<(), Error> {
-        if self.compared == ComparisonCoverage::Nothing || own.is_empty() {
+        if self.compared == ComparisonCoverage::Nothing {
             return Ok(());
         }
-        let (own, mut reads) = (Arc::new(own), Vec::new());
+        let (hashes, mut shared) = (Vec::from_iter(own.iter().map(|it| it.hash)), Vec::new());
         for other in &self.others {
-            let buckets = other.traces.bucket_range(slice);
-            for first in buckets.clone().step_by(BUCKETS_AT_ONCE) {
-                let buckets = first..buckets.end.min(first + BUCKETS_AT_ONCE as u64);
-                reads.push(
-                    self.matching_postings(other, buckets, Arc::clone(&own))
-                        .boxed(),
-                );
-            }
+            let reader = self.store.partition_reader(self.job.tenant, other);
+            shared.extend(
+                Box::pin(reader.find_stripes(other.traces, &hashes, SortedPostingRun::TRACE_BITS))
+                    .await?,
+            );
         }
-        let reads = stream::iter(reads).buffer_unordered(READS_AT_ONCE);
-        let mut shared = reads.try_collect::<Vec<_>>().await?.concat();
         shared.retain(|(_, stripe)| self.blocks.contains_key(&stripe.block));
         shared.sort_unstable();
         let mut shared = shared.into_iter().peekable();
         for same in own.chunk_by(|one, next| one.hash == next.hash) {
             let hash = same[0].hash;
             if same.len() > 1 || shared.peek().is_some_and(|(next, _)| *next == hash) {
-                let found = self
-                    .found
-                    .entry(TraceFilter::fingerprint_from_hash(hash))
-                    .or_default();
-                found.extend(same.iter().map(|it| stripes[it.stripe as usize]));
-                while let Some((_, stripe)) = shared.next_if(|(next, _)| *next == hash) {
-                    found.insert(stripe);
-                }
-            }
-            if self.found.len() > self.job.sizes.max_split_traces() {
-                self.compared = ComparisonCoverage::Nothing;
-                break;
+                let others =
+                    std::iter::from_fn(|| shared.next_if(|(next, _)| *next == hash)).map(|it| it.1);
+                let own = same.iter().map(|it| stripes[it.stripe as usize]);
+                self.add_found(TraceFilter::fingerprint_from_hash(hash), own.chain(others));
             }
         }
         Ok(())
     }
 
-    /// Returns the postings of some buckets of `other` whose hashes are among `own`.
-    async fn matching_postings(
-        &self,
-        other: &IndexPartition,
-        buckets: Range<u64>,
-        own: Arc<Vec<Posting>>,
-    ) -> Result<Vec<(u64, StripeId)>, Error> {
-        let reader = self.store.partition_reader(self.job.tenant, other);
-        let buckets = reader.read_buckets(other.traces, buckets).await?;
-        let join = move || {
-            let (mut rest, mut shared) = (&own[..], Vec::new());
-            let joined = buckets.for_each(|posting| {
-                while rest.first().is_some_and(|it| it.hash < posting.hash) {
-                    rest = &rest[1..];
-                }
-                if rest.first().is_some_and(|it| it.hash == posting.hash) {
-                    shared.push(posting);
-                }
-            });
-            joined.map(|()| shared)
-        };
-        let shared = takt_kit::blocking(join).await;
-        let shared = shared
-            .map_err(|source| reader.report_damage(source))?
-            .into_iter();
-        let located = shared.filter_map(|it| Some((it.hash, other.stripe_for_posting(it.stripe)?)));
-        Ok(located.collect())
+    fn add_found(&mut self, fingerprint: u64, stripes: impl Iterator<Item = StripeId>) {
+        if self.compared != ComparisonCoverage::Nothing {
+            self.found.entry(fingerprint).or_default().extend(stripes);
+        }
+        if self.found.len() > self.job.sizes.max_split_traces() {
+            self.compared = ComparisonCoverage::Nothing;
+        }
     }
 
     /// Writes a list of the split traces for each block that has some.
     pub(super) async fn write_split_trace_lists(
         mut self,
         upload: &mut ObjectUpload,
-    ) -> Result<(ComparisonCoverage, Vec<SplitTraceLists>), Error> {
+    ) -> Result<SplitTraceSummary, Error> {
         if self.compared == ComparisonCoverage::Nothing {
-            return Ok((ComparisonCoverage::Nothing, Vec::new()));
+            return Ok(SplitTraceSummary::NOT_COMPARED);
         }
         self.verify_candidates().await?;
         let mut by_block = BTreeMap::<BlockId, Vec<&SplitTrace>>::new();
@@ -227,9 +255,15 @@ impl<'a> SplitTraceFinder<'a> {
         }
         let mut lists = Vec::new();
         for (block, traces) in &by_block {
-            let (block, copied) = (*block, None);
             let all = upload.write(&encode_split_traces(traces)).await?;
-            lists.push(SplitTraceLists { block, all, copied });
+            let stripes = traces.iter().flat_map(|it| &it.stripes);
+            let times = covering_range(stripes.flat_map(|it| self.blocks[&it.block].time_ranges()));
+            lists.push(SplitTraceLists {
+                block: *block,
+                all,
+                copied: None,
+                times,
+            });
         }
         for (lists, mut traces) in lists.iter_mut().zip(Vec::from_iter(by_block.into_values())) {
             traces.retain(|trace| trace.has_duplicates);
@@ -237,7 +271,11 @@ impl<'a> SplitTraceFinder<'a> {
                 lists.copied = Some(upload.write(&encode_split_traces(&traces)).await?);
             }
         }
-        Ok((self.compared, lists))
+        Ok(SplitTraceSummary {
+            compared: self.compared,
+            has_unchecked_traces: self.has_unchecked_traces,
+            lists,
+        })
     }
 
     /// Adds the found traces to the known ones, and reads their spans unless they were compared before.
@@ -277,51 +315,19 @@ impl<'a> SplitTraceFinder<'a> {
     }
 
     async fn verify_batch(&self, traces: &[SplitTrace]) -> Result<VerifiedSplitTraces, Error> {
-        let mut by_stripe = BTreeMap::<StripeId, Vec<u64>>::new();
-        for trace in traces {
-            for stripe in &trace.stripes {
-                by_stripe
-                    .entry(*stripe)
-                    .or_default()
-                    .push(trace.fingerprint);
-            }
-        }
-        let identity = [
+        let identity = Projection::only([
             Column::SpanId,
             Column::Kind,
             Column::Start,
             Column::Duration,
-        ];
-        let (identity, mut ids, mut spans) = (Projection::only(identity), Vec::new(), Vec::new());
-        for (id, mut numbers) in by_stripe {
-            numbers.sort_unstable();
-            let stripes = self.store.read_stripes(&self.blocks[&id.block]).await?;
-            let Some(stripe) = stripes.get(id.number as usize) else {
-                let source = takt_block::Error::NoGroup(id.number as usize);
-                return Err(Error::Block {
-                    block: id.block,
-                    source,
-                });
-            };
-            let opened = self.store.open_verified_uncached(stripe).await?;
-            let mut by_group = BTreeMap::<usize, Vec<Range<u32>>>::new();
-            for (id, located) in opened.find_by_fingerprints(&numbers) {
-                ids.push((TraceFilter::fingerprint(id), id));
-                by_group
-                    .entry(located.group)
-                    .or_default()
-                    .push(located.rows);
-            }
-            for (group, rows) in by_group {
-                let read =
-                    self.store
-                        .read_uncached(&opened, group, &identity, RowSelector::Ranges(rows));
-                spans.extend(span_hashes(&*read.await?));
-            }
-        }
+        ]);
+        let parts = read_parts(&self.store, &self.blocks, traces, &identity).await?;
+        let ids = parts.iter().flat_map(|part| &part.traces.id);
         Ok(VerifiedSplitTraces {
-            split: traces_with_duplicates(ids),
-            duplicated: traces_with_duplicates(spans),
+            split: traces_with_duplicates(
+                ids.map(|id| (TraceFilter::fingerprint(*id), id)).collect(),
+            ),
+            duplicated: traces_with_duplicates(parts.iter().flat_map(span_hashes).collect()),
         })
     }
 }

@@ -21,10 +21,10 @@ const FULL_BLOCKS: u64 = 4;
 const FULL_BYTES: u64 = 1 << 30;
 /// Bytes that a split trace takes in the lists of its two blocks.
 const SPLIT_TRACE_BYTES: u64 = 22;
-/// A new partition is compared with all that overlap it in time. Large partitions are therefore only made of blocks this old.
+/// Large partitions are only made of blocks this old, because newer blocks are still likely to be merged.
 const MIN_LARGE_MERGE_AGE: Duration = Duration::from_hours(1);
 /// After this time a partition loses the entries of removed blocks, and is compared with all other partitions.
-pub(super) const MAX_STALE: Duration = Duration::from_hours(24);
+const MAX_STALE: Duration = Duration::from_hours(24);
 /// Limits the size of a partition's entry in the catalogue, and the duration of a step.
 const MAX_BLOCKS: usize = 256;
 
@@ -61,7 +61,7 @@ pub fn next_step(
     policy: &MergePolicy,
 ) -> Option<IndexStep> {
     plan_empty_partition_removal(blocks)
-        .or_else(|| plan_indexing(blocks, candidates, policy))
+        .or_else(|| plan_indexing(candidates, policy))
         .or_else(|| plan_merge(blocks, &policy.sizes))
         .or_else(|| plan_stale_partition_rewrite(blocks, policy.now))
 }
@@ -73,19 +73,12 @@ fn plan_empty_partition_removal(blocks: &TenantBlocks) -> Option<IndexStep> {
     (!empty.is_empty()).then_some(IndexStep::Remove(empty))
 }
 
-fn plan_indexing(
-    blocks: &TenantBlocks,
-    candidates: &[Arc<BlockMeta>],
-    policy: &MergePolicy,
-) -> Option<IndexStep> {
+fn plan_indexing(candidates: &[Arc<BlockMeta>], policy: &MergePolicy) -> Option<IndexStep> {
     let sizes = &policy.sizes;
     let traces = |metas: &[Arc<BlockMeta>]| metas.iter().map(|meta| meta.traces).sum::<u64>();
     let is_due =
         |meta: &Arc<BlockMeta>| policy.now.since(last_arrival_time(meta)) >= policy.quiet_period;
-    let is_large = traces(&blocks.metas) >= sizes.min_indexed_traces();
-    if !(is_large || candidates.iter().any(|meta| meta.is_striped()))
-        || !(traces(candidates) >= sizes.max_stripe_traces() || candidates.iter().any(is_due))
-    {
+    if traces(candidates) < sizes.max_stripe_traces() && !candidates.iter().any(is_due) {
         return None;
     }
     // The newest first, because most queries are for those.
@@ -102,6 +95,15 @@ fn plan_indexing(
 
 pub(super) fn is_partition_full(traces: u64, sizes: &SizeLimits) -> bool {
     traces >= FULL_BLOCKS * sizes.block_spans
+}
+
+/// Whether every trace of a partition must now be looked up in all other partitions.
+pub(super) fn is_due_for_full_comparison(partition: &IndexPartition, now: UnixNano) -> bool {
+    // Release 613eef3b did not look up rootless traces, so queries are partial until this is done.
+    let is_from_earlier_release = partition.version == 0 && partition.may_lack_split_traces();
+    is_from_earlier_release
+        || partition.compared != ComparisonCoverage::All
+            && now.since(partition.created_at()) >= MAX_STALE
 }
 
 fn plan_merge(blocks: &TenantBlocks, sizes: &SizeLimits) -> Option<IndexStep> {
@@ -139,8 +141,8 @@ fn plan_stale_partition_rewrite(blocks: &TenantBlocks, now: UnixNano) -> Option<
         let all: u64 = partition.blocks.iter().map(|it| it.traces).sum();
         let live = blocks.partitions.live_blocks(partition);
         let live: u64 = live.map(|it| it.traces).sum();
-        let is_stale = live < all || partition.compared != ComparisonCoverage::All;
-        2 * live < all || is_stale && now.since(partition.created_at()) >= MAX_STALE
+        let is_stale = live < all && now.since(partition.created_at()) >= MAX_STALE;
+        2 * live < all || is_stale || is_due_for_full_comparison(partition, now)
     };
     let due = blocks.partitions.all().iter().find(is_due)?;
     Some(IndexStep::Merge(vec![Arc::clone(due)]))

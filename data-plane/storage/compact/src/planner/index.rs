@@ -51,12 +51,10 @@ impl<S: ControlChannel> CompactionPlanner<S> {
             self.control.plan_job(tenant.as_str(), index, 3).await?;
         }
         let waiting: u64 = unindexed.iter().map(|meta| meta.traces).sum();
-        let traces: u64 = blocks.metas.iter().map(|meta| meta.traces).sum();
         let lacks_index = |meta: &Arc<BlockMeta>| {
             store.may_modify(meta) && blocks.partitions.find_for_block(meta.block).is_none()
         };
-        let is_index_coming =
-            traces >= policy.sizes.min_indexed_traces() && blocks.metas.iter().any(lacks_index);
+        let is_index_coming = blocks.metas.iter().any(lacks_index);
         let again = if is_index_due && waiting >= policy.sizes.max_stripe_traces() {
             // Every first query reads the filters of these blocks, so a large tenant must not collect many.
             self.settings.busy_interval.min(LARGE_TENANT_CYCLE)

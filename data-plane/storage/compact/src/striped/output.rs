@@ -155,6 +155,10 @@ impl<'a> StripedBlockSink<'a> {
         } = *open;
         let (appended, mut meta) = takt_kit::blocking(move || writer.finish()).await?;
         meta.takt.is_part = is_part;
+        if is_part || !self.staged.is_empty() {
+            // No single part can stand for the sources.
+            meta.takt.origins.clear();
+        }
         let factors = self.sources.iter().map(|meta| meta.replication_factor);
         meta.replication_factor = factors.min().unwrap_or(1);
         upload.write(&appended).await?;

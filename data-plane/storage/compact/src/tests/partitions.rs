@@ -1,6 +1,6 @@
 //! The steps of the index job.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,11 +16,9 @@ use crate::index::IndexStep;
 use crate::plan::plan_merges;
 
 #[tokio::test]
-async fn a_small_tenant_gets_no_partition() {
+async fn a_tenant_with_one_trace_is_indexed() {
     let tenant = Tenant::new();
-    tenant.put(0, &spans(0..39, 1)).await;
-    assert_eq!(tenant.settle().await, 0);
-    tenant.put(0, &spans(39..40, 1)).await;
+    tenant.put(0, &spans(0..1, 1)).await;
     assert_eq!(tenant.settle().await, 1);
     assert!(tenant.checked().await.is_complete());
 }
@@ -135,20 +133,32 @@ async fn different_traces_with_the_same_hash_are_not_listed_as_split() {
 }
 
 #[tokio::test]
-async fn a_distant_partition_is_compared_after_a_day() {
+async fn a_distant_part_is_found_at_once_if_it_is_rootless_and_otherwise_after_a_day() {
     let tenant = Tenant::new();
     tenant.put_indexed(0, &spans(0..400, 1)).await;
-    tenant.put_indexed(50, &spans(0..1, 2)).await;
+    // Trace 0 gets a span without its parent, and trace 1 a second root.
+    tenant
+        .put_indexed(50, &[spans(0..1, 2), spans(1..2, 0)].concat())
+        .await;
     assert_eq!(tenant.settle().await, 0);
+    let stored = tenant.checked().await;
     assert_eq!(
-        tenant.checked().await.partitions()[1].compared,
+        stored.partitions()[1].compared,
         ComparisonCoverage::Overlapping
+    );
+    let fingerprint = TraceFilter::fingerprint(trace_id(0));
+    assert_eq!(
+        stored.listed_fingerprints().await,
+        BTreeSet::from([fingerprint])
     );
     tenant.clock.advance(25 * HOUR);
     assert_eq!(tenant.settle().await, 1);
     let stored = tenant.checked().await;
     assert!(stored.is_complete());
-    assert_eq!(stored.split_traces(), BTreeMap::from([(0, false)]));
+    assert_eq!(
+        stored.split_traces(),
+        BTreeMap::from([(0, false), (1, false)])
+    );
 }
 
 #[tokio::test]

@@ -167,13 +167,10 @@ impl Snapshot {
             let postings = postings.filter_map(|(hash, stripe)| Some((hash, stripe?)));
             assert_eq!(BTreeSet::from_iter(postings), expected);
             if let Some((hash, stripe)) = expected.last() {
-                assert!(
-                    reader
-                        .find_stripes(run, *hash)
-                        .await
-                        .unwrap()
-                        .contains(stripe)
-                );
+                let found = reader
+                    .find_stripes(run, &[*hash], SortedPostingRun::VALUE_BITS)
+                    .await;
+                assert!(found.unwrap().iter().any(|it| it.1 == *stripe));
             }
         }
     }
@@ -193,6 +190,14 @@ impl Snapshot {
             BTreeSet::from_iter(listed.map(|it| (it.block, it.number))),
             copied
         );
+    }
+
+    pub(super) async fn listed_fingerprints(&self) -> BTreeSet<u64> {
+        self.listed(false)
+            .await
+            .into_iter()
+            .map(|it| it.number)
+            .collect()
     }
 
     /// Reads the lists of split or copied traces of all indexed blocks, and leaves out the stripes of other blocks.

@@ -6,7 +6,7 @@ use takt_block::BlockMeta;
 use takt_follower::ControlChannel;
 use takt_model::{TenantId, TimeRange};
 use takt_store::BlockDisposal;
-use takt_trace::{SpanColumns, reorder};
+use takt_trace::SpanColumns;
 use takt_wire::takt::control::log::v1 as log;
 
 use super::{CompactionWorker, JobError, ProgressCounter};
@@ -14,6 +14,7 @@ use crate::plan::{expired_unreadable_blocks, expiry_time, retention_start};
 use crate::retention::format_duration;
 use crate::rewrite::RewriteError;
 use crate::select::TraceSelector;
+use crate::split_traces::TenantSplitTraces;
 
 impl<S: ControlChannel> CompactionWorker<S> {
     /// Removes the blocks that are too old, except for traces that are kept longer.
@@ -36,40 +37,50 @@ impl<S: ControlChannel> CompactionWorker<S> {
         let due: Vec<Arc<BlockMeta>> = due.cloned().collect();
         progress.reset(due.len());
         let mut gone = expired_unreadable_blocks(&listed.unreadable, &limits, now);
-        for meta in due {
-            let retention_base = retention_start(&meta);
-            let longer = limits
-                .keeps
-                .iter()
-                .filter(|rule| retention_base.plus(rule.keep) > now);
-            let longer: Vec<_> = longer.collect();
-            let Some(next) = longer
-                .iter()
-                .map(|rule| retention_base.plus(rule.keep))
-                .min()
-            else {
+        let mut splits = None;
+        for meta in &due {
+            let base = retention_start(meta);
+            let longer = Vec::from_iter(
+                limits
+                    .keeps
+                    .iter()
+                    .filter(|rule| base.plus(rule.keep) > now),
+            );
+            let Some(next) = longer.iter().map(|rule| base.plus(rule.keep)).min() else {
                 gone.push(meta.block);
                 progress.increment();
                 continue;
             };
-            let selectors = longer
-                .iter()
-                .map(|rule| TraceSelector::new(&rule.query, TimeRange::ALL));
-            let selectors: Vec<TraceSelector> =
-                selectors.collect::<Result<_, _>>().map_err(|error| {
-                    // Nothing is deleted because of a typing error.
-                    JobError::Permanent(format!(
-                        "the tenant's `compaction.keep` is invalid: {error}"
-                    ))
-                })?;
-            let selectors = Arc::new(selectors);
-            let keep = move |columns: SpanColumns| select_matching_traces(&columns, &selectors);
+            let selectors = compile_selectors(longer.iter().map(|rule| rule.query.as_str()))?;
+            let evaluate = async {
+                let splits: &TenantSplitTraces = match &mut splits {
+                    Some(splits) => splits,
+                    none => {
+                        let (store, loose) = (catalogue.store().uncached(), SpanColumns::default());
+                        none.insert(TenantSplitTraces::find(store, &listed, &due, loose).await?)
+                    }
+                };
+                splits.evaluate(meta, &Arc::new(selectors)).await
+            };
+            let matches = match Box::pin(evaluate).await {
+                Ok(matches) => matches,
+                // The planner plans another job, which does without the damaged block.
+                Err(error) => {
+                    self.parts.quarantine_if_damaged(tenant, error).await?;
+                    break;
+                }
+            };
+            let keep = move |spans: SpanColumns| matches.select(&spans);
             let options = self.rewrite_options(tenant, Some(next), BlockDisposal::Expire);
-            match self
-                .rewrite_blocks(tenant, &[meta], options, Some(Arc::new(keep)), &mut result)
-                .await
-            {
-                // Somebody merged it; the next one has it.
+            let rewrite = self.rewrite_blocks(
+                tenant,
+                std::slice::from_ref(meta),
+                options,
+                Some(Arc::new(keep)),
+                &mut result,
+            );
+            match rewrite.await {
+                // If a merge has replaced the block, the next job handles its replacement.
                 Ok(()) | Err(RewriteError::Gone(_) | RewriteError::Quarantined(_)) => {
                     progress.increment()
                 }
@@ -92,15 +103,17 @@ impl<S: ControlChannel> CompactionWorker<S> {
     }
 }
 
-/// Returns the traces that at least one selector matches.
-fn select_matching_traces(columns: &SpanColumns, selectors: &[TraceSelector]) -> SpanColumns {
-    let kept = selectors
-        .iter()
-        .flat_map(|selector| selector.matching_traces(columns));
-    let kept: Vec<u32> = kept
-        .filter_map(|trace| columns.traces.find(trace))
-        .collect();
-    reorder::select_traces(columns, &kept)
+/// Compiles the queries of `compaction.keep`. A typing error fails the job, so that nothing is deleted because of it.
+fn compile_selectors<'a>(
+    queries: impl Iterator<Item = &'a str>,
+) -> Result<Vec<TraceSelector>, JobError> {
+    let selectors = queries.map(|query| TraceSelector::new(query, TimeRange::ALL));
+    let invalid = |error| {
+        JobError::Permanent(format!(
+            "the tenant's `compaction.keep` is invalid: {error}"
+        ))
+    };
+    selectors.collect::<Result<_, _>>().map_err(invalid)
 }
 
 #[cfg(test)]

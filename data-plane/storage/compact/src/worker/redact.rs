@@ -1,11 +1,11 @@
 //! Takes traces out of everything that is stored of a tenant.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use takt_block::{BlockMeta, TraceFilter};
+use takt_block::BlockMeta;
 use takt_follower::ControlChannel;
 use takt_lane::quarantine::QuarantineFile;
 use takt_model::{BlockId, TenantId, TimeRange, TraceId, UnixNano};
@@ -17,6 +17,7 @@ use uuid::Uuid;
 use super::{CompactionWorker, JobError, ProgressCounter};
 use crate::rewrite::RewriteError;
 use crate::select::TraceSelector;
+use crate::split_traces::TenantSplitTraces;
 
 /// Blocks that others replace while traces are taken out are looked for again, so often.
 const MAX_ROUNDS: usize = 10;
@@ -59,8 +60,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
             } else {
                 let selector =
                     TraceSelector::new(&job.query, window).map_err(JobError::Permanent)?;
-                Box::pin(worker.search_traces(tenant, Arc::new(selector), window, only, progress))
-                    .await?
+                Box::pin(worker.search_traces(tenant, selector, window, only, progress)).await?
             });
         }
         let mut result = log::JobResult {
@@ -271,99 +271,55 @@ impl<S: ControlChannel> CompactionWorker<S> {
             .map(drop)
     }
 
-    /// The traces that a query finds, wherever their parts are.
+    /// Returns the traces that a query matches, wherever their parts are. Damaged blocks are quarantined.
     async fn search_traces(
         &self,
         tenant: &TenantId,
-        selector: Arc<TraceSelector>,
+        selector: TraceSelector,
         window: TimeRange,
         only: Option<BlockId>,
         progress: &ProgressCounter,
     ) -> Result<BTreeSet<TraceId>, JobError> {
-        let listed = self.list_including_expired(tenant).await?;
-        let near = listed.metas.iter().filter(|meta| meta.overlaps(window));
-        let near = near.filter(|meta| only.is_none_or(|only| only == meta.block));
-        let near: Vec<&Arc<BlockMeta>> = near.collect();
-        progress.reset(near.len());
-        let set_aside = self.process_quarantined_files(tenant, only, |_, columns| Ok(columns));
-        let mut parts = set_aside.await?;
-        let beside = parts.iter().flat_map(|columns| &columns.traces.id);
-        let mut filters = vec![TraceFilter::from_ids(beside)];
-        for meta in &near {
-            match self.read_stripe_trace_filters(meta).await {
-                Ok(of_block) => filters.extend(of_block),
+        let selectors = Arc::new(vec![selector]);
+        let quarantined = self
+            .process_quarantined_files(tenant, only, |_, spans| Ok(spans))
+            .await?;
+        loop {
+            let stored = self.list_including_expired(tenant).await?;
+            let mut targets = stored.metas.clone();
+            targets
+                .retain(|meta| meta.overlaps(window) && only.is_none_or(|only| only == meta.block));
+            let loose = reorder::dedup_spans(reorder::join(&quarantined));
+            match Box::pin(self.search_blocks(&stored, &targets, loose, &selectors, progress)).await
+            {
+                Ok(traces) => return Ok(traces),
                 Err(error) => _ = self.parts.quarantine_if_damaged(tenant, error).await?,
             }
         }
-        let several = split_trace_fingerprints(&filters);
-        let mut held: usize = parts.iter().map(SpanColumns::memory).sum();
-        let mut traces = BTreeSet::new();
-        for meta in near {
-            let (found, part) = match self.search_block(meta, &selector, &several).await {
-                Ok(result) => result,
-                Err(error) => {
-                    self.parts.quarantine_if_damaged(tenant, error).await?;
-                    continue;
-                }
-            };
-            traces.extend(found);
-            held += part.memory();
-            parts.push(part);
-            if 2 * held > self.settings.memory_bytes {
-                return Err(JobError::Permanent(format!(
-                    "traces spread over several blocks need {held} bytes of memory, more than half of `compaction.memory_bytes`; use a shorter time range"
-                )));
+    }
+
+    async fn search_blocks(
+        &self,
+        stored: &TenantBlocks,
+        targets: &[Arc<BlockMeta>],
+        loose: SpanColumns,
+        selectors: &Arc<Vec<TraceSelector>>,
+        progress: &ProgressCounter,
+    ) -> Result<BTreeSet<TraceId>, takt_store::Error> {
+        progress.reset(targets.len());
+        let store = self.parts.catalogue.store().uncached();
+        let splits = TenantSplitTraces::find(store.clone(), stored, targets, loose).await?;
+        let mut traces = splits.evaluate_loose(selectors);
+        for meta in targets {
+            let matches = Arc::new(splits.evaluate(meta, selectors).await?);
+            let mut groups = store.stream_row_groups(meta).await?;
+            while let Some(RowGroupSpans { spans, .. }) = groups.next().await? {
+                let matches = Arc::clone(&matches);
+                traces.extend(takt_kit::blocking(move || matches.among(&spans)).await);
             }
             progress.increment();
         }
-        let search = move || selector.matching_traces(&reorder::dedup_spans(reorder::join(&parts)));
-        traces.extend(takt_kit::blocking(search).await);
         Ok(traces)
-    }
-
-    /// Returns the traces of each stripe of a block.
-    async fn read_stripe_trace_filters(
-        &self,
-        meta: &Arc<BlockMeta>,
-    ) -> Result<Vec<TraceFilter>, takt_store::Error> {
-        let (store, mut filters) = (self.parts.catalogue.store(), Vec::new());
-        for stripe in &*store.read_stripes(meta).await? {
-            filters.push(store.read_trace_filter(stripe).await?);
-        }
-        Ok(filters)
-    }
-
-    /// What a query finds in a block, a group at a time, and its parts of the traces that lie in several.
-    async fn search_block(
-        &self,
-        meta: &Arc<BlockMeta>,
-        selector: &Arc<TraceSelector>,
-        several: &Arc<HashSet<u64>>,
-    ) -> Result<(BTreeSet<TraceId>, SpanColumns), takt_store::Error> {
-        let store = self.parts.catalogue.store().uncached();
-        let (mut groups, mut result) = (
-            store.stream_row_groups(meta).await?,
-            <(BTreeSet<_>, _)>::default(),
-        );
-        while let Some(RowGroupSpans { spans: columns, .. }) = groups.next().await? {
-            let (requested, several) = (Arc::clone(selector), Arc::clone(several));
-            let search = move || {
-                let (mut found, mut parts) = result;
-                // A part may be what the whole is not.
-                let is_whole =
-                    |trace: &TraceId| !several.contains(&TraceFilter::fingerprint(*trace));
-                found.extend(
-                    requested
-                        .matching_traces(&columns)
-                        .into_iter()
-                        .filter(is_whole),
-                );
-                reorder::append(&mut parts, &select_split_traces(&columns, &several));
-                (found, parts)
-            };
-            result = takt_kit::blocking(search).await;
-        }
-        Ok(result)
     }
 
     /// The blocks that have some of the traces, for certain.
@@ -428,30 +384,6 @@ impl<S: ControlChannel> CompactionWorker<S> {
         }
         Ok(present)
     }
-}
-
-/// The [numbers](TraceFilter::fingerprint) of traces that more than one filter has.
-fn split_trace_fingerprints(filters: &[TraceFilter]) -> Arc<HashSet<u64>> {
-    /// All numbers at once may be too many for memory.
-    const SHARDS: u64 = 16;
-    let shard = |shard: u64| {
-        let mut numbers: Vec<u64> = filters
-            .iter()
-            .flat_map(TraceFilter::fingerprints)
-            .filter(|number| number % SHARDS == shard)
-            .collect();
-        numbers.sort_unstable();
-        let twice = numbers.windows(2).filter(|pair| pair[0] == pair[1]);
-        twice.map(|pair| pair[0]).collect::<Vec<u64>>()
-    };
-    Arc::new((0..SHARDS).flat_map(shard).collect())
-}
-
-fn select_split_traces(columns: &SpanColumns, several: &HashSet<u64>) -> SpanColumns {
-    let ids = (0..).zip(&columns.traces.id);
-    let parts = ids.filter(|(_, id)| several.contains(&TraceFilter::fingerprint(**id)));
-    let parts: Vec<u32> = parts.map(|(trace, _)| trace).collect();
-    reorder::select_traces(columns, &parts)
 }
 
 fn without_traces(columns: &SpanColumns, traces: &BTreeSet<TraceId>) -> SpanColumns {

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use takt_block::BlockMeta;
-use takt_block::partition::{IndexPartition, IndexedBlock, PartitionId, SplitTraceLists};
+use takt_block::partition::{
+    ComparisonCoverage, IndexPartition, IndexedBlock, PartitionId, SplitTraceLists,
+};
 use takt_model::{BlockId, TenantId};
 
 use super::{CatalogueChange, CatalogueReader};
@@ -45,7 +47,7 @@ impl PartitionState {
 }
 
 /// The partitions of a tenant at one moment.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct IndexPartitions {
     all: Vec<Arc<IndexPartition>>,
     /// For each of the tenant's blocks that is indexed: the positions of its partition and of its entry there.
@@ -55,19 +57,46 @@ pub struct IndexPartitions {
 
 impl IndexPartitions {
     pub(super) fn new(state: &PartitionState, metas: &BTreeMap<BlockId, Arc<BlockMeta>>) -> Self {
+        let readable = state
+            .current
+            .iter()
+            .filter(|it| it.version <= IndexPartition::VERSION);
+        Self::from_partitions(readable.cloned().map(Arc::new), |block| {
+            metas.contains_key(block)
+        })
+    }
+
+    fn from_partitions(
+        all: impl Iterator<Item = Arc<IndexPartition>>,
+        has_block: impl Fn(&BlockId) -> bool,
+    ) -> Self {
         let mut this = Self::default();
-        for (at, partition) in state.current.iter().enumerate() {
+        for (at, partition) in all.enumerate() {
             for (entry, indexed) in partition.blocks.iter().enumerate() {
-                if !indexed.is_removed && metas.contains_key(&indexed.block) {
+                if !indexed.is_removed && has_block(&indexed.block) {
                     this.indexed.insert(indexed.block, (at, entry));
                 }
             }
             for (entry, lists) in partition.splits.iter().enumerate() {
                 this.lists.entry(lists.block).or_default().push((at, entry));
             }
-            this.all.push(Arc::new(partition.clone()));
+            this.all.push(partition);
         }
         this
+    }
+
+    /// Returns the partitions except `ignored`, whose blocks then count as not indexed.
+    #[must_use]
+    pub fn without(&self, ignored: &[PartitionId]) -> Self {
+        let others = self.all.iter().filter(|it| !ignored.contains(&it.id));
+        Self::from_partitions(others.cloned(), |block| self.indexed.contains_key(block))
+    }
+
+    /// Whether partitions list the traces that a block shares with other such blocks.
+    #[must_use]
+    pub fn lists_split_traces_of(&self, block: BlockId) -> bool {
+        let indexed = self.find_for_block(block);
+        indexed.is_some_and(|(partition, _)| partition.compared != ComparisonCoverage::Nothing)
     }
 
     /// Returns all partitions, in the order in which they were added.

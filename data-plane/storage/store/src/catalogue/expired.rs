@@ -148,10 +148,17 @@ fn blocks_derived_from_restored(
     let mut subsets = BTreeSet::new();
     loop {
         let is_new_subset = |meta: &&Arc<BlockMeta>| {
-            let sources = &meta.takt.replaces;
-            !sources.is_empty()
-                && sources.iter().all(|source| covered.contains(source))
-                && !subsets.contains(&meta.block)
+            // A redaction or a merge gives either block a new ID. The origins stay the same.
+            let is_restored = |origin: &BlockId| {
+                let mut wider = restored
+                    .iter()
+                    .filter(|it| it.takt.expires < meta.takt.expires);
+                wider.any(|it| it.origins_or_self().contains(origin))
+            };
+            let (sources, origins) = (&meta.takt.replaces, &meta.takt.origins);
+            let is_derived = !sources.is_empty() && sources.iter().all(|it| covered.contains(it))
+                || !origins.is_empty() && origins.iter().all(is_restored);
+            is_derived && !subsets.contains(&meta.block)
         };
         let found = restored.iter().chain(active).filter(is_new_subset);
         let found: Vec<BlockId> = found.map(|meta| meta.block).collect();

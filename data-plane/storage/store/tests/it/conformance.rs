@@ -144,6 +144,8 @@ fn partition(id: u128, object: Extent) -> IndexPartition {
         traces: run,
         values: run,
         compared: ComparisonCoverage::All,
+        version: IndexPartition::VERSION,
+        has_unchecked_traces: false,
         splits: Vec::new(),
     }
 }

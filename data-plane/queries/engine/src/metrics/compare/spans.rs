@@ -7,7 +7,7 @@ use std::ops::AddAssign;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
-use takt_trace::aggregates::exemplar_trace_rank;
+use takt_trace::span_groups::exemplar_trace_rank;
 use takt_trace::{Dict, KeyColumn, SparseColumn};
 use takt_traceql::Field;
 

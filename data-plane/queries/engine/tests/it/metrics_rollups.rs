@@ -1,21 +1,19 @@
-//! Aggregates and rollups give the same series and exemplars as a scan of their spans, for every plan that fits them.
+//! Rollups give the same series and exemplars as a scan of their spans, for every plan that fits them.
 
 #![expect(clippy::unwrap_used, reason = "a failed expectation is a failed test")]
 
 use std::collections::BTreeMap;
 
 use takt_block::rollup::{decode, decode_with_detail, encode, encode_detail};
-use takt_engine::metrics::{
-    MetricsOptions, MetricsPlan, PartialMetrics, accumulate_rollup, partial_from_block_aggregates,
-};
+use takt_engine::metrics::{MetricsOptions, MetricsPlan, PartialMetrics, accumulate_rollup};
 use takt_engine::{EvalAborted, EvalContext, SteppedTimeRange, compute_partial_metrics};
 use takt_model::{TimeRange, UnixNano};
 use takt_policy::trace_state::span_weight;
-use takt_trace::aggregates::{MINUTE, SERVICE, SpanAggregates, SpanGroupKey, mix_bits};
 use takt_trace::reorder::{cluster_by_trace, select_traces};
 use takt_trace::rollup::{
     ActivityMeasures, Rollup, RollupDetailLevel, SpanGroupRollup, fine_bucket_index,
 };
+use takt_trace::span_groups::{MINUTE, SERVICE, SpanGroupKey, mix_bits};
 use takt_trace::{SpanColumns, SpanKind, SpanStatusCode, SparseColumn, ValueRef};
 use takt_traceql::{QueryBody, parse};
 
@@ -25,7 +23,7 @@ const HOUR: u64 = 60 * MINUTE;
 /// Start, end and step of an interval that contains the whole corpus.
 const WHOLE: (u64, u64, u64) = (WITHIN - HOUR, WITHIN + HOUR, MINUTE);
 
-/// Queries that fit aggregates and rollups.
+/// Queries that fit rollups.
 const QUERIES: [&str; 8] = [
     "{ } | rate()",
     "{ } | count_over_time() by (resource.service.name, name, kind, status)",
@@ -36,7 +34,7 @@ const QUERIES: [&str; 8] = [
     "{ !(nestedSetParent = -1) } | histogram_over_time(duration) by (status)",
     "{ kind = server } | quantile_over_time(duration, .5, .99) by (resource.service.name)",
 ];
-/// Intervals that fit aggregates and rollups, each with a limit on groups.
+/// Intervals that fit rollups, each with a limit on groups.
 const INTERVALS: [((u64, u64, u64), usize); 4] = [
     ((WITHIN - HOUR, WITHIN + HOUR, MINUTE), 10_000),
     ((WITHIN, WITHIN + 3 * HOUR + 1, 3 * MINUTE), 3),
@@ -103,30 +101,7 @@ fn starts(columns: &SpanColumns) -> TimeRange {
 }
 
 #[test]
-fn aggregates_contribute_what_their_spans_do() {
-    let (spans, scope) = (spans(), EvalContext::new(TimeRange::ALL, &|| true));
-    let aggregates = SpanAggregates::from_spans(&spans, usize::MAX).unwrap();
-    assert!(SpanAggregates::from_spans(&spans, aggregates.cells.len() - 1).is_none());
-    for query in QUERIES {
-        for (interval, max_groups) in INTERVALS {
-            let plan = plan(query, interval, max_groups);
-            assert!(
-                plan.can_use_block_aggregates(starts(&spans)),
-                "{query} {interval:?}"
-            );
-            let scanned = compute_partial_metrics(&spans, &plan, &scope).unwrap();
-            let counted =
-                partial_from_block_aggregates(&aggregates, &spans.traces.id, &plan, &scope);
-            assert!(!scanned.groups.is_empty(), "{query} {interval:?}");
-            // Examples of counts have no number, which equals none.
-            let [counted, scanned] = [counted.unwrap(), scanned].map(|it| format!("{it:?}"));
-            assert!(counted == scanned, "{query} {interval:?}");
-        }
-    }
-}
-
-#[test]
-fn what_they_cannot_tell_is_not_asked_of_them() {
+fn plans_that_rollups_cannot_answer_do_not_use_them() {
     let (starts, whole) = (starts(&spans()), (WITHIN - HOUR, WITHIN + HOUR, MINUTE));
     for query in [
         "{ duration > 1s } | rate()",
@@ -144,7 +119,6 @@ fn what_they_cannot_tell_is_not_asked_of_them() {
         "{ } | rate() with (extrapolate=true)",
     ] {
         let plan = plan(query, whole, 10);
-        assert!(!plan.can_use_block_aggregates(starts), "{query}");
         assert_eq!(
             plan.can_use_rollups(starts),
             query.contains("extrapolate"),
@@ -160,7 +134,6 @@ fn what_they_cannot_tell_is_not_asked_of_them() {
         (WITHIN, WITHIN + HOUR, HOUR),
     ] {
         let plan = plan("{ } | rate()", interval, 10);
-        assert!(!plan.can_use_block_aggregates(starts), "{interval:?}");
         assert!(!plan.can_use_rollups(starts), "{interval:?}");
     }
     let bound = r#"{ } | rate() with (extrapolate=true, bound="upper")"#;
@@ -402,12 +375,11 @@ fn fine_histograms_match_the_spans_and_the_detail_can_be_merged() {
 }
 
 #[test]
-fn spans_have_a_rollup_exactly_if_they_have_aggregates() {
+fn spans_have_no_rollup_if_there_are_too_many_groups_or_a_span_is_uncountable() {
     let mut spans = sampled(&spans(), 7);
-    let cells = SpanAggregates::from_spans(&spans, usize::MAX)
+    let cells = Rollup::from_spans(&spans, usize::MAX)
         .unwrap()
-        .cells
-        .len();
+        .span_group_count();
     assert_eq!(
         Rollup::from_spans(&spans, cells)
             .unwrap()

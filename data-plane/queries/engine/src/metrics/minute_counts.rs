@@ -1,11 +1,11 @@
-//! Metrics from what a block has counted beforehand, wherever that gives the partial that its spans give (ADR 74).
+//! Decides which metrics queries can be computed from span counts by minute, and computes their groups from such counts.
 
-use takt_model::{TimeRange, TraceId};
-use takt_trace::aggregates::{MAX_EXEMPLARS, MINUTE, SERVICE, SpanAggregates};
+use takt_model::TimeRange;
+use takt_trace::span_groups::{MAX_EXEMPLARS, MINUTE, SERVICE};
 use takt_trace::{Column, SpanColumns};
 use takt_traceql::{Field, Intrinsic, MetricsFunction, SpansetExpr, Stage};
 
-use super::accumulate::{MetricsScan, compute_partial_metrics};
+use super::accumulate::MetricsScan;
 use super::first_value::FirstValueReader;
 use super::partial::PartialMetrics;
 use super::weight::RowWeights;
@@ -13,7 +13,7 @@ use super::{MetricsPlan, SteppedTimeRange, matching, referenced_fields};
 use crate::{Bitmap, EvalAborted, EvalContext};
 
 impl MetricsPlan {
-    /// Whether it judges spans one by one, and by nothing that aggregates lack.
+    /// Whether the plan evaluates each span alone, and uses only the fields that rollups have.
     #[must_use]
     pub fn needs_only_preaggregated_fields(&self) -> bool {
         let (query, duration) = (&self.query, Field::intrinsic(Intrinsic::Duration));
@@ -36,15 +36,6 @@ impl MetricsPlan {
         // Of `nestedSetParent`, only the question for roots does without the tree.
         let reads_tree = || matching::predicate_columns(&query.pipeline).has(&Column::Parent);
         counts && has_all && query.pipeline.stages.iter().all(is_filter) && !reads_tree()
-    }
-
-    /// Whether [`partial_from_block_aggregates`] will do for spans that start within `starts`.
-    #[must_use]
-    pub fn can_use_block_aggregates(&self, starts: TimeRange) -> bool {
-        // Aggregates store neither weights nor the variances that bounds need, nor fine buckets.
-        !self.uses_sampling_weights()
-            && !self.uses_fine_buckets()
-            && self.can_use_minute_counts(starts)
     }
 
     /// Whether counts by minute give the result of a scan, apart from sample weights, for spans that start within `starts`.
@@ -70,29 +61,6 @@ fn is_preaggregated_field(field: &Field) -> bool {
     let intrinsics = [Intrinsic::Name, Intrinsic::Kind, Intrinsic::Status];
     intrinsics.map(Field::intrinsic).contains(field)
         || *field == Field::attribute(takt_traceql::Scope::Resource, SERVICE)
-}
-
-/// What [`crate::compute_partial_metrics`] makes of the spans that were aggregated, whose traces have `ids`, for a plan that
-/// [fits](MetricsPlan::can_use_block_aggregates). No trace can be left out.
-///
-/// # Errors
-/// As that.
-pub fn partial_from_block_aggregates(
-    aggregates: &SpanAggregates,
-    ids: &[TraceId],
-    plan: &MetricsPlan,
-    scope: &EvalContext<'_>,
-) -> Result<PartialMetrics, EvalAborted> {
-    debug_assert!(scope.skip.is_none());
-    let mut partial = plan.empty_partial();
-    if plan.max_exemplars() > 0 {
-        partial.exemplars =
-            compute_partial_metrics(&aggregates.exemplar_rows(ids), plan, scope)?.exemplars;
-    }
-    let (columns, counts) = aggregates.to_rows_with_counts();
-    let counts: Vec<f64> = counts.into_iter().map(f64::from).collect();
-    fill_groups_from_counts(&columns, &counts, plan, scope, &mut partial)?;
-    Ok(partial)
 }
 
 /// Fills the groups of `partial` from rows that each stand for `counts[row]` spans.

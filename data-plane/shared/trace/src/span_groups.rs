@@ -1,9 +1,8 @@
-//! Span counts by minute, service, name, kind, status and duration (ADR 74).
+//! The keys by which a [rollup](crate::rollup) groups spans, and the exemplars of such a group.
 //!
-//! A query converts the counts to synthetic spans, so that the engine can filter and group them with the same code as
+//! A query converts the groups to synthetic spans, so that the engine can filter and group them with the same code as
 //! real spans.
 
-use hashbrown::HashMap;
 use takt_model::{SpanId, TraceId};
 
 use crate::attrs::ValueRef;
@@ -15,14 +14,6 @@ pub const MINUTE: u64 = 60_000_000_000;
 pub const MAX_EXEMPLARS: usize = 2;
 /// The key of the service name, which is the only resource attribute by which span counts are grouped.
 pub const SERVICE: &str = "service.name";
-
-#[derive(Debug, Clone, Default)]
-pub struct SpanAggregates {
-    pub services: Dict,
-    pub names: Dict,
-    /// The counts and exemplars of each group of spans (a *cell*), sorted by key.
-    pub cells: Vec<(SpanGroupKey, SpanGroupAggregate)>,
-}
 
 /// The values that the spans of one counted group (a *cell*) have in common.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -38,97 +29,13 @@ pub struct SpanGroupKey {
     pub minute: u32,
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct SpanGroupAggregate {
-    /// A duration histogram, as pairs `(n, count)`. Each pair counts the spans that last more than 2^(n-1) and at most
-    /// 2^n nanoseconds. The pairs are sorted by n, which is below 64. The pair for n = 0 includes zero durations.
-    pub durations: Vec<(u8, u32)>,
-    /// Example spans of this group. They come from the traces with the lowest [pseudo-random
-    /// ranks](exemplar_trace_rank), and each trace contributes its span with the lowest [`exemplar_span_rank`].
-    pub exemplars: Vec<SpanExemplar>,
-}
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SpanExemplar<T = u32> {
-    /// The span's trace. [`SpanAggregates`] stores the trace's index in the trace table of the spans that it counted. A
-    /// [rollup](crate::rollup) stores the trace ID.
+    /// The span's trace: its index in a trace table while spans are counted, and its ID in a finished rollup.
     pub trace: T,
     pub span: SpanId,
     pub start: u64,
     pub duration: u64,
-}
-
-impl SpanAggregates {
-    /// Counts the spans of `columns` by [`SpanGroupKey`]. Returns `None` if there are more than `max_cells` distinct
-    /// keys, if a service name is not a string, or if a span starts in the last minute that a timestamp can express.
-    #[must_use]
-    pub fn from_spans(columns: &SpanColumns, max_cells: usize) -> Option<Self> {
-        let (services, of_resources) = service_codes(columns)?;
-        let ranks: Vec<u64> = columns
-            .traces
-            .id
-            .iter()
-            .copied()
-            .map(exemplar_trace_rank)
-            .collect();
-        let (mut cells, mut names) = (
-            HashMap::<SpanGroupKey, SpanGroupAggregate>::new(),
-            Dict::default(),
-        );
-        for row in 0..columns.len() {
-            let key = SpanGroupKey::from_row(columns, row, &of_resources)?;
-            let span = SpanExemplar::from_row(columns, row);
-            let order = |trace: u32| (ranks[trace as usize], columns.traces.id[trace as usize]);
-            cells.entry(key).or_default().add_span(span, order);
-            if cells.len() > max_cells {
-                return None;
-            }
-        }
-        let mut cells: Vec<_> = cells.into_iter().collect();
-        cells.sort_unstable_by_key(|(key, _)| *key);
-        // Rebuild the dictionary, because `columns` may contain names that no span uses.
-        for (key, _) in &mut cells {
-            key.name = names.intern(columns.names.get(key.name));
-        }
-        Some(Self {
-            services,
-            names,
-            cells,
-        })
-    }
-
-    /// Returns one synthetic span for each group and duration bucket, and the number of real spans that each one
-    /// represents.
-    #[must_use]
-    pub fn to_rows_with_counts(&self) -> (SpanColumns, Vec<u32>) {
-        let (mut columns, mut counts) = (empty_columns(&self.services, &self.names), Vec::new());
-        let trace = columns.traces.find_or_insert(TraceId::default());
-        for (key, cell) in &self.cells {
-            for (power, count) in cell.durations.iter().copied() {
-                append_synthetic_span(
-                    &mut columns,
-                    key,
-                    SpanExemplar::synthetic_span(trace, key, power),
-                );
-                counts.push(count);
-            }
-        }
-        (columns, counts)
-    }
-
-    /// Returns the example spans of all groups as span columns. `ids` is the list of trace IDs into which
-    /// [`SpanExemplar::trace`] points.
-    #[must_use]
-    pub fn exemplar_rows(&self, ids: &[TraceId]) -> SpanColumns {
-        let mut columns = empty_columns(&self.services, &self.names);
-        for (key, cell) in &self.cells {
-            for example in &cell.exemplars {
-                let trace = columns.traces.find_or_insert(ids[example.trace as usize]);
-                append_synthetic_span(&mut columns, key, example.with_trace(trace));
-            }
-        }
-        columns
-    }
 }
 
 impl SpanGroupKey {
@@ -188,17 +95,6 @@ impl<T: Copy> SpanExemplar<T> {
             start: self.start,
             duration: self.duration,
         }
-    }
-}
-
-impl SpanGroupAggregate {
-    fn add_span<O: Ord>(&mut self, span: SpanExemplar, order: impl Fn(u32) -> O) {
-        let power = ceil_log2(span.duration);
-        match self.durations.binary_search_by_key(&power, |it| it.0) {
-            Ok(at) => self.durations[at].1 += 1,
-            Err(at) => self.durations.insert(at, (power, 1)),
-        }
-        offer_exemplar(&mut self.exemplars, span, order);
     }
 }
 

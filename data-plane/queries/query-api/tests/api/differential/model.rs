@@ -1,0 +1,187 @@
+//! Compares every read route with a model, on random traffic in random placements.
+//!
+//! The model is one live segment that has every span once: no blocks, indexes, rollups or split traces. Its counts and traces are
+//! themselves checked against the generated spans. A result may differ from the model's only if it is marked as partial, and only a
+//! seed with a fault or a tiny budget may have partial results.
+
+mod placement;
+mod routes;
+mod traffic;
+
+use std::ops::Range;
+
+use axum::Router;
+use serde_json::Value;
+use takt_model::TenantId;
+use takt_policy::access_filter::{Redaction, VisibilityRule};
+use takt_policy::selector::Selector;
+use takt_query::{Executor, QuerierService, Settings};
+use tonic::service::Routes;
+
+use self::routes::{Request, requests};
+use self::traffic::Traffic;
+use crate::access_filter::for_caller;
+use crate::fixture::{Fixture, Random, ask_of, pages_of};
+use crate::results::{differences, instant_query, partial_reason};
+
+const QUICK_SEEDS: u64 = 8;
+const SEEDS: u64 = 80;
+const THREADS: u8 = 2;
+
+/// The conditions under which a seed's queries run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Conditions {
+    /// Every trace is compared with all others.
+    SmallTenant,
+    /// Too many traces to compare all, so split traces are found by their hints.
+    LargeTenant,
+    /// Too little memory for some queries.
+    TinyBudgets,
+    /// An object of the store is lost.
+    Fault,
+}
+
+#[test]
+fn every_read_route_agrees_with_the_model() {
+    check_seeds(0..QUICK_SEEDS);
+}
+
+#[expect(
+    clippy::disallowed_methods,
+    reason = "`make model-test` chooses the seeds"
+)]
+#[test]
+#[ignore = "takes long; run by `make test-all`"]
+fn every_read_route_agrees_with_the_model_for_many_seeds() {
+    let number = |name: &str| {
+        std::env::var(name)
+            .ok()
+            .map(|it| it.parse::<u64>().unwrap())
+    };
+    let first = number("TAKT_MODEL_FIRST").unwrap_or(QUICK_SEEDS);
+    check_seeds(first..first + number("TAKT_MODEL_SEEDS").unwrap_or(SEEDS));
+}
+
+fn check_seeds(seeds: Range<u64>) {
+    let run = |thread: u8| {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build();
+        let (runtime, own) = (
+            runtime.unwrap(),
+            seeds.clone().skip(thread.into()).step_by(THREADS.into()),
+        );
+        Vec::from_iter(own.filter_map(|seed| {
+            runtime
+                .block_on(Box::pin(check_seed(seed)))
+                .into_iter()
+                .next()
+        }))
+    };
+    let wrong = std::thread::scope(|scope| {
+        let threads = Vec::from_iter((0..THREADS).map(|thread| scope.spawn(move || run(thread))));
+        Vec::from_iter(threads.into_iter().flat_map(|it| it.join().unwrap()))
+    });
+    let first = wrong[..wrong.len().min(8)].join("\n");
+    assert!(
+        wrong.is_empty(),
+        "{} seeds have wrong results:\n{first}",
+        wrong.len()
+    );
+}
+
+/// Returns a description of each wrong result.
+async fn check_seed(seed: u64) -> Vec<String> {
+    let random = &mut Random(seed);
+    let conditions = match seed % 8 {
+        0 | 1 | 4 => Conditions::SmallTenant,
+        2 | 3 | 5 => Conditions::LargeTenant,
+        6 => Conditions::TinyBudgets,
+        _ => Conditions::Fault,
+    };
+    let traffic = Traffic::new(random, conditions == Conditions::LargeTenant);
+    let [model, placed] = [(); 2].map(|()| Fixture::open(Settings::default()));
+    if traffic.is_sampled {
+        model.sample(TenantId::SINGLE).await;
+        placed.sample(TenantId::SINGLE).await;
+    }
+    model.send_at(&traffic.all_spans(), traffic.now).await;
+    check_model(&model, &traffic).await;
+    Box::pin(placement::store(random, &placed, &traffic)).await;
+    let executor = Box::pin(start_executor(random, &placed, conditions)).await;
+
+    let is_restricted = random.below(4) == 0;
+    let [expected_api, api] =
+        [&model.executor, &executor].map(|it| api_for_caller(it, is_restricted));
+    let may_be_partial = matches!(conditions, Conditions::TinyBudgets | Conditions::Fault);
+    let (mut expected, mut found) = (Vec::new(), Vec::new());
+    for request in requests(random, &traffic) {
+        let (of_model, response) = (request.send(&expected_api).await, request.send(&api).await);
+        assert!(
+            matches!(of_model.status, 200 | 404),
+            "{request:?}: {}",
+            of_model.text()
+        );
+        let is_marked = response.status > 404 || partial_reason(&response).is_some();
+        if !(may_be_partial && is_marked) {
+            expected.push((request.label.clone(), request.comparable(&of_model)));
+            found.push((request.label.clone(), request.comparable(&response)));
+        }
+    }
+    drop((api, executor));
+    model.close().await;
+    placed.close().await;
+    let case = format!("seed {seed} ({conditions:?}, restricted: {is_restricted})");
+    differences(&case, &found, &expected)
+}
+
+/// Checks the model's own results against the generated spans.
+async fn check_model(model: &Fixture, traffic: &Traffic) {
+    let (api, (start, end)) = (pages_of(&model.executor), traffic.whole_range());
+    for (filter, expected) in traffic.expected_counts() {
+        let query = format!("{filter} | count_over_time() with (extrapolate=false)");
+        let result = ask_of(
+            &api,
+            &instant_query(&query, &format!("start={start}&end={end}")),
+        )
+        .await
+        .json();
+        let count = result["series"][0].get("value").and_then(Value::as_f64);
+        assert_eq!(count.unwrap_or(0.0), expected as f64, "{query}");
+    }
+    let (trace, spans) = traffic.first_trace();
+    let request = Request::get(format!("/api/v2/traces/{trace}"));
+    let found = request.comparable(&request.send(&api).await);
+    assert_eq!(found["spans"].as_array().map(Vec::len), Some(spans));
+}
+
+async fn start_executor(random: &mut Random, placed: &Fixture, conditions: Conditions) -> Executor {
+    let mut settings = Settings::default();
+    match conditions {
+        Conditions::SmallTenant => {}
+        Conditions::LargeTenant => {
+            settings.trace_index_bytes = placement::budget_for_hints(placed).await
+        }
+        Conditions::TinyBudgets => match random.below(2) {
+            0 => settings.trace_index_bytes = random.below(300),
+            _ => settings.query_memory_bytes = 2_000 << random.below(8),
+        },
+        Conditions::Fault => placement::lose_an_object(random, placed).await,
+    }
+    if random.below(4) == 0 {
+        let querier = QuerierService::new(placed.start_process(Settings::default()).executor);
+        settings.queriers = vec![placed.serve(Routes::new(querier.into_server())).await];
+    }
+    placed.start_process(settings).executor
+}
+
+fn api_for_caller(executor: &Executor, is_restricted: bool) -> Router {
+    if !is_restricted {
+        return pages_of(executor);
+    }
+    let rule = VisibilityRule {
+        allow: vec![Selector::parse(r#"{ resource.team = "red" }"#).unwrap()],
+        deny: Vec::new(),
+    };
+    for_caller(executor, vec![rule], Redaction::default())
+}

@@ -1,0 +1,123 @@
+//! Says where the other parts of some traces can be, so that finding them need not read a tenant's whole index (ADR 112).
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use takt_model::{TimeRange, UnixNano};
+use takt_trace::{NO_ROW, SpanColumns, SpanKind};
+
+use crate::{TraceFilter, covering_range};
+
+/// With more outliers than this, reading the trace filters of their times takes fewer requests than a lookup for each.
+const MAX_OUTLIERS: usize = 256;
+/// The traces of an interval of [`SplitHints::MARGIN`] are outliers if there are fewer than this.
+const MIN_TRACES_PER_INTERVAL: usize = 64;
+
+/// Describes the traces of a block or live segment to the search for split traces.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SplitHints {
+    /// The start and end of each period that has traces, apart from the outliers.
+    periods: Vec<(UnixNano, UnixNano)>,
+    /// The few traces that are very long or far from all others, such as late retries.
+    pub outliers: TraceFilter,
+    /// The start of the earliest outlier.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_outlier: Option<UnixNano>,
+    /// The traces whose missing parent may have run at any time: they have no root, and do not begin with a server span.
+    pub rootless: TraceFilter,
+}
+
+impl SplitHints {
+    /// Traces are compared with all others that ran or arrived within this time. OpenTelemetry's exporters retry for this long.
+    pub const MARGIN: Duration = Duration::from_mins(5);
+
+    /// Computes the hints of spans that have all their columns.
+    #[must_use]
+    pub fn from_spans(spans: &SpanColumns) -> Self {
+        let traces = &spans.traces;
+        let times = |trace: usize| TimeRange {
+            start: UnixNano(traces.start[trace]),
+            end: UnixNano(traces.end[trace]),
+        };
+        // Long traces share the interval `None`.
+        let mut intervals = BTreeMap::<Option<u64>, Vec<usize>>::new();
+        for trace in 0..traces.len() {
+            let TimeRange { start, end } = times(trace);
+            let interval = start.as_secs() / Self::MARGIN.as_secs();
+            let is_short = end.since(start) <= Self::MARGIN;
+            intervals
+                .entry(is_short.then_some(interval))
+                .or_default()
+                .push(trace);
+        }
+        let min_traces = MIN_TRACES_PER_INTERVAL.min(traces.len() / 4);
+        let is_sparse =
+            |key: &Option<u64>, traces: &[usize]| key.is_none() || traces.len() < min_traces;
+        let sparse = intervals
+            .iter()
+            .filter(|(key, traces)| is_sparse(key, traces));
+        let mut outliers = Vec::from_iter(sparse.flat_map(|(_, traces)| traces).copied());
+        match outliers.len() <= MAX_OUTLIERS {
+            true => intervals.retain(|key, traces| !is_sparse(key, traces)),
+            false => outliers.clear(),
+        }
+        let cover = |traces: &Vec<usize>| covering_range(traces.iter().copied().map(times));
+        let periods = intervals
+            .values()
+            .filter_map(cover)
+            .chain(future_starts(spans));
+        let rootless = (0..)
+            .zip(&traces.id)
+            .filter(|(trace, _)| is_rootless(spans, *trace));
+        Self {
+            outliers: TraceFilter::from_ids(outliers.iter().map(|trace| &traces.id[*trace])),
+            first_outlier: cover(&outliers).map(|it| it.start),
+            ..Self::new(periods, TraceFilter::from_ids(rootless.map(|(_, id)| id)))
+        }
+    }
+
+    /// Creates hints without outliers.
+    #[must_use]
+    pub fn new(periods: impl IntoIterator<Item = TimeRange>, rootless: TraceFilter) -> Self {
+        Self {
+            periods: periods.into_iter().map(|it| (it.start, it.end)).collect(),
+            rootless,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the periods that have traces, apart from the outliers.
+    pub fn periods(&self) -> impl Iterator<Item = TimeRange> {
+        self.periods
+            .iter()
+            .map(|&(start, end)| TimeRange { start, end })
+    }
+
+    pub(crate) fn memory(&self) -> usize {
+        size_of_val(&self.periods[..]) + self.outliers.memory() + self.rootless.memory()
+    }
+}
+
+/// The caller of a server span waits for it, so a part that begins with one is close in time to its parent.
+fn is_rootless(spans: &SpanColumns, trace: u32) -> bool {
+    if spans.traces.root[trace as usize] != NO_ROW {
+        return false;
+    }
+    let rows = spans.trace_rows(trace).map(|row| row as usize);
+    let first = rows
+        .map(|row| (spans.start[row], spans.kind[row] != SpanKind::SERVER.0))
+        .min();
+    first.is_some_and(|(_, is_not_server)| is_not_server)
+}
+
+/// Returns the start times of the spans that start after all traces have ended, which means that their clocks were ahead.
+pub(crate) fn future_starts(spans: &SpanColumns) -> Option<TimeRange> {
+    let end = *spans.traces.end.iter().max()?;
+    let future = spans.start.iter().filter(|start| **start > end);
+    covering_range(future.map(|start| TimeRange {
+        start: UnixNano(*start),
+        end: UnixNano(*start),
+    }))
+}

@@ -1,0 +1,88 @@
+//! Finds the traces that several trace filters have in common.
+
+use crate::TraceFilter;
+
+const SOURCE_BITS: u32 = u64::BITS - TraceFilter::BITS;
+
+/// The traces of some sources, such as blocks, in one sorted list. It takes eight bytes per trace.
+#[derive(Debug)]
+pub struct TraceMatcher {
+    /// Each entry is a trace's fingerprint, followed by the position of its source.
+    entries: Vec<u64>,
+}
+
+impl TraceMatcher {
+    /// Takes the filter of each source. There must be fewer than 16 million sources.
+    #[must_use]
+    pub fn new(sources: &[TraceFilter]) -> Self {
+        let count = sources.iter().map(|it| it.fingerprints().len()).sum();
+        let mut entries = Vec::with_capacity(count);
+        for (source, filter) in (0..).zip(sources) {
+            entries.extend(filter.fingerprints().map(|it| it << SOURCE_BITS | source));
+        }
+        entries.sort_unstable();
+        Self { entries }
+    }
+
+    /// Returns the fingerprints that are in more than one source, in ascending order.
+    #[must_use]
+    pub fn repeated(&self) -> Vec<u64> {
+        let traces = self
+            .entries
+            .chunk_by(|one, next| one >> SOURCE_BITS == next >> SOURCE_BITS);
+        let repeated = traces.filter(|entries| entries.len() > 1);
+        repeated.map(|entries| entries[0] >> SOURCE_BITS).collect()
+    }
+
+    /// Returns the fingerprints of `other` that are in any source, in ascending order.
+    #[must_use]
+    pub fn shared_with(&self, other: &TraceFilter) -> Vec<u64> {
+        let mut rest = &self.entries[..];
+        let is_shared = |fingerprint: &u64| {
+            // Both lists are sorted, so the next match is usually near the previous one.
+            let (key, mut step) = (fingerprint << SOURCE_BITS, 1);
+            while rest.get(step).is_some_and(|entry| *entry < key) {
+                step *= 2;
+            }
+            rest = &rest[rest[..step.min(rest.len())].partition_point(|entry| *entry < key)..];
+            rest.first()
+                .is_some_and(|entry| entry >> SOURCE_BITS == *fingerprint)
+        };
+        other.fingerprints().filter(is_shared).collect()
+    }
+
+    /// Returns the positions of the sources that have a trace, in ascending order.
+    pub fn sources(&self, fingerprint: u64) -> impl Iterator<Item = usize> {
+        let first = self
+            .entries
+            .partition_point(|it| it >> SOURCE_BITS < fingerprint);
+        let entries = self.entries[first..]
+            .iter()
+            .take_while(move |it| *it >> SOURCE_BITS == fingerprint);
+        entries.map(|entry| usize::try_from(entry & ((1 << SOURCE_BITS) - 1)).expect("24 bits fit"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn finds_exactly_the_traces_that_filters_share() {
+        let multiples =
+            |of: u64| TraceFilter::from_fingerprints((0..3000 / of).map(|n| n * of).collect());
+        let matcher = TraceMatcher::new(&[multiples(2), TraceFilter::default(), multiples(3)]);
+        assert!(
+            matcher
+                .repeated()
+                .into_iter()
+                .eq(multiples(6).fingerprints())
+        );
+        for other in [1, 5, 499].map(multiples) {
+            let expected = other.fingerprints().filter(|n| n % 2 == 0 || n % 3 == 0);
+            assert!(matcher.shared_with(&other).into_iter().eq(expected));
+        }
+        let sources = [6, 9, 7].map(|trace| Vec::from_iter(matcher.sources(trace)));
+        assert_eq!(sources, [vec![0, 2], vec![2], vec![]]);
+    }
+}

@@ -1,0 +1,454 @@
+//! Finds the traces that have spans in several places (ADR 112).
+//!
+//! One [search](StoreReader::find_split_traces) compares *new* traces with each other and with the indexed blocks. The index job
+//! stores its result in the partition that it writes. Queries, retention and redaction [read these lists](StoreReader::read_split_lists),
+//! and run the same search for the data that is not indexed yet.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use futures::{FutureExt as _, StreamExt as _, stream};
+use takt_block::partition::{
+    IndexPartition, PartitionId, SplitTrace, SplitTraceLists, StripeId, decode_split_traces,
+};
+use takt_block::{BlockMeta, Extent, SplitHints, TraceFilter, TraceMatcher};
+use takt_model::{BlockId, TenantId, TimeRange};
+
+use crate::{Error, IndexPartitions, StoreReader};
+
+/// Stored size of one trace in a filter.
+pub const FILTER_BYTES_PER_TRACE: u64 = 5;
+/// Stored size of one trace in a partition, roughly.
+const RUN_BYTES_PER_TRACE: u64 = 8;
+/// A request for one bucket of a partition counts as this many bytes.
+const LOOKUP_BYTES: u64 = 4 << 10;
+/// Blocks are not indexed in the order of their arrival. A part that was indexed first has not seen the parts that arrived before
+/// it, so those are compared with the stripes of this long a time after them.
+const LATER_ARRIVALS: Duration = Duration::from_hours(1);
+const CONCURRENT_READS: usize = 32;
+/// Lookups of more bytes than this read few partitions at a time, to limit their memory.
+const MAX_CONCURRENT_BYTES: u64 = 32 << 20;
+
+/// The split traces that a caller needs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SplitScope {
+    All,
+    /// At least those that have the same span in several places, as after a client's retry.
+    Duplicated,
+}
+
+impl SplitScope {
+    /// Returns the position of the list with these traces, if there are any.
+    #[must_use]
+    pub fn list_extent(self, lists: &SplitTraceLists) -> Option<Extent> {
+        match self {
+            Self::All => Some(lists.all),
+            Self::Duplicated => lists.copied,
+        }
+    }
+}
+
+/// The traces of a stripe or live segment whose split traces no partition lists.
+#[derive(Debug, Clone)]
+pub struct NewTraces {
+    pub filter: TraceFilter,
+    pub hints: SplitHints,
+    pub arrived: Option<TimeRange>,
+}
+
+/// The input of [`StoreReader::find_split_traces`].
+#[derive(Debug)]
+pub struct SplitSearch<'a> {
+    pub new: Vec<NewTraces>,
+    /// The blocks of one tenant whose split traces `partitions` lists.
+    pub indexed: &'a [Arc<BlockMeta>],
+    pub partitions: &'a IndexPartitions,
+    /// The blocks of `indexed` that are compared even if no hint points to them.
+    pub always_compared: BTreeSet<BlockId>,
+    pub scope: SplitScope,
+    /// Limit on the bytes that are read to find the parts that ran or arrived at about the same time.
+    pub max_nearby_bytes: u64,
+    /// Limit on the bytes that are read to look up [rootless traces](SplitHints::rootless).
+    pub max_rootless_bytes: u64,
+}
+
+/// The places of a split trace.
+#[derive(Debug, Clone, Default)]
+pub struct TraceParts {
+    /// Positions in [`SplitSearch::new`].
+    pub new: Vec<usize>,
+    pub indexed: BTreeSet<StripeId>,
+}
+
+/// The result of a search, and the reasons why it may be incomplete.
+#[derive(Debug, Default)]
+pub struct FoundSplits {
+    /// By fingerprint. Two traces with the same fingerprint count as one, which only causes them to be read together.
+    pub traces: BTreeMap<u64, TraceParts>,
+    /// Whether [`SplitSearch::max_nearby_bytes`] was reached.
+    pub has_skipped_nearby: bool,
+    /// Whether [`SplitSearch::max_rootless_bytes`] was reached.
+    pub has_skipped_rootless: bool,
+    pub failed_blocks: Vec<(BlockId, Error)>,
+    pub failed_partitions: Vec<(PartitionId, Error)>,
+}
+
+impl FoundSplits {
+    /// # Errors
+    /// When a block or partition could not be read.
+    pub fn fail_if_unreadable(mut self) -> Result<Self, Error> {
+        let failed = self.failed_blocks.pop().map(|it| it.1);
+        match failed.or_else(|| self.failed_partitions.pop().map(|it| it.1)) {
+            Some(error) => Err(error),
+            None => Ok(self),
+        }
+    }
+
+    fn add(&mut self, fingerprint: u64, stripe: StripeId) {
+        self.traces
+            .entry(fingerprint)
+            .or_default()
+            .indexed
+            .insert(stripe);
+    }
+}
+
+/// The result of [`StoreReader::read_split_lists`]. A trace can occur several times, with different stripes.
+#[derive(Debug, Default)]
+pub struct ListedSplits {
+    pub traces: Vec<SplitTrace>,
+    pub failed_partitions: Vec<(PartitionId, Error)>,
+}
+
+impl StoreReader {
+    /// Returns the traces of a stripe that no partition covers.
+    ///
+    /// # Errors
+    /// When the stripe is unreadable or damaged.
+    pub async fn read_new_traces(&self, stripe: &Arc<BlockMeta>) -> Result<NewTraces, Error> {
+        let stripe = self.load_meta_with_filter(stripe).await?;
+        let filter = self.read_trace_filter(&stripe).await?;
+        let hints = stripe.takt.split_hints.clone().unwrap_or_else(|| {
+            let times = stripe.time_ranges().chain(stripe.future_starts());
+            // Tempo's blocks are compared only with their own time.
+            let rootless = (!stripe.is_written_by_tempo()).then(|| filter.clone());
+            SplitHints::new(times, rootless.unwrap_or_default())
+        });
+        let arrived = stripe.takt.arrived;
+        Ok(NewTraces {
+            filter,
+            hints,
+            arrived,
+        })
+    }
+
+    /// Finds the new traces that are in several new sources, or also in indexed blocks.
+    ///
+    /// All new traces are compared with the stripes that are close in time. Only outliers and rootless traces are looked up in the
+    /// partitions, so the cost depends little on the size of the tenant.
+    pub async fn find_split_traces(&self, search: SplitSearch<'_>) -> FoundSplits {
+        let filters = Vec::from_iter(search.new.iter().map(|it| it.filter.clone()));
+        let matcher = Arc::new(takt_kit::blocking(move || TraceMatcher::new(&filters)).await);
+        let mut finder = SplitFinder {
+            store: self,
+            search,
+            found: FoundSplits::default(),
+        };
+        if let Some(tenant) = finder.search.indexed.first().map(|meta| &meta.tenant) {
+            let remaining = Box::pin(finder.compare_nearby_stripes(&matcher)).await;
+            Box::pin(finder.look_up_distant_parts(tenant, &remaining)).await;
+            Box::pin(finder.add_listed_parts(tenant, &remaining)).await;
+        }
+        let mut found = finder.found;
+        let complete = move || {
+            for fingerprint in matcher.repeated() {
+                found.traces.entry(fingerprint).or_default();
+            }
+            for (fingerprint, parts) in &mut found.traces {
+                parts.new.extend(matcher.sources(*fingerprint));
+            }
+            found
+        };
+        takt_kit::blocking(complete).await
+    }
+
+    /// Reads the lists of the split traces of some blocks. The lists can name blocks that the tenant no longer has.
+    pub async fn read_split_lists(
+        &self,
+        tenant: &TenantId,
+        partitions: &IndexPartitions,
+        blocks: &BTreeSet<BlockId>,
+        scope: SplitScope,
+    ) -> ListedSplits {
+        let mut extents = BTreeMap::<PartitionId, (&IndexPartition, Vec<Extent>)>::new();
+        for (partition, lists) in blocks
+            .iter()
+            .flat_map(|it| partitions.split_trace_lists(*it))
+        {
+            let (_, wanted) = extents
+                .entry(partition.id)
+                .or_insert((partition, Vec::new()));
+            wanted.extend(scope.list_extent(lists));
+        }
+        let mut reads = Vec::new();
+        for (partition, extents) in extents.into_values() {
+            let reader = self.partition_reader(tenant, partition);
+            let read = async move {
+                let lists = reader.read_extents_cached(&extents).await?;
+                let lists: Result<Vec<_>, _> =
+                    lists.iter().map(|it| decode_split_traces(it)).collect();
+                lists.map_err(|it| reader.report_damage(it))
+            };
+            reads.push(read.map(|lists| (partition.id, lists)).boxed());
+        }
+        let mut listed = ListedSplits::default();
+        for (partition, lists) in join_all(reads).await {
+            match lists {
+                Ok(lists) => listed.traces.extend(lists.into_iter().flatten()),
+                Err(error) => listed.failed_partitions.push((partition, error)),
+            }
+        }
+        listed
+    }
+}
+
+/// The indexed blocks with stripes that were not compared with all new traces.
+type RemainingBlocks<'a> = HashMap<BlockId, &'a Arc<BlockMeta>>;
+
+struct SplitFinder<'a> {
+    store: &'a StoreReader,
+    search: SplitSearch<'a>,
+    found: FoundSplits,
+}
+
+impl<'a> SplitFinder<'a> {
+    async fn compare_nearby_stripes(&mut self, matcher: &Arc<TraceMatcher>) -> RemainingBlocks<'a> {
+        let (store, search) = (self.store, &self.search);
+        let nearby = NearbyTimes::new(&search.new);
+        let is_near = |meta: &BlockMeta| {
+            search.always_compared.contains(&meta.block) || nearby.includes(meta)
+        };
+        let (mut remaining, mut heads) = (RemainingBlocks::new(), Vec::new());
+        for meta in search.indexed {
+            match is_near(meta) {
+                true => heads.push(store.read_stripes(meta).map(move |it| (meta, it)).boxed()),
+                false => _ = remaining.insert(meta.block, meta),
+            }
+        }
+        let (mut heads, mut comparisons, mut bytes) = (
+            stream::iter(heads).buffered(CONCURRENT_READS),
+            Vec::new(),
+            0,
+        );
+        while let Some((meta, stripes)) = heads.next().await {
+            let stripes = stripes.unwrap_or_else(|error| {
+                self.found.failed_blocks.push((meta.block, error));
+                Arc::default()
+            });
+            for stripe in stripes.iter().cloned() {
+                if !is_near(&stripe) {
+                    remaining.insert(meta.block, meta);
+                    continue;
+                }
+                bytes += FILTER_BYTES_PER_TRACE * stripe.traces;
+                if bytes > search.max_nearby_bytes {
+                    self.found.has_skipped_nearby = true;
+                    continue;
+                }
+                let (id, matcher) = (stripe.stripe_id(), Arc::clone(matcher));
+                let compare = async move {
+                    let filter = store.read_trace_filter(&stripe).await?;
+                    Ok::<_, Error>(
+                        takt_kit::spawn_blocking(move || matcher.shared_with(&filter)).await?,
+                    )
+                };
+                comparisons.push(compare.map(move |shared| (id, shared)).boxed());
+            }
+        }
+        drop(heads);
+        let mut comparisons = stream::iter(comparisons).buffered(CONCURRENT_READS);
+        while let Some((stripe, shared)) = comparisons.next().await {
+            match shared {
+                Ok(shared) => shared.into_iter().for_each(|it| self.found.add(it, stripe)),
+                Err(error) => self.found.failed_blocks.push((stripe.block, error)),
+            }
+        }
+        remaining
+    }
+
+    async fn look_up_distant_parts(&mut self, tenant: &TenantId, remaining: &RemainingBlocks<'_>) {
+        let hints = || self.search.new.iter().map(|it| &it.hints);
+        let outliers = hashes(hints().map(|it| &it.outliers));
+        let rootless = hashes(
+            hints()
+                .map(|it| &it.rootless)
+                .filter(|_| self.search.scope == SplitScope::All),
+        );
+        // A late root can have children in any block since its start.
+        let start = hints().filter_map(|it| it.first_outlier).min();
+        let since = start.map(|start| {
+            with_margin(TimeRange {
+                start,
+                ..TimeRange::ALL
+            })
+        });
+        let mut overlapping = remaining.clone();
+        overlapping.retain(|_, meta| since.is_some_and(|it| meta.may_have_spans_in(it)));
+        let (max_nearby, max_rootless) =
+            (self.search.max_nearby_bytes, self.search.max_rootless_bytes);
+        self.found.has_skipped_nearby |= !self
+            .look_up(tenant, &outliers, &overlapping, max_nearby)
+            .await;
+        self.found.has_skipped_rootless = !self
+            .look_up(tenant, &rootless, remaining, max_rootless)
+            .await;
+    }
+
+    /// Looks up traces in the partitions of some blocks. Returns false, and reads nothing, if that would exceed `max_bytes`.
+    async fn look_up(
+        &mut self,
+        tenant: &TenantId,
+        hashes: &[u64],
+        blocks: &RemainingBlocks<'_>,
+        max_bytes: u64,
+    ) -> bool {
+        let (store, partitions) = (self.store, self.search.partitions);
+        let (mut lookups, mut bytes) = (Vec::new(), 0);
+        for partition in partitions.all().iter().filter(|_| !hashes.is_empty()) {
+            if partitions
+                .live_blocks(partition)
+                .any(|it| blocks.contains_key(&it.block))
+            {
+                bytes += (LOOKUP_BYTES * hashes.len() as u64)
+                    .min(RUN_BYTES_PER_TRACE * partition.traces.postings);
+                let lookup = async move {
+                    let reader = store.partition_reader(tenant, partition);
+                    (
+                        partition.id,
+                        reader
+                            .find_stripes(partition.traces, hashes, TraceFilter::BITS)
+                            .await,
+                    )
+                };
+                lookups.push(lookup.boxed());
+            }
+        }
+        if bytes > max_bytes {
+            return false;
+        }
+        let concurrency = if bytes > MAX_CONCURRENT_BYTES {
+            2
+        } else {
+            CONCURRENT_READS
+        };
+        let mut lookups = stream::iter(lookups).buffered(concurrency);
+        while let Some((partition, found)) = lookups.next().await {
+            match found {
+                Ok(found) => {
+                    for (hash, stripe) in found
+                        .into_iter()
+                        .filter(|it| blocks.contains_key(&it.1.block))
+                    {
+                        self.found
+                            .add(TraceFilter::fingerprint_from_hash(hash), stripe);
+                    }
+                }
+                Err(error) => self.found.failed_partitions.push((partition, error)),
+            }
+        }
+        true
+    }
+
+    /// Adds the distant parts that the found stripes are already known to have.
+    async fn add_listed_parts(&mut self, tenant: &TenantId, remaining: &RemainingBlocks<'_>) {
+        if remaining.is_empty() {
+            return;
+        }
+        let stripes = self.found.traces.values().flat_map(|it| &it.indexed);
+        let blocks = BTreeSet::from_iter(stripes.map(|it| it.block));
+        let listed = self
+            .store
+            .read_split_lists(tenant, self.search.partitions, &blocks, SplitScope::All)
+            .await;
+        self.found
+            .failed_partitions
+            .extend(listed.failed_partitions);
+        for trace in listed.traces {
+            if let Some(parts) = self.found.traces.get_mut(&trace.fingerprint) {
+                parts.indexed.extend(
+                    trace
+                        .stripes
+                        .into_iter()
+                        .filter(|it| remaining.contains_key(&it.block)),
+                );
+            }
+        }
+    }
+}
+
+/// The times in which new traces ran or arrived, with a margin.
+struct NearbyTimes {
+    periods: Vec<TimeRange>,
+    arrivals: Vec<TimeRange>,
+}
+
+impl NearbyTimes {
+    fn new(new: &[NewTraces]) -> Self {
+        let arrivals = || new.iter().filter_map(|it| it.arrived);
+        let periods = new
+            .iter()
+            .flat_map(|it| it.hints.periods())
+            .chain(arrivals());
+        let with_later = |it: TimeRange| TimeRange {
+            end: it.end.plus(LATER_ARRIVALS),
+            ..it
+        };
+        Self {
+            periods: merge_ranges(periods.map(with_margin)),
+            arrivals: merge_ranges(arrivals().map(with_later)),
+        }
+    }
+
+    fn includes(&self, meta: &BlockMeta) -> bool {
+        let arrived_in = |time: &TimeRange| {
+            meta.takt
+                .arrived
+                .is_some_and(|it| time.overlaps(it.start, it.end))
+        };
+        self.periods
+            .iter()
+            .any(|it| meta.may_have_spans_in(*it) || arrived_in(it))
+            || self.arrivals.iter().any(arrived_in)
+    }
+}
+
+fn with_margin(time: TimeRange) -> TimeRange {
+    TimeRange {
+        start: time.start.minus(SplitHints::MARGIN),
+        end: time.end.plus(SplitHints::MARGIN),
+    }
+}
+
+/// Joins the time ranges that overlap.
+fn merge_ranges(ranges: impl Iterator<Item = TimeRange>) -> Vec<TimeRange> {
+    let mut ranges = Vec::from_iter(ranges);
+    ranges.sort_unstable_by_key(|range| range.start);
+    ranges.dedup_by(|next, range| {
+        let overlaps = next.start <= range.end;
+        if overlaps {
+            range.end = range.end.max(next.end);
+        }
+        overlaps
+    });
+    ranges
+}
+
+/// Returns the known bits of the hashes of the filters' traces.
+fn hashes<'a>(filters: impl Iterator<Item = &'a TraceFilter>) -> Vec<u64> {
+    let fingerprints = filters.flat_map(TraceFilter::fingerprints);
+    fingerprints
+        .map(|it| it << (u64::BITS - TraceFilter::BITS))
+        .collect()
+}
