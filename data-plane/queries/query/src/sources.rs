@@ -125,6 +125,9 @@ pub(crate) async fn sources_by_tenant(
     {
         running.mark_partial(reason);
     }
+    context
+        .catalogue()
+        .observe_redaction(context.executor().view().redacted_at);
     let listed = tenants.iter().zip(&snapshot.catalogue_updates);
     let listed =
         join_all(listed.map(|(tenant, news)| context.catalogue().blocks_with_delta(tenant, news)))

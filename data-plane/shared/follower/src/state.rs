@@ -98,6 +98,14 @@ impl ViewState {
                 .access
                 .apply_row(&self.view.rows, &key, change.row.as_ref())?;
             self.view.sampling.apply_row(&key, change.row.as_ref())?;
+            if key.resource == i32::from(Resource::Job)
+                && let Some(row) = &change.row
+                && let Some(Row::Job(job)) = decode_row(row)?
+                && job.kind == "redaction"
+                && job.state() == admin::JobState::Done
+            {
+                self.view.redacted_at = self.view.redacted_at.max(UnixNano(job.since));
+            }
             match change.row {
                 _ if change.all => self.view.rows.remove_tenant_rows(&key),
                 Some(row) => drop(self.view.rows.0.insert(key, row)),

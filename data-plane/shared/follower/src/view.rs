@@ -49,6 +49,8 @@ pub struct View {
     pub revision: Revision,
     /// When the control plane recorded the newest change that this view includes.
     pub decided_at: UnixNano,
+    /// When the latest redaction of any tenant finished. Older lists of blocks can still lead to the redacted traces.
+    pub redacted_at: UnixNano,
     pub defaults: Arc<Limits>,
     pub tenants: Map<TenantId, Tenant>,
     pub access: AccessIndex,

@@ -5,6 +5,7 @@ mod partitions;
 mod sampled;
 mod snapshot;
 mod striped;
+mod whole_traces;
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -78,6 +78,8 @@ struct RecentCatalogueUpdates {
     stored: VecDeque<(Instant, TenantId, BlockId)>,
     /// Number of calls of [`CatalogueReader::mark_all_stale`].
     outdated: u64,
+    /// The latest time that was passed to [`CatalogueReader::observe_redaction`].
+    redacted_at: UnixNano,
 }
 
 /// Recent updates to a tenant's blocks, which another process may not know yet.
@@ -198,6 +200,15 @@ impl CatalogueReader {
     /// Makes the next request for each tenant poll the store. Call it if there may be new blocks that no process will announce.
     pub fn mark_all_stale(&self) {
         self.recent.lock().outdated += 1;
+    }
+
+    /// Marks all lists as stale if a redaction has finished since the last call, so that no query reads its deleted blocks from a cache.
+    pub fn observe_redaction(&self, finished_at: UnixNano) {
+        let mut recent = self.recent.lock();
+        if finished_at > recent.redacted_at {
+            recent.redacted_at = finished_at;
+            recent.outdated += 1;
+        }
     }
 
     /// Evicts a tenant's list. The next request loads it again.

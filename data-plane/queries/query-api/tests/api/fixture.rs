@@ -548,6 +548,21 @@ impl Fixture {
         });
     }
 
+    /// Deletes all blocks of the tenant, and publishes a view in which a redaction has just finished.
+    pub(crate) async fn redact_all(&self) {
+        let tenant = TenantId::for_single_tenant_mode();
+        let blocks = self.catalogue.refresh(&tenant).await.unwrap();
+        let ids = blocks.metas.iter().map(|it| it.block).collect();
+        self.catalogue
+            .replace_blocks(&tenant, None, ids)
+            .await
+            .unwrap();
+        self.view.publish(View {
+            redacted_at: SystemClock.now(),
+            ..View::default()
+        });
+    }
+
     /// Writes spans to a block of dropped traces.
     pub(crate) async fn drop_spans(&self, tenant: &str, spans: &[Span]) {
         store_block(&self.dropped_catalogue, tenant, spans, None).await;

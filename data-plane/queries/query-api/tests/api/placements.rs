@@ -550,3 +550,17 @@ async fn a_trace_by_the_clock_of_another_time_zone_keeps_its_length() {
         fixture.close().await;
     }
 }
+
+#[tokio::test]
+async fn another_process_does_not_return_a_redacted_trace_from_its_caches() {
+    let fixture = Fixture::open(Settings::default());
+    fixture
+        .store_spans(takt_model::TenantId::SINGLE, &[span("1", 1).at(1_000, 5)])
+        .await;
+    let other = fixture.start_process(Settings::default());
+    assert_eq!(other.get("/api/traces/1").await.status, 200);
+    fixture.redact_all().await;
+    assert_eq!(other.get("/api/traces/1").await.status, 404);
+    drop(other);
+    fixture.close().await;
+}

@@ -105,6 +105,28 @@ fn a_tenant_has_its_overrides_over_the_defaults_over_the_base_in_whatever_order_
 }
 
 #[test]
+fn the_view_has_the_time_of_the_latest_finished_redaction() {
+    let job = |kind: &str, state: admin::JobState, since| {
+        let job = admin::Job {
+            kind: kind.to_owned(),
+            state: state.into(),
+            since,
+            ..admin::Job::default()
+        };
+        change(Resource::Job, "a", Some(row(Row::Job(job))))
+    };
+    let jobs = vec![
+        job("redaction", admin::JobState::Done, 7),
+        job("redaction", admin::JobState::Done, 6),
+        job("redaction", admin::JobState::Leased, 8),
+        job("compaction", admin::JobState::Done, 9),
+    ];
+    let mut state = held();
+    state.apply(update(1, jobs)).unwrap();
+    assert_eq!(state.view.redacted_at, UnixNano(7));
+}
+
+#[test]
 fn what_a_tenant_sets_for_itself_wins_over_what_is_set_for_it() {
     let mut held = held();
     let mut itself = overrides("a", &[(BURST, "11")]);

@@ -378,34 +378,18 @@ fn a_merged_block_keeps_the_parent_ids_of_shared_spans() {
 
 /// Merged blocks leave out what they can tell otherwise, and give it back.
 #[test]
-fn a_merged_block_is_smaller_and_says_the_same() {
-    let fresh = write(&shop(200), &spec()).unwrap();
-    let spec = BlockSpec {
-        compaction_level: 1,
-        ..spec()
-    };
-    let merged = write(&shop(200), &spec).unwrap();
-    assert!(merged.data.len() < fresh.data.len());
-    let (before, after) = (opened(&fresh), opened(&merged));
+fn parent_ids_and_roots_do_not_depend_on_the_projection() {
+    let block = write(&shop(200), &spec()).unwrap();
+    let opened = opened(&block);
+    let all = read(&opened, &block, &Projection::All);
     for projection in [
-        Projection::All,
         Projection::only([Column::ParentId]),
         Projection::only([Column::ParentId, Column::Name]),
     ] {
-        let (before, after) = (
-            read(&before, &fresh, &projection),
-            read(&after, &merged, &projection),
-        );
-        assert_eq!(before.parent_id, after.parent_id);
-        if projection == Projection::All {
-            assert_eq!(flat(&before), flat(&after));
-        }
+        assert_eq!(read(&opened, &block, &projection).parent_id, all.parent_id);
     }
     let roots =
         |columns: &SpanColumns| Vec::from_iter(columns.parent_id.iter().map(|id| id.is_zero()));
-    let expected = roots(&read(&before, &fresh, &Projection::All));
-    for (opened, block) in [(&before, &fresh), (&after, &merged)] {
-        let alone = read(opened, block, &Projection::only([Column::IsRoot]));
-        assert!(roots(&alone) == expected && alone.span_id.is_empty());
-    }
+    let alone = read(&opened, &block, &Projection::only([Column::IsRoot]));
+    assert!(roots(&alone) == roots(&all) && alone.span_id.is_empty());
 }

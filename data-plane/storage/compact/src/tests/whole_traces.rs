@@ -1,0 +1,90 @@
+//! Retention rules and redaction select whole traces, and a restore replaces what retention had kept.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use takt_block::BlockMeta;
+use takt_model::TimeRange;
+use takt_store::BlockDisposal;
+use takt_trace::{SpanColumns, reorder};
+
+use super::{HOUR, Tenant, spans, trace_id};
+use crate::select::TraceSelector;
+use crate::split_traces::TenantSplitTraces;
+use crate::{RewriteOptions, SpanFilterFn};
+
+#[tokio::test]
+async fn a_selector_sees_the_parts_of_a_trace_in_other_blocks() {
+    let tenant = Tenant::new();
+    let roots = tenant.put(0, &spans(0..3, 1)).await;
+    tenant.put(0, &spans(1..3, 2)).await;
+    for is_indexed in [false, true] {
+        if is_indexed {
+            tenant.settle().await;
+        }
+        for (query, expected) in [
+            (r#"{ span.order.id = "order-2-2" }"#, 2),
+            ("{ } | count() = 1", 0),
+        ] {
+            let (store, blocks) = (tenant.catalogue().store().clone(), tenant.blocks().await);
+            let targets = [Arc::clone(&roots)];
+            let splits = TenantSplitTraces::find(store, &blocks, &targets, SpanColumns::default());
+            let selectors = Arc::new(vec![TraceSelector::new(query, TimeRange::ALL).unwrap()]);
+            let splits = Box::pin(splits).await.unwrap();
+            let matches = Box::pin(splits.evaluate(&roots, &selectors)).await.unwrap();
+            let found = matches.among(&reorder::dedup_spans(tenant.columns(0, &spans(0..3, 1))));
+            assert_eq!(
+                found,
+                BTreeSet::from([trace_id(expected)]),
+                "{query}, indexed: {is_indexed}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_restore_after_a_redaction_replaces_the_kept_traces() {
+    let tenant = Tenant::new();
+    let whole = tenant.put(0, &spans(0..5, 1)).await;
+    let expire = RewriteOptions {
+        expires: Some(tenant.epoch.plus(1000 * HOUR)),
+        disposal: BlockDisposal::Expire,
+        ..RewriteOptions::default()
+    };
+    keep_first_traces(&tenant, &whole, 2, expire).await;
+    let redact = RewriteOptions {
+        disposal: BlockDisposal::ReplaceExpired,
+        ..RewriteOptions::default()
+    };
+    keep_first_traces(&tenant, &whole, 4, redact).await;
+
+    let (catalogue, blocks) = (tenant.catalogue(), tenant.blocks().await);
+    let expired = Box::pin(catalogue.read_expired(&tenant.id, &blocks))
+        .await
+        .unwrap();
+    Box::pin(catalogue.restore(&tenant.id, &expired.metas))
+        .await
+        .unwrap();
+    let traces = Vec::from_iter(tenant.blocks().await.metas.iter().map(|it| it.traces));
+    assert_eq!(traces, [4]);
+}
+
+async fn keep_first_traces(
+    tenant: &Tenant,
+    block: &Arc<BlockMeta>,
+    count: u64,
+    options: RewriteOptions,
+) {
+    let filter: SpanFilterFn = Arc::new(move |spans| {
+        let kept = (0..count).filter_map(|it| spans.traces.find(trace_id(it)));
+        let mut kept = Vec::from_iter(kept);
+        kept.sort_unstable();
+        reorder::select_traces(&spans, &kept)
+    });
+    let (catalogue, blocks) = (tenant.catalogue(), [Arc::clone(block)]);
+    Box::pin(catalogue.refresh(&tenant.id)).await.unwrap();
+    let job = tenant.job(&catalogue);
+    Box::pin(job.rewrite_striped(&blocks, options, Some(filter)))
+        .await
+        .unwrap();
+}
