@@ -8,9 +8,9 @@ use takt_model::UnixNano;
 use crate::CompactorContext;
 use crate::retention::format_duration;
 
-/// Maximum difference between the machine's clock and the store's.
+/// Maximum difference between this machine's clock and the object store's. Retention pauses if it is exceeded.
 const MAX_SKEW: Duration = Duration::from_mins(15);
-/// A running control plane records the time at least twice a day. It accepts a clock that jumped further only after a day.
+/// Maximum time that the clock may be ahead of the control log, which records the time at least twice a day, before retention pauses.
 const MAX_AHEAD_OF_LOG: Duration = Duration::from_hours(24);
 
 impl CompactorContext {
@@ -58,7 +58,7 @@ fn detect_clock_skew(now: UnixNano, store_time: UnixNano, log_time: UnixNano) ->
     })
 }
 
-/// Rounds to the nearest day, hour or minute, whichever is the largest that fits twice.
+/// Rounds a duration to whole days if it is at least two days, to hours if it is at least two hours, and otherwise to minutes.
 fn round_duration(duration: Duration) -> Duration {
     let seconds = duration.as_secs();
     let units = [86_400, 3600];

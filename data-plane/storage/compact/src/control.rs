@@ -1,4 +1,4 @@
-//! The control plane's jobs, as a worker asks for them.
+//! The client through which the planner and the workers submit, lease and report jobs to the control plane.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,16 +16,16 @@ use tonic::{Code, Status};
 
 use crate::decision_segments::DecisionSegmentChanges;
 
-/// In seconds.
+/// Number of seconds in an hour.
 pub(crate) const HOUR: u64 = 3600;
 
-/// How long a worker that says nothing keeps its job.
+/// Duration of a job lease. A worker that reports no progress for this long loses the job.
 pub(crate) const TTL: Duration = Duration::from_secs(60);
 
 /// Maximum number of decision segments that the control plane accepts in one request.
 const MAX_SEGMENTS: usize = 1024;
 
-/// The control plane, as one worker speaks to it.
+/// A client for the control plane's job, usage and purge APIs. Switches to another replica if one is unavailable.
 #[derive(Debug, Clone)]
 pub struct JobClient<S> {
     replicas: ReplicaSelector<S>,
@@ -33,7 +33,7 @@ pub struct JobClient<S> {
 }
 
 impl<S: ControlChannel> JobClient<S> {
-    /// `node` is the name under which jobs are leased.
+    /// Creates a client. `node` is the worker name under which it leases jobs.
     #[must_use]
     pub fn new(replicas: ReplicaSelector<S>, node: &str) -> Self {
         Self {
@@ -46,7 +46,7 @@ impl<S: ControlChannel> JobClient<S> {
         WorkerServiceClient::new(self.replicas.current())
     }
 
-    /// Plans a job, unless that is done or its blocks are another's.
+    /// Submits a job. Also returns `Ok` if the job already exists, conflicts with another job, or exceeds a limit.
     pub(crate) async fn plan_job(
         &self,
         tenant: &str,
@@ -89,10 +89,10 @@ impl<S: ControlChannel> JobClient<S> {
         Ok(self.replicas.fail_over_if_unavailable(response)?.jobs.pop())
     }
 
-    /// Keeps the lease.
+    /// Reports a job's progress, which renews its lease.
     ///
     /// # Errors
-    /// When somebody else has the job now, among others.
+    /// When the lease was lost, or the control plane is unreachable.
     pub(crate) async fn report_progress(
         &self,
         job: &wire::LeasedJob,
@@ -143,7 +143,7 @@ impl<S: ControlChannel> JobClient<S> {
         self.replicas.fail_over_if_unavailable(response).map(drop)
     }
 
-    /// Tells the ledger what a tenant stored in an hour, unless another process did. False if it does not know the tenant.
+    /// Reports a tenant's stored bytes for one hour to the billing ledger, idempotently. Returns false if the tenant is unknown.
     pub(crate) async fn report_storage_usage(
         &self,
         tenant: &str,
@@ -174,7 +174,7 @@ impl<S: ControlChannel> JobClient<S> {
         }
     }
 
-    /// Forgets decision segments, and then registers others. Sends no request if there are none.
+    /// Unregisters the decision segments in `changes.forget`, then registers `changes.register`. Sends nothing if both are empty.
     ///
     /// The control plane skips and logs a segment that has expired or exceeds the tenant's limit. The next cycle sends it again.
     pub(crate) async fn update_decision_segments(
@@ -211,7 +211,7 @@ impl<S: ControlChannel> JobClient<S> {
         Ok(())
     }
 
-    /// Says how far the deletion of a tenant is.
+    /// Reports the progress or the completion of a tenant's purge to the control plane.
     pub(crate) async fn record_purge_step(
         &self,
         tenant: &str,

@@ -1,7 +1,7 @@
-//! Compares the control plane's register of decision segments with a tenant's index partitions (ADR 89).
+//! Compares the control plane's registry of decision segments with a tenant's index partitions (ADR 89).
 //!
-//! A partition that indexes sampled blocks is a decision segment, and has the same id. The catalogues decide which partitions
-//! exist, and the register follows them.
+//! A partition that indexes sampled blocks is a decision segment, and has the same ID. The catalogues decide which partitions
+//! exist, and the registry is updated to match.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -21,27 +21,27 @@ use takt_wire::takt::control::v1::{NodeRow, node_row};
 
 use crate::plan;
 
-/// Stands for the layout in `docs/developers/index-format.md`.
+/// The format version that is registered for each decision segment. `docs/developers/index-format.md` describes the layout.
 const FORMAT: u32 = 1;
 
-/// The traces that a partition indexes.
+/// Whether a partition indexes traces that sampling kept, or traces that it dropped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TraceSamplingOutcome {
     Kept,
     Dropped,
 }
 
-/// The changes that make the register agree with the catalogues.
+/// The changes that make the control plane's registry of decision segments match a tenant's partitions.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct DecisionSegmentChanges {
-    /// Partitions whose segments an operator has retired. Once they are removed, the next comparison forgets the segments.
+    /// Partitions to remove and rebuild, because an operator has retired their decision segments.
     pub(crate) rebuild: Vec<(TraceSamplingOutcome, PartitionId)>,
     pub(crate) forget: Vec<PartitionId>,
-    /// May include segments of `forget`, with a later expiry time.
+    /// The segments to register. A segment that is also in `forget` is registered again with a later expiry time.
     pub(crate) register: Vec<SegmentSpec>,
 }
 
-/// The blocks and partitions of one tenant.
+/// A snapshot of one tenant's catalogues of kept and of dropped traces, from which its decision segments are derived.
 #[derive(Debug)]
 pub(crate) struct TenantCatalogues<'a> {
     pub(crate) tenant: &'a TenantId,
@@ -51,7 +51,7 @@ pub(crate) struct TenantCatalogues<'a> {
     pub(crate) now: UnixNano,
 }
 
-/// Returns a tenant's live and retired segments from this process's copy of the register.
+/// Returns a tenant's live and retired decision segments from this process's view of the control plane.
 pub(crate) fn registered_decision_segments(view: &View, tenant: &TenantId) -> Vec<Segment> {
     let rows = view.rows.by_resource(Resource::Segment);
     let rows = rows.filter(|(key, _)| key.tenant == tenant.as_str());
@@ -70,7 +70,7 @@ fn parse_decision_segment_row(row: &[u8]) -> Option<Segment> {
 }
 
 impl TenantCatalogues<'_> {
-    /// Returns the changes to the tenant's `registered` segments. Segments of other programs are ignored.
+    /// Returns the changes that make the `registered` segments match the partitions. Ignores segments of other programs.
     pub(crate) fn diff_decision_segments(&self, registered: &[Segment]) -> DecisionSegmentChanges {
         let sides = [
             (TraceSamplingOutcome::Kept, self.kept),
@@ -126,7 +126,7 @@ impl TenantCatalogues<'_> {
         format!("{prefix}{tenant}/takt/partitions/{id}")
     }
 
-    /// Describes the sampled blocks of a partition. Returns `None` if it has none, or if all of them are past their retention.
+    /// Builds the decision segment for a partition. Returns `None` if it has no sampled blocks, or if all of them have expired.
     fn decision_segment_spec(
         &self,
         traces: TraceSamplingOutcome,

@@ -14,10 +14,10 @@ use crate::index::{IndexStep, next_step};
 use crate::plan::{MergePolicy, retention_start};
 use crate::{CompactorContext, RewriteError, Settings, TenantCompactor};
 
-/// How often blocks are looked at whose time may be over.
+/// How often the blocks of dropped traces are checked for expiry.
 const SWEEP_EVERY: Duration = Duration::from_secs(300);
 
-/// Where dropped traces are.
+/// The storage for traces that sampling dropped, which is separate from that of kept traces.
 #[derive(Debug, Clone)]
 pub struct DroppedTraceStore {
     pub catalogue: Catalogue,
@@ -25,7 +25,7 @@ pub struct DroppedTraceStore {
 }
 
 impl CompactorContext {
-    /// Returns parts that work on the dropped traces instead of the kept ones.
+    /// Returns a context that works on the store of dropped traces, or `None` if dropped traces are not stored.
     pub(crate) fn for_dropped_traces(&self) -> Option<Self> {
         let DroppedTraceStore {
             catalogue,
@@ -39,7 +39,7 @@ impl CompactorContext {
         })
     }
 
-    /// Returns the policy for dropped traces, under which no block waits for a merge before it is indexed.
+    /// Returns the merge policy for dropped traces. It disables merging, so blocks are indexed without waiting for a merge.
     pub(crate) fn dropped_trace_merge_policy(
         &self,
         settings: &Settings,
@@ -53,10 +53,10 @@ impl CompactorContext {
 }
 
 impl DroppedTraceStore {
-    /// Deletes blocks whose time is over, until stopped.
+    /// Periodically deletes the expired blocks of dropped traces, until shutdown.
     ///
     /// # Errors
-    /// Never: what cannot be deleted now is deleted later.
+    /// Never. A failed deletion is logged and retried in the next cycle.
     pub(crate) async fn run_retention(
         self,
         settings: Settings,

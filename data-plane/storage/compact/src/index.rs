@@ -16,7 +16,7 @@ use crate::TenantCompactor;
 use crate::rewrite::RewriteError;
 
 impl TenantCompactor<'_> {
-    /// Carries out one step. A partition that turns out to be damaged is removed, so that later steps index its blocks again.
+    /// Runs one index step. Removes a partition that turns out to be damaged, so that later steps index its blocks again.
     ///
     /// # Errors
     /// When the store is unreachable, a block is damaged, or other jobs keep changing the tenant's blocks.

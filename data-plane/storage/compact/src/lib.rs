@@ -53,24 +53,24 @@ pub use rewrite::{RewriteError, RewriteOptions, RewriteStats, rewrite_blocks, re
 pub use sizes::SizeLimits;
 pub use striped::SpanFilterFn;
 
-/// How blocks are looked after.
+/// Settings for compaction, retention and block verification.
 #[derive(Debug, Clone, Copy)]
 pub struct Settings {
-    /// What the spans of one job may take in memory, in all the forms they go through.
+    /// Memory limit for the spans of one job, including all intermediate copies.
     pub memory_bytes: usize,
     /// Native blocks are merged until they have at least this many spans.
     pub block_spans: u64,
-    /// A tenant whose blocks have changed is looked after again after this time.
+    /// Planning interval for a tenant whose blocks have changed, or that has pending work.
     pub busy_interval: Duration,
-    /// Any other one after this.
+    /// Planning interval for a tenant whose blocks have not changed.
     pub idle_interval: Duration,
     /// How long blocks that were replaced or deleted stay readable.
     pub grace: Duration,
     /// How long blocks that retention has removed can be restored.
     pub retention_grace: Duration,
-    /// How often a worker asks for jobs when there are none.
+    /// How long a worker waits before it requests a job again, when none was available.
     pub poll_interval: Duration,
-    /// Every block is read once in this time to see whether it is damaged; none, if it is zero.
+    /// Period in which every block is read once to check for damage. Zero disables the verification.
     pub verify_within: Duration,
 }
 
@@ -108,16 +108,16 @@ pub struct TenantCompactor<'a> {
     pub sizes: SizeLimits,
 }
 
-/// What maintenance works with.
+/// The dependencies that the compaction planner and the workers share.
 #[derive(Debug, Clone)]
 pub struct CompactorContext {
     pub catalogue: Catalogue,
     pub view: ViewHandle,
     /// Flushes recent spans to blocks before a job needs them, and knows the other processes.
     pub placement: Placement,
-    /// What could not be in a block.
+    /// The directory of spans that could not be written to a block.
     pub quarantine: QuarantineDir,
-    /// Where dropped traces are, if they stay for a while.
+    /// The store of the traces that sampling dropped, if such traces are retained.
     pub dropped: Option<DroppedTraceStore>,
     pub clock: Arc<dyn Clock>,
     pub metrics: Metrics,
@@ -150,10 +150,10 @@ impl CompactorContext {
         }
     }
 
-    /// Takes a block out of all answers if it is what is damaged: what is done to the others goes on.
+    /// Quarantines the block that `error` reports as damaged, so that queries and jobs skip it. Returns the block's ID.
     ///
     /// # Errors
-    /// When something else is wrong, or the store cannot be told.
+    /// When `error` is not about a damaged block, or the quarantine cannot be committed.
     async fn quarantine_if_damaged(
         &self,
         tenant: &TenantId,
@@ -176,7 +176,7 @@ impl CompactorContext {
     }
 }
 
-/// Starts the planner.
+/// Spawns the compaction planner, and the retention task for dropped traces if they are stored.
 pub fn spawn_planner<S: ControlChannel>(
     settings: Settings,
     parts: CompactorContext,
@@ -191,7 +191,7 @@ pub fn spawn_planner<S: ControlChannel>(
     tasks.spawn("maintenance_planner", planner.run(tasks.clone()));
 }
 
-/// Starts a worker.
+/// Spawns a worker that leases and runs maintenance jobs.
 pub fn spawn_worker<S: ControlChannel>(
     settings: Settings,
     parts: CompactorContext,

@@ -1,4 +1,4 @@
-//! What maintenance says of itself; the names dashboards of Tempo know are kept.
+//! Metrics of compaction and retention. Metrics that Tempo also has keep Tempo's names, so that existing dashboards work.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
@@ -7,7 +7,7 @@ use prometheus_client::registry::Registry;
 use crate::rewrite::RewriteStats;
 
 takt_kit::metrics! {
-    /// Counters and gauges of planner and worker.
+    /// Counters and gauges of the compaction planner and worker.
     #[derive(Debug, Clone, Default)]
     pub struct Metrics {
         #[metric("tempodb_compaction_blocks", "New blocks that compaction created by merging other blocks")]

@@ -1,4 +1,4 @@
-//! Which blocks are worth merging. Pure: metas in, lists of blocks out.
+//! Decides from block metadata which blocks to merge, index, verify and expire. Performs no I/O.
 //!
 //! Each merge reads and writes its spans again, so it has to pay off. Blocks are merged when there are enough for a block of full size,
 //! when their window ([`MergePolicy::window`]) is over, and again when their day is over. A span is rewritten one to three times.
@@ -14,16 +14,16 @@ use uuid::Uuid;
 
 use crate::SizeLimits;
 
-/// What decides whether blocks are merged.
+/// The settings and the current time that decide which of a tenant's blocks are merged.
 #[derive(Debug, Clone, Copy)]
 pub struct MergePolicy {
     pub now: UnixNano,
-    /// Blocks whose ends lie in one window are merged. `None` if the tenant's blocks are not merged at all.
+    /// Length of the time windows by which blocks are grouped for merging, using their end time. `None` disables merging.
     pub window: Option<Duration>,
-    /// Blocks that are this old get no more neighbours soon, so they are merged and indexed as they are.
+    /// How long a block waits for further blocks after its last span arrived, before it is merged or indexed without them.
     pub quiet_period: Duration,
     pub sizes: SizeLimits,
-    /// Merges into the native format are streamed. The others must fit into memory.
+    /// Whether merges write the native format. Such merges are streamed; merges into other formats must fit into memory.
     pub is_native: bool,
 }
 
@@ -35,7 +35,7 @@ impl MergePolicy {
         }
     }
 
-    /// Returns what a block uses of the limit of a merge, and that limit.
+    /// Returns a block's cost in a merge, and the maximum total cost: in traces for native merges, otherwise in bytes of memory.
     fn merge_cost_and_limit(&self, meta: &BlockMeta) -> (u64, u64) {
         match self.is_native {
             true => (meta.traces, self.sizes.max_traces_per_merge()),
@@ -54,26 +54,26 @@ impl MergePolicy {
     }
 }
 
-/// Target size of a merge that holds all of its spans in memory.
+/// Target number of spans for a merge that keeps all of its spans in memory.
 const IN_MEMORY_SPANS: u64 = 1_000_000;
 /// Maximum stored size of the sources of a merge. With large attributes, this limit applies before the number of spans does.
 const MAX_MERGE_BYTES: u64 = 1 << 30;
-/// The control plane takes no longer lists.
+/// Maximum number of blocks in one merge job. The control plane rejects longer lists.
 const MAX_BLOCKS: usize = 256;
-/// This many tiny blocks are merged before their window is over.
+/// Minimum number of tiny blocks that triggers a merge before their time window has ended.
 const MIN_TINY_BLOCKS: usize = 30;
-/// A block of old spans waits this many times [`MergePolicy::quiet_period`] for its merge, before it is indexed by itself.
+/// During a bulk load, a small block waits this many times [`MergePolicy::quiet_period`] for a merge before it is indexed.
 const LOAD_CYCLES: u32 = 3;
-/// How many windows of [`MergePolicy::window`] the next larger one has.
+/// Length of the window for the second round of merges, as a multiple of [`MergePolicy::window`].
 const WINDOW_GROWTH: u32 = 24;
-/// A merge holds the spans as they are read, joined, once more in order, and a row group as arrays.
+/// Peak memory of an in-memory merge, as a multiple of the size of its spans, of which it keeps several copies.
 pub(crate) const MEMORY_FACTOR: u64 = 4;
-/// Bytes of memory for each span, and for each stored byte, of which a merge takes the larger, if a block does not say what
-/// its spans take.
+/// Estimated merge memory in bytes per span, for a block whose metadata does not record its size in memory.
+/// The merge uses the larger of this estimate and the one from `MEMORY_PER_BYTE`.
 const MEMORY_PER_SPAN: u64 = 900;
 const MEMORY_PER_BYTE: u64 = 24;
 
-/// Bytes of memory that the spans of a block take while it is rewritten.
+/// Estimates the memory in bytes that is needed to rewrite a block in memory.
 #[must_use]
 pub fn rewrite_memory(meta: &BlockMeta) -> usize {
     let estimate = || (meta.takt.spans * MEMORY_PER_SPAN).max(meta.size * MEMORY_PER_BYTE);
@@ -84,7 +84,7 @@ pub fn rewrite_memory(meta: &BlockMeta) -> usize {
     usize::try_from(bytes).unwrap_or(usize::MAX)
 }
 
-/// Lists of blocks that are worth being one, the newest first.
+/// Returns the merges that are due, each as the list of blocks to merge into one. Newer time windows come first.
 #[must_use]
 pub fn plan_merges(blocks: &[Arc<BlockMeta>], policy: &MergePolicy) -> Vec<Vec<BlockId>> {
     let Some(window) = policy.window else {
@@ -136,7 +136,7 @@ fn is_bulk_loading(group: &[&Arc<BlockMeta>], policy: &MergePolicy) -> bool {
         && (group.iter()).any(|meta| time_since_last_span(meta, policy.now) < policy.quiet_period)
 }
 
-/// Returns how long ago a block got its last span. If the journal has a backlog, a block is cut long after its spans have arrived.
+/// Returns how long ago a block got its last span. For an unmerged block, this counts from its creation if that was later.
 fn time_since_last_span(meta: &BlockMeta, now: UnixNano) -> Duration {
     let cut = takt_store::catalogue::block_creation_time(meta.block);
     // `cut` rounds up to a second. A later time comes from a wrong clock, or from an id that has no time.
@@ -146,7 +146,7 @@ fn time_since_last_span(meta: &BlockMeta, now: UnixNano) -> Duration {
     }
 }
 
-/// Returns the merges of a window that is not over: those of full size, or else those of many tiny blocks.
+/// Plans merges in a time window that has not ended: full-size merges if possible, otherwise merges of many tiny blocks.
 fn plan_open_window_merges(group: &[&Arc<BlockMeta>], policy: &MergePolicy) -> Vec<Vec<BlockId>> {
     let full = split_into_merges(group, policy, false);
     let is_tiny = |meta: &&Arc<BlockMeta>| {
@@ -159,7 +159,7 @@ fn plan_open_window_merges(group: &[&Arc<BlockMeta>], policy: &MergePolicy) -> V
     }
 }
 
-/// Divides a group into merges that are full or at their limit. With `has_rest`, the remaining blocks are one more merge.
+/// Divides `group` into merges that each reach the target size or a limit. With `has_rest`, the leftover blocks are merged too.
 fn split_into_merges(
     group: &[&Arc<BlockMeta>],
     policy: &MergePolicy,
@@ -188,7 +188,7 @@ fn split_into_merges(
     batches.into_iter().map(ids).collect()
 }
 
-/// Returns the blocks that need a partition, the newest first. Those that are about to be merged are indexed by their merge.
+/// Returns the blocks that need to be indexed, newest first. Omits blocks that are about to be merged, as the merge indexes them.
 #[must_use]
 pub fn unindexed_blocks(
     blocks: &TenantBlocks,
@@ -217,7 +217,7 @@ pub fn unindexed_blocks(
     blocks.metas.iter().filter(is_unindexed).cloned().collect()
 }
 
-/// A block that has more than all others together is not written again for their sake.
+/// Removes from `batch` each block that has more spans than the rest together, because rewriting it would gain too little.
 fn exclude_outsized_blocks(batch: &mut Vec<&Arc<BlockMeta>>) {
     let mut all: u64 = batch.iter().map(|meta| meta.takt.spans).sum();
     while let Some((at, largest)) = batch
@@ -232,8 +232,8 @@ fn exclude_outsized_blocks(batch: &mut Vec<&Arc<BlockMeta>>) {
     }
 }
 
-/// The blocks whose turn to be read came after `since`, until `now`. Each has one in every `within`, told by its id: so it comes
-/// whether or not processes live that long, and reads are spread evenly.
+/// Returns the blocks that became due for verification after `since` and up to `now`. Each block is due once per `within`, at an
+/// offset derived from its ID, so the schedule survives restarts and spreads the reads evenly.
 #[must_use]
 pub fn due_for_verification(
     blocks: &[Arc<BlockMeta>],
@@ -245,7 +245,7 @@ pub fn due_for_verification(
     blocks.iter().filter(is_due).cloned().collect()
 }
 
-/// Whether the [turn](due_for_verification) of a block or partition came after `since`, until `now`.
+/// Whether the block or partition `id` became [due for verification](due_for_verification) after `since` and up to `now`.
 pub(crate) fn is_verification_due(
     id: Uuid,
     since: UnixNano,
@@ -258,8 +258,8 @@ pub(crate) fn is_verification_due(
     within > 0 && turns(now) > turns(since)
 }
 
-/// All but the newest blocks of each journal on a disk: if their process dies before it has noted that they are stored, it looks for them when
-/// it starts again, and writes their spans anew if they are not there.
+/// Returns `blocks` without the newest blocks of each disk journal, which must not be merged yet. A process that crashes before
+/// its checkpoint looks for these blocks on restart, and writes their spans again if they are missing.
 #[must_use]
 pub fn exclude_newest_per_journal(blocks: &[Arc<BlockMeta>]) -> Vec<Arc<BlockMeta>> {
     let ranges = || {
@@ -283,20 +283,20 @@ pub fn exclude_newest_per_journal(blocks: &[Arc<BlockMeta>]) -> Vec<Arc<BlockMet
     settled.cloned().collect()
 }
 
-/// When the last span of a block came in.
+/// Returns when the last span of a block arrived, or the block's end time if that is not recorded.
 #[must_use]
 pub fn last_arrival_time(meta: &BlockMeta) -> UnixNano {
     meta.takt.arrived.map_or(meta.end, |arrived| arrived.end)
 }
 
-/// From when on the time counts that a block is kept: its newest span, or when the last one came in, if that was later.
+/// Returns the start of a block's retention period: its end time or the arrival of its last span, whichever is later.
 #[must_use]
 pub fn retention_start(meta: &BlockMeta) -> UnixNano {
     meta.end.max(last_arrival_time(meta))
 }
 
-/// When retention has to look at a block: its time is over, or, if only what is kept longer is left in it, that of the next
-/// rule.
+/// Returns when retention must next process a block. This is the end of the retention period or, for a block that contains only
+/// traces retained by `compaction.keep`, the time at which the next rule expires.
 #[must_use]
 pub fn expiry_time(meta: &BlockMeta, limits: &Limits) -> UnixNano {
     if limits.block_retention.is_zero() {
@@ -314,7 +314,7 @@ pub fn expiry_time(meta: &BlockMeta, limits: &Limits) -> UnixNano {
     usual.max(recorded.min(next.unwrap_or(written)))
 }
 
-/// Blocks that nobody can read and that are older than whatever their tenant keeps.
+/// Returns the unreadable blocks that are older than the tenant's longest retention period, including `compaction.keep` rules.
 #[must_use]
 pub fn expired_unreadable_blocks(
     unreadable: &[UnreadableBlock],

@@ -1,4 +1,4 @@
-//! Looks after one tenant after the other, those whose blocks change more often.
+//! The compaction planner: visits each tenant in turn and submits the jobs that are due. Busy tenants are visited more often.
 
 mod index;
 
@@ -27,23 +27,23 @@ use crate::plan::{self, MergePolicy};
 use crate::rewrite::stored_bytes;
 use crate::{CompactorContext, JobClient, Settings};
 
-/// Bounds what the object store is asked by those who have nothing to do.
+/// Minimum delay before a tenant is planned again. Limits the rate of requests to the object store.
 const BETWEEN_TENANTS: Duration = Duration::from_secs(1);
-/// A tenant with fewer bytes is a small one.
+/// Tenants that store fewer bytes than this get a higher priority for their merges.
 const SMALL_TENANT_BYTES: u64 = 1 << 30;
-/// What processes that died have left of a quiet tenant goes this often.
+/// How often an unchanged tenant is checked for objects that crashed processes have left behind.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(12 * 3600);
-/// What a tenant stored that the control plane does not know is told for so long.
+/// Number of hours for which a storage usage report is retried if the control plane does not know the tenant.
 const UNKNOWN_HOURS: u64 = 90 * 24;
-/// After the store, or the control plane, could not be asked.
+/// Delay before a retry after a request to the store or the control plane has failed.
 const RETRY: Duration = Duration::from_secs(30);
 
-/// What is read to find damage, in bytes a second at most.
+/// Maximum read rate for the background verification of blocks and partitions, in bytes per second.
 const READ_RATE: u64 = 32 << 20;
-/// While so many blocks wait to be read, no others are looked for.
+/// No more objects are queued for verification while the queue has at least this many entries.
 const MAX_VERIFY_QUEUE: usize = 10_000;
 
-/// Why a tenant was not looked after.
+/// The reason why planning for a tenant failed.
 #[derive(Debug, thiserror::Error)]
 enum PlanningError {
     #[error(transparent)]
@@ -62,20 +62,20 @@ impl From<Status> for PlanningError {
     }
 }
 
-/// Plans what is due.
+/// Decides which maintenance jobs are due for each tenant, and submits them to the control plane.
 #[derive(Debug)]
 pub(crate) struct CompactionPlanner<S> {
     settings: Settings,
     parts: CompactorContext,
     control: JobClient<S>,
     tenants: BTreeMap<TenantId, TenantSchedule>,
-    /// Blocks and partitions whose turn it is to be read.
+    /// Blocks and partitions that are due for checksum verification.
     verify_queue: VecDeque<VerifyTarget>,
-    /// Whether the last check confirmed this machine's clock.
+    /// Whether the last check found this machine's clock to agree with the store and the control log.
     is_clock_confirmed: bool,
 }
 
-/// An object that is verified from time to time.
+/// A block or partition whose checksums are verified periodically.
 #[derive(Debug)]
 enum VerifyTarget {
     Block(Arc<BlockMeta>),
@@ -86,17 +86,17 @@ enum VerifyTarget {
 struct TenantSchedule {
     due: Instant,
     backlog: CompactionBacklog,
-    /// When somebody last looked for what nobody needs, though nothing seemed to have changed.
+    /// When the tenant was last checked for leftover objects by the periodic sweep.
     swept: Instant,
-    /// Blocks whose turn came before this have been read, or wait for it.
+    /// All blocks that were due for verification before this time have been verified or queued.
     verified_until: UnixNano,
-    /// Hours since 1970 that the ledger has not heard of, with the bytes that were stored then.
+    /// Storage usage that is not yet reported to the billing ledger: stored bytes, by hour since the Unix epoch.
     unreported_usage: BTreeMap<u64, u64>,
-    /// The last of them that was counted.
+    /// The last hour, counted from the Unix epoch, for which storage usage was recorded.
     last_counted_hour: u64,
 }
 
-/// What waits to be merged, of all that is stored.
+/// A tenant's total stored bytes, and the number, size and waiting time of its blocks that are due for a merge.
 #[derive(Debug, Clone, Copy, Default)]
 struct CompactionBacklog {
     stored: u64,
@@ -117,7 +117,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         }
     }
 
-    /// Looks after tenants until stopped. What fails is logged and tried again.
+    /// Plans jobs for all tenants until shutdown. Failures are logged and retried.
     ///
     /// # Errors
     /// Never.
@@ -145,7 +145,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         }
     }
 
-    /// Does one thing that is due.
+    /// Runs the next task that is due: listing the tenants, verifying one object, or planning for one tenant.
     async fn run_next_task(&mut self, listed: &mut Instant, reads: &mut Instant) {
         self.parts
             .catalogue
@@ -222,8 +222,8 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         Ok(found)
     }
 
-    /// While processes come and go two may plan for a tenant, which is harmless, or none for one cycle. Over Kafka, who is told to plan
-    /// does so for all.
+    /// Whether this process plans the tenant's jobs. With Kafka, every planner handles all tenants. While processes join or leave,
+    /// a tenant may have two planners, which is harmless, or none for one cycle.
     fn is_responsible_for_tenant(&self, tenant: &TenantId) -> bool {
         let peers = self.parts.placement.peers();
         let sharing = peers.filter(|peers| matches!(peers.journals(), JournalTracker::Bucket(_)));
@@ -231,7 +231,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         matches!(sharing.map(owner), None | Some(LocalOrPeer::Local))
     }
 
-    /// Without those that a replay may still look for: it would take a block that was merged away for one that was never stored.
+    /// Returns `blocks` without those that a journal replay may still look for. If they were merged, it would write them again.
     async fn mergeable_blocks(
         &self,
         blocks: &[Arc<BlockMeta>],
@@ -251,7 +251,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         Ok(blocks)
     }
 
-    /// New tenants are looked after one after the other, not all at once; those for which this process has written blocks since, now.
+    /// Updates the schedule to the `found` tenants. Staggers new tenants, and makes those whose blocks may have changed due now.
     fn schedule_tenants(&mut self, found: Vec<TenantId>, now: Instant) {
         self.tenants.retain(|tenant, _| found.contains(tenant));
         let view = self.parts.view.load();
@@ -280,7 +280,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         }
     }
 
-    /// Plans the jobs of a tenant. When it wants to be looked after again.
+    /// Plans the jobs of a tenant. Returns the delay until the tenant should be planned again, and its merge backlog.
     async fn plan_tenant(
         &self,
         tenant: &TenantId,
@@ -421,7 +421,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         Ok(purged.or_else(CommitError::ignore_if_already_removed)?)
     }
 
-    /// Notes the blocks of a tenant whose turn it is to be read.
+    /// Queues the tenant's blocks and partitions that have become due for verification.
     async fn queue_verifications(&mut self, id: &TenantId) {
         if self.verify_queue.len() >= MAX_VERIFY_QUEUE {
             return;
@@ -446,7 +446,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         }
     }
 
-    /// Tells the ledger what is stored, once an hour. How long it is until the next one.
+    /// Reports the tenant's stored bytes to the billing ledger, once per hour. Returns the delay until the next report.
     async fn report_storage_usage(&mut self, id: &TenantId, bytes: u64) -> Duration {
         let now = self.parts.clock.now().as_secs();
         let Some(tenant) = self.tenants.get_mut(id) else {
@@ -492,7 +492,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         metrics.backlog_seconds.set(gauge(age.unwrap_or(0)));
     }
 
-    /// Verifies an object. Returns the pause that keeps to [`READ_RATE`], or `None` if it must be tried again.
+    /// Verifies a block or partition. Returns the pause needed to stay within [`READ_RATE`], or `None` if it must be retried.
     async fn verify_object(&self, object: &VerifyTarget) -> Option<Duration> {
         let bytes = match object {
             VerifyTarget::Block(meta) => {
@@ -512,7 +512,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         Some(Duration::from_millis(1000 * bytes? / READ_RATE))
     }
 
-    /// Reads a block, and takes it out of all answers if it is damaged.
+    /// Verifies a block's checksums. Quarantines a damaged block, so that queries omit it.
     async fn verify_block(&self, meta: &BlockMeta) -> Result<(), takt_store::Error> {
         let CompactorContext {
             catalogue, metrics, ..

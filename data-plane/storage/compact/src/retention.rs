@@ -15,12 +15,12 @@ use crate::rewrite::stored_bytes;
 /// Number of tenants whose blocks are listed concurrently.
 const CONCURRENT_TENANTS: usize = 16;
 
-/// The blocks of one tenant that are past a retention period.
+/// How much of one tenant's data a retention period would delete.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RetentionImpact {
     pub tenant: TenantId,
     pub retention: Duration,
-    /// Whether `compaction.keep` saves some traces of these blocks.
+    /// Whether the tenant has `compaction.keep` rules, which may retain some traces of the affected blocks.
     pub keeps_some: bool,
     pub blocks: usize,
     pub all_blocks: usize,
@@ -28,7 +28,7 @@ pub struct RetentionImpact {
     pub bytes: u64,
 }
 
-/// Returns what the given limits would delete now, the largest first. Tenants that lose nothing are left out.
+/// Returns how much each tenant's retention limits would delete at `now`, largest first. Omits tenants that lose nothing.
 ///
 /// # Errors
 /// When the store is unreachable.
@@ -80,7 +80,7 @@ impl fmt::Display for RetentionImpact {
     }
 }
 
-/// Rounds to the largest unit that leaves at least two digits.
+/// Formats a size in bytes, rounded down, in the largest binary unit that leaves at least two digits.
 fn approximate_size(bytes: u64) -> String {
     let units = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")];
     let unit = units.into_iter().find(|(shift, _)| bytes >> shift >= 10);

@@ -1,4 +1,4 @@
-//! Blocks in the place of others: read, join, write, commit.
+//! Replaces blocks with new blocks without stripes: reads the spans, joins them, writes the result and commits it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,10 +13,10 @@ use takt_trace::{SpanColumns, reorder};
 
 use crate::plan::MEMORY_FACTOR;
 
-/// So many blocks are read at the same time.
+/// Maximum number of source blocks that are read concurrently.
 const CONCURRENT_READS: usize = 8;
 
-/// Why blocks were not replaced; they are as they were.
+/// The reason why a rewrite of blocks failed.
 #[derive(Debug, thiserror::Error)]
 pub enum RewriteError {
     #[error(transparent)]
@@ -40,31 +40,31 @@ impl From<CommitError> for RewriteError {
     }
 }
 
-/// What became of some blocks.
+/// The result of a rewrite: the new blocks, and the amount of data read and written.
 #[derive(Debug, Default)]
 pub struct RewriteStats {
-    /// None, if nothing was left to write.
+    /// The new blocks. Empty if no spans were left to write.
     pub blocks: Vec<BlockId>,
     pub spans: u64,
     pub bytes_read: u64,
     pub bytes_written: u64,
 }
 
-/// What is to be written.
+/// Options for rewriting blocks.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct RewriteOptions {
     pub format: BlockFormat,
-    /// See [`BlockSpec::expires`].
+    /// When retention must next examine the new block. See [`BlockSpec::expires`].
     pub expires: Option<UnixNano>,
-    /// What happens to the blocks that are replaced.
+    /// Whether the replaced blocks are deleted, or expired so that they can still be restored.
     pub disposal: BlockDisposal,
 }
 
-/// Puts what `filter` leaves of some blocks into one, and that in their place: every span once, traces in one piece, parents found
-/// again, columns chosen anew.
+/// Merges `blocks` in memory into one new block that replaces them, keeping the spans that `filter` returns. Removes duplicate
+/// spans, joins the parts of each trace, and recomputes parent links and the column layout.
 ///
 /// # Errors
-/// When the blocks are as they were.
+/// When reading, writing or committing fails.
 pub async fn rewrite_blocks(
     catalogue: &Catalogue,
     clock: &dyn Clock,
@@ -116,11 +116,11 @@ pub async fn rewrite_blocks(
     Ok(done)
 }
 
-/// Puts what `filter` leaves of one block, which may be far larger than memory, into as many as it takes to stay within `memory_bytes`. All
-/// take its place at one moment. `progress` hears of each share of its bytes that was read.
+/// Rewrites one block, which may be far larger than memory, as enough blocks to stay within `memory_bytes`, and commits them
+/// atomically. Keeps the spans that `filter` returns. Calls `progress` with the stored size of each row group that it has read.
 ///
 /// # Errors
-/// When the block is as it was.
+/// When reading, writing or committing fails.
 pub async fn rewrite_in_parts(
     (catalogue, clock): (&Catalogue, &dyn Clock),
     meta: &Arc<BlockMeta>,
@@ -169,7 +169,7 @@ pub async fn rewrite_in_parts(
 }
 
 impl RewriteStats {
-    /// Counts the source blocks of a rewrite that has not written anything yet.
+    /// Returns the initial statistics of a rewrite, with `bytes_read` set to the stored size of `sources`.
     pub(crate) fn for_sources(sources: &[Arc<BlockMeta>]) -> Self {
         Self {
             bytes_read: sources.iter().map(|meta| stored_bytes(meta)).sum(),
@@ -213,12 +213,12 @@ fn output_origins(sources: &[Arc<BlockMeta>], disposal: BlockDisposal) -> Vec<Bl
     Vec::from_iter(BTreeSet::from_iter(origins.copied()))
 }
 
-/// Bytes of its objects, but for the meta.
+/// Returns the stored size of a block's data and index, excluding `meta.json`.
 pub(crate) fn stored_bytes(meta: &BlockMeta) -> u64 {
     meta.size + meta.takt.index_size
 }
 
-/// Returns the time range that covers all of `ranges`, if all are known.
+/// Returns the time range that covers all of `ranges`, or `None` if any of them is `None`.
 pub(crate) fn time_range_union(
     ranges: impl Iterator<Item = Option<TimeRange>>,
 ) -> Option<TimeRange> {

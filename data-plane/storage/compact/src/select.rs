@@ -1,4 +1,4 @@
-//! Traces by id, or by what TraceQL finds in them.
+//! Selects traces with a TraceQL query, for retention and redaction.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use takt_engine::{EvalContext, NEWEST_FIRST, SearchOptions, SearchPlan, search};
 use takt_model::{TimeRange, TraceId};
 use takt_trace::SpanColumns;
 
-/// A query as it is asked of columns.
+/// A compiled TraceQL search with a time window, which can be evaluated on spans in memory.
 #[derive(Debug)]
 pub(crate) struct TraceSelector {
     plan: SearchPlan,
@@ -15,7 +15,7 @@ pub(crate) struct TraceSelector {
 
 impl TraceSelector {
     /// # Errors
-    /// When the text is no search.
+    /// When `query` is not a valid TraceQL search.
     pub(crate) fn new(query: &str, window: TimeRange) -> Result<Self, String> {
         let pipeline = takt_traceql::parse_search(query);
         let pipeline = pipeline.map_err(|error| format!("`{query}`: {error}"))?;
@@ -25,7 +25,7 @@ impl TraceSelector {
         })
     }
 
-    /// The traces in which it finds something. Takes the processor.
+    /// Returns the IDs of the traces in `columns` that match the query. CPU-bound.
     pub(crate) fn matching_traces(&self, columns: &SpanColumns) -> BTreeSet<TraceId> {
         let options = SearchOptions {
             limit: usize::MAX,

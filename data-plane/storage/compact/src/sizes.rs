@@ -4,7 +4,7 @@ use takt_block::BlockMeta;
 
 use crate::plan::rewrite_memory;
 
-/// Limits that follow from the target size of a block and the memory of a job.
+/// Size limits for compaction, derived from the target size of a block and the memory limit of a job.
 #[derive(Debug, Clone, Copy)]
 pub struct SizeLimits {
     /// Native blocks are merged until they have at least this many spans.
@@ -13,12 +13,12 @@ pub struct SizeLimits {
 }
 
 impl SizeLimits {
-    /// Target number of spans in a stripe. A stripe can have an eighth more, and a trace is never cut.
+    /// Target number of spans in a stripe. A stripe may exceed it by an eighth, or by more to keep a trace whole.
     pub(crate) fn target_stripe_spans(&self) -> u64 {
         (self.block_spans / 8).clamp(4, 128 << 10)
     }
 
-    /// Maximum number of traces in a stripe. Reading one trace reads about 25 bytes for each of them.
+    /// Maximum number of traces in a stripe. Fetching one trace reads about 25 bytes for every trace in its stripe.
     pub(crate) fn max_stripe_traces(&self) -> u64 {
         self.target_stripe_spans() / 4
     }
@@ -28,7 +28,7 @@ impl SizeLimits {
         self.memory_bytes / 5
     }
 
-    /// Maximum memory for parts of traces that wait for their other parts.
+    /// Maximum memory for the parts of split traces that a merge buffers until it has read their remaining parts.
     pub(crate) fn max_pending_trace_bytes(&self) -> usize {
         self.memory_bytes / 3
     }
@@ -38,7 +38,7 @@ impl SizeLimits {
         self.memory_bytes / 4
     }
 
-    /// Maximum number of traces in a merge, which first sorts eight bytes for each.
+    /// Maximum number of traces in a merge. The merge first sorts an array with eight bytes per trace.
     pub(crate) fn max_traces_per_merge(&self) -> u64 {
         self.memory_bytes as u64 / 24
     }
@@ -53,7 +53,7 @@ impl SizeLimits {
         self.memory_bytes as u64 / 4
     }
 
-    /// Whether the spans of some blocks need more than one stripe.
+    /// Whether the combined spans of `blocks` are too many for one stripe, or too large to rewrite in memory.
     pub(crate) fn needs_stripes<'a>(
         &self,
         blocks: impl Iterator<Item = &'a BlockMeta> + Clone,

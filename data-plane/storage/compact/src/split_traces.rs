@@ -1,5 +1,5 @@
-//! Evaluates selectors on whole traces, for retention and redaction. A part of a trace can match although the trace does not, and the
-//! reverse.
+//! Evaluates TraceQL selectors on whole traces, for retention and redaction. A trace that is split over several blocks is joined
+//! first, because a single part can give a different result than the whole trace.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -13,31 +13,31 @@ use takt_trace::{Projection, SpanColumns, reorder};
 
 use crate::select::TraceSelector;
 
-/// Number of split traces that are in memory together.
+/// Maximum number of split traces that are read and evaluated in one batch.
 const TRACES_AT_ONCE: usize = 1024;
 
-/// The split traces of a tenant at one moment.
+/// A snapshot of where the parts of a tenant's split traces are stored, used to evaluate selectors on whole traces.
 pub(crate) struct TenantSplitTraces {
     store: Store,
     blocks: HashMap<BlockId, Arc<BlockMeta>>,
     partitions: Arc<IndexPartitions>,
-    /// The stripes of the split traces that no partition lists, by fingerprint.
+    /// The split traces that involve unindexed data and so are in no partition's lists: their stripes, by trace fingerprint.
     unlisted: BTreeMap<u64, BTreeSet<StripeId>>,
-    /// Spans that are in no block.
+    /// Spans that are stored outside of blocks, in quarantine files.
     loose: Arc<SpanColumns>,
 }
 
-/// The traces that some selectors match, in one block.
+/// Decides which traces of one block match a set of selectors. Split traces were already evaluated as a whole.
 pub(crate) struct WholeTraceMatches {
     selectors: Arc<Vec<TraceSelector>>,
     /// The fingerprints of the block's split traces.
     split: BTreeSet<u64>,
-    /// The split traces that match.
+    /// The IDs of the block's split traces that match a selector.
     matching: BTreeSet<TraceId>,
 }
 
 impl WholeTraceMatches {
-    /// Returns the matching traces among spans of the block. Takes CPU time.
+    /// Returns the IDs of the matching traces in `spans`, which must come from this block. CPU-bound.
     pub(crate) fn among(&self, spans: &SpanColumns) -> BTreeSet<TraceId> {
         let mut matching = matching_traces(&self.selectors, spans);
         matching.retain(|id| !self.split.contains(&TraceFilter::fingerprint(*id)));
@@ -51,7 +51,7 @@ impl WholeTraceMatches {
         matching
     }
 
-    /// Returns the spans of the matching traces among spans of the block.
+    /// Returns a copy of `spans` with only the matching traces. `spans` must come from this block.
     pub(crate) fn select(&self, spans: &SpanColumns) -> SpanColumns {
         let matching = self
             .among(spans)
@@ -62,7 +62,7 @@ impl WholeTraceMatches {
 }
 
 impl TenantSplitTraces {
-    /// Prepares to evaluate the traces of `targets`, which are among `stored`, and of `loose`.
+    /// Locates the split traces of the `targets` blocks and of the `loose` (quarantined) spans, among the tenant's `stored` blocks.
     pub(crate) async fn find(
         store: Store,
         stored: &TenantBlocks,
@@ -122,7 +122,7 @@ impl TenantSplitTraces {
         })
     }
 
-    /// Reads and evaluates the split traces of a block.
+    /// Reads all parts of the split traces of `block`, and evaluates `selectors` on the joined traces.
     pub(crate) async fn evaluate(
         &self,
         block: &BlockMeta,
@@ -174,7 +174,7 @@ impl TenantSplitTraces {
         })
     }
 
-    /// Returns the matching traces that have only loose spans. Takes CPU time.
+    /// Returns the matching traces that exist only in quarantine files and in no block. CPU-bound.
     pub(crate) fn evaluate_loose(&self, selectors: &[TraceSelector]) -> BTreeSet<TraceId> {
         let mut matching = matching_traces(selectors, &self.loose);
         matching.retain(|id| !self.unlisted.contains_key(&TraceFilter::fingerprint(*id)));
@@ -189,7 +189,7 @@ fn matching_traces(selectors: &[TraceSelector], spans: &SpanColumns) -> BTreeSet
         .collect()
 }
 
-/// Reads each trace from its stripes, which must belong to `blocks`.
+/// Reads the parts of `traces` from the stripes that contain them. `blocks` must include the block of every such stripe.
 pub(crate) async fn read_parts(
     store: &Store,
     blocks: &HashMap<BlockId, Arc<BlockMeta>>,

@@ -18,14 +18,14 @@ use self::prescan::{LastSourceBlockByTrace, SourceBlockSummary};
 use crate::TenantCompactor;
 use crate::rewrite::{RewriteError, RewriteOptions, RewriteStats};
 
-/// Returns the spans that a rewrite keeps.
+/// A function that takes a batch of spans and returns the spans that a rewrite should keep.
 pub type SpanFilterFn = Arc<dyn Fn(SpanColumns) -> SpanColumns + Send + Sync>;
 
 impl TenantCompactor<'_> {
     /// Replaces blocks by a striped native block, and indexes it in the same commit. Without `filter`, all spans are kept.
     ///
     /// # Errors
-    /// When the blocks were not replaced.
+    /// When reading, writing or committing fails.
     pub async fn rewrite_striped(
         &self,
         blocks: &[Arc<BlockMeta>],
@@ -88,7 +88,7 @@ impl TenantCompactor<'_> {
     }
 }
 
-/// Parts of split traces, by the position of the last source that has spans of them.
+/// Buffered parts of split traces, keyed by the index of the last source that contains spans of the trace.
 #[derive(Default)]
 struct PendingTraceParts(BTreeMap<usize, Vec<SpanColumns>>);
 

@@ -1,4 +1,4 @@
-//! Carries out jobs, one at a time.
+//! The compaction worker: leases maintenance jobs from the control plane and runs them one at a time.
 
 mod expire;
 mod index;
@@ -26,7 +26,7 @@ use crate::plan::rewrite_memory;
 use crate::rewrite::{RewriteError, RewriteOptions, rewrite_blocks, rewrite_in_parts};
 use crate::{CompactorContext, JobClient, Settings, SpanFilterFn, TenantCompactor};
 
-/// The kinds of jobs that it takes.
+/// The kinds of jobs that the worker leases from the control plane.
 const KINDS: [&str; 5] = [
     "compaction",
     "retention",
@@ -34,7 +34,7 @@ const KINDS: [&str; 5] = [
     "tenant_purge",
     "index",
 ];
-/// So many blocks of a deleted tenant are deleted between two reports.
+/// Number of blocks that a tenant purge deletes between two progress reports.
 const PURGED_AT_ONCE: usize = 100;
 
 /// Why a job failed.
@@ -42,7 +42,7 @@ const PURGED_AT_ONCE: usize = 100;
 enum JobError {
     #[error(transparent)]
     Rewrite(#[from] RewriteError),
-    /// Another attempt cannot help.
+    /// A failure that a retry cannot fix.
     #[error("{0}")]
     Permanent(String),
     #[error("{0}")]
@@ -57,7 +57,7 @@ impl From<takt_store::Error> for JobError {
     }
 }
 
-/// Leases jobs and carries them out.
+/// Leases maintenance jobs from the control plane and runs them.
 #[derive(Debug)]
 pub(crate) struct CompactionWorker<S> {
     settings: Settings,
@@ -66,7 +66,7 @@ pub(crate) struct CompactionWorker<S> {
     is_for_dropped_traces: bool,
 }
 
-/// How far a job is, in blocks.
+/// The progress of a running job, counted in blocks or index steps.
 #[derive(Debug, Default)]
 struct ProgressCounter {
     done: AtomicU64,
@@ -84,7 +84,7 @@ impl ProgressCounter {
     }
 }
 
-/// What something comes to, or nothing if the process stops first.
+/// Returns the output of `work`, or `None` if shutdown begins first.
 async fn run_until_stopped<T>(tasks: &Tasks, work: impl Future<Output = T>) -> Option<T> {
     tokio::select! {
         () = tasks.stopped() => None,
@@ -102,7 +102,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         }
     }
 
-    /// Works until stopped. A job that is not done then is somebody else's after a while.
+    /// Leases and runs jobs until shutdown. A job that shutdown interrupts is left for another worker to retry.
     ///
     /// # Errors
     /// Never.
@@ -133,7 +133,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         Ok(())
     }
 
-    /// Works on a job for as long as it is this worker's, and reports how it ended.
+    /// Runs a job while renewing its lease, and reports the result to the control plane. Abandons the job if the lease is lost.
     async fn run_and_report(&self, job: &wire::LeasedJob, tasks: &Tasks) {
         let progress = ProgressCounter::default();
         let ended = {
@@ -230,13 +230,13 @@ impl<S: ControlChannel> CompactionWorker<S> {
         done.expect("the job succeeds");
     }
 
-    /// Meanwhile this process brings no dropped trace back.
+    /// Keeps this process from restoring any of the tenant's dropped traces until the returned guard is dropped.
     async fn pause_trace_restores(&self, tenant: &TenantId) -> tokio::sync::OwnedMutexGuard<()> {
         let lanes = self.parts.placement.local_lanes();
         lanes.trace_restore_lock(tenant).lock_owned().await
     }
 
-    /// The same worker for what was dropped.
+    /// Returns a worker for the store of traces that sampling dropped, or `None` if there is no such store.
     fn for_dropped_traces(&self) -> Option<Self> {
         Some(Self {
             settings: self.settings,
@@ -246,7 +246,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         })
     }
 
-    /// Brings recent spans into blocks, kept and dropped ones, of all processes.
+    /// Makes all processes flush their recent spans, both kept and dropped, to blocks. Fails if some spans remain unflushed.
     async fn flush_recent_spans(&self) -> Result<(), JobError> {
         match self.parts.placement.flush().await {
             true => Ok(()),
@@ -361,7 +361,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         Ok(())
     }
 
-    /// Deletes everything of a deleted tenant, and tells how far that is.
+    /// Deletes all stored data of a tenant that is being deleted, and reports the progress to the control plane.
     async fn purge_tenant(&self, tenant: &TenantId) -> Result<log::JobResult, JobError> {
         let report = |status: tonic::Status| match status.code() {
             tonic::Code::FailedPrecondition | tonic::Code::NotFound => {
@@ -407,7 +407,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         Ok(result)
     }
 
-    /// Deletes whatever is stored of a tenant.
+    /// Deletes all objects and quarantine files of a tenant, and evicts its cached catalogue.
     async fn delete_tenant_data(&self, tenant: &TenantId) -> Result<(), JobError> {
         self.parts.catalogue.store().delete_tenant(tenant).await?;
         self.parts.catalogue.evict_tenant(tenant);

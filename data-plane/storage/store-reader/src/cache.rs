@@ -1,4 +1,4 @@
-//! What was read once and may be asked for again, bounded by bytes.
+//! In-memory caches for opened blocks, index parts and decoded columns, each with a size limit in bytes.
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -15,25 +15,25 @@ use uuid::Uuid;
 
 use crate::Error;
 
-/// Stripe, row group, rows and columns.
+/// Key of the column cache: the stripe, the row group, the selected rows and the set of columns.
 type ColumnCacheKey = (StripeKey, usize, RowSelector, BTreeSet<Column>);
 
-/// Stripe and row group.
+/// Identifies a row group by its stripe and its index in that stripe.
 type RowGroupKey = (StripeKey, usize);
 
-/// The sets of columns with which a whole row group was read, newest first. Their columns may have been evicted since.
+/// The sets of columns with which a whole row group was read, newest first. The cached data may have been evicted since.
 type ColumnSets = Vec<Arc<BTreeSet<Column>>>;
 
-/// Maximum number of [`ColumnSets`] for one row group.
+/// Maximum number of column sets that are remembered for one row group.
 const MAX_COLUMN_SETS: usize = 32;
 
-/// What an entry takes beside its values, its key included: of a single trace, that is most of it.
+/// Fixed memory overhead of an entry in the column cache, including its key. It dominates for an entry with a single trace.
 const ENTRY_BYTES: usize = size_of::<SpanColumns>() + 1024;
 
-/// Memory of a [`BlockMeta`] without its filter, roughly.
+/// Approximate size in memory of a [`BlockMeta`] without its trace filter.
 const META_BYTES: usize = 1000;
 
-/// Identifies a part of a block's index or of a partition.
+/// Cache key for a part of a block's `index` object or of a partition.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct IndexPartKey {
     tenant: TenantId,
@@ -56,9 +56,9 @@ impl IndexPartKey {
 pub(crate) enum CachedIndexPart {
     Bytes(Bytes),
     Bucket(FetchedPostingBuckets),
-    /// The stripes of a block, or one stripe with its filter.
+    /// The metadata of all stripes of a block, or of one stripe together with its trace filter.
     Metas(Arc<[Arc<BlockMeta>]>),
-    /// The traces of a block that stores no filter.
+    /// A trace filter that was computed for a block that stores none.
     Filter(TraceFilter),
 }
 
@@ -74,7 +74,7 @@ impl CachedIndexPart {
     }
 }
 
-/// Some extents of one object, with the bytes of those that are cached.
+/// The result of a cache lookup for several byte ranges of one object, with the bytes of each hit.
 pub(crate) struct CachedExtents<'a> {
     caches: &'a ReadCaches,
     entries: Vec<(IndexPartKey, Extent, Option<Bytes>)>,
@@ -86,7 +86,7 @@ impl CachedExtents<'_> {
         missing.map(|(_, extent, _)| *extent).collect()
     }
 
-    /// Caches the bytes of the [missing](Self::missing) extents, and returns those of all.
+    /// Caches `missing`, the fetched bytes of the [missing](Self::missing) ranges. Returns the bytes of all ranges, in order.
     pub(crate) fn fill_missing(self, missing: Vec<Bytes>) -> Vec<Bytes> {
         let mut missing = missing.into_iter();
         let complete = |(key, _, cached): (IndexPartKey, Extent, Option<Bytes>)| {
@@ -102,8 +102,8 @@ impl CachedExtents<'_> {
     }
 }
 
-/// Opened blocks get a quarter of the bytes, the parts that are read before a block is opened an eighth, and columns the rest.
-/// The share of the columns includes `column_sets`, which is an index to them.
+/// The in-memory caches of a reader. Opened blocks get a quarter of the capacity, and index parts an eighth. Decoded columns
+/// and `column_sets`, which indexes them, get the rest.
 #[derive(Debug, Clone)]
 pub(crate) struct ReadCaches {
     opened: Cache<StripeKey, Arc<BlockReader>>,
@@ -180,7 +180,7 @@ impl ReadCaches {
         }
     }
 
-    /// Those who ask at the same time wait for one read.
+    /// Returns an opened block from the cache, or runs `read` and caches the result. Concurrent callers share one read.
     pub(crate) async fn get_or_open_block(
         &self,
         block: StripeKey,
@@ -233,7 +233,7 @@ impl ReadCaches {
     }
 }
 
-/// Estimates the memory of a set. A tree node has 11 slots and is at least about half full.
+/// Estimates the memory of a set of columns. A `BTreeSet` node has 11 slots and is at least about half full.
 fn column_set_bytes(set: &BTreeSet<Column>) -> usize {
     let key_bytes = |column: &Column| match column {
         Column::Attr(key) | Column::EventAttr(key) | Column::LinkAttr(key) => key.len(),

@@ -33,7 +33,7 @@ use crate::{Error, Metrics, StoreReader};
 /// Settings of the catalogue.
 #[derive(Debug, Clone, Copy)]
 pub struct Settings {
-    /// Maximum age of a tenant's list. After this time, the next request for it polls for the blocks of other processes.
+    /// Maximum age of a tenant's list of blocks. A request for an older list polls the store for blocks of other processes.
     pub poll: Duration,
     /// Memory limit for the block metadata of all tenants. The least recently used tenants are evicted first.
     pub cache_bytes: u64,
@@ -48,9 +48,9 @@ impl Default for Settings {
     }
 }
 
-/// A tenant's list is evicted if it has not been used for this long.
+/// A tenant's list of blocks is evicted from memory if it has not been used for this long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(3600);
-/// How long a poll is assumed to take at most. News of a block is repeated for this long after the next poll is due.
+/// Assumed maximum duration of a poll. A new block is announced to other processes for the poll interval plus this time.
 const MAX_POLL_DURATION: Duration = Duration::from_secs(120);
 
 /// The known blocks of a tenant, and the reason why some may be missing.
@@ -68,7 +68,7 @@ pub struct CatalogueReader {
     metrics: Metrics,
     tenants: Cache<TenantId, Arc<TenantCatalogue>>,
     recent: Arc<Mutex<RecentCatalogueUpdates>>,
-    /// The polls that are in progress. They only read, so nothing waits for them at shutdown.
+    /// The background tasks that poll the store. They only read, so shutdown does not wait for them.
     polls: Tasks,
 }
 
@@ -86,7 +86,7 @@ struct RecentCatalogueUpdates {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CatalogueDelta {
     pub blocks: Vec<BlockId>,
-    /// A lower limit for the number of the tenant's changes.
+    /// The number of change records that the tenant is known to have. A reader that has seen fewer must poll the store.
     pub changes: u64,
 }
 
@@ -122,7 +122,7 @@ impl CatalogueReader {
             .await
     }
 
-    /// Like [`blocks`](Self::blocks), but also includes the `delta` from other processes.
+    /// Returns the blocks of a tenant, including at least the updates in `delta`, which other processes have announced.
     ///
     /// # Errors
     /// As [`blocks`](Self::blocks).
@@ -176,7 +176,7 @@ impl CatalogueReader {
         polled
     }
 
-    /// Returns the updates to a tenant's blocks that a poll may have missed if it is up to [`Settings::poll`] old.
+    /// Returns the recent updates to a tenant's blocks, which another process may lack if its list is up to [`Settings::poll`] old.
     #[must_use]
     pub fn recent_delta(&self, tenant: &TenantId) -> CatalogueDelta {
         let changes = self
@@ -211,12 +211,12 @@ impl CatalogueReader {
         }
     }
 
-    /// Evicts a tenant's list. The next request loads it again.
+    /// Evicts a tenant's list of blocks from memory. The next request loads it again.
     pub fn evict_tenant(&self, tenant: &TenantId) {
         self.tenants.invalidate(tenant);
     }
 
-    /// Adds a block to the [news](Self::recent_delta).
+    /// Records a newly stored block, so that [`Self::recent_delta`] announces it to other processes.
     pub fn record_recently_stored_block(&self, tenant: TenantId, block: BlockId) {
         let stored = &mut self.recent.lock().stored;
         let is_old = |(at, ..): &mut (Instant, _, _)| at.elapsed() >= self.delta_lifetime();
@@ -233,14 +233,14 @@ impl CatalogueReader {
         }
     }
 
-    /// Returns whether the tenant's index is outdated or has objects to delete. Makes no request.
+    /// Returns whether the tenant's catalogue index is outdated, or objects await deletion. Checks only the state in memory.
     #[must_use]
     pub fn needs_cleanup(&self, tenant: &TenantId) -> bool {
         let entry = self.tenants.get(tenant);
         entry.is_some_and(|entry| entry.needs_cleanup())
     }
 
-    /// Returns the state of a tenant in memory, which a writer needs to commit a change.
+    /// Returns the tenant's in-memory catalogue, and creates an empty one if none is cached. Writers use it to commit changes.
     pub fn tenant_entry(&self, tenant: &TenantId) -> Arc<TenantCatalogue> {
         let filter_bytes = usize::try_from(self.settings.cache_bytes / 2).unwrap_or(usize::MAX);
         let new = || Arc::new(TenantCatalogue::new(&self.metrics, filter_bytes));

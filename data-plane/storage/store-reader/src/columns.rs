@@ -17,7 +17,7 @@ impl StoreReader {
     /// `worker` runs the decoding on a thread that may block.
     ///
     /// # Errors
-    /// When they cannot be read or are damaged.
+    /// When the row group is unreadable or damaged.
     pub async fn read_columns<F>(
         &self,
         opened: &Arc<BlockReader>,
@@ -46,7 +46,7 @@ impl StoreReader {
         }
     }
 
-    /// Returns a whole row group if it is cached with exactly these columns.
+    /// Returns a whole row group from the cache, if an entry has exactly the columns of `projection`.
     pub async fn cached_columns(
         &self,
         opened: &BlockReader,
@@ -95,7 +95,7 @@ impl StoreReader {
         plan
     }
 
-    /// Fetches and decodes the plan's missing columns, without the column cache.
+    /// Fetches and decodes the columns that `plan` lacks, and adds the columns that it reuses. Does not cache the result.
     pub(crate) async fn read_planned<F>(
         &self,
         opened: &Arc<BlockReader>,

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use crate::Error;
 
-/// A local directory, with its identity, so that another directory at the same path can be detected.
+/// The root directory of a local store. Remembers the inode, to detect that another directory has replaced it.
 #[derive(Debug, Clone)]
 pub struct LocalDirectory {
     pub path: PathBuf,
@@ -23,7 +23,7 @@ impl LocalDirectory {
         Ok(Self { path, id })
     }
 
-    /// Fails if the directory was replaced. After an unmount, new blocks would go below the mount point, and the old ones would seem lost.
+    /// Fails if the path now refers to another directory, as after an unmount, when new blocks would go to the wrong disk.
     pub fn ensure_not_replaced(&self) -> Result<(), Error> {
         let source = match file_id(&self.path) {
             Ok(id) if id == self.id => return Ok(()),

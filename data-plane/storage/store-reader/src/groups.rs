@@ -10,28 +10,28 @@ use crate::{Error, StoreReader};
 /// The spans of one row group.
 #[derive(Debug)]
 pub struct RowGroupSpans {
-    /// The number of the group's stripe.
+    /// The number of the stripe that contains the row group.
     pub stripe: u32,
     pub spans: SpanColumns,
-    /// The group's part of the size of `data.parquet`, roughly.
+    /// Estimated stored size of the row group: the stripe's size divided by its number of row groups.
     pub bytes: u64,
 }
 
-/// The row groups of a block that are not read yet.
+/// Reads the row groups of a block one at a time, in order.
 #[derive(Debug)]
 pub struct RowGroupStream<'a> {
     store: &'a StoreReader,
-    /// The last first.
+    /// The stripes that are not opened yet, in reverse order, so that `pop` returns the next one.
     stripes: Vec<Arc<BlockMeta>>,
-    /// A stripe that has more groups, and the number of the next.
+    /// The stripe that is being read, and the index of its next row group.
     open: Option<(Arc<BlockReader>, usize)>,
 }
 
 impl StoreReader {
-    /// Begins to read a block, or one stripe of a block.
+    /// Returns a stream over the row groups of a block, or of one stripe of a block.
     ///
     /// # Errors
-    /// When the block's head is unreadable or damaged.
+    /// When the block's list of stripes is unreadable or damaged.
     pub async fn stream_row_groups(
         &self,
         meta: &Arc<BlockMeta>,

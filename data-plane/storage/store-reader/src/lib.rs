@@ -63,7 +63,7 @@ pub const META: &str = "meta.json";
 pub enum Error {
     #[error("cannot open the object store: {0}")]
     Open(#[source] object_store::Error),
-    /// The credentials, the CA file or a URL cannot be used.
+    /// The store's configuration is invalid: the credentials, the CA file or a URL cannot be used.
     #[error("cannot access the object store: {0}")]
     Setup(String),
     #[error("cannot tell whether the bucket keeps deleted objects: {0}")]
@@ -88,7 +88,7 @@ pub enum Error {
         partition: PartitionId,
         source: takt_block::Error,
     },
-    /// The error of a read that several callers waited for.
+    /// The error of a cached read, shared by all callers that waited for that read.
     #[error("{0}")]
     Shared(Arc<Error>),
     #[error("the object store did not respond in time")]
@@ -103,7 +103,7 @@ pub enum Error {
         "block `{0}` was written by Tempo, so Takt does not modify it; once Tempo no longer uses this bucket, set `storage.adopt_tempo_blocks`"
     )]
     Foreign(BlockId),
-    /// Caused by a bug in the caller, never by the stored data.
+    /// The caller tried to open a striped block as a whole. This is a bug in the caller, not damage in the stored data.
     #[error("block `{0}` can only be opened stripe by stripe")]
     Striped(BlockId),
     #[error("this process may not change the store: {0}")]
@@ -128,16 +128,16 @@ impl Error {
 #[derive(Debug, Clone)]
 pub struct StoreConnection {
     pub objects: Arc<dyn ObjectStore>,
-    /// The client for [`StoreReader::uncached`].
+    /// A client that bypasses the disk cache, used by [`StoreReader::uncached`].
     pub uncached_objects: Arc<dyn ObjectStore>,
     pub lister: Option<listing::DirectoryLister>,
-    /// The directory, if the objects are local files.
+    /// The root directory, if the store is on the local file system.
     pub files: Option<LocalDirectory>,
     pub prefix: Path,
 }
 
 impl StoreConnection {
-    /// Returns a connection with one client for all requests.
+    /// Creates a connection that uses `objects` for both cached and uncached requests.
     #[must_use]
     pub fn new(objects: Arc<dyn ObjectStore>, prefix: Path) -> Self {
         Self {
@@ -166,7 +166,7 @@ pub struct StoreReader {
     metrics: Metrics,
 }
 
-/// The content of a block's `meta.json`.
+/// The result of reading a block's `meta.json`.
 #[derive(Debug)]
 pub enum StoredMeta {
     Block(Arc<BlockMeta>),
@@ -174,7 +174,7 @@ pub enum StoredMeta {
     Unreadable(String),
     /// The metadata does not exist, because the block is being written or deleted.
     Absent,
-    /// A marker that keeps an unfinished block from ever being finished.
+    /// The object is a tombstone, which prevents an abandoned block from being completed later.
     Void,
 }
 
@@ -195,7 +195,7 @@ impl StoreReader {
         }
     }
 
-    /// Adds shared caches, in which the reader looks for indexes and footers first.
+    /// Attaches shared caches, which the reader checks for block indexes and footers before it reads the store.
     #[must_use]
     pub fn with_shared_caches(self, shared: SharedCaches) -> Self {
         Self { shared, ..self }
@@ -232,7 +232,7 @@ impl StoreReader {
         &self.metrics
     }
 
-    /// Returns the directory of a store on the local disk.
+    /// Returns the store's root directory, or `None` if the store is not on the local file system.
     #[must_use]
     pub fn local_directory(&self) -> Option<&LocalDirectory> {
         self.files.as_ref()
@@ -356,7 +356,7 @@ impl StoreReader {
     }
 }
 
-/// Returns the content of a void. To Tempo it is the metadata of a block without traces at time 0, so Tempo neither opens it nor fails.
+/// Returns the `meta.json` of a tombstone for an abandoned block. Tempo parses it as an empty block at time 0, and never opens it.
 pub fn block_tombstone_json(tenant: &TenantId, block: BlockId) -> Vec<u8> {
     let (format, time) = (takt_block::FORMAT, "1970-01-01T00:00:00Z");
     let tenant = serde_json::Value::from(tenant.as_str());

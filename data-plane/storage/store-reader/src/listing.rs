@@ -19,7 +19,7 @@ use crate::objects::{
 use crate::tempo::COMPACTED;
 use crate::{DATA, Error, META, StoreReader};
 
-/// A listing of a tenant's objects, which may start at some block.
+/// The result of listing a tenant's objects in the store. A partial listing omits the blocks below a given ID.
 #[derive(Debug, Default)]
 pub struct ObjectListing {
     /// Blocks that have a `meta.json`.
@@ -28,13 +28,13 @@ pub struct ObjectListing {
     pub metas: BTreeMap<BlockId, UnixNano>,
     /// Blocks that have any object, with the time of their last write.
     pub objects: BTreeMap<BlockId, UnixNano>,
-    /// For each block, the names of the objects that a native block does not have.
+    /// For each block, the names of its objects other than `meta.json`, `data.parquet` and `index`.
     pub others: BTreeMap<BlockId, Vec<String>>,
     /// Blocks that Tempo treats as merged or deleted.
     pub compacted: BTreeSet<BlockId>,
-    /// Whether Tempo's list of blocks exists.
+    /// Whether the listing found Tempo's tenant index, the file in which Tempo lists the tenant's blocks.
     pub has_tenant_index: bool,
-    /// The version of the stored index.
+    /// The object version (usually the `ETag`) of the tenant's catalogue index, if the index exists.
     pub index: Option<String>,
     pub changes: Vec<ListedChange>,
     pub partitions: BTreeMap<PartitionId, ListedObject>,
@@ -52,13 +52,13 @@ pub struct ListedChange {
     pub modified: UnixNano,
 }
 
-/// A client that can list the directories after an offset. Only buckets have one.
+/// A client that lists directory names starting at an offset. Available for buckets, but not for local storage.
 #[derive(Clone, derive_more::Debug)]
 #[debug("DirectoryLister")]
 pub struct DirectoryLister(pub Arc<dyn PaginatedListStore>);
 
 impl DirectoryLister {
-    /// Lists the blocks of `dir` from the id `from` on, and assumes that each has a `meta.json`.
+    /// Lists the block directories in `dir`, starting at the ID `from`. Assumes that each contains a `meta.json`.
     async fn list_blocks(
         &self,
         dir: &Path,
@@ -101,7 +101,7 @@ impl StoreReader {
         self.list_prefix(&dir, offset.as_ref()).await
     }
 
-    /// Lists at least the blocks and changes that `index` lacks, and all partitions.
+    /// Lists the blocks and change records that are newer than the catalogue `index`, and all partitions. May include older ones.
     ///
     /// Change records are kept for a day, and a large tenant has thousands. They sort between the blocks and the partitions, so it
     /// takes two requests to skip them.
@@ -157,7 +157,7 @@ impl ObjectListing {
         both.is_some_and(|(read, listed)| listed.as_secs() > read.as_secs())
     }
 
-    /// Whether Tempo may be working on this tenant. Its merges are not recorded as changes.
+    /// Whether the listing shows that Tempo may also write to this tenant. Tempo's merges leave no change records.
     pub(crate) fn is_shared_with_tempo(&self) -> bool {
         self.has_tenant_index
             || self

@@ -60,7 +60,7 @@ impl Metrics {
         metrics
     }
 
-    /// Returns the number of blocks that were opened so far.
+    /// Returns the number of blocks that this process has opened.
     #[must_use]
     pub fn blocks_opened(&self) -> u64 {
         self.opens.get()

@@ -1,4 +1,4 @@
-//! Reads the objects of a tenant's catalogue.
+//! Locates and reads the objects that store a tenant's catalogue: the index and the change records.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use takt_model::{TenantId, UnixNano};
 use crate::catalogue::{CatalogueChange, CatalogueIndex, CatalogueIndexDecodeError};
 use crate::{Error, StoreReader, object_error};
 
-/// The directory of Takt's own objects. It sorts after all block ids, so one listing finds both the new blocks and these objects.
+/// A tenant's subdirectory for the catalogue and partitions. It sorts after all block IDs, so a listing of new blocks includes it.
 pub(crate) const TAKT_DIR: &str = "takt";
 pub(crate) const INDEX: &str = "index";
 pub(crate) const CHANGES: &str = "changes";
@@ -34,7 +34,7 @@ impl StoreReader {
             .join(name)
     }
 
-    /// Reads a tenant's index and its version. Returns `None` if it is missing or damaged; it is then rebuilt from the blocks.
+    /// Reads a tenant's catalogue index and its object version. Returns `None` if the index is missing or damaged.
     pub(crate) async fn read_catalogue_index(
         &self,
         tenant: &TenantId,
@@ -81,7 +81,7 @@ impl StoreReader {
     }
 }
 
-/// Retries a request whose response broke off. The client does not do that, because not every request is safe to repeat.
+/// Runs `request`, and retries it after errors such as an interrupted response. The request must be safe to repeat.
 pub async fn retry_request<T, F>(path: &Path, mut request: impl FnMut() -> F) -> Result<T, Error>
 where
     F: Future<Output = Result<T, object_store::Error>>,

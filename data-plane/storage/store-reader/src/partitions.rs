@@ -1,4 +1,4 @@
-//! Reads the objects of partitions: `<tenant>/takt/partitions/<id>` (ADR 87).
+//! Reads index partitions, which are stored as `<tenant>/takt/partitions/<id>` (ADR 87).
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -17,15 +17,15 @@ use crate::cache::{CachedIndexPart, IndexPartKey};
 use crate::objects::{PARTITIONS, TAKT_DIR};
 use crate::{Error, StoreReader, object_error};
 
-/// Maximum number of buckets that one request reads, which is about 3 MB.
+/// Maximum number of hash buckets of a partition that one request reads (about 3 MB).
 const SCAN_BUCKETS: u64 = 2048;
-/// A range of buckets is read as a whole if at least one in this many is needed.
+/// A range of hash buckets is fetched in one request if a lookup needs more than one in this many of its buckets.
 const MAX_SCAN_RATIO: u64 = 8;
 const CONCURRENT_LOOKUPS: usize = 32;
 const CONCURRENT_SCANS: usize = 4;
 
-/// Reads one partition. Damage is reported as [`Error::Partition`], and makes [`CatalogueReader::suspect_partitions`](crate::CatalogueReader::suspect_partitions)
-/// return the partition.
+/// Reads one index partition. If the partition is damaged, a read fails with [`Error::Partition`], and
+/// [`CatalogueReader::suspect_partitions`](crate::CatalogueReader::suspect_partitions) then includes it.
 #[derive(Debug, Clone, Copy)]
 pub struct PartitionReader<'a> {
     store: &'a StoreReader,
@@ -47,7 +47,7 @@ impl StoreReader {
         }
     }
 
-    /// Forgets that a partition was found to be damaged.
+    /// Removes a partition from the set of partitions that this process has found to be damaged.
     pub fn clear_suspect_partition(&self, partition: PartitionId) {
         self.suspects.lock().remove(&partition);
     }
@@ -59,7 +59,7 @@ impl StoreReader {
 }
 
 impl PartitionReader<'_> {
-    /// Looks up the first `bits` bits of some hashes in one of the partition's runs. Returns each match with the truncated hash.
+    /// Finds the stripes that `run` lists for `hashes`, comparing the first `bits` bits. Returns (truncated hash, stripe) pairs.
     ///
     /// A hash usually takes one request. Many hashes share requests.
     ///
@@ -147,7 +147,7 @@ impl PartitionReader<'_> {
         found.map_err(|it| self.report_damage(it))
     }
 
-    /// Reads consecutive buckets of a run. Their checksums are verified when they are decoded.
+    /// Reads consecutive hash buckets of a sorted run of postings. Their checksums are verified later, during decoding.
     ///
     /// # Errors
     /// When the run is unreadable, or its directory is damaged.
@@ -169,10 +169,10 @@ impl PartitionReader<'_> {
         })
     }
 
-    /// Returns rollups or lists of split traces, and caches them.
+    /// Reads byte ranges of the partition, such as rollups or lists of split traces, through the cache.
     ///
     /// # Errors
-    /// When one of them is unreadable or damaged.
+    /// When a range is unreadable or damaged.
     pub async fn read_extents_cached(&self, extents: &[Extent]) -> Result<Vec<Bytes>, Error> {
         let caches = &self.store.caches;
         let parts = caches.look_up_extents(self.tenant, self.partition.id, extents);
@@ -180,10 +180,10 @@ impl PartitionReader<'_> {
         Ok(parts.fill_missing(missing))
     }
 
-    /// Like [`read_extents_cached`](Self::read_extents_cached), without the cache.
+    /// Reads byte ranges of the partition without the cache, and verifies their checksums.
     ///
     /// # Errors
-    /// When one of them is unreadable or damaged.
+    /// When a range is unreadable or damaged.
     pub async fn read_extents(&self, extents: &[Extent]) -> Result<Vec<Bytes>, Error> {
         let ranges: Vec<_> = extents.iter().map(Extent::range).collect();
         let parts = self.read_ranges(&ranges).await?;
@@ -195,10 +195,10 @@ impl PartitionReader<'_> {
         Ok(parts)
     }
 
-    /// Reads the whole object and compares its checksum.
+    /// Reads the whole partition and verifies its checksum.
     ///
     /// # Errors
-    /// When it is unreadable or damaged.
+    /// When the partition is unreadable or damaged.
     pub async fn verify(&self) -> Result<(), Error> {
         let crc = match self
             .store
@@ -215,7 +215,7 @@ impl PartitionReader<'_> {
         Ok(())
     }
 
-    /// Reports that a part of the partition cannot be decoded.
+    /// Marks the partition as damaged, logs that once, and returns `source` wrapped in an `Error::Partition`.
     #[must_use]
     pub fn report_damage(&self, source: takt_block::Error) -> Error {
         let (tenant, partition) = (self.tenant, self.partition.id);
@@ -244,7 +244,7 @@ impl PartitionReader<'_> {
         }
     }
 
-    /// Tells a missing or truncated object from a store that is failing.
+    /// Converts a read failure to an `Error`. Reports the partition as damaged if its object is missing or has the wrong size.
     async fn classify_error(&self, source: object_store::Error) -> Error {
         let (path, object, expected) = (self.path(), "the object", self.partition.size);
         let head = self.store.objects.head(&path);

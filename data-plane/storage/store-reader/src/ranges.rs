@@ -9,11 +9,11 @@ use object_store::path::Path;
 
 use crate::StoreReader;
 
-/// Ranges that are closer than this share a request. The client's own limit of 1 MiB would read a whole row group for one trace.
+/// Byte ranges at most this far apart are fetched in one request. The client's default, 1 MiB, would fetch too much for one trace.
 const MAX_GAP: u64 = 64 << 10;
 
 impl StoreReader {
-    /// Returns the bytes of each range, or fewer if the object is shorter.
+    /// Reads byte ranges of an object. A range that extends past the end of the object may be returned truncated.
     pub(crate) async fn read_ranges(
         &self,
         path: &Path,

@@ -17,10 +17,10 @@ use crate::shared::{CacheRole, SharedCacheKey, SharedCaches};
 use crate::stripes::{LENGTH_CHECK_TIMEOUT, to_block_error};
 use crate::{DATA, Error, INDEX, StoreReader, object_error};
 
-/// Maximum size of one request for an object that is verified. A request for a whole large object would time out.
+/// Maximum size of one request when computing an object's checksum. A request for a whole large object would time out.
 const VERIFY_REQUEST_BYTES: u64 = 8 << 20;
 
-/// The decoding of fetched bytes, which takes CPU time.
+/// A CPU-bound closure that decodes fetched bytes into span columns.
 pub type DecodeTask = Box<dyn FnOnce() -> DecodeResult + Send>;
 pub type DecodeResult = Result<SpanColumns, takt_block::Error>;
 
@@ -28,7 +28,7 @@ impl StoreReader {
     /// Reads a whole block without the caches, and verifies every checksum.
     ///
     /// # Errors
-    /// When it is damaged ([`Error::Block`]), or cannot be read.
+    /// When the block is damaged ([`Error::Block`]), or cannot be read.
     pub async fn verify_block(&self, meta: &BlockMeta) -> Result<(), Error> {
         let store = self.uncached();
         // Nothing reads the index of Tempo's formats.
@@ -100,7 +100,7 @@ impl StoreReader {
     /// Reads all spans of a block into memory, without the caches.
     ///
     /// # Errors
-    /// When they cannot be read.
+    /// When the block is unreadable or damaged.
     pub async fn read_all_spans(&self, meta: &BlockMeta) -> Result<SpanColumns, Error> {
         let mut groups = self.stream_row_groups(&Arc::new(meta.clone())).await?;
         let first = groups.next().await?;
@@ -118,7 +118,7 @@ impl StoreReader {
     /// Reads all spans of a row group, without the caches.
     ///
     /// # Errors
-    /// When they cannot be read.
+    /// When the row group is unreadable or damaged.
     pub async fn read_row_group(
         &self,
         opened: &Arc<BlockReader>,
@@ -128,10 +128,10 @@ impl StoreReader {
             .await
     }
 
-    /// Reads some columns of some rows of a group, without the caches.
+    /// Reads the selected columns and rows of a row group, without the caches.
     ///
     /// # Errors
-    /// When they cannot be read.
+    /// When the row group is unreadable or damaged.
     pub async fn read_uncached(
         &self,
         opened: &Arc<BlockReader>,
@@ -144,10 +144,10 @@ impl StoreReader {
             .await
     }
 
-    /// Reads some columns of the traces with the given sorted fingerprints from a stripe, without the caches.
+    /// Reads the selected columns of specific traces from a stripe, without the caches. `fingerprints` must be sorted.
     ///
     /// # Errors
-    /// When they cannot be read.
+    /// When the stripe is unreadable or damaged.
     pub async fn read_traces_uncached(
         &self,
         stripe: &BlockMeta,
@@ -177,7 +177,7 @@ impl StoreReader {
         crc.map(Some).map_err(|source| object_error(&path, source))
     }
 
-    /// Computes the checksum of an object that should have `expected_size` bytes, without holding it in memory.
+    /// Computes the CRC-32 of an object in chunks, so that a large object is never fully in memory.
     pub(crate) async fn compute_crc(
         &self,
         path: &Path,
@@ -195,10 +195,10 @@ impl StoreReader {
         Ok(crc.finalize())
     }
 
-    /// Returns the index and the footer of a [stripe](Self::read_stripes), and caches them.
+    /// Opens a [stripe](Self::read_stripes) by reading its index and Parquet footer, and caches the resulting reader.
     ///
     /// # Errors
-    /// When they cannot be read or are damaged.
+    /// When the index or the footer is unreadable or damaged.
     pub async fn open_cached(&self, meta: &BlockMeta) -> Result<Arc<BlockReader>, Error> {
         // The future is allocated only on a cache miss, which is rare.
         let read = || async { Box::pin(self.open_block(meta, &self.shared)).await };
@@ -270,7 +270,7 @@ impl StoreReader {
         Ok(Arc::new(BlockReader::Native(Box::new(opened))))
     }
 
-    /// Returns a part from the shared cache. After a miss, returns the result of `read` and the key under which to cache it.
+    /// Returns the value of `key` from the shared cache. After a miss, returns the result of `read` and the key to cache it under.
     pub(crate) async fn read_through_shared_cache(
         &self,
         shared: &SharedCaches,
@@ -311,7 +311,7 @@ impl StoreReader {
         Ok(ranges.pop().unwrap_or_default())
     }
 
-    /// Reads ranges of a stripe's data.
+    /// Reads byte ranges of `data.parquet`. If `meta` describes a stripe, the ranges are relative to the stripe's base offset.
     pub(crate) async fn read_data_ranges(
         &self,
         meta: &BlockMeta,

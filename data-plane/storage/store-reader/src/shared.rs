@@ -1,7 +1,7 @@
 //! Caches that processes share, in Redis or memcached (ADR 58).
 //!
-//! Whatever is wrong with one is a miss: nobody waits longer than its timeout, nobody waits for a write, and what it hands back counts only
-//! if it was sealed under the very [`SharedCacheKey`] that is asked for.
+//! Every cache failure counts as a miss. Reads have a timeout, and writes happen in the background. A value is used only if it
+//! was encrypted with the requested [`SharedCacheKey`].
 
 mod key;
 mod memcached;
@@ -27,39 +27,39 @@ pub use self::metrics::Metrics;
 use self::metrics::{CacheReadOutcome, CacheWriteOutcome};
 pub use self::redis::{RedisCredentials, RedisSettings, RedisTopology};
 
-/// Between two attempts to connect.
+/// Delay between two attempts to connect to a cache.
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
-/// To connect, and for a write.
+/// Timeout for connecting to a cache, and for each write.
 const IO_TIMEOUT: Duration = Duration::from_secs(5);
-/// How often names are resolved anew, and Sentinel is asked who the master is.
+/// How often the client reconnects, to resolve host names again and to get the current master from Sentinel.
 const RECONNECT_EVERY: Duration = Duration::from_secs(60);
-/// So many names are asked for at once to see whether any server answers in time, and so often.
+/// Number of random keys that a health check requests concurrently. One response in time passes the check.
 const PROBES: usize = 8;
 const ATTEMPTS: usize = 3;
-/// What may wait to be written; more is not.
+/// Maximum total size of the queued cache writes. Further writes are dropped.
 const QUEUE_BYTES: usize = 32 << 20;
 const QUEUE_ITEMS: usize = 10_000;
 const WRITES_AT_ONCE: usize = 8;
 
-/// One cache.
+/// Settings of one shared cache.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// For the log.
+    /// The name of the cache in log messages.
     pub name: String,
     pub roles: BTreeSet<CacheRole>,
     pub servers: CacheServers,
-    /// How long a read is waited for.
+    /// Timeout for a read from the cache.
     pub timeout: Duration,
-    /// How long an item stays; a second at least.
+    /// Time to live of a cached item. Must be at least one second.
     pub ttl: Duration,
-    /// Larger ones are not kept.
+    /// Maximum size of a cached item. Larger values are not cached.
     pub max_item_bytes: usize,
 }
 
 #[derive(Debug, Clone)]
 pub enum CacheServers {
     Redis(RedisSettings),
-    /// `host:port` each; every address that a name has is a server.
+    /// The `host:port` addresses of memcached. Each IP address that a host name resolves to is a separate server.
     Memcached(Vec<String>),
 }
 
@@ -67,19 +67,19 @@ type CacheError = Box<dyn std::error::Error + Send + Sync>;
 
 #[async_trait]
 trait CacheClient: Send + Sync {
-    /// Of a value that is longer than `max_bytes` bytes, it may be only the beginning.
+    /// Fetches the value stored under `name`. A value longer than `max_bytes` may be truncated.
     async fn get(&self, name: &str, max_bytes: usize) -> Result<Option<Vec<u8>>, CacheError>;
     async fn set(&self, name: &str, value: &[u8], ttl: Duration) -> Result<(), CacheError>;
 }
 
-/// The caches by role; by default there is none. Clones are the same.
+/// The configured shared caches, by role. The default has none. Clones share the connections.
 #[derive(Debug, Clone, Default)]
 pub struct SharedCaches(Arc<BTreeMap<CacheRole, Arc<RemoteCache>>>);
 
 #[derive(Debug)]
 struct RemoteCache {
     settings: Settings,
-    /// None while it does not answer.
+    /// The current connection, or `None` while the cache is unreachable.
     connection: ArcSwapOption<CacheConnection>,
     queue: mpsc::Sender<QueuedCacheWrite>,
     queue_bytes: Arc<Semaphore>,
@@ -92,12 +92,12 @@ type QueuedCacheWrite = (SharedCacheKey, Bytes, OwnedSemaphorePermit);
 #[debug("CacheConnection {{ .. }}")]
 struct CacheConnection {
     client: Box<dyn CacheClient>,
-    /// Why a read has failed last.
+    /// The error message of the latest failed read. Sending one triggers a health check.
     failure: watch::Sender<String>,
 }
 
 impl SharedCaches {
-    /// Connects and writes in `tasks`, until they stop. Waits for no server. Of two with one role the later counts.
+    /// Starts a task per cache that connects and writes in the background. If two caches have the same role, the last is used.
     #[must_use]
     pub fn start(caches: Vec<Settings>, metrics: &Metrics, tasks: &Tasks) -> Self {
         let mut by_role = BTreeMap::new();
@@ -125,7 +125,7 @@ impl SharedCaches {
         Self(Arc::new(by_role))
     }
 
-    /// What was [put](Self::put) under a key, by any process, if it is to be had in time.
+    /// Returns the value that any process has [put](Self::put) under `key`, or `None` after a miss, an error or a timeout.
     pub async fn get(&self, key: &SharedCacheKey) -> Option<Bytes> {
         let cache = self.0.get(&key.role)?;
         let read = cache.read(key).await;
@@ -136,7 +136,7 @@ impl SharedCaches {
         read.ok()
     }
 
-    /// Has a value kept, some time soon or never. It is made only if there is a cache for it.
+    /// Queues a best-effort write to the cache. Calls `value` only if a cache is configured for the key's role.
     pub fn put(&self, key: SharedCacheKey, value: impl FnOnce() -> Bytes) {
         let role = key.role;
         if let Some(cache) = self.0.get(&role)
@@ -188,7 +188,7 @@ impl RemoteCache {
         items.for_each_concurrent(WRITES_AT_ONCE, write).await;
     }
 
-    /// A failure says nothing of reads: a cache that is full may refuse, and still have what it has.
+    /// Encrypts and stores a value. A failure keeps the connection, because a full cache may reject writes but still serve reads.
     async fn write(&self, key: &SharedCacheKey, value: &[u8]) -> CacheWriteOutcome {
         let (Some(connection), Some(sealed)) = (self.connection.load_full(), key.encrypt(value))
         else {
@@ -205,7 +205,7 @@ impl RemoteCache {
         }
     }
 
-    /// Never ends.
+    /// Connects to the cache, and reconnects periodically and after failures. Never returns.
     async fn maintain_connection(&self) {
         let (cache, mut was_reachable) = (&self.settings.name, None);
         loop {
@@ -244,7 +244,7 @@ impl RemoteCache {
         Ok(client)
     }
 
-    /// Ends when a read has failed, and then no server answers in time.
+    /// Makes `client` the active connection. Returns the error once a read and the health check that follows it have both failed.
     async fn serve_until_disconnected(&self, client: Box<dyn CacheClient>) -> CacheError {
         let (failure, mut failures) = watch::channel(String::new());
         let connection = Arc::new(CacheConnection { client, failure });
@@ -277,7 +277,7 @@ impl RemoteCache {
         outcome
     }
 
-    /// For the log. A server may repeat what it was told.
+    /// Formats an error for the log without passwords, which a Redis server may echo in its error messages.
     fn redact_error(&self, error: &CacheError) -> String {
         match &self.settings.servers {
             CacheServers::Redis(redis) => redis.redact_passwords(&error.to_string()),

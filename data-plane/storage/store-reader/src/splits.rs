@@ -1,4 +1,4 @@
-//! Finds the traces that have spans in several places (ADR 112).
+//! Finds split traces: traces whose spans are spread over several stripes or live segments (ADR 112).
 //!
 //! One [search](StoreReader::find_split_traces) compares *new* traces with each other and with the indexed blocks. The index job
 //! stores its result in the partition that it writes. Queries, retention and redaction [read these lists](StoreReader::read_split_lists),
@@ -18,29 +18,29 @@ use takt_model::{BlockId, TenantId, TimeRange};
 
 use crate::{Error, IndexPartitions, StoreReader};
 
-/// Stored size of one trace in a filter.
+/// Size in bytes of one trace in a stored trace filter.
 pub const FILTER_BYTES_PER_TRACE: u64 = 5;
-/// Stored size of one trace in a partition, roughly.
+/// Approximate size in bytes of one trace in a partition's trace ID index.
 const RUN_BYTES_PER_TRACE: u64 = 8;
-/// A request for one bucket of a partition counts as this many bytes.
+/// Estimated cost, in bytes read, of looking up one trace in a partition.
 const LOOKUP_BYTES: u64 = 4 << 10;
-/// Blocks are not indexed in the order of their arrival. A part that was indexed first has not seen the parts that arrived before
-/// it, so those are compared with the stripes of this long a time after them.
+/// New traces are also compared with the stripes that arrived up to this long after them. Blocks are not indexed in order of
+/// arrival, so such a stripe may have been indexed without being compared with the new traces.
 const LATER_ARRIVALS: Duration = Duration::from_hours(1);
 const CONCURRENT_READS: usize = 32;
-/// Lookups of more bytes than this read few partitions at a time, to limit their memory.
+/// If a batch of lookups reads more bytes than this, it reads only two partitions at a time, to limit memory use.
 const MAX_CONCURRENT_BYTES: u64 = 32 << 20;
 
-/// The split traces that a caller needs.
+/// Selects which split traces a search or a list must include.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SplitScope {
     All,
-    /// At least those that have the same span in several places, as after a client's retry.
+    /// At least the traces that have the same span stored more than once, for example after a client's retry.
     Duplicated,
 }
 
 impl SplitScope {
-    /// Returns the position of the list with these traces, if there are any.
+    /// Returns the byte range of the stored list of split traces for this scope, or `None` if there is no such list.
     #[must_use]
     pub fn list_extent(self, lists: &SplitTraceLists) -> Option<Extent> {
         match self {
@@ -50,7 +50,7 @@ impl SplitScope {
     }
 }
 
-/// The traces of a stripe or live segment whose split traces no partition lists.
+/// The traces of a stripe or live segment that the index does not cover yet, and that must be checked for split traces.
 #[derive(Debug, Clone)]
 pub struct NewTraces {
     pub filter: TraceFilter,
@@ -62,34 +62,34 @@ pub struct NewTraces {
 #[derive(Debug)]
 pub struct SplitSearch<'a> {
     pub new: Vec<NewTraces>,
-    /// The blocks of one tenant whose split traces `partitions` lists.
+    /// The tenant's indexed blocks, whose split traces are already listed in `partitions`.
     pub indexed: &'a [Arc<BlockMeta>],
     pub partitions: &'a IndexPartitions,
-    /// The blocks of `indexed` that are compared even if no hint points to them.
+    /// The blocks of `indexed` to compare with the new traces even if they are not close in time.
     pub always_compared: BTreeSet<BlockId>,
     pub scope: SplitScope,
-    /// Limit on the bytes that are read to find the parts that ran or arrived at about the same time.
+    /// Maximum number of bytes to read when searching indexed blocks that are close in time to the new traces.
     pub max_nearby_bytes: u64,
-    /// Limit on the bytes that are read to look up [rootless traces](SplitHints::rootless).
+    /// Maximum number of bytes to read when looking up [rootless traces](SplitHints::rootless) in the partitions.
     pub max_rootless_bytes: u64,
 }
 
-/// The places of a split trace.
+/// The locations of the parts of one split trace.
 #[derive(Debug, Clone, Default)]
 pub struct TraceParts {
-    /// Positions in [`SplitSearch::new`].
+    /// Indexes of the entries of [`SplitSearch::new`] that contain a part of the trace.
     pub new: Vec<usize>,
     pub indexed: BTreeSet<StripeId>,
 }
 
-/// The result of a search, and the reasons why it may be incomplete.
+/// The result of a search for split traces, and the reasons why it may be incomplete.
 #[derive(Debug, Default)]
 pub struct FoundSplits {
-    /// By fingerprint. Two traces with the same fingerprint count as one, which only causes them to be read together.
+    /// The split traces, by fingerprint of the trace ID. A collision is harmless: the two traces are just read together.
     pub traces: BTreeMap<u64, TraceParts>,
-    /// Whether [`SplitSearch::max_nearby_bytes`] was reached.
+    /// Whether some comparisons were skipped because they would exceed [`SplitSearch::max_nearby_bytes`].
     pub has_skipped_nearby: bool,
-    /// Whether [`SplitSearch::max_rootless_bytes`] was reached.
+    /// Whether rootless traces were not looked up because that would exceed [`SplitSearch::max_rootless_bytes`].
     pub has_skipped_rootless: bool,
     pub failed_blocks: Vec<(BlockId, Error)>,
     pub failed_partitions: Vec<(PartitionId, Error)>,
@@ -123,7 +123,7 @@ pub struct ListedSplits {
 }
 
 impl StoreReader {
-    /// Returns the traces of a stripe that no partition covers.
+    /// Reads the trace filter and hints of an unindexed stripe, as input for the search for split traces.
     ///
     /// # Errors
     /// When the stripe is unreadable or damaged.
@@ -144,7 +144,7 @@ impl StoreReader {
         })
     }
 
-    /// Finds the new traces that are in several new sources, or also in indexed blocks.
+    /// Finds the traces of `search.new` that occur in more than one of its entries, or also in an indexed block.
     ///
     /// All new traces are compared with the stripes that are close in time. Only outliers and rootless traces are looked up in the
     /// partitions, so the cost depends little on the size of the tenant.
@@ -174,7 +174,7 @@ impl StoreReader {
         takt_kit::blocking(complete).await
     }
 
-    /// Reads the lists of the split traces of some blocks. The lists can name blocks that the tenant no longer has.
+    /// Reads the split traces that the partitions list for `blocks`. The result can refer to blocks that were since removed.
     pub async fn read_split_lists(
         &self,
         tenant: &TenantId,
@@ -214,7 +214,7 @@ impl StoreReader {
     }
 }
 
-/// The indexed blocks with stripes that were not compared with all new traces.
+/// The indexed blocks that have at least one stripe too distant in time to be compared with all new traces.
 type RemainingBlocks<'a> = HashMap<BlockId, &'a Arc<BlockMeta>>;
 
 struct SplitFinder<'a> {
@@ -306,7 +306,7 @@ impl<'a> SplitFinder<'a> {
             .await;
     }
 
-    /// Looks up traces in the partitions of some blocks. Returns false, and reads nothing, if that would exceed `max_bytes`.
+    /// Looks up `hashes` in the partitions that index `blocks`. Returns false, and reads nothing, if that would exceed `max_bytes`.
     async fn look_up(
         &mut self,
         tenant: &TenantId,
@@ -361,7 +361,7 @@ impl<'a> SplitFinder<'a> {
         true
     }
 
-    /// Adds the distant parts that the found stripes are already known to have.
+    /// Completes the traces found so far with their parts in `remaining` blocks, using the partitions' stored split trace lists.
     async fn add_listed_parts(&mut self, tenant: &TenantId, remaining: &RemainingBlocks<'_>) {
         if remaining.is_empty() {
             return;
@@ -388,7 +388,7 @@ impl<'a> SplitFinder<'a> {
     }
 }
 
-/// The times in which new traces ran or arrived, with a margin.
+/// The time ranges in which the new traces ran or arrived, widened by a margin. Selects the stripes to compare.
 struct NearbyTimes {
     periods: Vec<TimeRange>,
     arrivals: Vec<TimeRange>,
@@ -445,7 +445,7 @@ fn merge_ranges(ranges: impl Iterator<Item = TimeRange>) -> Vec<TimeRange> {
     ranges
 }
 
-/// Returns the known bits of the hashes of the filters' traces.
+/// Converts the fingerprints in `filters` to trace hashes for a partition lookup. The unknown low bits are zero.
 fn hashes<'a>(filters: impl Iterator<Item = &'a TraceFilter>) -> Vec<u64> {
     let fingerprints = filters.flat_map(TraceFilter::fingerprints);
     fingerprints

@@ -10,16 +10,16 @@ use tokio::time::timeout;
 use crate::cache::{CachedIndexPart, IndexPartKey};
 use crate::{Error, INDEX, StoreReader, StoredMeta, object_error};
 
-/// Maximum wait for an object's length after a read has failed. The length only improves the error.
+/// Timeout for checking an object's length after a failed read. The check only serves to give a more precise error.
 pub(crate) const LENGTH_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
-/// Stands for `meta.json` in an [`IndexPartKey`].
+/// Placeholder offset that identifies a block's `meta.json` in an [`IndexPartKey`].
 const META_OFFSET: u64 = u64::MAX;
 
 impl StoreReader {
-    /// Returns the stripes of a block, each of which can be [opened](Self::open_cached). A block without stripes is its own only stripe.
+    /// Returns the metadata of each stripe of a block, for [`Self::open_cached`]. A block without stripes counts as one stripe.
     ///
     /// # Errors
-    /// When the block's head is unreadable or damaged.
+    /// When the block's list of stripes is unreadable or damaged.
     pub async fn read_stripes(
         &self,
         meta: &Arc<BlockMeta>,
@@ -54,7 +54,7 @@ impl StoreReader {
         }
     }
 
-    /// Returns a stripe's metadata with its trace filter and sampling decisions, if it [has them](BlockMeta::has_trace_filter).
+    /// Returns a stripe's metadata, after loading the trace filter and sampling decisions if they were omitted from `meta`.
     ///
     /// # Errors
     /// When the filter is unreadable or damaged.
@@ -88,7 +88,7 @@ impl StoreReader {
         Ok(whole)
     }
 
-    /// Returns the traces of a stripe, and opens it if it has no filter.
+    /// Returns the filter of a stripe's trace IDs. If no filter is stored, opens the stripe and builds one.
     ///
     /// # Errors
     /// When the stripe is unreadable or damaged.
@@ -109,10 +109,10 @@ impl StoreReader {
         Ok(filter)
     }
 
-    /// Returns parts of a block's `index` object, and caches them.
+    /// Reads byte ranges of a block's `index` object through the cache.
     ///
     /// # Errors
-    /// When one of them is unreadable or damaged.
+    /// When a range is unreadable or damaged.
     pub async fn read_extents_cached(
         &self,
         meta: &BlockMeta,

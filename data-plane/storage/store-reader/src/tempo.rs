@@ -1,4 +1,4 @@
-//! Reads the objects that only Tempo's formats have (ADR 72).
+//! Reads the objects that exist only in Tempo's block formats, such as bloom filters and flag files (ADR 72).
 
 use std::sync::Arc;
 
@@ -11,9 +11,9 @@ use crate::shared::{CacheRole, SharedCacheKey};
 use crate::stripes::to_block_error;
 use crate::{Error, StoreReader};
 
-/// The name of the metadata of a block that is no longer active.
+/// File name of the metadata of a block that Tempo treats as merged or deleted.
 pub const COMPACTED: &str = "meta.compacted.json";
-/// Keeps Tempo from merging a block.
+/// Name of the flag file that keeps Tempo from merging a block.
 pub const NO_COMPACT: &str = "nocompact.flg";
 
 impl StoreReader {

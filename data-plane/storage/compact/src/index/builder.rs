@@ -22,22 +22,22 @@ use super::compare::{SplitTraceLister, SplitTraceSummary};
 use crate::TenantCompactor;
 use crate::rewrite::RewriteError;
 
-/// Number of postings that are sorted in memory at a time.
+/// Target number of postings that are sorted in memory at a time while a partition is written.
 const SLICE_POSTINGS: u64 = 512 << 10;
-/// A rollup is stored if it has at most one cell for this many spans, plus a few for each stripe.
+/// Size limit of a stored rollup: one cell (group of spans) per this many spans, plus `EXTRA_CELLS` per stripe.
 const SPANS_PER_CELL: usize = 64;
-/// The stripes of a block share many cells, so a stripe's rollup may be larger if it only goes into the block's.
+/// Looser size limit, in spans per cell, for a stripe's rollup that is only merged into its block's. Stripes share many cells.
 const SPANS_PER_SHARED_CELL: usize = 16;
 const EXTRA_CELLS: usize = 16;
-/// How often a partition is written again because another job has indexed blocks in the meantime.
+/// Maximum number of attempts to write and commit a partition, when other jobs index blocks concurrently.
 const ATTEMPTS: usize = 4;
-/// Staged blocks wait at most this long for their partition. After 15 minutes they count as abandoned.
+/// Timeout for writing the partition of uploaded but uncommitted blocks. After 15 minutes such blocks count as abandoned.
 const MAX_STAGED: Duration = Duration::from_mins(5);
 
-/// Everything that a partition stores about some spans.
+/// The index data computed from one batch of spans: hashes, trace filter, split hints, rollup and sampling decisions.
 #[derive(Debug)]
 pub(crate) struct SpanIndexData {
-    /// Sorted hashes for each [`PostingRunKind`] of run.
+    /// The sorted hashes of trace IDs and of values, indexed by [`PostingRunKind`].
     hashes: [Vec<u64>; 2],
     filter: TraceFilter,
     hints: SplitHints,
@@ -97,7 +97,7 @@ impl PostingRunKind {
     }
 }
 
-/// The change of blocks that is committed together with a partition.
+/// The blocks to add and remove in the same commit as a new partition.
 #[derive(Debug, Default)]
 pub(crate) struct BlockReplacement {
     pub(crate) staged: Vec<BlockMeta>,
@@ -105,15 +105,15 @@ pub(crate) struct BlockReplacement {
     pub(crate) disposal: BlockDisposal,
 }
 
-/// A stored partition whose postings go into the new one.
+/// A stored partition whose postings are copied into the partition that is being built.
 struct SourcePartition {
     partition: Arc<IndexPartition>,
-    /// The new number of each stripe, unless its block is gone.
+    /// Maps each stripe number of the source to its number in the new partition, or to `None` if its block was removed.
     stripes: Arc<[Option<u32>]>,
 }
 
 enum BlockRollup {
-    /// The encoded counts and detail, as far as the block has them.
+    /// A newly computed rollup: the encoded counts, then the encoded detail. The detail, or both, may be absent.
     New(Vec<Vec<u8>>),
     Stored(Arc<IndexPartition>, Vec<Extent>),
 }
@@ -124,15 +124,15 @@ pub(crate) struct IndexPartitionBuilder<'a> {
     blocks: Vec<(Arc<BlockMeta>, BlockRollup)>,
     /// The stripes of `blocks`, by their number in the new partition.
     stripes: Vec<StripeId>,
-    /// The rollup of the block that is being added, unless a part of it has none.
+    /// The rollup of the block that is being added. `None` if a batch of its spans had no rollup, or if it grew too large.
     rollup: Option<Rollup>,
-    /// That rollup is stored if it has at most this many cells.
+    /// Maximum number of cells that `rollup` may have to be stored. Grows with each batch of spans.
     max_cells: usize,
-    /// The hashes that are not spilled yet, with the number of their stripe.
+    /// The trace and value hashes that are still in memory, not spilled to the store, with the number of their stripe.
     hashes: Vec<(u32, [Vec<u64>; 2])>,
-    /// The traces of each row group of the new blocks, with the number of its stripe.
+    /// The stripe number, trace filter and split hints of each row group of the newly indexed blocks.
     new_traces: Vec<(u32, TraceFilter, SplitHints)>,
-    /// The sampling decisions of each of `blocks`, and of each part of the block that is being added.
+    /// The range of the sampling decisions in each of `blocks`, or `None` for a block without decisions.
     decisions: HashMap<BlockId, Option<SamplingDecisionBounds>>,
     new_decisions: Vec<SamplingDecisionBounds>,
     spills: Vec<SourcePartition>,
@@ -157,7 +157,7 @@ impl<'a> IndexPartitionBuilder<'a> {
         }
     }
 
-    /// Adds spans of a stripe of the block that is [finished](Self::finish_block) next.
+    /// Adds the index data of a batch of spans in `stripe` of the current block. [`Self::finish_block`] completes the block.
     pub(crate) async fn add_spans(
         &mut self,
         stripe: u32,
@@ -205,7 +205,7 @@ impl<'a> IndexPartitionBuilder<'a> {
         self.add_block(meta, BlockRollup::New(encoded));
     }
 
-    /// Adds the blocks of a partition that are among `blocks`. The commit replaces the partition.
+    /// Adds the blocks of an existing partition that are still active in `blocks`. The commit then replaces that partition.
     pub(crate) fn add_partition(&mut self, partition: &Arc<IndexPartition>, blocks: &TenantBlocks) {
         let metas = blocks.metas.iter().map(|meta| (meta.block, meta));
         let (metas, mut stripes) = (metas.collect::<HashMap<_, _>>(), Vec::new());
@@ -239,8 +239,8 @@ impl<'a> IndexPartitionBuilder<'a> {
         u32::try_from(self.stripes.len()).expect("a partition has few stripes")
     }
 
-    /// Writes the partition and commits it with `replacement`. The inner error says why neither happened; the caller may then
-    /// commit the blocks alone.
+    /// Writes the partition and commits it atomically with `replacement`. An inner `Err` means that nothing was committed, so the
+    /// caller may commit the blocks without a partition.
     pub(crate) async fn commit(
         &mut self,
         replacement: &BlockReplacement,
@@ -302,14 +302,14 @@ impl<'a> IndexPartitionBuilder<'a> {
         Ok(Err(RewriteError::Contended))
     }
 
-    /// Whether the partition has blocks that other new partitions are not compared with.
+    /// Whether the commit must check for concurrently added partitions, which were not compared with this partition's blocks.
     fn needs_split_trace_check(&self) -> bool {
         let mut replaced = self.replaced.iter();
         self.replaced.is_empty()
             || replaced.any(|it| it.partition.compared == ComparisonCoverage::Nothing)
     }
 
-    /// Whether each block is still there, and still indexed as it was when it was added.
+    /// Whether every block added to the builder is still active or staged, and no other job has changed its partition since.
     fn are_inputs_unchanged(&self, blocks: &TenantBlocks, replacement: &BlockReplacement) -> bool {
         let active = blocks.metas.iter().map(|meta| meta.block);
         let staged = replacement.staged.iter().map(|meta| meta.block);
@@ -368,7 +368,7 @@ impl<'a> IndexPartitionBuilder<'a> {
         self.write(&inputs, Some(comparison)).await
     }
 
-    /// Without a comparison, this writes a spill: only the runs of the hashes in memory.
+    /// Uploads a partition. Without `comparison`, writes a temporary spill object that has only the postings.
     async fn write(
         &self,
         inputs: &[&SourcePartition],
@@ -483,7 +483,7 @@ impl<'a> IndexPartitionBuilder<'a> {
         postings.map_err(|source| reader.report_damage(source))
     }
 
-    /// Stores all rollups before all details, so that one request reads the rollups of many blocks.
+    /// Writes the counts of all blocks' rollups, then all their details, so that one request can read the counts of many blocks.
     async fn write_rollups(&self, upload: &mut ObjectUpload) -> Result<Vec<IndexedBlock>, Error> {
         let mut extents = vec![[None; 2]; self.blocks.len()];
         for part in 0..2 {

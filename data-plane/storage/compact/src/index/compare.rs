@@ -22,9 +22,9 @@ use super::plan::{is_due_for_full_comparison, is_partition_full};
 use crate::TenantCompactor;
 use crate::split_traces::read_parts;
 
-/// Every trace of a partition is looked up if the other partitions have at most this many times its traces.
+/// A new partition is compared in full with the other partitions if they have at most this many times as many traces in total.
 const MAX_RATIO: u64 = 64;
-/// Number of split traces whose spans are compared at a time.
+/// Maximum number of split traces whose spans are read and checked for duplicates in one batch.
 const TRACES_AT_ONCE: usize = 16 << 10;
 
 /// The fields of a partition's catalogue entry that describe its split traces.
@@ -45,20 +45,20 @@ impl SplitTraceSummary {
 pub(super) struct SplitTraceLister<'a> {
     job: TenantCompactor<'a>,
     store: Store,
-    /// The blocks that the tenant has after the commit.
+    /// The blocks that the tenant will have after the new partition is committed.
     blocks: HashMap<BlockId, Arc<BlockMeta>>,
-    /// The partitions in which every trace is looked up.
+    /// The other partitions in which every trace of the new partition is looked up. Empty if no full comparison is made.
     others: Vec<Arc<IndexPartition>>,
     compared: ComparisonCoverage,
     has_unchecked_traces: bool,
-    /// The traces that the replaced partitions list, by fingerprint.
+    /// The confirmed split traces, by fingerprint. Initially those that the replaced partitions list.
     known: BTreeMap<u64, SplitTrace>,
-    /// The stripes in which this comparison has found traces, by fingerprint.
+    /// Candidate split traces that are not verified yet: the stripes that contain each, by fingerprint.
     found: BTreeMap<u64, BTreeSet<StripeId>>,
 }
 
 impl<'a> SplitTraceLister<'a> {
-    /// `own` are the blocks of the new partition, and `replaced` the partitions that it is merged from.
+    /// Prepares to list the split traces of a new partition, which indexes the blocks `own` and supersedes `replaced`.
     pub(super) async fn new(
         job: TenantCompactor<'a>,
         blocks: &TenantBlocks,
@@ -143,7 +143,7 @@ impl<'a> SplitTraceLister<'a> {
         Ok(())
     }
 
-    /// Follows the hints of newly indexed stripes, unless all of their traces are going to be looked up.
+    /// Searches for the split traces of newly indexed stripes by using their hints. Does nothing if a full comparison is made.
     pub(super) async fn compare_new_stripes(
         &mut self,
         stripes: Vec<(StripeId, NewTraces)>,
@@ -197,7 +197,7 @@ impl<'a> SplitTraceLister<'a> {
         Ok(())
     }
 
-    /// Compares the postings of one slice of the new trace run with each other, and looks them up in the other partitions.
+    /// Finds split trace candidates in a sorted batch of new postings: hashes that repeat, or that occur in other partitions.
     pub(super) async fn compare_postings(
         &mut self,
         own: Vec<Posting>,
@@ -238,7 +238,7 @@ impl<'a> SplitTraceLister<'a> {
         }
     }
 
-    /// Writes a list of the split traces for each block that has some.
+    /// Verifies the candidates, and writes to `upload` one list of split traces for each block that contains any.
     pub(super) async fn write_split_trace_lists(
         mut self,
         upload: &mut ObjectUpload,
@@ -278,7 +278,7 @@ impl<'a> SplitTraceLister<'a> {
         })
     }
 
-    /// Adds the found traces to the known ones, and reads their spans unless they were compared before.
+    /// Reads the spans of the candidates in `found` to rule out hash collisions and detect duplicates, and adds them to `known`.
     async fn verify_candidates(&mut self) -> Result<(), Error> {
         let mut new = Vec::new();
         for (fingerprint, mut stripes) in std::mem::take(&mut self.found) {
@@ -332,15 +332,15 @@ impl<'a> SplitTraceLister<'a> {
     }
 }
 
-/// The result of reading traces with equal hashes. Both sets contain the numbers of traces.
+/// The result of checking split trace candidates against their spans. Both sets contain trace fingerprints.
 struct VerifiedSplitTraces {
-    /// Traces whose full id is in several stripes. The others are hash collisions.
+    /// Traces whose full ID occurs in several stripes. The remaining candidates were hash collisions.
     split: BTreeSet<u64>,
     /// Traces that have a duplicate span.
     duplicated: BTreeSet<u64>,
 }
 
-/// Returns the trace numbers of the entries that occur more than once.
+/// Returns the trace fingerprint of each `(fingerprint, value)` pair that occurs more than once in `entries`.
 fn traces_with_duplicates<T: Ord>(mut entries: Vec<(u64, T)>) -> BTreeSet<u64> {
     entries.sort_unstable();
     let twice = entries.windows(2).filter(|pair| pair[0] == pair[1]);
@@ -357,7 +357,7 @@ fn merge_split_trace(known: &mut BTreeMap<u64, SplitTrace>, mut trace: SplitTrac
     known.insert(trace.fingerprint, trace);
 }
 
-/// Returns for each span the number of its trace, and a hash that only its copies share.
+/// Returns for each span the fingerprint of its trace, and a hash of the fields that identify duplicates of the span.
 fn span_hashes(spans: &SpanColumns) -> Vec<(u64, u64)> {
     let fingerprint = |row: usize| {
         let id = spans.traces.id[spans.trace[row] as usize];

@@ -1,4 +1,4 @@
-//! Decides what to do next for a tenant's partitions.
+//! Plans the next change to a tenant's index partitions: which to create, merge or remove.
 //!
 //! Four partitions of similar size are merged into one, until it is full. A lookup therefore reads a few small partitions, plus one
 //! for every 30 to 130 million traces.
@@ -16,16 +16,16 @@ use crate::SizeLimits;
 use crate::plan::{MergePolicy, last_arrival_time};
 
 const MERGED_AT_ONCE: usize = 4;
-/// A partition is full when it has this many times [`SizeLimits::block_spans`] in traces, or this many bytes.
+/// A partition is full, and no longer merged, once its number of traces reaches this many times [`SizeLimits::block_spans`].
 const FULL_BLOCKS: u64 = 4;
 const FULL_BYTES: u64 = 1 << 30;
-/// Bytes that a split trace takes in the lists of its two blocks.
+/// Estimated size in bytes of one split trace in a partition's lists, assuming that the trace is in two blocks.
 const SPLIT_TRACE_BYTES: u64 = 22;
-/// Large partitions are only made of blocks this old, because newer blocks are still likely to be merged.
+/// A large partition is merged only if its blocks end this long before the newest block, as recent blocks may still be merged.
 const MIN_LARGE_MERGE_AGE: Duration = Duration::from_hours(1);
-/// After this time a partition loses the entries of removed blocks, and is compared with all other partitions.
+/// Age at which a partition is rewritten if it has entries of removed blocks, or was not compared with all other partitions.
 const MAX_STALE: Duration = Duration::from_hours(24);
-/// Limits the size of a partition's entry in the catalogue, and the duration of a step.
+/// Maximum number of blocks that one step indexes. Limits the step's duration, and the size of the partition's catalogue entry.
 const MAX_BLOCKS: usize = 256;
 
 /// One change to a tenant's partitions.
@@ -33,14 +33,14 @@ const MAX_BLOCKS: usize = 256;
 pub enum IndexStep {
     /// Removes partitions whose blocks are all gone.
     Remove(Vec<PartitionId>),
-    /// Writes a partition for blocks that have none.
+    /// Writes a new partition for blocks that are not indexed yet.
     Index(Vec<Arc<BlockMeta>>),
     /// Replaces one or more partitions by a new one.
     Merge(Vec<Arc<IndexPartition>>),
 }
 
 impl IndexStep {
-    /// Returns a step that replaces a partition with entries of removed blocks, if there is one.
+    /// Returns a step that rewrites or removes a partition that still refers to removed blocks, or `None` if no partition does.
     #[must_use]
     pub fn for_removed_blocks(blocks: &TenantBlocks) -> Option<Self> {
         let active: BTreeSet<BlockId> = blocks.metas.iter().map(|meta| meta.block).collect();
@@ -53,7 +53,7 @@ impl IndexStep {
     }
 }
 
-/// Returns the most urgent step. Only the blocks of `candidates` are indexed.
+/// Returns the most urgent index step for a tenant, or `None` if none is due. `candidates` are the blocks that may be indexed.
 #[must_use]
 pub fn next_step(
     blocks: &TenantBlocks,
@@ -97,7 +97,7 @@ pub(super) fn is_partition_full(traces: u64, sizes: &SizeLimits) -> bool {
     traces >= FULL_BLOCKS * sizes.block_spans
 }
 
-/// Whether every trace of a partition must now be looked up in all other partitions.
+/// Whether a partition is due for a full check for split traces, which looks up each of its traces in all other partitions.
 pub(super) fn is_due_for_full_comparison(partition: &IndexPartition, now: UnixNano) -> bool {
     // Release 613eef3b did not look up rootless traces, so queries are partial until this is done.
     let is_from_earlier_release = partition.version == 0 && partition.may_lack_split_traces();

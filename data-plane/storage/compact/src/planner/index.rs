@@ -16,11 +16,11 @@ use crate::decision_segments::{self, TenantCatalogues, TraceSamplingOutcome};
 use crate::index::{IndexStep, next_step};
 use crate::plan::{self, MergePolicy};
 
-/// Maximum time between two looks at a tenant that writes more than a stripe in that time.
+/// Maximum planning interval for a tenant whose unindexed traces would fill at least one stripe.
 const LARGE_TENANT_CYCLE: Duration = Duration::from_secs(30);
 
 impl<S: ControlChannel> CompactionPlanner<S> {
-    /// Removes the partitions that failed a read and are damaged. Returns the blocks after that.
+    /// Verifies the partitions that are suspected to be damaged, and removes those that are. Returns the updated list of blocks.
     pub(super) async fn verify_suspect_partitions(
         &self,
         parts: &CompactorContext,
@@ -68,7 +68,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
 
     /// Plans the indexing of a tenant's dropped traces, and updates its decision segments. Returns the time until the next check.
     ///
-    /// `view` must be older than `kept`. A registered partition that is not in a catalogue has then been removed from it.
+    /// `view` must be older than `kept`, so that a registered partition that is missing from the catalogue is known to be removed.
     pub(super) async fn plan_decision_index(
         &self,
         tenant: &TenantId,

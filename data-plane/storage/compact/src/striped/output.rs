@@ -17,7 +17,7 @@ pub(super) struct StripedBlockSink<'a> {
     sources: &'a [Arc<BlockMeta>],
     options: RewriteOptions,
     keys: AttributeKeyCounts,
-    /// The spans of the next stripe, with the times when they arrived.
+    /// The spans buffered for the next stripe. `arrivals` has the arrival time range of each entry.
     buffer: Vec<SpanColumns>,
     arrivals: Vec<Option<TimeRange>>,
     open: Option<Box<BlockInProgress>>,
@@ -30,7 +30,7 @@ struct BlockInProgress {
     writer: StripedBlockWriter,
     upload: BlockUpload,
     stripes: u32,
-    /// The next stripe begins another block. Only then is it known that this one is not the last.
+    /// Whether the block is closed to new stripes. It is finished later, once it is known whether another block follows.
     is_ended: bool,
 }
 
@@ -55,7 +55,7 @@ impl<'a> StripedBlockSink<'a> {
         }
     }
 
-    /// Adds traces of which the current block gets no other spans.
+    /// Buffers traces, and writes a stripe whenever one is full. Later calls must not add spans of these traces to the same block.
     pub(super) async fn add(
         &mut self,
         spans: SpanColumns,
@@ -91,7 +91,7 @@ impl<'a> StripedBlockSink<'a> {
         Ok(())
     }
 
-    /// Puts all later spans into another block.
+    /// Writes the buffered spans and closes the current block, so that later spans go into a new block.
     pub(super) async fn mark_block_boundary(&mut self) -> Result<(), RewriteError> {
         Box::pin(self.write_stripe()).await?;
         if let Some(open) = &mut self.open {
@@ -168,13 +168,13 @@ impl<'a> StripedBlockSink<'a> {
         Ok(())
     }
 
-    /// Stores the last stripe and the last block.
+    /// Writes the buffered spans as the last stripe, and completes the upload of the last block.
     pub(super) async fn finish(&mut self) -> Result<(), RewriteError> {
         Box::pin(self.write_stripe()).await?;
         Box::pin(self.finish_block(false)).await
     }
 
-    /// Deletes what was written. If that fails, a later cleanup deletes it.
+    /// Deletes the blocks and temporary partitions written so far. If that fails, a later cleanup deletes them.
     pub(super) async fn abandon(mut self) {
         self.open = None;
         let (store, tenant) = (self.job.catalogue.store(), self.job.tenant);

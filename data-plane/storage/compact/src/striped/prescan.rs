@@ -1,4 +1,4 @@
-//! Finds out what a striped rewrite must know before it writes: the attribute keys, and the traces that are in several sources.
+//! Scans the sources of a striped rewrite before it writes, to collect the attribute keys and the traces that span several sources.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use takt_trace::{SpanColumns, reorder};
 
 use super::SpanFilterFn;
 
-/// A trace's number has 40 bits, which leaves these for the position of a source.
+/// Number of low bits that store a source's index in a packed `u64`. The upper 40 bits store a trace's fingerprint.
 const SOURCE_BITS: u32 = 24;
 
 #[derive(Default)]
@@ -18,12 +18,12 @@ pub(super) struct SourceBlockSummary {
     pub(super) last_parts: LastSourceBlockByTrace,
 }
 
-/// For each trace that is in several sources: its number, followed by the position of the last of them. Sorted.
+/// Maps each trace that occurs in several sources to the last one. Sorted entries of `fingerprint << SOURCE_BITS | source index`.
 #[derive(Default)]
 pub(super) struct LastSourceBlockByTrace(Vec<u64>);
 
 impl SourceBlockSummary {
-    /// Reads only the sources' indexes, unless `filter` removes spans. The keys of removed spans must not become column names.
+    /// Collects the attribute keys and split traces of `sources`. With `filter`, reads the spans so that removed keys get no column.
     pub(super) async fn scan(
         store: &Store,
         sources: &[Arc<BlockMeta>],
@@ -79,7 +79,7 @@ impl LastSourceBlockByTrace {
         usize::try_from(self.0[at.ok()?] & ((1 << SOURCE_BITS) - 1)).ok()
     }
 
-    /// Divides spans into the whole traces, and the parts of the others by the position of their last source.
+    /// Separates `spans` into complete traces and parts of split traces. The parts are grouped by the index of their last source.
     pub(super) fn separate_split_traces(
         &self,
         spans: SpanColumns,

@@ -17,7 +17,7 @@ use crate::select::TraceSelector;
 use crate::split_traces::TenantSplitTraces;
 
 impl<S: ControlChannel> CompactionWorker<S> {
-    /// Removes the blocks that are too old, except for traces that are kept longer.
+    /// Expires the blocks that are past the tenant's retention. Traces that match a `compaction.keep` rule are copied to new blocks.
     pub(super) async fn apply_retention(
         &self,
         tenant: &TenantId,
@@ -103,7 +103,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
     }
 }
 
-/// Compiles the queries of `compaction.keep`. A typing error fails the job, so that nothing is deleted because of it.
+/// Compiles the queries of `compaction.keep`. An invalid query fails the job, so that a typo cannot cause traces to be deleted.
 fn compile_selectors<'a>(
     queries: impl Iterator<Item = &'a str>,
 ) -> Result<Vec<TraceSelector>, JobError> {

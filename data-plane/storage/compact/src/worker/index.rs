@@ -1,4 +1,4 @@
-//! The index job: brings the partitions of a tenant's kept and dropped traces up to date, and rewrites its lists of blocks.
+//! The index job: updates the partitions of a tenant's kept and dropped traces, and rewrites its catalogue indexes.
 
 use takt_follower::ControlChannel;
 use takt_model::TenantId;
@@ -9,9 +9,9 @@ use crate::index::{IndexStep, next_step};
 use crate::plan::unindexed_blocks;
 use crate::rewrite::RewriteError;
 
-/// After this many steps for kept traces, and as many for dropped ones, other jobs get their turn. The planner then plans another index job.
+/// Maximum number of steps in one index job, for kept and for dropped traces each. The limit lets other jobs run in between.
 const MAX_STEPS: usize = 8;
-/// How often a step may fail because other jobs change the blocks, before a redaction gives up and is retried.
+/// Maximum number of conflicts with other jobs while a redaction rewrites partitions. The redaction then fails and is retried.
 const MAX_CONFLICTS: usize = 10;
 
 impl<S: ControlChannel> CompactionWorker<S> {
@@ -35,7 +35,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         })
     }
 
-    /// Takes the steps that are due, and returns their number.
+    /// Runs the index steps that are due, at most `MAX_STEPS`, and returns how many it ran.
     async fn run_index_steps(
         &self,
         tenant: &TenantId,
@@ -60,13 +60,13 @@ impl<S: ControlChannel> CompactionWorker<S> {
         Ok(MAX_STEPS)
     }
 
-    /// Rewrites the list of blocks, and returns the number of deleted blocks.
+    /// Rewrites the tenant's catalogue index, and deletes removed blocks after their grace period. Returns how many it deleted.
     async fn clean_up_catalogue(&self, tenant: &TenantId) -> Result<u64, JobError> {
         let tidied = self.parts.catalogue.clean_up(tenant, self.settings.grace);
         Ok(tidied.await?.deleted)
     }
 
-    /// Replaces the partitions that have hashes or exemplars from removed blocks.
+    /// Rewrites or removes the partitions that still contain data from removed blocks, such as trace hashes or exemplars.
     pub(super) async fn unindex_removed_blocks(&self, tenant: &TenantId) -> Result<(), JobError> {
         let mut conflicts = 0;
         while conflicts < MAX_CONFLICTS {
@@ -79,7 +79,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         Err(RewriteError::Contended.into())
     }
 
-    /// Returns false if the step must be planned again, because the tenant's blocks have changed.
+    /// Runs one index step. Returns false if the step must be planned again, because the tenant's blocks have changed.
     async fn try_index_step(&self, tenant: &TenantId, step: &IndexStep) -> Result<bool, JobError> {
         match Box::pin(self.tenant_compactor(tenant).run_index_step(step)).await {
             Ok(()) => Ok(true),

@@ -1,4 +1,4 @@
-//! Takes traces out of everything that is stored of a tenant.
+//! The redaction job: removes selected traces from all stored data of a tenant.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -19,12 +19,12 @@ use crate::rewrite::RewriteError;
 use crate::select::TraceSelector;
 use crate::split_traces::TenantSplitTraces;
 
-/// Blocks that others replace while traces are taken out are looked for again, so often.
+/// Maximum number of passes in which a redaction finds and rewrites blocks. Concurrent merges can make several necessary.
 const MAX_ROUNDS: usize = 10;
 
 impl<S: ControlChannel> CompactionWorker<S> {
-    /// Takes traces out of everything that is stored: recent spans and the journal go into blocks first, and what was replaced is
-    /// deleted at once.
+    /// Runs a redaction job: flushes recent spans to blocks, rewrites the blocks that contain the selected traces, and deletes the
+    /// replaced blocks without a grace period. A dry run only counts the traces.
     pub(super) async fn redact(
         &self,
         tenant: &TenantId,
@@ -97,7 +97,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         Ok(stored)
     }
 
-    /// Purges the expired blocks that cannot be searched for the traces.
+    /// Permanently deletes the tenant's expired blocks that are unreadable, because they may contain traces to redact.
     async fn purge_unreadable(&self, tenant: &TenantId) -> Result<(), JobError> {
         let catalogue = &self.parts.catalogue;
         let listed = catalogue.refresh(tenant).await?;
@@ -107,7 +107,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         Ok(purged.map_err(RewriteError::from)?)
     }
 
-    /// A name that is mistyped must not read as "nothing found".
+    /// Fails if the tenant is unknown and has no stored data, so that a mistyped name is not reported as "no traces found".
     async fn ensure_tenant_exists(
         &self,
         tenant: &TenantId,
@@ -176,7 +176,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         ))
     }
 
-    /// Deletes what else has the traces. Fails while something may have them that is not a block yet, since `began`.
+    /// Deletes replaced blocks and stale partitions. Fails if unreadable blocks, or unfinished uploads older than `began`, remain.
     async fn delete_remaining_copies(
         &self,
         tenant: &TenantId,
@@ -210,7 +210,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         }
     }
 
-    /// Nobody is told that traces are gone while a block may have them that cannot be read.
+    /// Fails if the tenant has unreadable blocks. They may contain the traces, so the redaction must not report success.
     async fn ensure_no_unreadable_blocks(
         &self,
         tenant: &TenantId,
@@ -231,7 +231,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         )))
     }
 
-    /// Does something with the spans that no block could hold, a file at a time.
+    /// Runs `work` on each of the tenant's quarantine files, which contain spans that could not be written to a block.
     async fn process_quarantined_files<T: Send + 'static>(
         &self,
         tenant: &TenantId,
@@ -271,7 +271,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
             .map(drop)
     }
 
-    /// Returns the traces that a query matches, wherever their parts are. Damaged blocks are quarantined.
+    /// Returns the IDs of the traces that `selector` matches, evaluating split traces as a whole. Quarantines damaged blocks.
     async fn search_traces(
         &self,
         tenant: &TenantId,
@@ -322,7 +322,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         Ok(traces)
     }
 
-    /// The blocks that have some of the traces, for certain.
+    /// Returns the blocks that contain at least one of `traces`, without false positives. Quarantines damaged blocks.
     async fn blocks_containing(
         &self,
         tenant: &TenantId,
@@ -344,7 +344,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         Ok(holders)
     }
 
-    /// Returns those of the traces that a block has. It relies on the block alone, not on a partition.
+    /// Returns the IDs in `traces` that the block contains. Reads the block's own index, and does not rely on partitions.
     async fn traces_in_block(
         &self,
         meta: &Arc<BlockMeta>,
@@ -361,7 +361,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         Ok(held)
     }
 
-    /// Which of the traces there are, in blocks and beside them.
+    /// Returns the IDs in `traces` that exist in the tenant's active blocks, expired blocks or quarantine files.
     async fn find_existing_traces(
         &self,
         tenant: &TenantId,

@@ -1,4 +1,4 @@
-//! Tracks which partitions index a tenant's blocks. They are added and retired by the same changes as blocks (ADR 87).
+//! Tracks which partitions index a tenant's blocks. The catalogue's change records add and retire partitions (ADR 87).
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use takt_model::{BlockId, TenantId};
 
 use super::{CatalogueChange, CatalogueReader};
 
-/// The partitions of a tenant, as its index stores them.
+/// The current and retired partitions of a tenant, as stored in its catalogue index.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct PartitionState {
     pub(super) current: Vec<IndexPartition>,
@@ -46,11 +46,11 @@ impl PartitionState {
     }
 }
 
-/// The partitions of a tenant at one moment.
+/// A snapshot of a tenant's index partitions, with lookups by block.
 #[derive(Debug, Clone, Default)]
 pub struct IndexPartitions {
     all: Vec<Arc<IndexPartition>>,
-    /// For each of the tenant's blocks that is indexed: the positions of its partition and of its entry there.
+    /// For each indexed block: the position of its partition in `all`, and its position in that partition's `blocks`.
     indexed: HashMap<BlockId, (usize, usize)>,
     lists: HashMap<BlockId, Vec<(usize, usize)>>,
 }
@@ -85,14 +85,14 @@ impl IndexPartitions {
         this
     }
 
-    /// Returns the partitions except `ignored`, whose blocks then count as not indexed.
+    /// Returns a copy without the `ignored` partitions, whose blocks then count as not indexed.
     #[must_use]
     pub fn without(&self, ignored: &[PartitionId]) -> Self {
         let others = self.all.iter().filter(|it| !ignored.contains(&it.id));
         Self::from_partitions(others.cloned(), |block| self.indexed.contains_key(block))
     }
 
-    /// Whether partitions list the traces that a block shares with other such blocks.
+    /// Whether `block` is indexed by a partition that was checked for split traces, so that the stored lists cover the block.
     #[must_use]
     pub fn lists_split_traces_of(&self, block: BlockId) -> bool {
         let indexed = self.find_for_block(block);
@@ -112,7 +112,7 @@ impl IndexPartitions {
         Some((&self.all[at], &self.all[at].blocks[entry]))
     }
 
-    /// Returns the blocks of a partition that the tenant still has.
+    /// Returns the entries of `partition` for the blocks that are still active and indexed by it.
     pub fn live_blocks<'a>(
         &'a self,
         partition: &'a IndexPartition,
@@ -123,7 +123,7 @@ impl IndexPartitions {
         })
     }
 
-    /// Returns the lists of a block's split traces. They are in its own partition and in later ones.
+    /// Returns each partition that lists split traces of `block`, with the location of its lists.
     pub fn split_trace_lists(
         &self,
         block: BlockId,

@@ -1,7 +1,7 @@
 //! Keeps a tenant's list of blocks current for queries.
 //!
-//! A poll runs in a task of its own, so it finishes however long the store takes to list. A query waits for it only briefly, and
-//! then uses the previous list and says so. A tenant whose polls are slow is polled before its list is out of date.
+//! A poll runs in its own task, so it finishes even if listing the store is slow. A query waits only briefly, then uses the
+//! previous list and marks its result as partial. If a tenant's polls are slow, they start before its list becomes stale.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -15,33 +15,33 @@ use super::tenant::TenantCatalogue;
 use super::{BlockListing, CatalogueDelta, CatalogueReader};
 use crate::Error;
 
-/// How long a query waits for each step of a poll if there is a previous list.
+/// Maximum time that a query waits for each step of a poll before it falls back to the previous list of blocks.
 const MAX_WAIT: Duration = Duration::from_secs(3);
-/// After a poll has failed or kept a query waiting, queries use the previous list without waiting for this long.
+/// For this long after a poll has failed or timed out, queries use the previous list of blocks without polling.
 const BACKOFF: Duration = Duration::from_secs(10);
 
 /// The outcome of a tenant's latest polls.
 #[derive(Debug, Default)]
 pub(super) struct PollState {
-    /// The moment as of which the list is complete.
+    /// When the last successful poll began, or `None` if there was none. The list of blocks is complete up to this time.
     pub(super) listed_at: Option<Instant>,
-    /// The duration of the last successful poll, and the events that it is known to include.
+    /// The duration of the last successful poll.
     took: Duration,
     includes: CatalogueFreshness,
     pub(super) failure: Option<(Instant, String)>,
     is_scheduled: bool,
 }
 
-/// Counts of the events that make a list out of date before its time.
+/// Counters of the events that make a list of blocks stale before the poll interval has passed.
 #[derive(Debug, Clone, Copy, Default)]
 struct CatalogueFreshness {
-    /// Calls of [`CatalogueReader::mark_all_stale`].
+    /// Number of calls of [`CatalogueReader::mark_all_stale`].
     outdated: u64,
     changes: u64,
 }
 
 impl PollState {
-    /// Returns `None` once the list has less time left than two polls take.
+    /// Returns the delay until a background poll should start, or `None` if it is due: two poll durations before the list is stale.
     fn time_until_background_poll(&self, interval: Duration) -> Option<Duration> {
         let left = interval.saturating_sub(self.listed_at?.elapsed() + 2 * self.took);
         Some(left).filter(|it| !it.is_zero())
@@ -135,7 +135,7 @@ impl CatalogueReader {
             && polls.includes.changes.max(next_change) >= required.changes
     }
 
-    /// If polls take too long for a query to wait, schedules one that finishes before the list is out of date.
+    /// Schedules a background poll that finishes before the list of blocks is stale, if polls are too slow for a query to wait.
     fn schedule_background_poll(&self, tenant: &TenantId, entry: &Arc<TenantCatalogue>) {
         let mut polls = entry.polls.lock();
         if polls.took < MAX_WAIT / 2 || std::mem::replace(&mut polls.is_scheduled, true) {
@@ -164,7 +164,7 @@ impl CatalogueReader {
         });
     }
 
-    /// The poll continues if the receiver of its result is dropped.
+    /// Spawns a poll of the store, and returns a receiver for its result. The poll continues if the receiver is dropped.
     fn start_poll(
         &self,
         tenant: &TenantId,
@@ -195,7 +195,7 @@ impl CatalogueReader {
     }
 }
 
-/// Waits for at most [`MAX_WAIT`] if the tenant has a previous list, and without a limit otherwise.
+/// Awaits `step`, with a timeout of [`MAX_WAIT`] only if the tenant has a previous list of blocks to fall back to.
 async fn timeout_if_cached<T>(
     entry: &TenantCatalogue,
     step: impl Future<Output = T>,

@@ -1,4 +1,4 @@
-//! The stored form of a tenant's index and changes: `<tenant>/takt/index` and `<tenant>/takt/changes/<number>`.
+//! The stored formats of a tenant's catalogue index (`<tenant>/takt/index`) and change records (`<tenant>/takt/changes/<number>`).
 //!
 //! `docs/developers/block-format.md` describes both.
 
@@ -13,7 +13,7 @@ use uuid::{NoContext, Timestamp, Uuid};
 use super::partitions::PartitionState;
 use super::tenant::LISTING_MARGIN;
 
-/// Blocks that were added and removed in one atomic step.
+/// A change record: the blocks and partitions that were added and removed in one atomic step.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CatalogueChange {
@@ -49,17 +49,17 @@ impl CatalogueChange {
 #[derive(Debug)]
 pub(crate) enum CatalogueIndexDecodeError {
     Damaged(String),
-    /// A newer build wrote it.
+    /// The index has a format version that this build does not support.
     NewerVersion(String),
 }
 
-/// A snapshot of a tenant's list of blocks.
+/// The stored snapshot of a tenant's list of blocks. Readers apply the later change records on top of it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CatalogueIndex {
     /// The number of the first change that the index does not include.
     pub next_change: u64,
-    /// The listing for this index covered the blocks with lower ids, if their ids contain a timestamp.
+    /// The block ID at which readers start to list new blocks. The index covers all blocks with lower time-ordered IDs.
     pub listed: BlockId,
     pub blocks: Vec<BlockMeta>,
     /// Blocks that cannot be read, with the reason.
@@ -76,7 +76,7 @@ pub struct CatalogueIndex {
     pub partitions: PartitionState,
 }
 
-/// Returns the id from which readers must list blocks, given an index that was made at `time`.
+/// Returns the block ID at which readers must start to list new blocks, for a catalogue index created at `time`.
 pub(super) fn listing_cursor_at(time: UnixNano) -> BlockId {
     let made = Timestamp::from_unix(NoContext, time.minus(LISTING_MARGIN).as_secs(), 0);
     let first = Uuid::new_v7(made).as_u128() & !((1 << 76) - 1);
@@ -84,7 +84,7 @@ pub(super) fn listing_cursor_at(time: UnixNano) -> BlockId {
 }
 
 impl CatalogueIndex {
-    /// Caps `listed` by the store's timestamp. Otherwise a writer whose clock was ahead would hide every block written after it.
+    /// Caps the `listed` cursor by `time`, the store's timestamp of the index, so that a writer's fast clock cannot hide new blocks.
     pub(crate) fn clamp_listing_cursor(mut self, time: UnixNano) -> Self {
         self.listed = self.listed.min(listing_cursor_at(time));
         self
@@ -107,7 +107,7 @@ impl CatalogueIndex {
 
 const VERSION: u32 = 1;
 
-/// Puts the format version before the fields of `content`.
+/// Wraps `content` so that it is serialized with a leading `version` field.
 fn with_version(content: impl Serialize) -> impl Serialize {
     #[derive(Serialize)]
     struct Versioned<T> {

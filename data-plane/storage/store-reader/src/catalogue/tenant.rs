@@ -22,30 +22,30 @@ use super::{BlockListing, block_creation_time};
 use crate::listing::{ListedObject, ObjectListing};
 use crate::{Error, Metrics, StoreReader, StoredMeta};
 
-/// The index is rewritten once this many blocks are not in it.
+/// The catalogue index is rewritten once the tenant has this many more blocks than the index lists.
 const REWRITE_THRESHOLD: usize = 10;
 /// Maximum number of concurrent reads.
 const MAX_READS: usize = 32;
-/// Once a tenant has partitions, its index holds at most this many bytes of trace filters. The index is written in every cycle and
-/// read by every process, so it must stay small when indexing falls behind.
+/// Maximum size of the trace filters in the catalogue index of a tenant that has partitions. The index is written in every cycle
+/// and read by every process, so it must stay small when indexing falls behind.
 const BACKLOG_FILTER_BYTES: usize = 4 << 20;
-/// Maximum clock difference, and maximum delay between creating a block's id and storing the block, at which a listing of the
-/// objects newer than the index still finds the block. Later blocks are found when the index is rewritten.
+/// How far before the catalogue index's creation time a poll starts to list blocks. Allows for clock skew, and for the delay
+/// between creating a block's ID and storing the block. A block that takes longer is found when the index is rewritten.
 pub const LISTING_MARGIN: Duration = Duration::from_secs(900);
 
-/// The blocks of a tenant at one moment.
+/// A snapshot of a tenant's blocks and index partitions.
 #[derive(Debug, Clone, Default)]
 pub struct TenantBlocks {
-    /// Sorted by end time, the newest first.
+    /// The metadata of the active blocks, sorted by end time, newest first.
     pub metas: Vec<Arc<BlockMeta>>,
-    /// Query results omit these blocks until they are repaired or deleted.
+    /// Blocks that are damaged or have unreadable metadata. Query results omit them until they are repaired or deleted.
     pub unreadable: Vec<UnreadableBlock>,
     /// Blocks that retention has removed and that can still be restored, with the time of their removal.
     pub expired: BTreeMap<BlockId, UnixNano>,
     pub partitions: Arc<IndexPartitions>,
 }
 
-/// A block that exists, but whose contents are unknown because its metadata cannot be read.
+/// A block that exists but cannot be queried, because it is damaged or its metadata cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnreadableBlock {
     pub block: BlockId,
@@ -54,48 +54,48 @@ pub struct UnreadableBlock {
     pub reason: String,
 }
 
-/// The state of one tenant in memory.
+/// The in-memory catalogue of one tenant: its blocks, partitions and polling state.
 #[derive(Debug)]
 pub struct TenantCatalogue {
-    /// Held while the store is listed, or a change is committed.
+    /// Lock that is held while the tenant's objects are listed, or while a change is committed.
     pub listing: Arc<tokio::sync::Mutex<()>>,
     pub(super) polls: Mutex<PollState>,
-    /// Held while announced blocks are read, so that concurrent queries read each once.
+    /// Lock that is held while fetching the metadata of blocks announced by other processes, so that each is read only once.
     fetching: tokio::sync::Mutex<()>,
     state: Mutex<CatalogueState>,
     blocks: ArcSwap<TenantBlocks>,
-    /// Maximum memory for the trace filters of blocks that are not indexed yet. Queries read the others from the store.
+    /// Maximum memory for the trace filters of unindexed blocks. Filters that do not fit are read from the store on demand.
     filter_bytes: usize,
     metrics: Metrics,
 }
 
 #[derive(Debug, Default)]
 struct CatalogueState {
-    /// Whether this process wrote an index that it has not read yet.
+    /// Whether this process wrote a catalogue index that it has not read back yet.
     wrote_index: bool,
-    /// The version of the index object that was read last, and its content.
+    /// The catalogue index that was read last, with its object version.
     index: Option<(String, Arc<CatalogueIndex>)>,
     metas: BTreeMap<BlockId, Arc<BlockMeta>>,
     unreadable: BTreeMap<BlockId, String>,
-    /// Unreadable blocks whose read failed in the store, so a retry may succeed.
+    /// The blocks of `unreadable` for which the request to the store failed, so a retry may succeed.
     failed_reads: BTreeSet<BlockId>,
-    /// Unreadable blocks whose metadata is readable, but of which another part is damaged.
+    /// The blocks of `unreadable` that have valid metadata, but damaged data or a damaged index.
     damaged: BTreeSet<BlockId>,
     removed: BTreeMap<BlockId, UnixNano>,
-    /// Removed blocks that can be restored.
+    /// The blocks of `removed` that retention has expired, and that can still be restored.
     expired: BTreeSet<BlockId>,
-    /// The changes that are newer than the index.
+    /// The change records that are newer than the catalogue index, by sequence number.
     changes: BTreeMap<u64, Arc<CatalogueChange>>,
     next_change: u64,
-    /// Blocks that this process stored or was told about and that no poll has found yet, with the time at which they were added.
+    /// Blocks that this process stored, or that another announced, and that no poll has found yet. Each has the time it was added.
     own: BTreeMap<BlockId, (Arc<BlockMeta>, Instant)>,
     voids: BTreeSet<BlockId>,
     /// Blocks that other processes announced, but that no longer exist.
     absent: BTreeSet<BlockId>,
-    /// Set if Tempo may be working on the tenant: the blocks that it had merged at the last poll.
+    /// The blocks that Tempo had marked as compacted at the last poll. `None` unless Tempo may also write to the tenant.
     compacted: Option<BTreeSet<BlockId>>,
     partitions: PartitionState,
-    /// The objects of partitions that the last listing found.
+    /// The partition objects that the last listing found in the store.
     listed_partitions: BTreeMap<PartitionId, ListedObject>,
 }
 
@@ -132,7 +132,7 @@ impl TenantCatalogue {
         }
     }
 
-    /// Returns the approximate memory in bytes, which is the entry's weight in the cache.
+    /// Estimates the memory of this catalogue in bytes, for use as its weight in the cache of tenants.
     pub(super) fn cache_weight(&self) -> u32 {
         let blocks = self.blocks.load();
         let bytes: usize = blocks.metas.iter().map(|it| 1000 + it.memory()).sum();
@@ -150,7 +150,7 @@ impl TenantCatalogue {
         }
     }
 
-    /// Returns the list, unless nothing is known about one of `blocks`.
+    /// Returns the tenant's current list of blocks, or `None` if the catalogue has no record of one of `blocks`.
     pub(super) fn listing_if_blocks_known(&self, blocks: &[BlockId]) -> Option<BlockListing> {
         // The list is published under this lock, so it matches the state.
         let state = self.state.lock();
@@ -206,7 +206,7 @@ impl TenantCatalogue {
         self.state.lock().expired.contains(&block)
     }
 
-    /// Whether the state already has all effects of a change.
+    /// Whether the catalogue in memory already reflects every effect of `change`.
     pub fn is_change_applied(&self, change: &CatalogueChange) -> bool {
         let state = self.state.lock();
         let expires = BTreeSet::from_iter(&change.expires);
@@ -241,12 +241,12 @@ impl TenantCatalogue {
         state.index.is_some() || state.wrote_index
     }
 
-    /// Records that the tenant now has an index. The next poll reads it.
+    /// Records that this process has written the tenant's catalogue index. The next poll reads it.
     pub fn mark_index_written(&self) {
         self.state.lock().wrote_index = true;
     }
 
-    /// Whether the index is outdated, or objects can be deleted.
+    /// Whether the stored catalogue index should be rewritten, or removed blocks or partitions await deletion.
     pub(super) fn needs_cleanup(&self) -> bool {
         let state = self.state.lock();
         let indexed = state
@@ -279,8 +279,8 @@ impl TenantCatalogue {
         self.publish_snapshot(&mut state);
     }
 
-    /// Returns the inactive blocks that still have objects, except expired ones, and whether each may be deleted: it was removed at a time
-    /// that `is_past_grace`, it is unfinished and was last written before `begun`, or it is a void from before `voided`.
+    /// Returns the inactive, unexpired blocks that still have objects, each with whether it may be deleted now. That is so if its
+    /// removal time `is_past_grace`, if it is unfinished and unchanged since `begun`, or if it is a tombstone older than `voided`.
     pub fn leftover_blocks(
         &self,
         all: &ObjectListing,
@@ -303,7 +303,7 @@ impl TenantCatalogue {
         all.objects.iter().filter_map(left).collect()
     }
 
-    /// Returns the blocks that have metadata but are not active.
+    /// Returns the blocks of the listing that have a `meta.json` but are not in the catalogue, except for tombstones.
     pub fn inactive_blocks(&self, all: &ObjectListing) -> Vec<BlockId> {
         let voids = self.state.lock().voids.clone();
         let blocks = all.blocks.difference(&voids).copied();
@@ -314,7 +314,7 @@ impl TenantCatalogue {
         self.state.lock().removed.contains_key(&block)
     }
 
-    /// Returns the index to write, after a poll that began at `polled_at`.
+    /// Builds the catalogue index to store from the current state. `polled_at` is the start time of the last poll.
     pub fn build_index(&self, polled_at: UnixNano) -> CatalogueIndex {
         let (listed, state) = (listing_cursor_at(polled_at), self.state.lock());
         // Later polls must list the blocks whose read failed again.
@@ -380,7 +380,7 @@ impl TenantCatalogue {
     }
 }
 
-/// Charges a block's trace filter to `budget`, or omits the filter if it does not fit.
+/// Subtracts the memory of a block's trace filter from `budget`, or removes the filter from `meta` if it does not fit.
 fn enforce_filter_budget(meta: &mut Arc<BlockMeta>, budget: &mut usize) {
     match budget.checked_sub(meta.memory()) {
         Some(left) => *budget = left,
@@ -396,7 +396,7 @@ impl Drop for TenantCatalogue {
 }
 
 impl CatalogueState {
-    /// Returns those of `blocks` that the state has no record of.
+    /// Returns the IDs in `blocks` that the catalogue has no record of.
     fn unknown_blocks(&self, blocks: &[BlockId]) -> Vec<BlockId> {
         let is_known = |block: &BlockId| {
             self.metas.contains_key(block)
@@ -407,7 +407,7 @@ impl CatalogueState {
         blocks.iter().copied().filter(|it| !is_known(it)).collect()
     }
 
-    /// Returns a block's metadata for the index. A striped block replaces about a hundred others, whose ids would be most of the index.
+    /// Returns a block's metadata for the catalogue index. Omits a striped block's `replaces` list once those blocks are deleted.
     fn meta_for_index(&self, meta: &BlockMeta) -> BlockMeta {
         let mut meta = meta.clone();
         let is_stored = |block: &BlockId| self.removed.contains_key(block);

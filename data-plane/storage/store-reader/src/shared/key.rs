@@ -1,4 +1,4 @@
-//! What an item is called, and what it is sealed with. Both follow from the meta of its block, which the cache never sees.
+//! Derives the name and the encryption key of a cached item from its block's metadata, which the cache server never sees.
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
 use aws_lc_rs::digest::{Context, Digest, SHA256};
@@ -6,23 +6,23 @@ use bytes::Bytes;
 use takt_block::BlockMeta;
 use takt_model::named;
 
-/// Bytes that a sealed value is longer by: the tag and the nonce.
+/// Number of bytes that encryption adds to a value: the authentication tag and the nonce.
 pub(super) const OVERHEAD: usize = 16 + NONCE_LEN;
 
 named! {
     /// The kind of cached data about a block. The names are those of Tempo's cache roles.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub enum CacheRole {
-        /// Its object `index`.
+        /// A block's `index` object, or a bloom filter of a block in Tempo's formats.
         Index => "trace-id-index",
-        /// The end of its Parquet file.
+        /// The footer of a block's Parquet file.
         Footer => "parquet-footer",
-        /// What a question found in it.
+        /// The result of a query job on a block.
         Jobs => "frontend-search",
     }
 }
 
-/// Stands for one value, for ever: blocks do not change.
+/// Identifies and encrypts one value in a shared cache. Blocks are immutable, so the value for a key never changes.
 #[derive(Clone, derive_more::Debug)]
 #[debug("{}", self.name())]
 pub struct SharedCacheKey {
@@ -31,7 +31,7 @@ pub struct SharedCacheKey {
 }
 
 impl SharedCacheKey {
-    /// `details` are all that the value depends on besides the block.
+    /// Derives the key of a value computed from `block`. `details` must include every other input that the value depends on.
     #[must_use]
     pub fn new(role: CacheRole, block: &BlockMeta, details: &[&[u8]]) -> Self {
         let of_block: [&[u8]; 5] = [
@@ -52,7 +52,7 @@ impl SharedCacheKey {
         Self { role, secret }
     }
 
-    /// As `takt:1:parquet-footer:` and 32 hexadecimal digits; the number is that of this form.
+    /// Returns the item's name on the cache server: `takt:1:<role>:<32 hex digits>`, where 1 is the format version.
     pub(super) fn name(&self) -> String {
         let hash = aws_lc_rs::digest::digest(&SHA256, self.secret.as_ref());
         let first = hash.as_ref().first_chunk().copied().unwrap_or_default();
@@ -60,7 +60,7 @@ impl SharedCacheKey {
         format!("takt:1:{role}:{hash:032x}")
     }
 
-    /// The value under AES-256-GCM, its tag, and the nonce.
+    /// Encrypts `value` with AES-256-GCM. Returns the ciphertext, followed by the tag and the nonce.
     pub(super) fn encrypt(&self, value: &[u8]) -> Option<Vec<u8>> {
         let mut sealed = Vec::with_capacity(value.len() + OVERHEAD);
         sealed.extend_from_slice(value);
@@ -70,7 +70,7 @@ impl SharedCacheKey {
         Some(sealed)
     }
 
-    /// None unless these very bytes were sealed with this key.
+    /// Decrypts a cached value. Returns `None` if it was modified or was encrypted with another key.
     pub(super) fn decrypt(&self, mut sealed: Vec<u8>) -> Option<Bytes> {
         let (value, nonce) = sealed.split_last_chunk_mut::<NONCE_LEN>()?;
         let (cipher, nonce) = (self.cipher()?, Nonce::assume_unique_for_key(*nonce));

@@ -1,4 +1,4 @@
-//! Servers of memcached, 1.6 or later: keys are spread by rendezvous hashing, and each server has a pool of connections.
+//! Client for memcached 1.6 or later. Keys are spread over the servers by rendezvous hashing; each server has a connection pool.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,10 +8,10 @@ use memcache::exp::AsyncMemcache;
 
 use super::{CacheClient, CacheError};
 
-/// To each server.
+/// Maximum number of connections to each memcached server.
 const CONNECTIONS: usize = 32;
 
-/// Names that stand for nothing are passed over, unless all do.
+/// Connects to the memcached servers at `addresses`. Skips names that do not resolve, and fails if none does.
 pub(super) async fn connect(addresses: &[String]) -> Result<Box<dyn CacheClient>, CacheError> {
     let (mut servers, mut reason) = (
         BTreeSet::new(),
@@ -38,7 +38,7 @@ pub(super) async fn connect(addresses: &[String]) -> Result<Box<dyn CacheClient>
 
 #[async_trait]
 impl CacheClient for AsyncMemcache {
-    /// The server has a bound of its own.
+    /// Fetches a value. Ignores `_max_bytes`, because memcached enforces its own limit on the item size.
     async fn get(&self, name: &str, _max_bytes: usize) -> Result<Option<Vec<u8>>, CacheError> {
         Ok(Self::get(self, name).await?)
     }

@@ -1,4 +1,4 @@
-//! What became of reads and writes, by role.
+//! Counts the reads and writes of shared caches, by cache role and outcome.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -13,11 +13,11 @@ named! {
     pub(super) enum CacheReadOutcome {
         Hit => "hit",
         Miss => "miss",
-        /// Not what was put there.
+        /// The cached value failed decryption, so it is corrupt or was not written under this key.
         Invalid => "invalid",
-        /// Or late.
+        /// The read returned an error or timed out.
         Failed => "failed",
-        /// Not asked, since it does not answer.
+        /// The read was skipped because the cache is unreachable.
         Away => "away",
     }
 }
@@ -27,7 +27,7 @@ named! {
     pub(super) enum CacheWriteOutcome {
         Stored => "stored",
         TooLarge => "too_large",
-        /// Too much waits, or the cache is away.
+        /// The write was discarded because the write queue is full or the cache is unreachable.
         Dropped => "dropped",
         Failed => "failed",
     }

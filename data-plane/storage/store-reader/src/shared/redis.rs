@@ -1,4 +1,4 @@
-//! Redis: one server, a cluster, or the master that Sentinel names.
+//! Redis client for the shared cache. Supports a single server, a cluster and Sentinel.
 
 use std::time::Duration;
 
@@ -13,17 +13,17 @@ use redis::{
 
 use super::{CacheClient, CacheError};
 
-/// How Redis is reached.
+/// Connection settings for Redis.
 #[derive(Debug, Clone, Default)]
 pub struct RedisSettings {
-    /// `host:port` each: the server, some nodes of the cluster, or the sentinels.
+    /// The `host:port` addresses of the server, of some cluster nodes, or of the sentinels.
     pub endpoints: Vec<String>,
     pub topology: RedisTopology,
     pub credentials: RedisCredentials,
-    /// The number of the database; a cluster has only 0.
+    /// The Redis database number. Must be 0 for a cluster.
     pub db: u32,
     pub tls: bool,
-    /// PEM: whom to trust instead of those that the machine trusts.
+    /// CA certificates in PEM format, trusted instead of the system's root certificates.
     pub ca_pem: Option<Vec<u8>>,
 }
 
@@ -32,7 +32,7 @@ pub enum RedisTopology {
     #[default]
     Single,
     Cluster,
-    /// The name under which they know the master, and what they are shown themselves.
+    /// Redis Sentinel, with the name of the master and the credentials for the sentinels.
     Sentinel(String, RedisCredentials),
 }
 
@@ -43,7 +43,7 @@ pub struct RedisCredentials {
     pub password: Option<String>,
 }
 
-/// `to` with what `value` holds, if anything.
+/// Applies the builder method `set` to `to` if `value` is `Some`. Otherwise returns `to` unchanged.
 fn set_if_some<B, T>(to: B, value: Option<T>, set: impl FnOnce(B, T) -> B) -> B {
     match value {
         Some(value) => set(to, value),
@@ -85,7 +85,7 @@ impl RedisSettings {
         Ok(Box::new(RedisConnection(line.await?)))
     }
 
-    /// Of a command that it does not know, Redis repeats the beginning of each argument.
+    /// Removes passwords from an error message. Also drops command arguments, which Redis echoes for an unknown command.
     pub(super) fn redact_passwords(&self, message: &str) -> String {
         let of_sentinels = match &self.topology {
             RedisTopology::Sentinel(_, auth) => auth.password.as_ref(),
@@ -158,7 +158,7 @@ impl RedisSettings {
     }
 }
 
-/// A connection whose clones share it.
+/// A `CacheClient` over a multiplexed Redis connection. Clones of `C` share the underlying connection.
 struct RedisConnection<C>(C);
 
 #[async_trait]

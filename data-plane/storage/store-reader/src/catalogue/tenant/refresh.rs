@@ -18,17 +18,17 @@ use crate::{Error, StoreReader, StoredMeta};
 struct PollResult {
     began: Instant,
     index: Option<(String, Arc<CatalogueIndex>)>,
-    /// Metas that the index does not have.
+    /// The metadata of listed blocks that are missing from the catalogue index, or were rewritten since.
     newer: BTreeMap<BlockId, StoredMeta>,
     failed_reads: BTreeSet<BlockId>,
     changes: BTreeMap<u64, Arc<CatalogueChange>>,
     partitions: BTreeMap<PartitionId, ListedObject>,
 }
 
-/// A listing of all that a tenant has.
+/// A complete listing of a tenant's objects, used to detect deleted blocks.
 struct FullListing<'a> {
     names: &'a ObjectListing,
-    /// Only of these, which were stored before it began, does it show that they are gone. Others may be newer than it.
+    /// The blocks known before the listing began. Only these count as deleted if the listing lacks them; others may be newer.
     known: BTreeSet<BlockId>,
 }
 
@@ -43,7 +43,7 @@ impl FullListing<'_> {
 }
 
 impl TenantCatalogue {
-    /// Reads what is newer than the index; beside a Tempo, everything: its ids tell no time, and its merges make no changes.
+    /// Updates the tenant's state from the objects that are newer than the index. Lists everything if Tempo shares the tenant.
     pub(in crate::catalogue) async fn poll(
         &self,
         store: &StoreReader,
@@ -80,7 +80,7 @@ impl TenantCatalogue {
         Ok(())
     }
 
-    /// Reads everything, whatever the index says.
+    /// Updates the tenant's state from a complete listing of its objects, and returns that listing.
     pub async fn poll_full(
         &self,
         store: &StoreReader,
@@ -110,7 +110,7 @@ impl TenantCatalogue {
         Ok(names)
     }
 
-    /// The index that was read last, or else the one that is there.
+    /// Returns the cached catalogue index and its version, or reads them from the store if none is cached.
     async fn cached_or_stored_index(
         &self,
         store: &StoreReader,
@@ -123,7 +123,7 @@ impl TenantCatalogue {
         }
     }
 
-    /// Reads the objects behind the names that are not known yet.
+    /// Reads the catalogue index, change records and block metadata that are listed in `names` and not yet in memory.
     async fn read_new_objects(
         &self,
         store: &StoreReader,
@@ -207,8 +207,8 @@ impl TenantCatalogue {
         })
     }
 
-    /// Puts together what was found and what this process did meanwhile. With the names of everything there is, what
-    /// has none is gone.
+    /// Rebuilds the tenant's state from a poll's result, keeping the blocks that this process added in the meantime.
+    /// If `all` has a complete listing, also forgets the blocks that it shows to be deleted.
     fn apply_poll(&self, poll_result: PollResult, all: Option<&FullListing<'_>>) {
         let PollResult {
             began,
@@ -288,13 +288,13 @@ impl TenantCatalogue {
 }
 
 impl CatalogueState {
-    /// Blocks that count, and those that did.
+    /// Returns the IDs of the active blocks and of the removed blocks that are still tracked.
     fn known_blocks(&self) -> BTreeSet<BlockId> {
         let removed = self.removed.keys();
         self.metas.keys().chain(removed).copied().collect()
     }
 
-    /// Forgets what a complete listing shows to be gone from the store.
+    /// Forgets the blocks and retired partitions that a complete listing shows to be deleted from the store.
     fn forget_deleted(&mut self, all: &FullListing<'_>) {
         self.removed
             .retain(|block, _| !all.is_fully_deleted(*block));
@@ -310,7 +310,7 @@ impl CatalogueState {
             .then(|| names.compacted.clone());
     }
 
-    /// Keeps the locally known blocks that the listing could not include. Other blocks that it lacks were removed by a merge.
+    /// Adds back the blocks of `own` that the listing could have missed. Any other block that it lacks was removed by a merge.
     fn retain_local_blocks(
         &mut self,
         own: BTreeMap<BlockId, (Arc<BlockMeta>, Instant)>,
