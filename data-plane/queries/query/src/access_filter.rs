@@ -1,9 +1,8 @@
-//! What a caller sees who may not see everything: the one door through which their spans come.
+//! Applies a caller's label policy, which restricts the spans that the caller may see.
 //!
-//! Selectors are asked of everything that there is, and the spans that they show are decoded anew, as if no other had ever been sent.
-//! From there on a query is like any other, over those alone: whatever it finds out (of structure, durations, roots, counts, names,
-//! values, whether a trace exists) it finds out of spans that may be seen. No block is asked itself, so no index and no statistics take
-//! part; what is remembered of a block is what those see of it who see the same. Metrics that judge each span alone have the selectors as their first condition instead.
+//! The policy's selectors are evaluated on the source data, and the visible spans are decoded into new segments. The query then
+//! runs on those segments only, so structure, durations, counts and tag values reveal nothing about hidden spans.
+//! A metrics query that evaluates each span independently uses the selectors as its first filter instead.
 
 mod sampling_decisions;
 mod scope;
@@ -38,33 +37,33 @@ use crate::stripes::list_stripes;
 use crate::trace_by_id::read_block_fragment;
 use crate::work::{QueryHandle, buffered_in_order};
 
-/// The selectors of a caller, ready to be asked.
+/// A caller's label policy, with its selectors compiled to TraceQL filters.
 #[derive(Debug)]
 pub(crate) struct CompiledAccessFilter {
     rules: BTreeMap<TenantId, TenantAccessRules>,
     redaction: Redaction,
 }
 
-/// Those for one tenant.
+/// The compiled access rules for one tenant.
 #[derive(Debug, PartialEq)]
 struct TenantAccessRules {
     compiled: Arc<Vec<CompiledAccessRule>>,
-    /// As they were written: whoever has the same ones sees the same.
+    /// The rules as text. Part of the cache key, so callers with identical rules share cache entries.
     text: Arc<str>,
 }
 
-/// One that cannot be asked shows nothing, or hides everything.
+/// The filters of one rule. `None` is a selector that failed to compile: it allows nothing, or denies everything.
 #[derive(Debug, PartialEq)]
 struct CompiledAccessRule {
     allow: Vec<Option<Filter>>,
     deny: Vec<Option<Filter>>,
 }
 
-/// What some columns have for a caller, as OTLP.
+/// The spans of one source after the label policy is applied, encoded as OTLP.
 #[derive(Debug, Default)]
 struct AccessFilteredSpans {
     visible: Vec<u8>,
-    /// Of the trace that is asked for: what must not be seen of it.
+    /// The spans that the caller may not see. Only filled for a lookup by trace ID.
     hidden: Vec<u8>,
 }
 
@@ -89,12 +88,12 @@ impl CompiledAccessFilter {
         }
     }
 
-    /// Whether everything of a tenant may be seen.
+    /// Whether the caller may see every span of `tenant`.
     pub(crate) fn has_full_access(&self, tenant: &TenantId) -> bool {
         !self.rules.contains_key(tenant)
     }
 
-    /// What the caller sees of `tenants` as a condition on each span alone, where it is one and the same for all of them.
+    /// Returns the policy as a filter on single spans, if it can be written as one and is the same for all `tenants`.
     pub(crate) fn to_span_filter(&self, tenants: &[TenantId]) -> Option<Filter> {
         let mut rules = tenants.iter().map(|tenant| self.rules.get(tenant));
         let first = rules.next()??;
@@ -231,7 +230,7 @@ impl CompiledAccessFilter {
         Ok(segments)
     }
 
-    /// What a block has for all who see the same of it. It never changes, so it is kept for the next question.
+    /// Returns the visible spans of a stripe. The result is cached, and shared by callers with the same rules.
     async fn visible_segment(
         &self,
         context: &RequestContext,
@@ -280,14 +279,14 @@ impl CompiledAccessFilter {
     }
 }
 
-/// What was found out last of blocks, for those who see a part of them.
+/// Caches the visible spans of recently read stripes, for each set of access rules.
 #[derive(Debug)]
 pub(crate) struct FilteredBlockCache(Cache<FilteredBlockKey, Segment>);
 
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct FilteredBlockKey {
     stripe: StripeKey,
-    /// Tempo can rewrite a block under the same id.
+    /// The block's size. It is part of the key because Tempo can rewrite a block under the same ID.
     size: u64,
     rules: Arc<str>,
 }
@@ -311,7 +310,7 @@ fn total_bytes(parts: &[AccessFilteredSpans]) -> usize {
         .sum()
 }
 
-/// What a block has for the caller.
+/// Reads every row group of a block, and returns the visible spans of each.
 async fn filter_block(
     context: &RequestContext,
     meta: &Arc<BlockMeta>,
@@ -342,7 +341,7 @@ async fn filter_block(
     Ok(parts)
 }
 
-/// What a block has of a trace, if anything.
+/// Reads one trace from a block and applies the access rules. Returns `None` if the block does not have the trace.
 async fn filter_stored_trace(
     context: &RequestContext,
     meta: &Arc<BlockMeta>,
@@ -363,7 +362,7 @@ async fn filter_stored_trace(
     context.workers().run(handle, work).await.map(Some)
 }
 
-/// Asks columns at hand.
+/// Applies the access rules to in-memory spans. With `trace_id`, only to the spans of that trace.
 fn filter_columns(
     columns: &SpanColumns,
     rules: &[CompiledAccessRule],
@@ -401,7 +400,7 @@ fn filter_columns(
     Ok(part)
 }
 
-/// Whether one of them holds.
+/// Combines conditions with `||`. An empty list yields `false`.
 fn or_all(conditions: Vec<Expr>) -> Expr {
     let or = |left, right| binary_expr(BinaryOp::Or, left, right);
     let any = conditions.into_iter().reduce(or);
@@ -417,7 +416,7 @@ fn binary_expr(op: BinaryOp, left: Expr, right: Expr) -> Expr {
 }
 
 impl CompiledAccessRule {
-    /// The same as an expression; there is none where it asks for events or links, as conditions on those speak of one of them.
+    /// Converts the rule to one expression. Returns `None` if it tests events or links, whose conditions cannot be combined.
     fn to_expr(&self) -> Option<Expr> {
         let mut all = self.allow.iter().chain(&self.deny).flatten();
         if all.any(takt_traceql::references_events_or_links) {
@@ -474,8 +473,8 @@ impl CompiledAccessRule {
     }
 }
 
-/// What was sent, as far as the caller sees it: each span once. Of a trace that is asked for, with what the redaction leaves of the
-/// other spans, if there is one that may be seen.
+/// Decodes the visible spans of all parts, without duplicates. If a trace also has hidden spans, `redaction` decides whether
+/// they are omitted, are included in redacted form, or hide the whole trace.
 fn merge_visible_spans(
     parts: &[AccessFilteredSpans],
     redaction: &Redaction,
@@ -508,7 +507,7 @@ fn merge_visible_spans(
     Ok(columns)
 }
 
-/// Spans with their ids, name, kind, times and status, and the attributes that are revealed.
+/// Strips encoded spans down to their IDs, name, kind, times, status code and the attributes that `redaction` reveals.
 fn redact_spans(message: &[u8], redaction: &Redaction) -> Result<Vec<u8>, QueryError> {
     let request = ExportTraceServiceRequest::decode(message);
     let mut request = request.map_err(|error| QueryError::Internal(error.to_string()))?;
@@ -546,8 +545,8 @@ fn redact_spans(message: &[u8], redaction: &Redaction) -> Result<Vec<u8>, QueryE
     Ok(request.encode_to_vec())
 }
 
-/// What hides the spans that a selector denies, and those of which an event or a link has an attribute of another type: that is a
-/// question to each of them alone, and has a filter of its own.
+/// Compiles a deny selector. Each matcher on an event or link attribute adds a separate filter, which hides the spans where
+/// that attribute has an unexpected type.
 fn compile_deny_filters(selector: &Selector) -> Vec<Option<Filter>> {
     let several = selector.matchers().iter().filter(|matcher| {
         matcher.tests_events_or_links() && matcher.scope != FieldScope::Intrinsic
@@ -562,7 +561,7 @@ fn compile_deny_filters(selector: &Selector) -> Vec<Option<Filter>> {
     [denied].into_iter().chain(of_another_type).collect()
 }
 
-/// Whether an attribute has any value of another type than what it is compared with. `no` says that a condition is false.
+/// Returns a TraceQL condition that is true if an attribute's type differs from that of `value`. `no` negates a comparison.
 fn type_mismatch_condition(value: &Value, no: impl Fn(&str) -> String) -> String {
     match value {
         // It matches no text, and is true of every one.
@@ -573,8 +572,8 @@ fn type_mismatch_condition(value: &Value, no: impl Fn(&str) -> String) -> String
     }
 }
 
-/// A selector as a filter of `TraceQL`, whose comparisons are the same. One that hides spans holds, too, where an attribute has a
-/// value of another type than what it is compared with, and where there is none that had to be another.
+/// Compiles a selector to a TraceQL filter. A deny selector (`hides`) also matches if an attribute has an unexpected type, or
+/// if the attribute of a negated comparison is missing.
 fn selector_to_filter(selector: &Selector, hides: bool) -> Option<Filter> {
     let mut text = "{ ".to_owned();
     for (number, matcher) in selector.matchers().iter().enumerate() {
@@ -651,7 +650,7 @@ fn field_name(matcher: &Matcher) -> String {
     format!("{scope}.{}", quote_string(&matcher.key))
 }
 
-/// A comparison with one of some words, which are no texts in a filter.
+/// Writes a condition on an enum field such as `status`, by listing the keywords in `words` that satisfy `matcher`.
 fn write_keyword_condition(
     text: &mut String,
     field: &str,

@@ -1,7 +1,7 @@
-//! The same question to other cells, while this one does its part.
+//! Forwards a query to other cells (Takt installations) while this cell runs its own part.
 //!
-//! What they answer is joined to what is found here as if it were one more source. A cell that does not answer is missing in
-//! the answer, which says so; only if nobody else is asked, there is none.
+//! Their responses are merged into the local result. If a cell fails, the result is marked as partial. The query fails only if
+//! it has no local part and every cell fails.
 
 pub(crate) mod merge;
 mod parameters;
@@ -25,14 +25,14 @@ use crate::response::{NEXT_PAGE_HEADER, PARTIAL_HEADER, QueryResponse, WARNING_H
 use crate::work::MemoryLease;
 pub(crate) use parameters::{Parameters, escape_path_segment, window_parameters};
 
-/// Every message of Tempo's API has this form but those of metrics, which are JSON whatever is asked for.
+/// The `Accept` header for other cells. Tempo's metrics endpoints ignore it and always return JSON.
 const ACCEPTED: &str = "application/protobuf";
 
-/// An answer of Tempo's API that can be read.
+/// A response of Tempo's API that can be parsed from an HTTP body.
 pub(crate) trait CellResponse: Sized + Send + 'static {
     fn parse_body(body: Bytes, is_json: bool) -> Result<Self, String>;
 
-    /// What it means that there is no such thing, where that is an answer.
+    /// Returns the value that stands for status 404, or `None` if 404 is an error.
     fn for_not_found() -> Option<Self> {
         None
     }
@@ -47,7 +47,7 @@ impl<M: prost::Message + Default + DeserializeOwned + 'static> CellResponse for 
     }
 }
 
-/// The spans of one trace, encoded.
+/// The protobuf-encoded spans of one trace, as returned by another cell.
 #[derive(Debug)]
 pub(crate) struct RemoteCellSpans(pub(crate) Bytes);
 
@@ -64,21 +64,21 @@ impl CellResponse for RemoteCellSpans {
     }
 }
 
-/// What other cells answer.
+/// The outstanding requests of one query to other cells.
 #[derive(derive_more::Debug)]
 #[debug("PendingCellRequests({cells} cells)")]
 pub(crate) struct PendingCellRequests<T> {
     responses: BoxFuture<'static, CellResults<T>>,
-    /// Nobody has to be asked here.
+    /// Whether the query has no part that runs in this cell.
     is_remote_only: bool,
-    /// How many are asked.
+    /// Number of other cells that are queried.
     pub(crate) cells: usize,
 }
 
 type CellResults<T> = Vec<(String, Result<QueryResponse<T>, QueryError>)>;
 
 impl<T: Send + 'static> PendingCellRequests<T> {
-    /// Goes on asking while some work of this cell is done.
+    /// Runs `work`, and polls the requests to the other cells meanwhile.
     pub(crate) fn poll_while_running<W>(
         &mut self,
         work: impl Future<Output = W>,
@@ -97,7 +97,7 @@ impl<T: Send + 'static> PendingCellRequests<T> {
         }
     }
 
-    /// What they answer, and in `missing` what that lacks.
+    /// Waits for the responses of all cells. Adds failed cells, and the reasons for partial responses, to `missing`.
     pub(crate) async fn collect_responses(
         &mut self,
         missing: &mut Vec<String>,
@@ -214,7 +214,7 @@ where
     }
 }
 
-/// A cell that is asked about some tenants.
+/// The target of a request to another cell: the cell, and the tenants to query there.
 struct CellRequest {
     context: RequestContext,
     cell: Arc<CellClient>,
@@ -284,7 +284,7 @@ fn is_json(headers: &HeaderMap) -> bool {
     content.is_some_and(|content| content.starts_with(b"application/json"))
 }
 
-/// What is wrong with a question is the client's business, anything else the cell's.
+/// Converts a cell's error response. Invalid requests and rate limits keep their meaning; all else becomes `Unavailable`.
 fn error_from_status(cell: &str, status: StatusCode, body: &[u8]) -> QueryError {
     let code = match status.as_u16() {
         400 | 422 => ErrorCode::Invalid,

@@ -1,4 +1,4 @@
-//! The request context: who is asking, and which data the request reads.
+//! The request context: the caller's identity and permissions, and the data that the request reads.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -18,10 +18,10 @@ use crate::request::{RequestWindow, TraceLookupRequest};
 use crate::sources::list_sources;
 use crate::trace_by_id::read_fragments;
 
-/// The reason why a trace is partial if one part was kept and another dropped.
+/// The message for a trace that is partial because sampling kept one part and dropped another.
 pub const PARTLY_DROPPED_NOTICE: &str = "this trace was sampled in two parts and one part was dropped. Takt will restore the dropped part if it retains dropped traces and no drop policy matched that part";
 const RESTORING_NOTICE: &str = "sampling dropped this trace at first, but then a late span matched a policy that keeps it; its earlier spans are still being restored";
-/// The reason why a trace is partial if its dropped part was not stored.
+/// The message for a trace that is partial because its dropped part was not stored.
 pub const NOT_RESTORABLE_NOTICE: &str = "the earlier spans of this trace were dropped and cannot be restored, because dropped traces are not retained (`sampling.dropped_retention`)";
 
 /// The spans of one trace, without duplicates.

@@ -36,7 +36,7 @@ impl InvalidRequest {
 pub enum QueryError {
     #[error(transparent)]
     Invalid(#[from] InvalidRequest),
-    /// With the line, a caret and what was meant, if that can be told.
+    /// Invalid TraceQL. The text shows the line, a caret at the error and, if possible, a suggestion.
     #[error("invalid TraceQL query: {0}")]
     Query(String),
     #[error("no org id")]
@@ -49,14 +49,14 @@ pub enum QueryError {
     Diff(#[from] TraceDiffError),
     #[error("job queue full")]
     QueueFull,
-    /// The places that are left are kept for other callers of the tenant.
+    /// The caller runs too many queries; the tenant's remaining slots are reserved for other callers.
     #[error(
         "{0} queries are already running with these credentials, and the remaining slots (`query.max_outstanding_per_tenant`) are reserved for other callers; retry when some have finished"
     )]
     CallerQueueFull(usize),
     #[error("not enough free memory for the query: {0}")]
     Memory(#[from] BudgetExhausted),
-    /// The tenant, or one of its callers, has its share of the memory of all queries, and the rest is kept for others.
+    /// The tenant or caller has used its fair share of query memory, and the rest is reserved for others.
     #[error(
         "the queries of {whose} use {held} bytes of memory, their fair share is {share} bytes, and the remaining query memory is reserved for other callers; retry when some have finished, or narrow the time range"
     )]
@@ -65,7 +65,7 @@ pub enum QueryError {
         held: usize,
         share: usize,
     },
-    /// As the two before, for somebody who must not hear how much there is.
+    /// Like `Memory` or `OverFairShare`, but without sizes, which would reveal the amount of hidden data.
     #[error(
         "not enough free memory for this query right now; retry later, or narrow the time range"
     )]
@@ -87,20 +87,20 @@ pub enum QueryError {
     Store(#[from] takt_store_reader::Error),
     #[error("a block is damaged: {0}")]
     Block(#[from] takt_block::Error),
-    /// A querier says so, or all blocks are like that.
+    /// Stored data is unreadable: a querier reported a bad block, or none of the query's blocks could be read.
     #[error("{0}")]
     Unreadable(String),
-    /// A querier had no room.
+    /// A querier rejected the job because it is overloaded.
     #[error("{0}")]
     Busy(String),
     #[error("the request to a querier (`query.queriers`) failed: {0}")]
     Querier(String),
-    /// A defect of ours: stored spans that cannot be encoded, a worker that died.
+    /// A bug in Takt, such as stored spans that cannot be encoded or a worker that panicked.
     #[error("{0}")]
     Internal(String),
 }
 
-/// The engine stops only because it was told to.
+/// Treats an aborted evaluation as a cancelled query.
 impl From<takt_engine::EvalAborted> for QueryError {
     fn from(_: takt_engine::EvalAborted) -> Self {
         Self::Cancelled
@@ -155,12 +155,12 @@ impl QueryError {
         }
     }
 
-    /// Whether one block is to blame, so that the others may still answer.
+    /// Whether the error concerns a single block, so that the query can continue with the other blocks.
     pub(crate) fn is_block_error(&self) -> bool {
         matches!(self, Self::Store(_) | Self::Block(_) | Self::Unreadable(_))
     }
 
-    /// Whether the memory that all queries share was in use.
+    /// Whether the query failed for lack of shared query memory, as opposed to exceeding its own limit.
     pub(crate) fn is_memory_shortage(&self) -> bool {
         matches!(
             self,
@@ -168,7 +168,7 @@ impl QueryError {
         )
     }
 
-    /// Whether the same may succeed when it is tried again at once.
+    /// Whether an immediate retry may succeed.
     pub(crate) fn is_retryable(&self) -> bool {
         matches!(
             self,
@@ -176,7 +176,7 @@ impl QueryError {
         )
     }
 
-    /// A seconds hint for refusals that pass by themselves.
+    /// Returns the `Retry-After` value in seconds, if the error is temporary.
     #[must_use]
     pub fn retry_after_seconds(&self) -> Option<u64> {
         match self {

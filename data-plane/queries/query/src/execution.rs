@@ -50,28 +50,28 @@ pub use row_groups::RowGroup;
 pub(crate) use source_table::{SpanSource, SpanSourceId};
 pub(crate) use split_traces::SplitTraceSources;
 
-/// Found traces are there as they were found, as a message, and as its text, which is longer.
+/// Memory reserved per byte of search hits, which also exist as a response message and as its serialized text.
 const RESPONSE_EXPANSION: usize = 5;
 
-/// A query under way.
+/// The state of a query that is being executed.
 #[derive(Debug)]
 pub(crate) struct QueryExecution {
     running: RunningQuery,
-    /// How much it may read; 0 is no bound.
+    /// Maximum number of bytes that the query may read; 0 means no limit.
     max_bytes: u64,
     input: Arc<ScheduleInput>,
-    /// Made by the first step.
+    /// The scan schedule. `None` until the first call of `advance`.
     schedule: Option<ScanSchedule>,
-    /// Number of live segments that are started. They come before all blocks.
+    /// Number of live segments whose jobs have started. Live segments are read before all blocks.
     started_live: usize,
     started_jobs: usize,
     /// The stripes in which a search has found traces.
     found_in: HashSet<SpanSourceId>,
     splits: SplitTraceQueue,
     schedule_lease: MemoryLease,
-    /// Memory of what was found so far.
+    /// Reserves the memory of the result so far.
     result_lease: MemoryLease,
-    /// The newest moment that is not read yet, once a block is.
+    /// The latest timestamp in the stripes that are still unread. `None` until the first stripe is finished.
     newest_unread: Option<UnixNano>,
     in_flight: InFlightJobs,
     pub(crate) result: MergedResult,
@@ -95,52 +95,52 @@ struct SplitTraceQueue {
 
 type InFlightJobs = FuturesOrdered<BoxFuture<'static, Result<CompletedJob, QueryError>>>;
 
-/// What came of one piece.
+/// The output of a finished job, and the kind of source that it read.
 struct CompletedJob {
     output: JobOutput,
     kind: CompletedJobKind,
 }
 
-/// Which piece it was.
+/// The kind of source that a finished job read.
 enum CompletedJobKind {
     Live,
     Stored {
-        /// `None` for a rollup.
+        /// The scanned stripe, or `None` if the job read a rollup.
         place: Option<SpanSourceId>,
-        /// For the last job of a stripe: the newest moment that a later job can find.
+        /// The latest timestamp that a later job can find. Only set for the last job of a stripe.
         newest_left: Option<UnixNano>,
     },
     Gathered(Vec<TraceSummary>),
 }
 
-/// What was found so far.
+/// The result of a query so far.
 #[derive(Debug)]
 pub(crate) enum MergedResult {
     Search(TopTraces),
-    /// Everything that the pieces found, joined.
+    /// The merged output of all finished jobs of a metrics query or tag list.
     Merged(PartialResult),
 }
 
-/// How far a query is.
+/// The progress and cost of a query.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct QueryProgress {
-    /// What it costs tells of spans that must not be seen.
+    /// Whether the response must omit the cost, because it would reveal hidden spans.
     pub(crate) hides_cost: bool,
     pub(crate) cost: QueryCost,
     pub(crate) total_blocks: u32,
     pub(crate) total_block_bytes: u64,
     pub(crate) total_jobs: u32,
     pub(crate) completed_jobs: u32,
-    /// Everything that starts at or after this moment is found.
+    /// The result is complete for everything that starts at or after this time.
     pub(crate) complete_from: Option<UnixNano>,
-    /// Sources were left unread because nothing in them could change the answer.
+    /// Whether the search skipped the remaining sources because they could not change the result.
     pub(crate) ended_early: bool,
-    /// What else there is to say about the answer.
+    /// Warnings to include in the response.
     pub(crate) warnings: Vec<String>,
 }
 
 impl QueryExecution {
-    /// Counts what it has read, now that it is over.
+    /// Records the bytes read in metrics and billing. Call it once, when the query has finished.
     pub(crate) fn record_cost(&self) {
         self.input
             .context
@@ -148,7 +148,7 @@ impl QueryExecution {
             .record_bytes_read(&self.input.tenants, self.progress.cost.bytes);
     }
 
-    /// Plans the query; nothing is read yet but what the live store still has to.
+    /// Lists the query's sources and prepares its execution. No job starts yet.
     ///
     /// # Errors
     /// As [`list_sources_for_plan`].
@@ -163,7 +163,7 @@ impl QueryExecution {
         Ok(Self::from_sources(context, tenants, plan, listed, timer))
     }
 
-    /// Plans the query over sources that are listed already.
+    /// Prepares the execution of a query whose sources are already listed.
     pub(crate) fn from_sources(
         context: &RequestContext,
         tenants: &[TenantId],
@@ -232,26 +232,26 @@ impl QueryExecution {
         self.running.handle()
     }
 
-    /// Why the answer may lack something.
+    /// Returns the reasons why the result is partial.
     pub(crate) fn partial_reasons(&self) -> Result<Vec<String>, QueryError> {
         self.running.partial_reasons()
     }
 
-    /// Returns the places that may have spans of the traces that a search has found.
+    /// Returns the sources that may have spans of the traces that a search has found.
     pub(crate) fn sources_of_hits(&self) -> Vec<SpanSource> {
         let schedule = self.schedule.as_ref();
         schedule.map_or_else(Vec::new, |it| it.sources_for_hits(&self.found_in))
     }
 
-    /// What is known of a found trace as a whole, if it was put together.
+    /// Returns the summary of a matching split trace, if the query has assembled that trace.
     pub(crate) fn trace_summary(&self, trace: TraceId) -> Option<&TraceSummary> {
         self.splits.summaries.get(&trace)
     }
 
-    /// Joins what the next piece found. False when all is found.
+    /// Starts more jobs and merges the output of the next one. Returns `false` when no jobs are left.
     ///
     /// # Errors
-    /// When a piece failed for good.
+    /// When a job fails permanently, or the query exceeds a limit.
     pub(crate) async fn advance(&mut self) -> Result<bool, QueryError> {
         let mut schedule = match self.schedule.take() {
             Some(schedule) => schedule,
@@ -297,7 +297,7 @@ impl QueryExecution {
         Ok(true)
     }
 
-    /// Leaves the places unread that cannot change the answer.
+    /// Cancels a search's remaining scans if the unread sources cannot change the result.
     fn stop_early_if_complete(&mut self) {
         let (MergedResult::Search(best), Some(newest_left), Some(schedule)) =
             (&self.result, self.newest_unread, &mut self.schedule)
@@ -369,7 +369,7 @@ impl QueryExecution {
         Ok(schedule)
     }
 
-    /// Takes note of what the schedule has learned.
+    /// Updates the total job count and the memory reservation from the schedule.
     async fn update_progress_from_schedule(
         &mut self,
         schedule: &ScanSchedule,
@@ -387,7 +387,7 @@ impl QueryExecution {
         self.schedule_lease.resize_waiting(schedule.memory()).await
     }
 
-    /// Keeps as many pieces under way as may be.
+    /// Starts jobs until the concurrency limit is reached.
     async fn start_jobs(&mut self, schedule: &mut ScanSchedule) -> Result<(), QueryError> {
         // Every process works for itself, and none of them can be left out.
         while self.input.context.executor().peers().is_some()
@@ -413,8 +413,8 @@ impl QueryExecution {
         Ok(())
     }
 
-    /// A search that may end early begins with two pieces and goes on with more each time one was not
-    /// enough: what is begun for nothing holds up the others.
+    /// Returns the maximum number of concurrent jobs. A search that may stop early starts with two, and adds two for each
+    /// finished job, so that it wastes little work.
     fn concurrency(&self) -> usize {
         let max = self.input.context.settings().concurrent_blocks.max(1);
         match &self.result {
@@ -492,7 +492,7 @@ impl QueryExecution {
         split_row_groups(&task.meta, target)
     }
 
-    /// Traces that lie in several places are put together: now, or when a part of them matches.
+    /// Queues newly reached split traces for evaluation, or defers them until one of their parts matches.
     fn handle_new_split_traces(&mut self, schedule: &mut ScanSchedule) {
         let splits = schedule.take_new_split_traces();
         if !self.input.plan.can_match_trace_fragments() {
@@ -589,7 +589,7 @@ async fn query_recent_segment(
     }
 }
 
-/// Asks a live segment.
+/// Evaluates a query on a live segment of this process, except for the traces in `skip`.
 pub(crate) async fn query_local_segment(
     context: &RequestContext,
     segment: &Segment,

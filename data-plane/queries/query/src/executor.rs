@@ -33,7 +33,7 @@ pub struct ExecutorDeps {
     pub placement: Arc<dyn RecentSpanLocator>,
     /// Lists the blocks of kept traces.
     pub catalogue: CatalogueReader,
-    /// `None` if dropped traces are not stored.
+    /// The stores of dropped traces and rejected spans. `None` if dropped traces are not stored.
     pub dropped: Option<DroppedSpanStores>,
     pub cells: CellRouter,
     pub view: ViewHandle,
@@ -209,7 +209,7 @@ impl Executor {
         }
     }
 
-    /// Returns `None` if this process does not meter usage.
+    /// Returns a recorder that bills usage to `tenants`, or `None` if this process does not meter usage.
     pub(crate) fn usage_recorder(&self, tenants: &[TenantId]) -> Option<UsageRecorder> {
         let parts = &self.0.deps;
         Some(UsageRecorder {

@@ -38,7 +38,7 @@ pub struct FindResponse {
     trace_id: Option<String>,
     /// The traces that have the value in an attribute, newest first.
     traces: Vec<MatchingTrace>,
-    /// Whether sampling dropped `traces`.
+    /// Whether `traces` were found among the traces that sampling dropped.
     dropped: bool,
     /// A TraceQL query that returns `traces`.
     query: String,
@@ -50,7 +50,7 @@ struct MatchingTrace {
     trace_id: String,
     root_service_name: String,
     root_trace_name: String,
-    /// A string, because JavaScript would round the number.
+    /// The start time, as a string because JavaScript would round the number.
     start_time_unix_nano: String,
     duration_ms: u32,
     /// The number of spans with the value. `spans` lists the first few.

@@ -8,11 +8,11 @@ use takt_traceql::{Hint, Query, Static};
 pub(crate) const EXTRAPOLATE: &str = "extrapolate";
 /// Reads the traces that sampling dropped instead of the kept ones.
 pub(crate) const DROPPED: &str = "dropped";
-/// Makes queriers count `compare()` for a ranking of differences.
+/// Makes `compare()` collect the counts that are needed to rank attributes by how much they differ.
 pub(crate) const RANKING: &str = "takt_ranking";
-/// Marks the query of a service report. Its value is the minute at which the period before ends.
+/// Marks the query of a service report. The value is the start of the current period, in minutes since the Unix epoch.
 pub(crate) const REPORT_START: &str = "takt_report_start";
-/// These three carry the [`ServiceSelection`](crate::scan::ServiceSelection) of a service report.
+/// This hint and the next two carry the [`ServiceSelection`](crate::scan::ServiceSelection) of a service report.
 pub(crate) const REPORT_SERVICE: &str = "takt_report_service";
 pub(crate) const REPORT_NAMESPACE: &str = "takt_report_namespace";
 pub(crate) const REPORT_ENVIRONMENT: &str = "takt_report_environment";
@@ -28,13 +28,13 @@ const INTERNAL: [&str; 5] = [
 const SAMPLE: &str = "sample";
 /// Computes quantiles and histograms from fine buckets.
 const PRECISE: &str = "precise";
-/// Warnings have to fit into a response header.
+/// Maximum number of warnings about hints. They must fit into a response header.
 const MAX_WARNINGS: usize = 3;
 
 /// Removes the hints that have no effect, and returns a warning for each one that the author probably expected to have one.
 ///
-/// `sample=true` lets the server sample where that helps, and Grafana's Traces Drilldown adds it by itself. It does not help here:
-/// a sample reads the same columns as a full scan, cannot use a block's aggregates, and misses rare spans. So the result is exact.
+/// `sample=true`, which Grafana's Traces Drilldown adds by itself, is removed silently. Sampling does not help here: it reads
+/// the same columns as a full scan, cannot use rollups, and misses rare spans.
 pub(crate) fn normalize(query: &mut Query) -> Vec<String> {
     let (mut first, mut warnings) = (BTreeMap::<String, Static>::new(), Vec::new());
     query.hints.retain(|hint| {

@@ -23,7 +23,7 @@ pub(crate) struct TenantLabel {
 }
 
 takt_kit::metrics! {
-    /// Handles to the metrics; clones count together.
+    /// The executor's Prometheus metrics. Clones share the same counters.
     #[derive(Debug, Clone, Default)]
     pub struct Metrics {
         #[metric("tempo_query_frontend_queries", "Queries completed or cancelled")]

@@ -1,4 +1,4 @@
-//! What a query asks of every place that holds spans, compiled once.
+//! Query plans: a query is compiled once, and then evaluated on every source.
 
 use takt_block::BlockMeta;
 use takt_engine::{
@@ -23,18 +23,18 @@ pub(crate) fn parse_query(text: &str) -> Result<(Query, Vec<String>), QueryError
     takt_traceql::parse_with_warnings(text).map_err(|error| QueryError::Query(error.explain(text)))
 }
 
-/// A question, the same for every source.
+/// A compiled query, which is evaluated on each source.
 #[derive(Debug)]
 pub(crate) enum QueryPlan {
     Search(CompiledSearch),
-    /// A search of old clients.
+    /// A legacy search by tags, without TraceQL.
     Tags(TagSearchQuery),
     Metrics(CompiledMetrics),
-    /// Which tags there are, or which values one has.
+    /// A list of tag names, or of the values of one tag.
     List(TagListQuery),
 }
 
-/// Shows traces without spans.
+/// A legacy search by tags and duration. Its results contain no spans.
 #[derive(Debug)]
 pub(crate) struct TagSearchQuery {
     pub(crate) search: TagSearch,
@@ -57,7 +57,7 @@ pub(crate) struct CompiledMetrics {
     /// Canonical TraceQL.
     pub(crate) text: String,
     pub(crate) expr: MetricsExpr,
-    /// What the caller sees, where that is a part. It is the first condition of every pipeline, too.
+    /// The caller's label policy as a span filter, if any. It is also prepended to every pipeline.
     pub(crate) access_filter: Option<Filter>,
     /// One for each metrics query of the expression, from left to right.
     pub(crate) plans: Vec<MetricsPlan>,
@@ -158,7 +158,7 @@ impl CompiledMetrics {
         })
     }
 
-    /// The same about the steps alone in which some spans start, if it has them all.
+    /// Returns this query restricted to the steps that cover `starts`, or `None` unless `starts` lies within its time range.
     pub(crate) fn narrow_to(&self, starts: TimeRange) -> Option<Self> {
         if self.services.is_some() {
             return None;
@@ -176,7 +176,7 @@ impl CompiledMetrics {
         })
     }
 
-    /// See [`QueryPlan::evaluates_spans_independently`].
+    /// Whether the query can evaluate each span without the other spans of its trace.
     pub(crate) fn evaluates_spans_independently(&self) -> bool {
         // A call consists of two spans.
         if self.services.is_some() {
@@ -209,7 +209,7 @@ impl CompiledMetrics {
         })
     }
 
-    /// Whether a filter speaks of events or links: an example shows the one that the first filter is about.
+    /// Whether any filter refers to events or links. An exemplar shows the event or link that the first filter matched.
     pub(crate) fn uses_events_or_links(&self) -> bool {
         let names = |stage: &Stage| match stage {
             Stage::Spansets(SpansetExpr::Filter(filter)) => {
@@ -229,7 +229,7 @@ impl CompiledMetrics {
 }
 
 impl QueryPlan {
-    /// The time that matching spans, or for a search their traces, have a part in.
+    /// Returns the query's time range.
     pub(crate) fn window(&self) -> TimeRange {
         match self {
             Self::Search(search) => search.window,
@@ -267,7 +267,7 @@ impl QueryPlan {
             .then_some(metrics.plans.as_slice())
     }
 
-    /// Returns the plans if the rollup of a block or stripe can answer them all.
+    /// Returns the metrics plans if all of them can be computed from the rollup of `block`.
     pub(crate) fn plans_for_rollups(&self, block: &BlockMeta) -> Option<&[MetricsPlan]> {
         let plans = self.unrestricted_metrics_plans()?;
         let starts = block.takt.starts?;
@@ -302,7 +302,7 @@ impl QueryPlan {
         }
     }
 
-    /// Returns the split traces that the query must evaluate as a whole.
+    /// Returns which split traces the query must evaluate as a whole: all, or only those that may have duplicate spans.
     pub(crate) fn split_scope(&self) -> SplitScope {
         match self {
             Self::Metrics(_) if self.evaluates_spans_independently() => SplitScope::Duplicated,
@@ -330,14 +330,13 @@ impl QueryPlan {
         }
     }
 
-    /// Whether a search can tell of a part of a trace if the whole trace matches. Where it stands among the
-    /// others, and whether it lies in the window, is for the whole trace to say.
+    /// Whether this is a search in which a match in one part of a trace means that the whole trace matches. Sort order and time
+    /// range still depend on the whole trace.
     pub(crate) fn can_match_trace_fragments(&self) -> bool {
         matches!(self, Self::Search(_)) && self.evaluates_spans_independently()
     }
 
-    /// Whether each span can be judged without the other spans of its trace. If not, a trace that lies in
-    /// several places must be put together before it is asked.
+    /// Whether each span can be evaluated without the rest of its trace. If not, split traces must be assembled first.
     pub(crate) fn evaluates_spans_independently(&self) -> bool {
         match self {
             // Each tag may be on another span.
@@ -354,7 +353,7 @@ impl QueryPlan {
         }
     }
 
-    /// What pieces of a query work with: they may look through spans that its caller must not know of.
+    /// Returns the handle for the query's jobs. Jobs that scan hidden spans are exempt from the per-query memory limit.
     pub(crate) fn job_query_handle(&self, own: &QueryHandle) -> QueryHandle {
         match self {
             Self::Metrics(CompiledMetrics {
@@ -370,7 +369,7 @@ impl QueryPlan {
         self.columns_for_source(false)
     }
 
-    /// See [`MetricsPlan::columns_for_source`].
+    /// Returns the columns to read from a source. `has_parent_rows` is true for native blocks, which store each span's parent row.
     pub(crate) fn columns_for_source(&self, has_parent_rows: bool) -> Projection {
         match self {
             Self::Search(search) => search.plan.result_columns(),

@@ -1,4 +1,4 @@
-//! Whether a row group can hold a span that matches, by the block's index alone. False is certain.
+//! Uses a block's index to skip row groups that cannot match. False positives are possible, false negatives are not.
 
 use takt_block::{
     AttributeScope as Place, Error, Intrinsic as Stored, NativeBlock, ValueOccurrences,
@@ -11,7 +11,7 @@ use takt_traceql::{
 
 use crate::plan::{CompiledMetrics, QueryPlan};
 
-/// Whether a row group can hold a trace (a span, for metrics) that answers the question.
+/// Whether a row group may contain a trace (or, for metrics, a span) that matches the query.
 ///
 /// # Errors
 /// When the index is damaged.
@@ -50,7 +50,7 @@ pub(crate) fn may_match_plan(
     }
 }
 
-/// A trace lies in one row group, whole; so every stage must find something in the same group.
+/// Whether every stage of a pipeline may match in the row group. Within a block, a trace never spans several row groups.
 fn may_match_pipeline(
     opened: &NativeBlock,
     group: usize,
@@ -97,6 +97,8 @@ fn may_match_spansets(
     })
 }
 
+/// Whether a span of the row group may match `filter`.
+///
 /// # Errors
 /// When the index is damaged.
 fn may_match_filter(opened: &NativeBlock, group: usize, filter: &Filter) -> Result<bool, Error> {
@@ -180,7 +182,7 @@ impl RowGroupPruner<'_> {
         }
     }
 
-    /// A comparison with a missing attribute is false, even `!=`; so at least some value must be there.
+    /// Whether a comparison may be true in the row group. With a missing attribute it is false, even for `!=`.
     fn may_match_comparison(
         &self,
         op: BinaryOp,
@@ -206,7 +208,7 @@ impl RowGroupPruner<'_> {
         }
     }
 
-    /// Whether some value of the field in this group passes, as far as the index knows the values.
+    /// Whether `passes` accepts any value of `field` in the row group. True if the index does not list the field's values.
     fn may_contain(&self, field: &Field, passes: &dyn Fn(&Value) -> bool) -> Result<bool, Error> {
         if field.parent {
             return Ok(true);
@@ -246,7 +248,7 @@ pub(crate) fn index_scopes(scope: Scope) -> &'static [Place] {
     }
 }
 
-/// What the index keeps the values of.
+/// Returns the index's key for an intrinsic, or `None` if the index does not store its values.
 fn indexed_intrinsic(intrinsic: Intrinsic) -> Option<Stored> {
     match intrinsic {
         Intrinsic::Name => Some(Stored::Name),

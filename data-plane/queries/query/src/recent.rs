@@ -1,8 +1,8 @@
-//! Recent spans, of this process and of all others in its cluster (ADR 56).
+//! Collects the recent spans of this process and of all others in its cluster (ADR 56).
 //!
-//! Each process takes a snapshot of its live segments and tells which traces are in them, eight bytes each. From there on a segment
-//! elsewhere is a place like any other: it is asked where it is, and only of the traces that lie in several places are spans fetched.
-//! So no span counts twice while a log changes hands, and two answer for it.
+//! Each process takes a snapshot of its live segments and returns the fingerprints of their traces. A remote segment is then
+//! queried in the process that has it, and only the spans of split traces are fetched.
+//! No span counts twice, even if two processes serve the same journal during a handover.
 
 mod observe;
 mod partitions;
@@ -32,18 +32,18 @@ use crate::context::{KeptOrDropped, RequestContext};
 use crate::stripes::TraceFingerprint;
 use crate::work::RunningQuery;
 
-/// So many logs are named in an answer that lacks them; a header has to hold it.
+/// Maximum number of journals named in the reason for a partial result, which must fit into a header.
 const MAX_NAMED_JOURNALS: usize = 4;
-/// Kept spans come late anyway. A sampler of a partition that is further behind than this makes answers partial.
+/// Maximum lag of a Kafka partition's sampler before results are marked as partial. Sampling always adds some delay.
 const MAX_SAMPLER_LAG: Duration = Duration::from_secs(15);
 
-/// The lag of a log that a process knows of, and does not read.
+/// Sentinel lag for a journal that a process knows about but does not read.
 const UNREAD_JOURNAL_LAG: Duration = Duration::from_nanos(u64::MAX);
 
-/// Recent spans of one tenant in one lane. They never change.
+/// An immutable segment of one tenant's recent spans, in this process or in a peer.
 #[derive(Debug, Clone)]
 pub(crate) struct RecentSegment {
-    /// Tells the lanes of one query apart. The open segments of one lane have no span in common.
+    /// Identifies the segment's lane (ingest pipeline) within the query. A lane's open segments have no span in common.
     pub(crate) lane: usize,
     pub(crate) location: SegmentLocation,
 }
@@ -55,7 +55,7 @@ pub(crate) enum SegmentLocation {
 }
 
 impl RecentSegment {
-    /// The block that they are being written to.
+    /// Returns the block that the segment is being written to, if any.
     pub(crate) fn block(&self) -> Option<BlockId> {
         match &self.location {
             SegmentLocation::Local(segment) => segment.target_block(),
@@ -76,23 +76,23 @@ fn trace_fingerprints<C: FromIterator<TraceFingerprint>>(segment: &Segment) -> C
     ids.map(|id| TraceFilter::fingerprint(*id)).collect()
 }
 
-/// What one process has of some tenants, or all of them together.
+/// The recent spans of a query's tenants, from one process or merged from several.
 #[derive(Debug, Default)]
 pub(crate) struct RecentSnapshot {
     lanes: Vec<LaneProgress>,
-    /// Each with the place of its tenant.
+    /// The live segments, each with the index of its tenant in the query's tenant list.
     pub(crate) segments: Vec<(usize, RecentSegment)>,
-    /// For each tenant.
+    /// Recent changes to the block catalogue, one entry per tenant.
     pub(crate) catalogue_updates: Vec<CatalogueDelta>,
     pub(crate) trace: LiveTraceState,
 }
 
-/// How far a lane has come with its log.
+/// How far a lane (ingest pipeline) has read its journal.
 #[derive(Debug, Clone)]
 struct LaneProgress {
     epoch: Option<JournalEpoch>,
     is_caught_up: bool,
-    /// If it is not: how long ago the last record came that is. Zero where that is not known.
+    /// Age of the last record read, if the lane is not caught up. Zero if unknown.
     lag: Duration,
 }
 
@@ -102,12 +102,12 @@ impl LaneProgress {
     }
 }
 
-/// What is known of the one trace that is asked for where it lives.
+/// The state of the requested trace in the live stores and samplers.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct LiveTraceState {
-    /// It has passed its limit.
+    /// Whether the trace has exceeded its size limit.
     pub(crate) is_oversized: bool,
-    /// Sampling has decided about it, and earlier spans are still to follow.
+    /// Whether the sampler has decided on the trace but still buffers some of its earlier spans.
     pub has_buffered_spans: bool,
 }
 
@@ -303,7 +303,7 @@ fn local_trace_state(
     state
 }
 
-/// Says which logs nobody answered for, and leaves out those that have ended.
+/// Marks the query as partial if no process serves one of the journals, and drops the segments of journals that have ended.
 async fn check_journal_coverage(
     journal_registry: &JournalRegistry,
     topic: Topic,
@@ -343,7 +343,7 @@ fn unserved_journals_notice(logs: &[JournalName]) -> String {
     )
 }
 
-/// As "the logs `a.1.0`, `b.1.0`", or "partition 3, the sampler of partition 3".
+/// Formats journals for a message, such as "journals `a.1.0`, `b.1.0`" or "partition 3, the sampler of partition 3".
 fn describe_journals(logs: &[&JournalName]) -> String {
     let name = |log: &&JournalName| match log.partition_role() {
         None => format!("`{log}`"),

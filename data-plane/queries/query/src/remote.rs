@@ -1,4 +1,4 @@
-//! Queriers on other machines: the same jobs, over `takt.query.v1`.
+//! The gRPC client and server that run jobs on remote queriers (`takt.query.v1`).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -22,19 +22,19 @@ use crate::work::QueryHandle;
 /// Largest message between frontend and querier, in bytes.
 pub(crate) const MAX_MESSAGE: usize = 256 << 20;
 
-/// A querier elsewhere.
+/// A client for a remote querier.
 #[derive(Debug, Clone)]
 pub(crate) struct QuerierClient {
     client: QuerierServiceClient<Channel>,
     authorization: Option<AsciiMetadataValue>,
     timeout: Duration,
-    /// Jobs that it has of ours.
+    /// Number of this client's jobs that the querier is running.
     in_flight: Arc<AtomicUsize>,
-    /// Jobs that another had to do for it since it answered one itself.
+    /// Number of failed or slow jobs since the querier's last successful response.
     missed: Arc<AtomicUsize>,
 }
 
-/// Counts one job until it is dropped.
+/// Decrements the count of running jobs on drop.
 struct InFlightGuard<'a>(&'a AtomicUsize);
 
 impl Drop for InFlightGuard<'_> {
@@ -44,10 +44,10 @@ impl Drop for InFlightGuard<'_> {
 }
 
 impl QuerierClient {
-    /// Connects when it is first asked, and again whenever the connection was lost. `token` is for one that asks who calls.
+    /// Creates a client that connects lazily and reconnects as needed. `token` is sent as a bearer token.
     ///
     /// # Errors
-    /// When `address` is no URL like `http://querier:9095`.
+    /// When `address` is not a URL such as `http://querier:9095`.
     pub(crate) fn from_address(
         address: &str,
         token: Option<&TokenSecret>,
@@ -68,7 +68,7 @@ impl QuerierClient {
         })
     }
 
-    /// One that asks nobody who calls.
+    /// Creates a client on an existing channel, without a token.
     pub(crate) fn from_channel(channel: Channel, timeout: Duration) -> Self {
         Self {
             client: QuerierServiceClient::new(channel)
@@ -81,12 +81,12 @@ impl QuerierClient {
         }
     }
 
-    /// How little is to be expected of it: the least is best.
+    /// Returns the number of running jobs plus recent failures. The querier with the lowest score is preferred.
     pub(crate) fn load_score(&self) -> usize {
         self.in_flight.load(Ordering::Relaxed) + self.missed.load(Ordering::Relaxed)
     }
 
-    /// Says that another had to do a job for it.
+    /// Records a job that failed on this querier, or that a hedged duplicate finished first.
     pub(crate) fn record_failed_or_slow_job(&self) {
         self.missed.fetch_add(1, Ordering::Relaxed);
     }
@@ -119,7 +119,7 @@ impl QuerierClient {
     }
 }
 
-/// What a refusal of a querier means for the query. That it was cancelled is not our doing: we would not hear of it.
+/// Converts a querier's gRPC error to a query error. `Cancelled` counts as a querier failure, since this side is still waiting.
 pub(crate) fn error_from_status(status: Status) -> QueryError {
     match status.code() {
         tonic::Code::InvalidArgument => crate::InvalidRequest::message(status.message()).into(),
@@ -129,7 +129,7 @@ pub(crate) fn error_from_status(status: Status) -> QueryError {
     }
 }
 
-/// Runs the jobs of frontends elsewhere.
+/// The gRPC service that runs jobs for remote query frontends.
 #[derive(Debug, Clone)]
 pub struct QuerierService(Executor);
 
@@ -139,7 +139,7 @@ impl QuerierService {
         Self(executor)
     }
 
-    /// The gRPC service.
+    /// Wraps the service in a gRPC server.
     #[must_use]
     pub fn into_server(self) -> querier_service_server::QuerierServiceServer<Self> {
         querier_service_server::QuerierServiceServer::new(self)

@@ -29,11 +29,11 @@ impl RequestWindow {
 pub struct TraceSearchRequest {
     pub criteria: SearchCriteria,
     pub window: RequestWindow,
-    /// Traces wanted, at least one.
+    /// Maximum number of traces to return; at least 1.
     pub limit: u32,
-    /// Spans shown of each trace; zero is all of them.
+    /// Maximum number of spans to return per spanset; 0 means all.
     pub spans_per_set: u32,
-    /// The token that the page before came with.
+    /// The page token from the previous response.
     pub page: Option<String>,
 }
 
@@ -56,15 +56,15 @@ pub struct LegacyTagSearch {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MetricsRequest {
     pub query: String,
-    /// As asked for, before it is aligned to the step.
+    /// The requested time range, before it is aligned to the step.
     pub window: TimeRange,
-    /// Length of an interval in nanoseconds; that of the whole window for an instant query.
+    /// The step in nanoseconds. For an instant query, the length of the whole window.
     pub step: u64,
-    /// One interval, and a value instead of samples.
+    /// Whether this is an instant query, which returns one value per series.
     pub instant: bool,
-    /// Most exemplars wanted.
+    /// Maximum number of exemplars to return.
     pub exemplars: u32,
-    /// Most series wanted; zero is no bound.
+    /// Maximum number of series to return; 0 means no limit.
     pub max_series: u32,
 }
 
@@ -89,7 +89,7 @@ takt_model::named! {
     /// The scope of a tag. The names are the values of the `scope` parameter.
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
     pub enum TagScopeParam {
-        /// Everywhere.
+        /// All scopes.
         None => "none",
         Intrinsic => "intrinsic",
         Trace => "trace",
@@ -105,10 +105,10 @@ takt_model::named! {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TagNamesRequest {
     pub scope: TagScopeParam,
-    /// Spans to look at: a filter that may be unfinished.
+    /// A TraceQL filter that selects the spans. It may be incomplete, as during autocompletion.
     pub query: Option<String>,
     pub window: RequestWindow,
-    /// Most names of each scope; zero is no bound.
+    /// Maximum number of names per scope; 0 means no limit.
     pub limit: u32,
 }
 
@@ -118,7 +118,7 @@ pub struct TagValuesRequest {
     pub tag: String,
     pub query: Option<String>,
     pub window: RequestWindow,
-    /// Most values; zero is no bound.
+    /// Maximum number of values; 0 means no limit.
     pub limit: u32,
 }
 

@@ -1,4 +1,4 @@
-//! Search: find the best traces that match, in live segments and blocks, then complete the head of each.
+//! Trace search: finds the best matching traces in live segments and blocks, then loads the summary of each.
 
 pub(crate) mod page;
 pub(crate) mod respond;
@@ -20,7 +20,7 @@ use crate::series::enable_extrapolation;
 use crate::{hints, request};
 use page::PageCursor;
 
-/// Said of questions about whole traces.
+/// The warning for a query that needs whole traces but runs in several cells.
 pub(crate) const CROSS_CELL_WARNING: &str = "the query ran in several cells (Takt installations), and each cell sees only its own spans. A condition on several spans of a trace matches only if those spans are in the same cell";
 
 /// The parsed form of [`SearchCriteria`].
@@ -39,13 +39,13 @@ pub struct SearchRun {
     run: QueryExecution,
     remote: PendingCellRequests<SearchResponse>,
     is_multi_cell: bool,
-    /// Whether other cells have copies of what is here.
+    /// Whether some of the queried cells hold copies of the same spans.
     has_mirror: bool,
     order: Order,
     limit: usize,
     left_pad: bool,
     warnings: Vec<String>,
-    /// Ties a page to the search it is a page of.
+    /// A hash of the request, which ties page tokens to this search.
     fingerprint: u64,
 }
 
@@ -215,8 +215,7 @@ impl SearchRun {
         })
     }
 
-    /// Found traces with their heads. Takes nothing of the run along but what it needs, because a run
-    /// is not to be looked at from several threads.
+    /// Loads the summaries of `hits` and builds the response. The future does not borrow `self`, which is not `Sync`.
     fn build_response(
         &self,
         hits: Vec<TraceHit>,

@@ -1,4 +1,4 @@
-//! Metrics queries: series over time, or one value each, from every span that matches.
+//! Metrics queries: computes time series, or one value per series, from the matching spans.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -31,16 +31,16 @@ use crate::request;
 use crate::search::{CROSS_CELL_WARNING, respond};
 use crate::work::{MemoryLease, QueryHandle};
 
-/// The hint that asks for an end of the confidence interval.
+/// The hint that selects the lower or upper bound of the confidence interval.
 const BOUND: &str = "bound";
 const WEIGHTED_WARNING: &str = "traces are sampled, so these values are estimates: each kept span is weighted by the inverse of its sample rate";
 const SALTED_WARNING: &str = "a sampling policy sets `hash_salt`, so Takt cannot estimate how many traces that policy dropped; the counts do not include those dropped traces";
 const NO_BASE_RATE_WARNING: &str = "no sampling policy keeps a fraction of all traces, so Takt cannot estimate how many traces match no policy; those traces are missing from the counts and the confidence intervals";
 const GAPS_WARNING: &str = "some steps have no value, because they have too few kept traces to compute a confidence interval for the quantile: use a longer step";
-/// A sample takes 8 bytes as a number, and on its way out 16 in a message and some 50 as text.
+/// Memory reserved per byte of series data. An 8-byte sample also takes 16 bytes in the message and about 50 as text.
 const RESPONSE_EXPANSION: usize = 10;
 
-/// The label that every example has.
+/// The label that every exemplar has.
 const TRACE_ID: &str = "trace:id";
 
 /// A running metrics query.
@@ -49,22 +49,21 @@ pub struct MetricsRun {
     context: RequestContext,
     run: QueryExecution,
     remote: RemoteMetricsRequests,
-    /// What is missing from the start.
+    /// Reasons for a partial result that were already known when the query was planned.
     missing: Vec<String>,
-    /// What examples are shown with, where the query has conditions that its caller did not write. Such a caller must not know
-    /// what was looked at.
+    /// The exemplar labels that the caller may see. Only set if the caller's label policy was added to the query as a filter.
     visible_labels: Option<BTreeSet<String>>,
     request: request::MetricsRequest,
     warnings: Vec<String>,
-    /// Samples from here on were sent.
+    /// The samples at or after this time have already been streamed.
     sent_from: UnixNano,
-    /// Memory of the last answer.
+    /// Reserves the memory of the latest response.
     response_lease: Option<MemoryLease>,
-    /// Memory of what other cells told.
+    /// Reserves the memory of the results from other cells.
     remote_lease: Option<MemoryLease>,
 }
 
-/// Other cells, asked for series that add up to the same.
+/// The requests to other cells, for series that can be merged into the local result.
 #[derive(Debug)]
 enum RemoteMetricsRequests {
     LocalOnly,
@@ -293,7 +292,7 @@ impl MetricsRun {
         }
     }
 
-    /// Adds what other cells answer to what is counted here.
+    /// Waits for the other cells, and merges their series into the local result.
     async fn merge_remote_results(&mut self, missing: &mut Vec<String>) -> Result<(), QueryError> {
         let end = nanos_to_millis(self.request.aligned_window().end.0);
         let answers: Vec<Vec<QueryRangeResponse>> = match &mut self.remote {
@@ -426,8 +425,8 @@ impl MetricsRun {
         Ok(reply)
     }
 
-    /// The series of what is counted so far, at most so many (zero is no bound) and with what stands at
-    /// moments `within`, and whether there are more. They are made on a worker, in the query's memory.
+    /// Builds up to `max` series (0 means no limit) from the result so far, with the samples whose timestamps are in `within`.
+    /// Also returns whether series were cut off. Runs on a worker thread.
     async fn build_series(
         &mut self,
         max: usize,
@@ -480,7 +479,7 @@ impl MetricsRun {
     }
 }
 
-/// What to ask a cell that answers with nothing but series, for each metrics query of an expression.
+/// Returns the requests for another cell: each metrics query of the expression, rewritten so that its series can be merged.
 fn remote_query_parameters(query: &Query, request: &request::MetricsRequest) -> Vec<Parameters> {
     let mut parts = Vec::new();
     if let QueryBody::Metrics(expr) = &query.body {
@@ -503,7 +502,7 @@ fn remote_query_parameters(query: &Query, request: &request::MetricsRequest) -> 
     parts.collect()
 }
 
-/// A series as it is sent, with the samples and examples that stand `within`.
+/// Converts a series to its response form, keeping the samples and exemplars whose timestamps are in `within`.
 fn to_time_series(series: Series, start: u64, step: u64, within: &Range<u64>) -> TimeSeries {
     let samples = (1_u64..)
         .zip(series.samples)
@@ -539,7 +538,7 @@ fn has_quantile(query: &Query) -> bool {
     has
 }
 
-/// Of the query within an expression that may be off most.
+/// Returns a warning with the largest margin of error among the extrapolated queries of an expression.
 fn extrapolation_error_warning(partials: &[PartialMetrics]) -> Option<String> {
     let errors = partials
         .iter()
@@ -604,7 +603,7 @@ pub fn to_instant(range: QueryRangeResponse) -> QueryInstantResponse {
     }
 }
 
-/// How a label shows that has no value.
+/// The text that represents a label without a value.
 pub(crate) const NIL: &str = "nil";
 
 fn to_key_values(labels: Vec<(String, Option<Value>)>) -> Vec<KeyValue> {

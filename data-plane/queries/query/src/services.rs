@@ -34,7 +34,7 @@ use crate::work::{QueryHandle, buffered_in_order};
 /// Maximum number of blocks whose rollups are in memory together.
 const ROLLUP_BATCH: usize = 64;
 
-/// A count below this is the rounding error of a correction. A span that counts at all has a weight of at least 1.
+/// Smaller counts are rounding errors from subtracting split traces. A real span has a weight of at least 1.
 const MIN_COUNT: f64 = 0.01;
 
 /// The services that a report is about. The default selects all.
@@ -42,9 +42,9 @@ const MIN_COUNT: f64 = 0.01;
 pub struct ServiceSelection {
     /// Limits the report to the services with this name, and adds their operations, versions and error groups.
     pub service: Option<String>,
-    /// An empty text selects the services without a namespace.
+    /// Limits the report to this namespace. An empty string selects the services without a namespace.
     pub namespace: Option<String>,
-    /// Spans that name no environment belong to every environment.
+    /// Limits the report to this environment. Spans without an environment belong to every environment.
     pub environment: Option<String>,
 }
 
@@ -66,7 +66,7 @@ pub struct ServiceReportQuery<'a> {
     pub selection: &'a ServiceSelection,
     /// A spanset filter in TraceQL.
     pub filter: Option<&'a str>,
-    /// Start of the period that ends at `start`.
+    /// Start of the previous period, which ends at `start`.
     pub previous_start: u32,
     pub start: u32,
     pub end: u32,
@@ -289,7 +289,7 @@ fn remove_cancelled_counts(partial: &mut PartialMetrics) {
     });
 }
 
-/// Returns `None` if the rollup cannot be decoded, or if its format predates the service model. The query then reads the block's spans.
+/// Counts one rollup. Returns `None` if it is undecodable or lacks service data; the query then reads the block's spans.
 fn count_spans_in_rollup(
     counter: &ServiceSpanCounter,
     encoded: &EncodedRollup,

@@ -1,63 +1,63 @@
-//! What the read path is told at start, under Tempo's names (`query_frontend.*`) where Tempo has one.
+//! Startup settings of the read path. They use Tempo's names (`query_frontend.*`) where Tempo has an equivalent.
 
 use std::time::Duration;
 
 use takt_policy::secret::TokenSecret;
 
-/// Settings of the read path; any value is legal, and zero means what each field says.
+/// Settings of the read path. Every value is valid; a field's comment says if zero is special.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// Whether requests must say who they are for; without it everything belongs to `single-tenant`.
+    /// Whether requests must name their tenant. If false, all data belongs to `single-tenant`.
     pub multitenancy_enabled: bool,
     /// Whether `X-Scope-OrgID: a|b` may read several tenants at once.
     pub multi_tenant_queries_enabled: bool,
     /// Prepended to all `/api/*` paths; empty or like `/tempo`.
     pub http_api_prefix: String,
-    /// Longest time a request may take; zero is no limit.
+    /// Timeout of a request; zero means no limit.
     pub api_timeout: Duration,
-    /// Longest query expression, in bytes.
+    /// Maximum length of a query expression, in bytes.
     pub max_query_expression_size_bytes: usize,
-    /// Queries of one tenant that may be under way at once; more are refused with 429.
+    /// Maximum number of concurrent queries per tenant. Further queries are rejected with status 429.
     pub max_outstanding_per_tenant: usize,
     pub search: Search,
     pub trace_by_id: TraceById,
-    /// Whether `/api/mcp` answers; without it the path does not exist.
+    /// Whether the `/api/mcp` endpoint is enabled.
     pub mcp_server_enabled: bool,
-    /// `q` of a tags query may not expand into more alternatives than this.
+    /// Maximum number of condition groups (`||` alternatives) that the filter `q` of a tag query may expand to.
     pub max_condition_groups_per_tag_query: usize,
-    /// Largest message of a streamed answer, in bytes, unless one item alone is larger.
+    /// Maximum size of a message in a streamed response, in bytes. A single item may exceed it.
     pub max_grpc_streaming_packet_size: usize,
-    /// Time between two messages of a streamed answer.
+    /// Interval between the messages of a streamed response.
     pub stream_every: Duration,
-    /// Blocks a query reads at once.
+    /// Maximum number of blocks that a query reads concurrently.
     pub concurrent_blocks: usize,
-    /// Row groups of a block that are asked as one job, in bytes of the block.
+    /// Target size of the row groups that one job reads, in stored bytes.
     pub target_bytes_per_job: u64,
-    /// How often a job is tried, the first time included, when it failed for a reason that may pass.
+    /// Maximum number of attempts, including the first, for a job that fails with a transient error.
     pub max_retries: usize,
-    /// A job that a querier takes longer for is given to a second one as well; zero is never.
+    /// Time after which a slow job is also sent to a second querier; zero disables hedging.
     pub hedge_jobs_at: Duration,
-    /// Memory for what jobs found, in bytes, so that the same question need not be asked again.
+    /// Size of the cache of job results, in bytes.
     pub job_cache_bytes: usize,
-    /// Limit on the memory and on the reads of one query for finding the split traces that no partition lists yet, in bytes.
+    /// Maximum bytes that one query may hold or read to find the split traces that are not indexed yet.
     pub trace_index_bytes: usize,
-    /// Memory for what blocks have for callers who see a part of them, in bytes.
+    /// Size of the cache of spans filtered by label policies, in bytes.
     pub visible_cache_bytes: usize,
-    /// Pieces of work that may use a processor at once, over all queries.
+    /// Number of worker threads for CPU-intensive work, shared by all queries.
     pub workers: usize,
-    /// How long a query waits for the live store to have read what was acknowledged before the query came.
+    /// Maximum time that a query waits for the live store to read the spans that were acknowledged before the query.
     pub journal_wait: Duration,
-    /// Memory all queries together may take, in bytes; with several tenants, a quarter is kept for who comes next.
+    /// Memory limit of all queries together, in bytes. With multitenancy, a quarter is reserved for newly active tenants.
     pub memory_bytes: usize,
-    /// Memory one query may take, in bytes.
+    /// Memory limit of one query, in bytes.
     pub query_memory_bytes: usize,
-    /// Addresses of other processes that run jobs on stored spans; without any, this one does.
+    /// Addresses of the remote queriers that run jobs on stored spans. If empty, this process runs the jobs.
     pub queriers: Vec<String>,
-    /// What is shown to them, where they ask who calls.
+    /// The bearer token that is sent to remote queriers.
     pub querier_token: Option<TokenSecret>,
-    /// How long another process may take for one job.
+    /// Timeout of one job on another process.
     pub querier_timeout: Duration,
-    /// Whether this process runs jobs for others.
+    /// Whether this process runs jobs for other processes.
     pub serve_jobs: bool,
     pub metrics: Metrics,
 }
@@ -65,11 +65,11 @@ pub struct Settings {
 /// Settings of `/api/v2/traces/{id}`.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct TraceById {
-    /// Whether requests may ask for span pruning at all.
+    /// Whether requests may use span pruning.
     pub span_pruning_enabled: bool,
-    /// Whether a request that does not say gets it.
+    /// Whether spans are pruned if the request does not specify it.
     pub span_pruning_enabled_by_default: bool,
-    /// Who may not see every span hears after this time, or a multiple of it, that there is no such trace.
+    /// Under a label policy, "not found" is delayed to a multiple of this time, so that timing does not reveal hidden traces.
     pub not_found_after: Duration,
 }
 
@@ -77,23 +77,23 @@ pub struct TraceById {
 #[derive(Debug, Clone)]
 pub struct Search {
     pub default_result_limit: u32,
-    /// Zero is no bound.
+    /// Maximum `limit` of a search; zero means no limit.
     pub max_result_limit: u32,
     pub default_spans_per_span_set: u32,
-    /// Zero is no bound.
+    /// Maximum number of spans per spanset that a search may request; zero means no limit.
     pub max_spans_per_span_set: u32,
 }
 
 /// Settings of `/api/metrics/*`.
 #[derive(Debug, Clone)]
 pub struct Metrics {
-    /// Most exemplars of an answer; zero is none.
+    /// Maximum number of exemplars in a response; zero disables exemplars.
     pub max_exemplars: u32,
-    /// Most series of an answer; zero is no bound. More are cut, and the answer says so.
+    /// Maximum number of series in a response; zero means no limit. A truncated response is marked as partial.
     pub max_response_series: u32,
-    /// Most intervals between start and end; zero is no bound.
+    /// Maximum number of steps in a range query; zero means no limit.
     pub max_intervals: u64,
-    /// Most groups that one metrics function counts; what comes beyond is left out, and the answer says so.
+    /// Maximum number of groups per metrics function. Further groups are omitted, and the response is marked as partial.
     pub max_groups: usize,
 }
 

@@ -14,22 +14,22 @@ const MAX_QUERIES: usize = 10;
 const RETENTION: Duration = Duration::from_secs(300);
 const MAX_QUERY_CHARS: usize = 500;
 
-/// A search or a metrics query that has ended, whether with an answer or not.
+/// A search or metrics query that has ended, successfully or not.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct SlowQuery {
-    /// With `|` between several.
+    /// The tenant ID, or several joined by `|`.
     pub tenant: String,
-    /// The beginning of its canonical TraceQL.
+    /// The query's canonical TraceQL, truncated to 500 characters.
     pub query: String,
-    /// Without the time that it waited for its turn.
+    /// The execution time, from listing the sources until the query ended.
     pub seconds: f64,
 }
 
-/// Clones are the same.
+/// The slowest recent queries. Clones share the same log.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SlowQueryLog(Arc<Mutex<Vec<(Instant, SlowQuery)>>>);
 
-/// Times a query until it is dropped.
+/// Measures a query's duration, and records it in the slow query log on drop.
 #[derive(Debug)]
 pub(crate) struct QueryTimer {
     slowest: SlowQueryLog,
@@ -48,7 +48,7 @@ impl SlowQueryLog {
         }
     }
 
-    /// The slowest first.
+    /// Returns the recent slow queries, slowest first.
     pub(crate) fn list(&self) -> Vec<SlowQuery> {
         let kept = self.0.lock();
         let recent = kept.iter().filter(|(ended, _)| ended.elapsed() < RETENTION);

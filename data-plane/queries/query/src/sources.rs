@@ -1,4 +1,4 @@
-//! What a query reads: the live segments and the blocks of its tenants, each span in one of the two.
+//! Lists the sources of a query: the live segments and blocks of its tenants.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashSet};
@@ -24,7 +24,7 @@ use crate::work::{QueryHandle, RunningQuery};
 #[derive(Debug, Clone, Default)]
 pub struct QuerySources {
     pub(crate) recent: Vec<RecentSegment>,
-    /// Newest end first. For a query about one trace, these are the stripes that may have it.
+    /// The blocks, latest end time first. For a lookup by trace ID, the stripes that may contain the trace.
     pub blocks: Vec<Arc<BlockMeta>>,
     pub(crate) partitions: IndexPartitionsByTenant,
     /// The blocks whose rollups a service report has counted. It reads only their split traces.
@@ -110,8 +110,8 @@ pub(crate) async fn list_sources_for_plan(
 
 /// Lists the sources of each tenant, without regard to the caller's label policy.
 ///
-/// Live first, then blocks: what moves in between is then in both, and the block is left out
-/// here because its segment is still at hand. The other way round it could be in neither.
+/// Live segments are listed before blocks, so that spans flushed in between are never missed. A block whose segment is
+/// still listed is omitted.
 pub(crate) async fn sources_by_tenant(
     context: &RequestContext,
     tenants: &[TenantId],

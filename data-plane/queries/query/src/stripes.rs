@@ -18,7 +18,7 @@ use crate::work::{QueryHandle, buffered_in_order};
 pub(crate) const SMALL_READS: usize = 256;
 /// Number of concurrent requests for trace filters, which have up to a few megabytes.
 const FILTER_READS: usize = 8;
-/// With the sampling decisions.
+/// Approximate size of a trace filter per trace, including the sampling decisions.
 const FILTER_BYTES_PER_TRACE: u64 = 6;
 
 /// The [fingerprint](TraceFilter::fingerprint) of a trace ID.
@@ -69,7 +69,7 @@ pub struct StripeListing {
 }
 
 impl StripeListing {
-    /// Marks the query as partial for each block that failed.
+    /// Returns the stripes that were listed, and marks the query as partial for each block that failed.
     pub(crate) fn skip_failed_blocks(self, handle: &QueryHandle) -> Vec<Arc<BlockMeta>> {
         for (block, error) in self.failed {
             handle.record_skipped_block(block, error);
@@ -77,6 +77,8 @@ impl StripeListing {
         self.found
     }
 
+    /// Returns the stripes if every block could be listed.
+    ///
     /// # Errors
     /// When the stripes of a block could not be read.
     pub fn into_result(mut self) -> Result<Vec<Arc<BlockMeta>>, QueryError> {
@@ -110,8 +112,8 @@ pub async fn list_stripes(
     stripes
 }
 
-/// Returns the stripes with their trace filters. Of the filters that must be read, it takes those that arrived last, up to
-/// `max_bytes`. The stripes that it leaves out are returned second.
+/// Loads the missing trace filters of `stripes`, latest arrival first, up to about `max_bytes`. Returns the stripes that were
+/// kept, and those that exceeded the limit.
 ///
 /// # Errors
 /// When a filter cannot be read.
@@ -145,7 +147,7 @@ pub async fn load_trace_filters(
     Ok((stripes, left_out))
 }
 
-/// Returns the stripes that may have a trace, the newest block first. If a partition cannot be read, the filters of its blocks are.
+/// Returns the stripes that may contain a trace, newest block first. Falls back to trace filters if a partition is unreadable.
 pub(crate) async fn locate_trace(
     store: &StoreReader,
     tenant: &TenantId,

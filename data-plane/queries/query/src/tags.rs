@@ -1,5 +1,4 @@
-//! Names and values of tags, for autocomplete: from the index of a block where it has them, from
-//! columns where it does not, and from live segments.
+//! Lists tag names and values for autocompletion, from block indexes where possible and otherwise by scanning columns.
 
 mod list;
 mod result;
@@ -27,7 +26,7 @@ use crate::search::respond;
 pub(crate) use list::{TagListQuery, TagListTarget};
 pub(crate) use result::TagListResult;
 
-/// Found names, before they take the form of one version of the API.
+/// The tag names that a query found, convertible to a v1 or v2 API response.
 #[derive(Debug)]
 pub struct TagNamesResult {
     names: BTreeMap<TagScope, BTreeSet<String>>,
@@ -38,7 +37,7 @@ pub struct TagNamesResult {
 }
 
 impl TagNamesResult {
-    /// One set of names over all scopes; intrinsics only when asked for.
+    /// Returns the v1 response: one list for all scopes. It has intrinsics only if that scope was requested.
     pub fn into_v1_response(self) -> QueryResponse<tempopb::SearchTagsResponse> {
         let names: BTreeSet<String> = if self.only_intrinsics {
             intrinsic_names().into_iter().collect()
@@ -52,7 +51,7 @@ impl TagNamesResult {
         QueryResponse::new(message, self.missing)
     }
 
-    /// Names by scope.
+    /// Returns the v2 response, which groups the names by scope.
     pub fn into_v2_response(self) -> QueryResponse<tempopb::SearchTagsV2Response> {
         let scope = |(scope, names): (TagScope, BTreeSet<String>)| tempopb::SearchTagsV2Scope {
             name: scope.name().to_owned(),
@@ -284,7 +283,7 @@ fn tag_list_limits(
     })
 }
 
-/// The scope to look in, `Some(None)` being all of them; nothing if no attribute is there.
+/// Converts the `scope` parameter. Returns `Some(None)` for all scopes, and `None` for a scope without attributes.
 fn to_tag_scope(scope: TagScopeParam) -> Option<Option<TagScope>> {
     Some(match scope {
         TagScopeParam::None => None,
@@ -297,7 +296,7 @@ fn to_tag_scope(scope: TagScopeParam) -> Option<Option<TagScope>> {
     })
 }
 
-/// Version 1 knows no scopes, but some names from before TraceQL.
+/// Parses a tag name of the v1 API, which allows unscoped attributes and legacy names such as `root.name`.
 fn parse_v1_field(tag: &str) -> Field {
     match tag {
         "name" => Field::intrinsic(Intrinsic::Name),

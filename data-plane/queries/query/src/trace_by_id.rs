@@ -1,4 +1,4 @@
-//! A trace by its id: every part of it, from live segments and blocks, each span once.
+//! Looks up a trace by ID: reads its parts from live segments and blocks, and removes duplicate spans.
 
 mod shared_spans;
 mod views;
@@ -31,14 +31,14 @@ use crate::work::{MemoryLease, QueryHandle, buffered_in_order};
 
 pub use views::{TraceDiffError, trace_diff, trace_view};
 
-/// The reason why a trace is partial while the sampler still has some of its spans.
+/// The message for a trace that is partial because the sampler still buffers some of its spans.
 pub const BUFFERED_SPANS_NOTICE: &str = "the sampling decision for this trace is made, but its earlier spans are still buffered in the sampler and will appear later";
 
-/// A trace, without spans if it was not found, and whether it is larger than the tenant may have.
+/// The result of a trace lookup. It has no spans if the trace was not found.
 #[derive(Debug, Clone, Default)]
 pub struct TraceResult {
     pub trace: EncodedTrace,
-    /// The limit in bytes, if the trace was cut to it.
+    /// The size limit in bytes, if the trace was truncated to it.
     pub truncated_at: Option<u64>,
     /// Whether spans are known to be missing, and not only possibly.
     pub is_incomplete: bool,
@@ -54,13 +54,13 @@ impl TraceResult {
 /// The part of a trace that one source has.
 pub(crate) struct TraceFragment {
     pub(crate) columns: Arc<SpanColumns>,
-    /// In the order of their start.
+    /// The trace's rows in `columns`, sorted by start time.
     rows: Vec<u32>,
     times: TimeRange,
     pub(crate) bytes_read: u64,
-    /// When its block came; nothing of what is live.
+    /// The arrival order of the fragment's block. `None` for a live segment or another cell.
     arrival: Option<(Option<UnixNano>, BlockId)>,
-    /// Memory of the columns, and of the message they become.
+    /// Reserves memory for the columns and their encoded form.
     _lease: MemoryLease,
 }
 
@@ -207,7 +207,7 @@ fn not_found_delay_end(context: &RequestContext, began: Instant) -> Instant {
     began + step.mul_f64(steps)
 }
 
-/// All parts of a trace, with at least the columns of `projection`. False when blocks outside the window are left that may hold more.
+/// Reads all parts of a trace, with at least the columns of `projection`. The flag is false if skipped blocks may have more.
 pub(crate) async fn read_fragments(
     context: &RequestContext,
     request: &TraceLookupRequest,
@@ -279,7 +279,7 @@ async fn fragments_from_cells(
     Ok(fragments)
 }
 
-/// Index lookup, then a read of just these rows.
+/// Finds a trace in a block's index, and reads only its rows.
 pub(crate) async fn read_block_fragment(
     context: &RequestContext,
     meta: &Arc<BlockMeta>,
@@ -339,7 +339,7 @@ fn to_lookup_metrics(fragments: &[TraceFragment]) -> TraceByIdMetrics {
     }
 }
 
-/// A copy of what a live segment has of the trace, so that nobody waits for us to encode it.
+/// Copies a trace out of in-memory columns, so that encoding it does not hold on to the whole segment.
 fn copy_live_fragment(
     columns: &SpanColumns,
     id: TraceId,
@@ -379,8 +379,8 @@ fn trace_time_range(columns: &SpanColumns, trace: u32) -> TimeRange {
     }
 }
 
-/// Attributes in the order of their keys. The one in which they are kept is that of the columns, which others' spans have, too: it would
-/// tell which attributes there are that must not be seen.
+/// Sorts all attributes of an encoded trace by key. The stored order depends on other spans in the same columns, so it
+/// could reveal the attributes of hidden spans.
 fn sort_attributes(proto: &[u8]) -> Result<Vec<u8>, QueryError> {
     let mut trace = takt_trace_view::decode_trace(proto)?;
     let sort = |attributes: &mut Vec<KeyValue>| attributes.sort_by(|a, b| a.key.cmp(&b.key));
@@ -406,7 +406,7 @@ fn sort_attributes(proto: &[u8]) -> Result<Vec<u8>, QueryError> {
     Ok(trace.encode_to_vec())
 }
 
-/// One message of all fragments: each span once, shared ids told apart, at most `limit` bytes (zero is no bound).
+/// Encodes the fragments as one trace with unique spans and IDs. Also returns `limit` (0 means none) if it truncated the trace.
 fn assemble_trace(
     mut fragments: Vec<TraceFragment>,
     limit: u64,

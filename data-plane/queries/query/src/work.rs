@@ -39,7 +39,7 @@ use memory::MemoryWait;
 pub(crate) use memory::QueryMemory;
 use partial_reasons::PartialResultReasons;
 
-/// Worker threads, shared by all queries; tenants that wait get them in turn.
+/// The worker threads that all queries share. Waiting tenants are served round-robin.
 #[derive(Debug, Clone)]
 pub struct WorkerPool(FairSemaphore);
 
@@ -48,15 +48,15 @@ impl WorkerPool {
         Self(FairSemaphore::new(count.max(1)))
     }
 
-    /// Waits for a place without using a thread.
+    /// Waits for a permit of the pool, without starting a thread.
     pub(crate) async fn acquire_permit(&self, handle: &QueryHandle) -> WorkerPermit {
         self.0.acquire(handle.query.memory.budget_handle()).await
     }
 
-    /// Runs `work` on a worker thread when it is this query's turn, and counts its CPU time. Dropping the future before that cancels it.
+    /// Runs `work` on a worker thread in this query's turn, and counts its CPU time. Dropping the future earlier cancels it.
     ///
-    /// The work starts even if the future is not being polled. A streamed query does not poll its pieces while it makes a message.
-    /// If they held their turns meanwhile, the message would wait for a worker forever.
+    /// The work starts even if the future is not being polled. A streamed query does not poll its jobs while it builds a message;
+    /// if they held permits meanwhile, the message would wait for a worker forever.
     pub async fn spawn<T: Send + 'static>(
         &self,
         handle: &QueryHandle,
@@ -111,7 +111,7 @@ impl WorkerPool {
     }
 }
 
-/// A thread that works for a query; counts its time when dropped, and passes its turn on.
+/// Held by a worker thread. On drop, adds the thread's CPU time to the query and releases the worker permit.
 #[derive(Debug)]
 struct CpuTimeGuard {
     began: Duration,
@@ -134,7 +134,7 @@ pub fn buffered_in_order<T>(
     stream::iter(jobs).buffered(concurrency.max(1))
 }
 
-/// One piece of a query. Boxed, so that a list of them has no closure in its type.
+/// The future of one job. Boxed, so that a list of jobs has no closure in its type.
 pub type JobFuture<'a, T> = BoxFuture<'a, Result<T, QueryError>>;
 
 /// A handle to a running query. Jobs use it to reserve memory, check for cancellation and report missing data.
@@ -149,11 +149,11 @@ struct QueryState {
     memory: QueryMemory,
     is_active: AtomicBool,
     partial_reasons: Mutex<PartialResultReasons>,
-    /// What is held until the end.
+    /// Memory reservations that last until the query ends.
     leases: Mutex<Vec<MemoryLease>>,
-    /// What its pieces have taken of processors, in nanoseconds.
+    /// CPU time used by the query's jobs, in nanoseconds.
     cpu: AtomicU64,
-    /// Who pays for that; nobody here if who asks does.
+    /// Bills the CPU time. `None` if usage is not metered, or is billed by the calling process.
     usage: Option<UsageRecorder>,
     ahead: Semaphore,
     /// Jobs share this lock. A job that was short of memory takes it exclusively.
@@ -161,10 +161,10 @@ struct QueryState {
     cutoffs: Mutex<Arc<LargestKeptValues>>,
 }
 
-/// So many row groups a query reads beyond one for each of its jobs. Each may wait for a bucket, and takes memory.
+/// Maximum number of row groups that a query reads ahead, in addition to one per job.
 const GROUPS_AHEAD: usize = 3;
 
-/// Comes with the last piece, also of a query that nobody waited for.
+/// Bills the CPU time when the last job has ended, even if the query was cancelled.
 impl Drop for QueryState {
     fn drop(&mut self) {
         if let Some(bill) = &self.usage {
@@ -179,25 +179,25 @@ impl QueryHandle {
         self.query.is_active.load(Ordering::Relaxed)
     }
 
-    /// Counts time on a processor, here or elsewhere.
+    /// Adds CPU time that this or another process spent on the query.
     pub(crate) fn add_cpu_time(&self, time: Duration) {
         let time = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
         self.query.cpu.fetch_add(time, Ordering::Relaxed);
     }
 
-    /// What its pieces have taken of processors so far, in nanoseconds.
+    /// Returns the CPU time that the query has used so far, in nanoseconds.
     pub(crate) fn cpu_nanoseconds(&self) -> u64 {
         self.query.cpu.load(Ordering::Relaxed)
     }
 
-    /// Rights to read a row group of so many bytes while one before it is under way: as many of those wanted as are free, and only
-    /// of memory that is plenty. No query is to be refused for what it need not have done.
+    /// Returns up to `wanted` permits to read ahead row groups of `bytes` each. Grants them only while memory is plentiful, so
+    /// that optional read-ahead does not make a query fail.
     pub(crate) fn read_ahead_permits(
         &self,
         wanted: usize,
         bytes: usize,
     ) -> Vec<SemaphorePermit<'_>> {
-        /// What is made of columns may take more than they do.
+        /// Required ratio of free memory to row group size. Evaluation may need more memory than the columns themselves.
         const PLENTY: usize = 8;
         let fit = self.query.memory.available_bytes() / PLENTY / bytes.max(1);
         let free = std::iter::from_fn(|| self.query.ahead.try_acquire().ok());
@@ -239,8 +239,8 @@ impl QueryHandle {
         }
     }
 
-    /// The same query where it looks through spans that its caller must not know of. The memory for that is taken from what all
-    /// queries share, not from the query's own: that would be refused by how much there is.
+    /// Returns a handle whose reservations count only toward the shared memory budget. Used to scan hidden spans, because
+    /// hitting the per-query limit would reveal how many there are.
     pub(crate) fn without_query_memory_limit(&self) -> Self {
         Self {
             query: Arc::clone(&self.query),
@@ -248,17 +248,17 @@ impl QueryHandle {
         }
     }
 
-    /// Notes why the answer may lack something.
+    /// Marks the result as partial, for the given reason.
     pub fn mark_partial(&self, reason: String) {
         self.query.partial_reasons.lock().add(reason);
     }
 
-    /// Memory that stays taken as long as the query runs.
+    /// Keeps a memory reservation until the query ends.
     pub fn retain_lease(&self, lease: MemoryLease) {
         self.query.leases.lock().push(lease);
     }
 
-    /// What a block gave. One that cannot be read gives nothing, and the answer says so.
+    /// Passes on the result of reading a block. If the block is unreadable, marks the query as partial and returns `None`.
     ///
     /// # Errors
     /// When the query cannot go on for another reason.
@@ -287,7 +287,7 @@ impl QueryHandle {
         let _nothing = self.tolerate_block_error::<()>(block, Err(error.into()));
     }
 
-    /// Work on one block, as a piece that finds nothing when the block cannot be read.
+    /// Wraps `work` on one block as a job that yields `T::default()`, and marks the query as partial, if the block is unreadable.
     pub(crate) fn job_tolerating_block_errors<'a, T: Default>(
         &'a self,
         block: BlockKey,
@@ -325,12 +325,12 @@ impl RunningQuery {
         })
     }
 
-    /// Notes why the answer may lack something.
+    /// Marks the result as partial, for the given reason.
     pub(crate) fn mark_partial(&self, reason: String) {
         self.0.mark_partial(reason);
     }
 
-    /// Recent spans are part of the answer, whatever is stored.
+    /// Records that the query has recent spans, so that it does not fail even if every block is unreadable.
     pub(crate) fn record_recent_spans_read(&self) {
         self.0
             .query
@@ -368,7 +368,7 @@ impl Drop for RunningQuery {
 pub struct Deadline(Option<Instant>);
 
 impl Deadline {
-    /// Zero is no limit.
+    /// Returns the deadline that is `limit` from now. Zero means no deadline.
     pub fn after(limit: Duration) -> Self {
         Self((!limit.is_zero()).then(|| Instant::now() + limit))
     }
@@ -387,7 +387,7 @@ impl Deadline {
     }
 }
 
-/// How many queries each tenant has under way, and each of its callers.
+/// Limits the number of concurrent queries of each tenant, and shares the slots fairly among its callers.
 #[derive(Debug, Clone)]
 pub(crate) struct AdmissionControl {
     max_queries: usize,

@@ -7,19 +7,19 @@
 use takt_policy::trace_state::RecordedDecision;
 use takt_trace::{Dict, SpanColumns, SparseColumn};
 
-/// Stands for any decision by which a span has the weight 0.
+/// The trace state that replaces any sampling decision that gives a span the weight 0.
 const WEIGHTLESS: &str = "takt=at:0;back:1";
 
 /// What the spans are read for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ReadPurpose {
-    /// They are returned with their trace state.
+    /// The spans are returned to the caller, including their trace state.
     Response,
-    /// A query is evaluated over them. It cannot show a trace state, and needs the weight of each span.
+    /// The spans are the input of a query, which never returns the trace state but needs each span's weight.
     Evaluation,
 }
 
-/// Removes the decision from the trace state of each span.
+/// Removes the sampling decision from the trace state of each span.
 pub(super) fn strip_sampling_decisions(columns: &mut SpanColumns, purpose: ReadPurpose) {
     let (before, mut states) = (&columns.trace_states, Dict::default());
     let codes = (0..).take(before.len()).map(|code| {

@@ -21,12 +21,14 @@ pub(crate) enum VisibleScope {
     /// The traces that may overlap a time range, with all their parts.
     Window {
         window: TimeRange,
-        /// The stripes outside the range that have such parts, with the sorted fingerprints of those traces.
+        /// The stripes outside `window` that hold parts of overlapping traces, with the sorted fingerprints of those traces.
         outside: BTreeMap<StripeKey, (Arc<BlockMeta>, Vec<TraceFingerprint>)>,
     },
 }
 
 impl VisibleScope {
+    /// Returns the scope for a time range, including the parts of split traces that lie outside it.
+    ///
     /// # Errors
     /// When the query is cancelled or runs out of memory.
     pub(crate) async fn for_window(

@@ -1,4 +1,4 @@
-//! Messages of several cells, as one.
+//! Merges the responses of several cells into one.
 
 use std::cmp::Reverse;
 use std::collections::btree_map::Entry;
@@ -17,8 +17,8 @@ use takt_wire::tempopb::{
 use crate::search::respond::NO_ROOT;
 use crate::series::NIL;
 
-/// Found traces of one more cell, in the order of the query and no more than `limit`. With `has_mirror`, a trace that both have is
-/// the same in both; without, each has a part of it. Whether some had to go.
+/// Merges another cell's search results into `whole`, sorts them, and returns whether they were truncated to `limit`.
+/// A trace in both responses is treated as a copy if `has_mirror` is set or they share a span, and otherwise as two parts.
 pub(crate) fn merge_search_responses(
     whole: &mut SearchResponse,
     other: SearchResponse,
@@ -55,7 +55,7 @@ pub(crate) fn merge_search_responses(
     is_truncated
 }
 
-/// Then one is a copy of the other: a span is sent to one cell, or to both with the rest of its trace.
+/// Whether two search results list the same span, which means that one is a copy of the other.
 fn have_common_span(one: &TraceSearchMetadata, other: &TraceSearchMetadata) -> bool {
     let shown = |trace: &TraceSearchMetadata| -> BTreeSet<String> {
         let spans = trace.span_sets.iter().flat_map(|set| &set.spans);
@@ -69,7 +69,7 @@ fn span_count(trace: &TraceSearchMetadata) -> u64 {
     services.map(|service| u64::from(service.span_count)).sum()
 }
 
-/// One more part of a trace.
+/// Merges the search result for another part of the same trace into `trace`.
 fn merge_trace_metadata(trace: &mut TraceSearchMetadata, part: TraceSearchMetadata) {
     let end = |trace: &TraceSearchMetadata| {
         trace.start_time_unix_nano / 1_000_000 + u64::from(trace.duration_ms)
@@ -108,7 +108,7 @@ pub(crate) fn add_search_metrics(all: &mut SearchMetrics, more: &SearchMetrics) 
     all.completed_jobs = all.completed_jobs.saturating_add(more.completed_jobs);
 }
 
-/// A series as the engine has it.
+/// Converts a time series from another cell to the engine's representation.
 pub(crate) fn to_engine_series(remote: TimeSeries, interval: SteppedTimeRange) -> Series {
     let mut samples = vec![f64::NAN; interval.steps()];
     for sample in remote.samples {
@@ -158,7 +158,7 @@ fn to_engine_labels(remote: Vec<KeyValue>) -> impl Iterator<Item = (String, Opti
     })
 }
 
-/// Values at one moment, as series over time.
+/// Converts an instant response to a range response with one sample per series.
 pub(crate) fn instant_to_range(
     timestamp_ms: i64,
     remote: QueryInstantResponse,

@@ -1,4 +1,4 @@
-//! Requests as parameters of Tempo's API, for another cell.
+//! Encodes requests as query parameters of Tempo's API, to send them to another cell.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ pub(crate) fn escape_path_segment(text: &str) -> String {
     utf8_percent_encode(text, ESCAPED).to_string()
 }
 
-/// In whole seconds, which is what Tempo takes, and no shorter.
+/// Returns the `start` and `end` parameters, rounded outward to the whole seconds that Tempo expects.
 pub(crate) fn window_parameters(window: RequestWindow) -> Parameters {
     let RequestWindow::Between(TimeRange { start, end }) = window else {
         return Vec::new();

@@ -15,7 +15,7 @@ use crate::stripes::TraceFingerprint;
 /// Maximum age of the blocks in which parts of a trace are looked for. Samplers remember their decisions no longer.
 pub(super) const LOOK_BACK: Duration = Duration::from_hours(2);
 
-/// A trace, and the positions of the sources that hold it on each side.
+/// A trace with both kept and dropped spans, and the indices of the kept and dropped sources that contain it.
 #[derive(Debug)]
 pub struct PartlyKeptTrace {
     pub trace: TraceFingerprint,
@@ -44,7 +44,7 @@ pub fn partly_kept_stripe_traces(
     find_partly_kept_traces(&sources(kept), &sources(dropped))
 }
 
-/// Returns the traces that are on both sides, sorted by number. Takes time in proportion to the number of all traces.
+/// Returns the traces that are in both `kept` and `dropped`, sorted by fingerprint. Linear in the total number of traces.
 pub(super) fn find_partly_kept_traces(
     kept: &[SpanSource],
     dropped: &[SpanSource],
@@ -82,7 +82,7 @@ pub(super) fn find_partly_kept_traces(
 
 type FingerprintIter<'a> = Box<dyn Iterator<Item = TraceFingerprint> + 'a>;
 
-/// The remaining trace numbers of each source, in ascending order.
+/// One cursor per source over its trace fingerprints, in ascending order.
 struct FingerprintCursors<'a>(Vec<Peekable<FingerprintIter<'a>>>);
 
 impl<'a> FingerprintCursors<'a> {

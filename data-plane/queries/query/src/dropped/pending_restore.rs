@@ -33,7 +33,7 @@ use crate::work::{QueryHandle, RunningQuery};
 const MAX_TRACES: usize = 4096;
 /// Maximum wait for the live store of dropped traces, whose lag must not slow down queries for kept ones.
 const MAX_WAIT: Duration = Duration::from_millis(500);
-/// The repair normally compares a block within this time after its last span arrived.
+/// Time after a block's last span arrived within which the background repair normally checks it for partly kept traces.
 const REPAIR_TIME: Duration = Duration::from_mins(2);
 /// Maximum size of [`RestoredTraceCache`].
 const RESTORED_CACHE_BYTES: u64 = 16 << 20;
@@ -57,7 +57,7 @@ impl Default for RestoredTraceCache {
 }
 
 impl RestoredTraceCache {
-    /// A query that began earlier cannot rely on an entry: its sources may lack the block with the restored spans.
+    /// Whether `trace` was known to be fully restored before `began`. An earlier query may not see the restored spans' block.
     fn contains(&self, dropped: &SpanSource, trace: TraceFingerprint, began: Instant) -> bool {
         let SpanSource::Block(meta) = dropped else {
             return false;
@@ -139,11 +139,11 @@ impl KeptOrDroppedSources {
     }
 }
 
-/// The dropped side of one tenant.
+/// The sources of one tenant's dropped spans.
 struct DroppedSources {
     context: RequestContext,
     sources: QuerySources,
-    /// Reasons why some of its sources are unknown.
+    /// Reasons why the list of sources may be incomplete.
     missing: Vec<String>,
 }
 
@@ -225,7 +225,7 @@ pub(crate) async fn sources_with_pending_restores(
     Ok(all)
 }
 
-/// Returns `None` if the tenant has no dropped traces to restore.
+/// Lists the sources of a tenant's dropped spans. Returns `None` if the tenant is not sampled or does not retain them.
 async fn list_dropped_sources(
     context: &RequestContext,
     tenant: &TenantId,
@@ -257,7 +257,7 @@ fn partial_reasons(running: &RunningQuery) -> Vec<String> {
     missing.unwrap_or_else(|failure| vec![failure.to_string()])
 }
 
-/// The comparison of both sides of one tenant for one query.
+/// Compares a tenant's kept and dropped sources to find the spans that wait to be restored.
 struct PendingRestoreFinder<'a> {
     tenant: &'a TenantId,
     kept: KeptOrDroppedSources,
@@ -290,7 +290,7 @@ impl PendingRestoreFinder<'_> {
         Ok(Some(spans).filter(|spans| !spans.is_empty()))
     }
 
-    /// Returns the traces that are on both sides and may have spans to restore.
+    /// Returns the traces that have both kept and dropped spans, except those known to be fully restored.
     async fn unrestored_traces(&self) -> Result<Vec<PartlyKeptTrace>, QueryError> {
         let kept = Arc::clone(&self.kept.sources);
         let dropped = Arc::clone(&self.dropped.sources);

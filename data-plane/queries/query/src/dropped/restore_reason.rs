@@ -19,7 +19,7 @@ pub(super) fn spans_to_restore(kept: SpanColumns, dropped: SpanColumns) -> Optio
 #[derive(Debug)]
 pub struct RestoreReason {
     back: RestoreTrigger,
-    /// The policy that keeps them now, and the version of its set.
+    /// The policy that now keeps the spans, and the version of its policy set.
     by: Option<(Option<PolicyId>, u64)>,
     /// The sampling threshold for spans that had no chance of being kept by themselves.
     threshold: Threshold,
@@ -33,7 +33,7 @@ impl RestoreReason {
         threshold: Threshold::ALWAYS,
     };
 
-    /// A late span made a policy keep the trace.
+    /// Returns the reason for a trace that a policy keeps because of a late span.
     pub fn for_late_match(decision: &SamplingDecision) -> Self {
         Self {
             back: decision.restore_reason(),
@@ -42,7 +42,7 @@ impl RestoreReason {
         }
     }
 
-    /// Another part of the trace was kept. Returns `None` if a drop policy matched the dropped part.
+    /// Returns the reason for a trace of which another part was kept, or `None` if a drop policy matched the dropped part.
     pub fn for_split_trace(kept: &SpanColumns, dropped: &SpanColumns) -> Option<Self> {
         let first = recorded_sampling_decisions(kept, 0).min_by_key(|recorded| recorded.at);
         if first.is_some_and(|recorded| recorded.restored == Some(RestoreTrigger::Manual)) {

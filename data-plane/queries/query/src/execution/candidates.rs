@@ -13,7 +13,7 @@ use crate::plan::QueryPlan;
 use crate::stripes::{IndexPartitionsByTenant, SMALL_READS};
 use crate::work::buffered_in_order;
 
-/// The result of the lookups. A block that no lookup has covered can match everywhere.
+/// The stripes that can match according to the value index. In a block that the index does not cover, any stripe can match.
 #[derive(Debug, Default)]
 pub(super) struct CandidateStripes {
     covered: HashSet<BlockKey>,
@@ -95,7 +95,7 @@ impl CandidateStripes {
         }
     }
 
-    /// Whether a block or stripe can have the span by which a matching trace is found. The trace's other spans may be elsewhere.
+    /// Whether a block or stripe may satisfy the query's most selective condition. A trace's other spans may be elsewhere.
     pub(super) fn may_match_rarest_clause(&self, meta: &BlockMeta) -> bool {
         match meta.is_striped() {
             _ if !self.is_covered_by_index(meta) => true,
@@ -109,7 +109,7 @@ impl CandidateStripes {
         !self.is_covered_by_index(stripe) || self.matches.contains(&stripe.stripe_key())
     }
 
-    /// Whether the lookups tell anything about a block or stripe.
+    /// Whether the index lookups covered a block or stripe.
     pub(super) fn is_covered_by_index(&self, meta: &BlockMeta) -> bool {
         !self.covered.is_empty() && self.covered.contains(&meta.key())
     }

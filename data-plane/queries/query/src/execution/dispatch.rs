@@ -1,5 +1,5 @@
-//! Where a job runs: answered from what was found before, or run here or by another querier; run again
-//! when it failed for a reason that may pass, and by a second querier as well when the first takes long.
+//! Dispatches jobs: serves them from the job cache, or runs them locally or on another querier.
+//! Retries transient failures, and hedges slow jobs on a second querier.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -32,18 +32,18 @@ pub(crate) struct JobDispatcher {
     metrics: Metrics,
 }
 
-/// What a job's answer depends on.
+/// The key of the job cache: all inputs that determine a job's output.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct JobCacheKey {
     query: String,
-    /// With its size: Tempo may rewrite one.
+    /// The stripe and its size. The size detects a block that Tempo rewrote under the same ID.
     block: (StripeKey, u64),
     groups: (usize, usize),
     skip: Arc<Vec<crate::stripes::TraceFingerprint>>,
 }
 
 impl JobCacheKey {
-    /// Another version may find something else.
+    /// Returns the key for the shared cache. It includes Takt's version, because results may differ between versions.
     fn to_shared_key(&self, block: &BlockMeta) -> shared::SharedCacheKey {
         let groups = format!("{} {:?}", env!("CARGO_PKG_VERSION"), self.groups);
         let skip: Vec<u8> = self.skip.iter().flat_map(|it| it.to_le_bytes()).collect();
@@ -70,7 +70,7 @@ impl JobDispatcher {
         }
     }
 
-    /// What `job` finds.
+    /// Returns the output of `job`, from the cache or by running it.
     ///
     /// # Errors
     /// When no attempt succeeded.
@@ -143,7 +143,7 @@ impl JobDispatcher {
         Ok(output)
     }
 
-    /// What a job found before, here or in another process.
+    /// Looks up a job's output in the local cache, then in the cache that processes share.
     async fn get_cached(
         &self,
         context: &RequestContext,
@@ -164,7 +164,7 @@ impl JobDispatcher {
         Some(cached)
     }
 
-    /// Tries again what may pass, elsewhere if there is an elsewhere.
+    /// Runs a job and retries transient failures, on a different querier if there is one.
     async fn run_with_retries(
         &self,
         context: &RequestContext,
@@ -201,8 +201,8 @@ impl JobDispatcher {
         }
     }
 
-    /// In a cluster each block is asked by the one process that has it in its caches, so that N of them hold N times as much. Nothing
-    /// if that is this one, or it has failed or takes long: then the job runs here.
+    /// Runs a job on the cluster peer that owns its stripe, so that each stripe is cached only once. Returns `None` if this
+    /// process is the owner, or the peer fails or is slow; the caller then runs the job locally.
     async fn run_on_caching_peer(
         &self,
         context: &RequestContext,
@@ -239,7 +239,7 @@ impl JobDispatcher {
         output
     }
 
-    /// Gives a job that takes long to a second querier as well; the first answer counts.
+    /// Runs a job on querier `at`, and also on a second querier if it is slow. The first success wins.
     async fn run_hedged(
         &self,
         context: &RequestContext,
@@ -274,7 +274,7 @@ impl JobDispatcher {
         }
     }
 
-    /// The querier with the least to do for us, in turn among equals, and never `not`.
+    /// Returns the index of the least loaded querier other than `not`. Ties are broken round-robin.
     fn least_loaded_querier(&self, not: Option<usize>) -> Option<usize> {
         let count = self.queriers.len();
         let first = self.next.fetch_add(1, Ordering::Relaxed);
@@ -285,15 +285,14 @@ impl JobDispatcher {
     }
 }
 
-/// How many jobs may still be run twice. A job that takes long may only be waiting where everybody waits:
-/// what is repeated then must stay a small part of the work.
+/// Limits hedged (duplicate) jobs to a small fraction of all jobs, so that hedging does not overload slow queriers.
 #[derive(Debug)]
 struct HedgeBudget(AtomicUsize);
 
 impl HedgeBudget {
-    /// Jobs that allow one of them to be repeated.
+    /// Number of jobs that earn one hedge.
     const JOBS_PER_HEDGE: usize = 10;
-    /// Jobs that are remembered.
+    /// Maximum number of saved credits. Each job earns one.
     const MAX_CREDITS: usize = 10 * Self::JOBS_PER_HEDGE;
 
     fn add_credit(&self) {
@@ -311,8 +310,8 @@ impl HedgeBudget {
     }
 }
 
-/// Under what a job's answer is kept: only that of a block that lies within the window whole does not
-/// depend on the window.
+/// Returns a job's cache key, or `None` if its output is not cacheable. Searches and tag lists are cached only for blocks
+/// entirely within the time range, where the output does not depend on that range.
 fn job_cache_key(job: &BlockJob) -> Option<JobCacheKey> {
     let is_within = |window: TimeRange| job.meta.is_within(window);
     let plan = match &*job.plan {

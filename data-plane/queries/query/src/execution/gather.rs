@@ -1,4 +1,4 @@
-//! Traces put together from all their places, and asked there.
+//! Assembles split traces from all their sources, and evaluates the query on the whole traces.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -22,16 +22,16 @@ use crate::services::negate_counts;
 use crate::stripes::TraceFingerprint;
 use crate::work::{MemoryLease, QueryHandle, buffered_in_order};
 
-/// How many traces are put together at once.
+/// Number of split traces that one job assembles.
 pub(crate) const BATCH: usize = 512;
 
-/// So many traces of a row group are read one by one, and stay at hand for whatever others are asked with them.
+/// Up to this many traces of a row group are read individually, so that each is cached separately for later queries.
 const MAX_SINGLE_READS: usize = 4;
 
-/// So many places are read at once: each may wait for a bucket, and have a row group in memory.
+/// Number of sources read concurrently. Each may hold a row group in memory.
 const CONCURRENT_SOURCES: usize = 4;
 
-/// What tells a span from its copies.
+/// The columns that identify a span when duplicates are removed.
 const IDENTITY: [Column; 4] = [
     Column::SpanId,
     Column::Kind,
@@ -39,13 +39,13 @@ const IDENTITY: [Column; 4] = [
     Column::Duration,
 ];
 
-/// What was found in traces put together, and the heads of those that a search found.
+/// The output of a job on split traces, with the summaries of the traces that a search matched.
 pub(super) struct SplitTraceOutput {
     pub(super) output: JobOutput,
     pub(super) summaries: Vec<TraceSummary>,
 }
 
-/// Evaluates a query on the whole of some split traces.
+/// Assembles a batch of split traces, and evaluates the query on them.
 pub(super) async fn query_split_traces(
     input: &ScheduleInput,
     places: &[SpanSource],
@@ -115,7 +115,7 @@ pub(super) async fn query_split_traces(
         .await
 }
 
-/// What several places have of the same traces.
+/// The parts of a set of traces, as read from several sources.
 pub(crate) struct TraceFragments {
     fragments: Vec<SpanColumns>,
     /// The source of each fragment.
@@ -130,13 +130,13 @@ impl TraceFragments {
         self.fragments.iter().map(SpanColumns::memory).sum()
     }
 
-    /// Returns the spans of all places, each once.
+    /// Merges the spans of all sources, and removes duplicates.
     pub(crate) fn merge_deduplicated(&self) -> SpanColumns {
         reorder::dedup_spans(reorder::join(&self.fragments))
     }
 }
 
-/// Reads each trace from the places that are listed with it.
+/// Reads the parts of each trace from the sources that are listed with it.
 pub(crate) async fn read_fragments(
     context: &RequestContext,
     places: &[SpanSource],
@@ -179,7 +179,7 @@ pub(crate) async fn read_fragments(
     Ok(parts)
 }
 
-/// What one place has of some traces, and how many row groups were read for it.
+/// Reads the spans of `traces` from one source. Also returns the number of row groups read.
 async fn read_from_source(
     context: &RequestContext,
     place: &SpanSource,
@@ -213,7 +213,7 @@ async fn read_from_source(
     Ok((vec![spans], 0))
 }
 
-/// What a block has of the traces, and in how many row groups.
+/// Reads the spans of `traces` from a block. Also returns the number of row groups read.
 pub(crate) async fn read_from_block(
     context: &RequestContext,
     meta: &Arc<BlockMeta>,

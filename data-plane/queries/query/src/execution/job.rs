@@ -1,4 +1,4 @@
-//! One piece of a query: some row groups of one block, or one set of columns at hand.
+//! Jobs, the units of work of a query. A job evaluates some row groups of one block, or spans that are already in memory.
 
 use std::cell::RefCell;
 use std::ops::Range;
@@ -24,22 +24,22 @@ use crate::stripes::TraceFingerprint;
 use crate::tags::TagListResult;
 use crate::work::{MemoryLease, QueryHandle, buffered_in_order};
 
-/// Memory a group is expected to take, for each byte that is fetched: pages are compressed.
+/// Estimated bytes of memory per fetched byte of a row group, whose pages are compressed.
 pub(crate) const EXPANSION: usize = 6;
 
-/// Row groups of a block, and what to ask them.
+/// A job that evaluates a query on a range of row groups of one block.
 #[derive(Debug, Clone)]
 pub(crate) struct BlockJob {
     pub(crate) plan: Arc<QueryPlan>,
     pub(crate) meta: Arc<BlockMeta>,
     pub(crate) groups: Range<usize>,
-    /// Traces that lie elsewhere too and are asked there as one, in order.
+    /// The sorted fingerprints of split traces. The job skips them, because they are evaluated separately as whole traces.
     pub(crate) skip: Arc<Vec<TraceFingerprint>>,
-    /// The encoded rollup of all groups, if that answers the question. Such a job runs in the process that has read it.
+    /// The encoded rollup, if the job uses it instead of reading spans. Such a job always runs locally.
     pub(crate) rollup: Option<EncodedRollup>,
 }
 
-/// What a piece of a query found.
+/// The result and cost of one job.
 #[derive(Debug, Clone)]
 pub(crate) struct JobOutput {
     pub(crate) result: PartialResult,
@@ -52,7 +52,7 @@ pub(crate) struct QueryCost {
     pub(crate) bytes: u64,
     pub(crate) spans: u64,
     pub(crate) traces: u64,
-    /// Sources looked at, live segments and blocks.
+    /// Number of jobs that ran on live segments and blocks.
     pub(crate) jobs: u32,
     pub(crate) groups: u64,
     pub(crate) groups_skipped: u64,
@@ -88,7 +88,7 @@ impl JobOutput {
         }
     }
 
-    /// What a job comes to that found nothing.
+    /// Returns the output of a job that found nothing.
     pub(crate) fn empty(plan: &QueryPlan) -> Self {
         Self {
             result: PartialResult::empty(plan),
@@ -109,7 +109,7 @@ pub(crate) enum PartialResult {
 }
 
 impl PartialResult {
-    /// What is found where nothing is.
+    /// Returns an empty result of the kind that `plan` produces.
     pub(crate) fn empty(plan: &QueryPlan) -> Self {
         match plan {
             QueryPlan::Search(_) | QueryPlan::Tags(_) => Self::Search(Vec::new()),
@@ -124,14 +124,14 @@ impl PartialResult {
         }
     }
 
-    /// Makes what was [added](Self::merge) ready to be looked at.
+    /// Consolidates merged metrics. Call it after `merge`, before reading the result.
     pub(crate) fn normalize(&mut self) {
         if let Self::Metrics(partials) = self {
             partials.iter_mut().for_each(PartialMetrics::normalize);
         }
     }
 
-    /// Joins what another piece found.
+    /// Merges the result of another job into this one.
     pub(crate) fn merge(&mut self, other: Self) {
         match (self, other) {
             (Self::Search(mine), Self::Search(theirs)) => mine.extend(theirs),
@@ -145,7 +145,7 @@ impl PartialResult {
         }
     }
 
-    /// Bytes held.
+    /// Returns the memory used, in bytes.
     pub(crate) fn memory(&self) -> usize {
         match self {
             Self::Search(hits) => hits.iter().map(TraceHit::memory).sum(),
@@ -155,8 +155,8 @@ impl PartialResult {
     }
 }
 
-/// Asks columns at hand, leaving out `skip`. A search that judges spans one by one names those among
-/// `skip` that match too, as traces without spansets: who has all their parts asks them again.
+/// Evaluates a query on in-memory spans, except for the split traces in `skip`. A search that tests spans independently also
+/// returns the skipped traces that match, as hits without spansets, so that the caller can evaluate them as whole traces.
 pub(crate) fn evaluate_columns(
     question: &QueryPlan,
     columns: &SpanColumns,
@@ -213,7 +213,7 @@ pub(crate) fn evaluate_columns(
     Ok(found)
 }
 
-/// Whichever of `parts` match, if the question names such, wherever in time: the window is for the whole trace.
+/// Returns a hit without spansets for each split trace in `parts` that matches here, regardless of the time range.
 fn match_split_traces(
     plan: &QueryPlan,
     columns: &SpanColumns,
@@ -240,7 +240,7 @@ fn match_split_traces(
     ))
 }
 
-/// Runs a piece of the engine and says why it stopped, if it did.
+/// Calls `work` with an `EvalContext` for this query, and converts an abort into a memory or cancellation error.
 pub(crate) fn with_eval_context<T>(
     window: TimeRange,
     skip: Option<&Bitmap>,
@@ -277,7 +277,7 @@ fn skip_bitmap(columns: &SpanColumns, traces: &[TraceFingerprint]) -> Option<Bit
     (!skipped.is_empty()).then_some(skipped)
 }
 
-/// Which traces of some columns are among `traces`, which are in order.
+/// Returns the ordinals in `columns` of the traces whose fingerprints are in `traces`, which must be sorted.
 pub(crate) fn trace_ordinals(columns: &SpanColumns, traces: &[TraceFingerprint]) -> Vec<u32> {
     if traces.is_empty() {
         return Vec::new();
@@ -290,10 +290,10 @@ pub(crate) fn trace_ordinals(columns: &SpanColumns, traces: &[TraceFingerprint])
 }
 
 impl BlockJob {
-    /// Runs the job on this machine.
+    /// Runs the job in this process.
     ///
     /// # Errors
-    /// When the block cannot be read, or there is no room for what it holds.
+    /// When the block cannot be read, or the query runs out of memory.
     pub(crate) async fn run(
         self,
         context: &RequestContext,
@@ -351,7 +351,7 @@ impl BlockJob {
         Ok(JobOutput::from_rollup(partials, encoded, &self.meta))
     }
 
-    /// What a list has to say of a block without its columns, if that is all.
+    /// Computes a tag list from the block's index alone. Returns `None` if the columns must be scanned.
     async fn tags_from_index(
         self: &Arc<Self>,
         context: &RequestContext,
@@ -381,7 +381,7 @@ impl BlockJob {
         Ok(prune::may_match_plan(index, group, &self.plan)?)
     }
 
-    /// Whether a group holds traces that are to be [named](evaluate_columns), which may overlap the window elsewhere.
+    /// Whether a row group has split traces that a search must test, since their other parts may overlap the time range.
     fn has_split_traces(&self, opened: &BlockReader, group: usize) -> bool {
         let here = || {
             opened
@@ -461,7 +461,7 @@ impl BlockJob {
         Ok(JobOutput { result, cost })
     }
 
-    /// The traces that a search finds here and the [parts](evaluate_columns) that it names, by the columns that decide alone.
+    /// Runs a search on the predicate columns only. Returns the ordinals of the best traces, and hits for matching split traces.
     fn select_traces(
         &self,
         columns: &SpanColumns,
@@ -481,13 +481,13 @@ impl BlockJob {
     }
 }
 
-/// The rows of some traces of a group, by their ordinals there. None if the whole group is better read, which then serves other searches too.
+/// Selects the rows of `traces` (ordinals within the group). Returns `None` if it is better to read and cache the whole group.
 fn sparse_row_selector(
     opened: &BlockReader,
     group: usize,
     mut traces: Vec<u32>,
 ) -> Option<RowSelector> {
-    /// Few are up to one row in so many.
+    /// Rows are read selectively only if they are at most `1 / PART` of the row group.
     const PART: usize = 4;
     let (index, first) = (
         opened.as_native()?,
@@ -509,8 +509,7 @@ impl QueryCost {
     }
 }
 
-/// Those of a block's groups of which `may` holds. It looks through the values that the index has, which
-/// can be many, and a pattern takes its time for each.
+/// Returns the row groups for which `may` is true. Runs on a worker thread, because testing many indexed values is slow.
 async fn prune_row_groups(
     context: &RequestContext,
     opened: &Arc<BlockReader>,
@@ -537,7 +536,7 @@ async fn prune_row_groups(
     Ok(found)
 }
 
-/// Columns of some rows of a group, with room for them taken first.
+/// Reserves memory in `lease`, then reads the projected columns of the selected rows of a row group.
 pub(crate) async fn load_columns(
     context: &RequestContext,
     opened: &Arc<BlockReader>,

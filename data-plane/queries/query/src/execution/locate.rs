@@ -21,9 +21,9 @@ use crate::sources::QuerySources;
 use crate::stripes::{IndexPartitionsByTenant, TraceFingerprint, list_stripes, widen_by_one_hour};
 use crate::work::{QueryHandle, buffered_in_order};
 
-/// Memory that the search takes for each unindexed trace: its filter, and its entry in the sorted list.
+/// Memory needed per unindexed trace to find split traces: the trace's filter entry, and its entry in a sorted list.
 const BYTES_PER_NEW_TRACE: u64 = FILTER_BYTES_PER_TRACE + 8;
-/// A query compares new traces with all indexed stripes if their filters take at most this fraction of its limit.
+/// New traces are compared with all indexed stripes if their filters fit in `trace_index_bytes` divided by this number.
 const FULL_COMPARISON_DIVISOR: u64 = 4;
 
 const TOO_MANY_TRACES: &str = "some traces may be incomplete or have spans twice: the traces that are not indexed yet, or those around them, exceed `query.trace_index_bytes`";
@@ -38,7 +38,7 @@ pub(crate) struct SplitTraceLocator {
     window: TimeRange,
     live: Vec<RecentSegment>,
     blocks: HashMap<BlockKey, Arc<BlockMeta>>,
-    /// `None` for a query of several tenants, because the partitions of different tenants are not compared.
+    /// The tenant's index partitions. `None` for a query of several tenants, whose partitions are not compared.
     index: Option<(TenantId, Arc<IndexPartitions>)>,
     pub(crate) sources: SpanSourceTable,
     /// The partitions that could not be read. The caller must start again without them, or mark the result as partial.
@@ -76,7 +76,7 @@ impl SplitTraceLocator {
         }
     }
 
-    /// Returns the time ranges that cover all parts of the listed split traces of a block.
+    /// Returns the time range of each of a block's split-trace lists. A range covers all parts of the traces in the list.
     pub(crate) fn listed_times(&self, meta: &BlockMeta) -> impl Iterator<Item = TimeRange> {
         let (block, start, end) = (meta.block, meta.start, meta.end);
         let lists = self
@@ -116,7 +116,7 @@ impl SplitTraceLocator {
         }
     }
 
-    /// Returns the split traces that partitions list for some blocks.
+    /// Reads the split traces of `blocks` from the lists that are stored in the index partitions.
     pub(crate) async fn read_lists(&mut self, blocks: &[Arc<BlockMeta>]) -> Vec<SplitTraceSources> {
         let Some((tenant, partitions)) = &self.index else {
             return Vec::new();
@@ -211,7 +211,7 @@ impl SplitTraceLocator {
         Ok(splits)
     }
 
-    /// Returns the blocks that can have a part that matters, the closest to the query's time range first.
+    /// Returns the blocks that may have parts of relevant split traces, the closest to the query's time range first.
     fn blocks_to_compare(&self) -> Vec<Arc<BlockMeta>> {
         let window = self.window;
         let mut blocks = Vec::from_iter(self.blocks.values().cloned());
@@ -289,7 +289,7 @@ impl SplitTraceLocator {
         Ok((ids, new))
     }
 
-    /// Takes traces with some of their sources and their indexed stripes, and returns each with all its sources.
+    /// Resolves each trace's indexed stripes to source IDs, and appends them to its known sources.
     async fn add_sources(
         &mut self,
         traces: Vec<(TraceFingerprint, Vec<SpanSourceId>, Vec<StripeId>)>,

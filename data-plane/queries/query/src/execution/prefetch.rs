@@ -33,7 +33,7 @@ impl EncodedRollup {
     }
 }
 
-/// Returns the memory that a block's rollup or split traces take once they are read, roughly.
+/// Estimates the memory that a block's rollup and split-trace lists take once they are read.
 pub(super) fn estimate_prefetch_memory(
     meta: &BlockMeta,
     partitions: &IndexPartitionsByTenant,
@@ -53,7 +53,7 @@ pub(super) fn estimate_prefetch_memory(
     GROWTH * lists.map(|it| it.length).sum::<u64>() + rollup.map_or(0, |it| it.length)
 }
 
-/// Returns the rollups of whole blocks. Those that cannot be read are left out.
+/// Reads the block-level rollups of `blocks`. Unreadable rollups are omitted.
 pub(crate) async fn read_block_rollups(
     store: &StoreReader,
     blocks: &[Arc<BlockMeta>],
@@ -103,7 +103,7 @@ async fn read_rollup_parts(
     join_all(reads).await.into_iter().flatten().collect()
 }
 
-/// Returns the rollups of stripes, which must be grouped by block. Those that cannot be read are left out.
+/// Reads the rollups of `stripes`, which must be grouped by block. Unreadable rollups are omitted.
 pub(super) async fn read_stripe_rollups(
     store: &StoreReader,
     stripes: &[Arc<BlockMeta>],

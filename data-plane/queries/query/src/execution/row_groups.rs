@@ -1,6 +1,6 @@
 //! Reads single row groups and live segments of a query, for callers that take a sample.
 //!
-//! Each piece is evaluated on its own, so a trace that is stored in several places is not put together.
+//! Each is evaluated on its own, so split traces are not assembled.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ pub struct RowGroup {
 }
 
 impl RowGroup {
-    /// Divides the spans of the block equally among its row groups, which needs no request.
+    /// Estimates the span count without I/O, by dividing the block's spans equally among its row groups.
     pub fn estimated_spans(&self) -> u64 {
         let groups = u64::from(self.meta.max_row_group_count());
         match self.meta.takt.spans {
@@ -36,7 +36,7 @@ impl RowGroup {
         }
     }
 
-    /// Returns the real number of spans if the block's total is known too, so that the two can be compared.
+    /// Returns the exact span count, or the estimate if the block's total is unknown or the block is unreadable.
     async fn span_count(&self, context: &RequestContext) -> u64 {
         if self.meta.takt.spans == 0 || self.meta.max_row_group_count() == 1 {
             return self.estimated_spans();

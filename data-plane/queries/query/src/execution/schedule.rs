@@ -25,7 +25,7 @@ use crate::work::QueryHandle;
 
 /// Maximum number of blocks that are expanded together.
 const MAX_BATCH: usize = 256;
-/// Maximum memory for their rollups and split traces, roughly.
+/// Approximate memory limit for the rollups and split traces of one batch of blocks.
 const MAX_BATCH_BYTES: u64 = 32 << 20;
 
 /// A query and its data sources, before planning.
@@ -40,7 +40,7 @@ pub(super) struct ScheduleInput {
     pub(super) can_stop_early: bool,
 }
 
-/// A stripe or block whose turn has come.
+/// The work that is scheduled for one stripe or block.
 #[derive(Debug)]
 pub(super) struct ScanTask {
     pub(super) meta: Arc<BlockMeta>,
@@ -63,12 +63,12 @@ pub(super) struct ScanSchedule {
     candidates: CandidateStripes,
     locator: SplitTraceLocator,
     splits: SplitTraceTracker,
-    /// The newest first.
+    /// The blocks whose stripes are not listed yet, newest first.
     unexpanded: VecDeque<Arc<BlockMeta>>,
     batch: usize,
-    /// The newest last.
+    /// The tasks that are ready to start, newest last.
     ready: Vec<ScanTask>,
-    /// Split traces that the query has not been told about.
+    /// The split traces that `take_new_split_traces` has not returned yet.
     new_splits: Vec<SplitTraceSources>,
 }
 
@@ -165,7 +165,7 @@ impl ScanSchedule {
         all.iter().filter(is_visited).cloned()
     }
 
-    /// Tracks those of some split traces that can be part of the result.
+    /// Adds split traces to the tracker, except those that cannot be part of the result.
     fn add_split_traces(&mut self, mut splits: Vec<SplitTraceSources>) {
         splits.retain(|(_, sources)| {
             let stripes = || sources.iter().map(|it| self.sources().stripe(*it));
@@ -197,13 +197,13 @@ impl ScanSchedule {
         block.max(self.ready.last().map(|task| task.meta.end))
     }
 
-    /// Gives up the remaining tasks.
+    /// Discards the remaining blocks and tasks.
     pub(super) fn clear(&mut self) {
         self.unexpanded.clear();
         self.ready.clear();
     }
 
-    /// Returns the blocks that are not expanded yet, and the tasks that are not started yet.
+    /// Returns the number of blocks that are not expanded yet, and the tasks that are not started yet.
     pub(super) fn remaining_blocks_and_tasks(&self) -> (usize, &[ScanTask]) {
         (self.unexpanded.len(), &self.ready)
     }
@@ -337,7 +337,7 @@ impl ScanSchedule {
         std::mem::take(&mut self.new_splits)
     }
 
-    /// Whether a task would find a match in a source.
+    /// Whether any match in `source` would be found by a scan. False if the source may match but lies outside the time range.
     pub(super) fn scan_covers_source(&self, source: SpanSourceId) -> bool {
         let stripe = self.sources().stripe(source);
         stripe.is_none_or(|meta| {

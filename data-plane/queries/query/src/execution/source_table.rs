@@ -7,10 +7,10 @@ use takt_block::{BlockMeta, StripeKey};
 
 use crate::recent::RecentSegment;
 
-/// The number of a [`SpanSource`] among the [`SpanSourceTable`] of a query.
+/// The index of a [`SpanSource`] in a query's [`SpanSourceTable`].
 pub(crate) type SpanSourceId = u32;
 
-/// A place where spans are.
+/// A source of spans: a live segment, or stored data.
 #[derive(Debug, Clone)]
 pub(crate) enum SpanSource {
     Live(RecentSegment),
@@ -18,7 +18,7 @@ pub(crate) enum SpanSource {
     Block(Arc<BlockMeta>),
 }
 
-/// A cheap handle. A clone does not see the places that are added later.
+/// The numbered sources of a query. Cheap to clone; a clone does not see sources that are added later.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SpanSourceTable(Arc<SpanSourceTableInner>);
 
@@ -29,7 +29,7 @@ struct SpanSourceTableInner {
 }
 
 impl SpanSourceTable {
-    /// Live segments come first.
+    /// Creates a table in which the live segments have the first IDs.
     pub(crate) fn new(live: &[RecentSegment]) -> Self {
         Self(Arc::new(SpanSourceTableInner {
             sources: live.iter().cloned().map(SpanSource::Live).collect(),
@@ -37,7 +37,7 @@ impl SpanSourceTable {
         }))
     }
 
-    /// Returns the number of a stripe, and adds the stripe if it is new.
+    /// Returns the ID of a stripe, and adds the stripe if it is new.
     pub(crate) fn add(&mut self, stripe: &Arc<BlockMeta>) -> SpanSourceId {
         let key = stripe.stripe_key();
         if let Some(source_id) = self.find(&key) {
@@ -59,7 +59,7 @@ impl SpanSourceTable {
         &self.0.sources
     }
 
-    /// Returns `None` for a live segment.
+    /// Returns the metadata of a source's stripe, or `None` for a live segment.
     pub(crate) fn stripe(&self, source_id: SpanSourceId) -> Option<&Arc<BlockMeta>> {
         match &self.0.sources[source_id as usize] {
             SpanSource::Live(_) => None,

@@ -13,7 +13,7 @@ pub(crate) type SplitTraceSources = (TraceFingerprint, Vec<SpanSourceId>);
 /// The split traces that a query knows. All of a source's split traces must be added before that source is scanned.
 #[derive(Debug, Default)]
 pub(super) struct SplitTraceTracker {
-    /// The traces of which the query has reached no source yet.
+    /// The sources of each split trace, until the query reaches the first of them.
     pending: HashMap<TraceFingerprint, Vec<SpanSourceId>>,
     taken: HashSet<TraceFingerprint>,
     /// The split traces of each source that the query has not reached yet.
@@ -44,7 +44,7 @@ impl SplitTraceTracker {
         stripes.map(|meta| meta.key()).collect()
     }
 
-    /// Returns the traces that the scan of a source must skip, in ascending order. Adds those that no earlier source had to `new`.
+    /// Returns the sorted traces that the scan of `source` must skip. Appends the traces that are returned for the first time to `new`.
     pub(super) fn take(
         &mut self,
         source: SpanSourceId,

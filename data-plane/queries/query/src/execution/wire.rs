@@ -1,4 +1,4 @@
-//! Jobs and what they found, as `takt.query.v1` has them.
+//! Converts jobs and their outputs to and from `takt.query.v1` messages.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::plan::{self, QueryPlan};
 use crate::stripes::TraceFingerprint;
 use crate::tags::{TagListQuery, TagListTarget};
 
-/// A job as a message.
+/// Encodes a job as a request to a querier.
 pub(crate) fn encode_job(job: &BlockJob) -> proto::RunRequest {
     let mut request = encode_plan(&job.plan, &job.skip);
     let part = request.part.get_or_insert_default();
@@ -34,7 +34,7 @@ pub(crate) fn encode_job(job: &BlockJob) -> proto::RunRequest {
     request
 }
 
-/// A question as a message, with the traces that are left out.
+/// Encodes a query plan, and the traces to skip, as a request.
 pub(crate) fn encode_plan(plan: &QueryPlan, skip: &[TraceFingerprint]) -> proto::RunRequest {
     let plan = match plan {
         QueryPlan::Search(search) => run_request::Question::Search(proto::SearchQuestion {
@@ -92,7 +92,7 @@ pub(crate) fn encode_plan(plan: &QueryPlan, skip: &[TraceFingerprint]) -> proto:
     }
 }
 
-/// The job of a message.
+/// Decodes a job from a request.
 pub(crate) fn decode_job(request: proto::RunRequest) -> Result<BlockJob, QueryError> {
     let part = request
         .part
@@ -113,7 +113,7 @@ pub(crate) fn decode_job(request: proto::RunRequest) -> Result<BlockJob, QueryEr
     })
 }
 
-/// The question of a message, and the traces that are left out.
+/// Decodes the query plan, and the traces to skip, from a request.
 pub(crate) fn decode_plan(
     request: proto::RunRequest,
 ) -> Result<(Arc<QueryPlan>, Arc<Vec<TraceFingerprint>>), QueryError> {
@@ -233,7 +233,7 @@ fn compatibility_marker_count(plan: &QueryPlan) -> usize {
     usize::from(plan.uses_fine_buckets())
 }
 
-/// What a job found, as a message.
+/// Encodes a job's output as a response.
 pub(crate) fn encode_output(
     output: JobOutput,
     plan: &QueryPlan,
@@ -271,7 +271,7 @@ pub(crate) fn encode_output(
     }
 }
 
-/// What a message says that a job found.
+/// Decodes a job's output from a response.
 pub(crate) fn decode_output(
     response: proto::RunResponse,
     question: &QueryPlan,
@@ -415,7 +415,7 @@ fn encode_value(value: Value) -> proto::Value {
     proto::Value { is: Some(is) }
 }
 
-/// A value of a type to come shows as an empty one.
+/// Decodes a value. A type that this version does not know becomes an empty value.
 fn decode_value(value: proto::Value) -> Value {
     match value.is {
         Some(value::Is::String(text)) => Value::String(text),
@@ -459,7 +459,7 @@ fn encode_partial(partial: PartialMetrics) -> proto::Accumulated {
     }
 }
 
-/// `empty` brings the bounds of the plan.
+/// Decodes partial metrics. `empty` supplies the plan's limits, which the message does not contain.
 fn decode_partial(
     accumulated: proto::Accumulated,
     empty: PartialMetrics,
@@ -580,7 +580,7 @@ fn decode_exemplar(message: proto::Candidate) -> ExemplarCandidate {
     }
 }
 
-/// Ids of a wrong length become the id of zeros, which no trace has.
+/// Decodes a trace ID. Bytes of the wrong length become the all-zero ID, which no trace has.
 pub(crate) fn decode_trace_id(bytes: &[u8]) -> TraceId {
     TraceId(bytes.try_into().unwrap_or_default())
 }

@@ -1,4 +1,4 @@
-//! What processes remember of a tenant's traffic beside its spans. Each has seen a part of it.
+//! Collects the sampling and rejection records that each process keeps about its part of a tenant's traffic.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -18,17 +18,17 @@ use crate::executor::Executor;
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct IngestReport {
-    /// Today and yesterday, the newer first.
+    /// The sampling counts for today and yesterday, today first.
     pub days: Vec<DailySamplingCounts>,
-    /// With the policy that found each, the newest first.
+    /// The detected anomalies, newest first, each with the ID of the policy that found it.
     pub anomalies: Vec<(u32, Anomaly)>,
-    /// Spans and bytes of the last hour, by reason.
+    /// The spans and bytes rejected in the last hour, by reason.
     pub refusals: BTreeMap<String, (u64, u64)>,
-    /// When spans of the trace were refused last, in seconds since the Unix epoch, and why.
+    /// The time (Unix seconds) and reason of the last rejection of the trace's spans.
     pub refused: Option<(u64, String)>,
     pub standing: Option<SamplerTraceStatus>,
     pub waits_for_root: bool,
-    /// Why this may not be all.
+    /// Reasons why the report may be incomplete.
     pub missing: Vec<String>,
 }
 

@@ -1,5 +1,5 @@
-//! Over Kafka each partition is read in every zone. All are asked, and for each partition the first counts that has read all of it
-//! (ADR 59): so a zone that is slow, behind or gone costs a question nothing.
+//! Collects recent spans when ingesting from Kafka (ADR 59). Every zone reads each partition. All zones are queried and the
+//! first caught-up replica is used, so a slow or unavailable zone does not delay the query.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,10 +19,10 @@ use super::{LaneProgress, RecentSnapshot, UNREAD_JOURNAL_LAG, describe_journals,
 use crate::context::{KeptOrDropped, RequestContext};
 use crate::work::RunningQuery;
 
-/// Those who change blocks and have no recent spans are waited for so much longer; what they tell is found by the next look anyway.
+/// Extra time to wait for peers that only report catalogue changes. The next catalogue refresh finds missed changes anyway.
 const UPDATE_WAIT: Duration = Duration::from_millis(50);
 
-/// A snapshot that is under way, of a process that is asked for its news alone or not.
+/// A pending snapshot request. The flag is true if the peer is queried only for catalogue changes.
 type PendingSnapshot<'a> = BoxFuture<'a, (bool, Option<RecentSnapshot>)>;
 
 /// Collects the recent spans from the live stores and samplers. Records the partitions without a response in `running`.
@@ -111,7 +111,7 @@ pub(super) async fn kafka_snapshot(
 }
 
 impl RecentSnapshot {
-    /// The logs that are told of by somebody who does not read them.
+    /// Returns the journals that a process reported as known but not read by it.
     fn unread_journals(&self) -> impl Iterator<Item = &JournalName> {
         let unread = self
             .lanes
@@ -120,8 +120,8 @@ impl RecentSnapshot {
         unread.filter_map(LaneProgress::journal_name)
     }
 
-    /// Joins what comes, until somebody has read all of each `awaited` log and of each other that is told of and `matters`,
-    /// and so many `update_peers` have had their time.
+    /// Merges snapshots until every `awaited` journal has a caught-up reader, as has every reported journal for which `matters`
+    /// is true. Then waits briefly for the `update_peers`, which only report catalogue changes.
     async fn merge_until_complete(
         &mut self,
         mut requests: FuturesUnordered<PendingSnapshot<'_>>,
@@ -160,8 +160,8 @@ impl RecentSnapshot {
         }
     }
 
-    /// Of the lanes of one log, the first that has read all of it, or else the one that is least behind. That others than the `needed`
-    /// are behind is of no interest.
+    /// Keeps one lane per journal: the first that is caught up, or else the one with the least lag. Ignores the lag of journals
+    /// that are not in `needed`.
     fn keep_best_replicas(&mut self, needed: &BTreeSet<JournalName>) {
         let mut best = BTreeMap::<JournalName, usize>::new();
         let rank = |at: usize| {

@@ -1,4 +1,4 @@
-//! Live segments of another process.
+//! The client that queries the live segments of another process.
 
 use std::error::Error as _;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ use crate::remote::MAX_MESSAGE;
 use crate::stripes::TraceFingerprint;
 use crate::work::QueryHandle;
 
-/// How much longer than for its log a process is waited for.
+/// Time allowed for a peer to open a snapshot, in addition to the journal wait.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// One segment of a snapshot that another process keeps.
@@ -39,13 +39,13 @@ pub(crate) struct RemoteSegment {
     pub(crate) split_hints: Option<Arc<SplitHints>>,
 }
 
-/// The snapshot is kept as long as this is.
+/// An open snapshot on a peer. The peer releases the snapshot when this value is dropped.
 #[derive(derive_more::Debug)]
 #[debug("SnapshotSession({})", peer.address)]
 struct SnapshotSession {
     peer: Peer,
     snapshot: u64,
-    /// What to say when it stops answering.
+    /// The peer's journals, formatted for the message that is shown if it stops responding.
     logs: String,
     timeout: Duration,
     _open: Mutex<Streaming<proto::OpenResponse>>,
@@ -149,7 +149,7 @@ fn decode_lane(lane: &proto::Lane) -> Option<LaneProgress> {
 }
 
 impl RemoteSegment {
-    /// What a question finds there, without the traces of `skip`.
+    /// Evaluates a query on the remote segment, except for the traces in `skip`.
     pub(crate) async fn run_query(
         &self,
         plan: &QueryPlan,
@@ -167,7 +167,7 @@ impl RemoteSegment {
         }
     }
 
-    /// The spans of some of its traces.
+    /// Fetches the spans of `traces` from the remote segment.
     pub(crate) async fn fetch_spans(
         &self,
         context: &RequestContext,
@@ -184,7 +184,7 @@ impl RemoteSegment {
         }
     }
 
-    /// The heads of those of some traces that it has.
+    /// Fetches the summaries of those `traces` that the remote segment contains.
     pub(crate) async fn summarize(
         &self,
         mut traces: Vec<TraceFingerprint>,
@@ -209,7 +209,7 @@ impl RemoteSegment {
         }
     }
 
-    /// Nothing if the process has gone meanwhile; the answer says so. That it has no room, or that the question is too much, fails the query as it would here.
+    /// Sends a request. If the peer is gone, marks the query as partial and returns `None`. A rejection by the peer is an error.
     async fn send_request(
         &self,
         ask: Ask,

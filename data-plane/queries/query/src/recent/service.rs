@@ -1,4 +1,4 @@
-//! What the frontends of other processes call: `takt.query.v1.LiveService`.
+//! The server side of `takt.query.v1.LiveService`, through which other processes query this one's recent spans.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -26,19 +26,19 @@ use crate::executor::Executor;
 use crate::remote::MAX_MESSAGE;
 use crate::work::QueryHandle;
 
-/// A snapshot whose caller has neither ended the call nor been heard of is let go after this.
+/// Maximum lifetime of a snapshot whose caller never closes the stream.
 const SNAPSHOT_TTL: Duration = Duration::from_secs(300);
 
 type OpenSnapshots = Arc<Mutex<HashMap<u64, Vec<(TenantId, Segment)>>>>;
 
-/// Clones are the same.
+/// Serves this process's recent spans to its peers. Clones share the open snapshots.
 #[derive(Debug, Clone)]
 pub struct RecentSpansService {
     executor: Executor,
     snapshots: OpenSnapshots,
 }
 
-/// Lets a snapshot go when it is dropped.
+/// Releases a snapshot on drop.
 struct SnapshotGuard(OpenSnapshots, u64);
 
 impl Drop for SnapshotGuard {
@@ -56,13 +56,13 @@ impl RecentSpansService {
         }
     }
 
-    /// The gRPC service.
+    /// Wraps the service in a gRPC server.
     #[must_use]
     pub fn into_server(self) -> LiveServiceServer<Self> {
         LiveServiceServer::new(self).max_decoding_message_size(MAX_MESSAGE)
     }
 
-    /// The snapshot as it is told, and the segments that can be asked.
+    /// Takes a snapshot. Returns its description for the caller, and the segments to keep for later requests.
     async fn open_snapshot(
         &self,
         request: proto::OpenRequest,

@@ -1,4 +1,4 @@
-//! Spans and heads of traces, as `takt.query.v1` has them.
+//! Converts spans and trace summaries to and from `takt.query.v1` messages.
 
 use takt_model::BlockId;
 use takt_trace::decode::{DecodeLimits, Decoder};
@@ -9,7 +9,7 @@ use uuid::Uuid;
 use crate::error::QueryError;
 use crate::execution::wire::decode_trace_id;
 
-/// Some traces of columns, by their ordinals.
+/// Encodes the spans of the traces with the given ordinals.
 pub(super) fn encode_spans(columns: &SpanColumns, traces: &[u32]) -> proto::Spans {
     let mut rows: Vec<u32> = traces
         .iter()

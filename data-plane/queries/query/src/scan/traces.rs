@@ -44,7 +44,7 @@ pub struct TraceReader<'a> {
 }
 
 impl<'a> TraceReader<'a> {
-    /// Compiles the search and lists its sources. The readers of one request share `bytes_read`, which has the tenant's limit.
+    /// Compiles the search and lists its sources. `bytes_read` is shared by a request's readers, to enforce the tenant's read limit.
     ///
     /// # Errors
     /// When the query is invalid.

@@ -1,4 +1,4 @@
-//! Pages of a search: where the next one begins, as a token that only its own search takes.
+//! Pagination of searches. A page token marks where the next page starts, and is valid only for the same search.
 
 use std::fmt::Write as _;
 use std::hash::Hasher as _;
@@ -10,22 +10,24 @@ use crate::error::InvalidRequest;
 use crate::request;
 use crate::request::SearchCriteria;
 
-/// The last trace of a page in the order of its query.
+/// The position after which the next page starts: the last trace of the current page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct PageCursor {
-    /// Start or duration in nanoseconds, by the order.
+    /// The sort key: the trace's start time or duration, in nanoseconds.
     pub(crate) key: u64,
     pub(crate) trace: TraceId,
 }
 
 impl PageCursor {
-    /// Key, trace and fingerprint in hex: 64 digits.
+    /// Encodes the sort key, the trace ID and the search's fingerprint as 64 hex digits.
     pub(crate) fn to_token(self, fingerprint: u64) -> String {
         let mut token = format!("{:016x}", self.key);
         let _ = write!(token, "{}{fingerprint:016x}", self.trace);
         token
     }
 
+    /// Parses a page token.
+    ///
     /// # Errors
     /// When the token is none, or is one of another search.
     pub(crate) fn parse(token: &str, fingerprint: u64) -> Result<Self, InvalidRequest> {
@@ -53,7 +55,7 @@ impl PageCursor {
     }
 }
 
-/// What must be the same on every page. The limit may change.
+/// Hashes the parts of a search that must be the same on every page: the query text and the length of the time range.
 pub(crate) fn fingerprint(request: &request::TraceSearchRequest) -> u64 {
     let what = match &request.criteria {
         SearchCriteria::TraceQl(text) => text.as_str(),

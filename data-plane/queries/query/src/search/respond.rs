@@ -1,4 +1,4 @@
-//! Found traces as Tempo's search answer.
+//! Converts search hits to Tempo's search response.
 
 use std::collections::BTreeMap;
 
@@ -13,10 +13,10 @@ use takt_wire::tempopb::{
 
 use crate::execution::QueryProgress;
 
-/// What stands for the service of a root span that has not arrived.
+/// The placeholder for the root service name when the root span has not arrived.
 pub(crate) const NO_ROOT: &str = "<root span not yet received>";
 
-/// `hits` in their order.
+/// Builds the search response, keeping the order of `hits`.
 pub(crate) fn build_search_response(
     hits: Vec<TraceHit>,
     summaries: &BTreeMap<TraceId, TraceSummary>,
@@ -118,10 +118,10 @@ pub fn to_any_value(value: Value) -> AnyValue {
     AnyValue { value: Some(value) }
 }
 
-/// How far a query is and what it took, as search and metrics answers say it.
+/// Converts a query's progress and cost to the `metrics` field of a response.
 ///
-/// Only the seven oldest counters: Grafana's data source refuses JSON that has a field it does not know,
-/// and it does not know `additionalMetrics` and its neighbours (plug-in 13.1.5).
+/// Sets only the seven oldest counters, because Grafana's data source (plug-in 13.1.5) rejects JSON with fields that it does
+/// not know, such as `additionalMetrics`.
 pub(crate) fn to_search_metrics(progress: &QueryProgress) -> SearchMetrics {
     if progress.hides_cost {
         return SearchMetrics::default();

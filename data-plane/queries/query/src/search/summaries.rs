@@ -1,4 +1,4 @@
-//! The head of each result: root, duration and services of the whole trace, whether or not those spans matched.
+//! Loads the summary of each search result: the root, duration and services of the whole trace.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::execution::{SpanSource, gather};
 use crate::recent::{RecentSegment, SegmentLocation};
 use crate::work::{QueryHandle, buffered_in_order};
 
-/// Completes `summaries` by the heads of `hits`, each of which lies in one of the places.
+/// Adds the missing summaries of `hits` to `summaries`, reading them from the sources in `places`.
 pub(crate) async fn load_summaries(
     context: &RequestContext,
     places: &[SpanSource],
@@ -73,7 +73,7 @@ pub(crate) async fn load_summaries(
     Ok(summaries)
 }
 
-/// So many traces are looked up on the spot; more are work for a worker.
+/// Maximum number of summaries looked up on the async task. Larger batches run on a worker thread.
 const MAX_INLINE_LOOKUPS: usize = 1_000;
 
 async fn summaries_from_block(
@@ -98,7 +98,7 @@ async fn summaries_from_block(
     context.workers().run(handle, work).await
 }
 
-/// Of a block without an index.
+/// Computes trace summaries from spans, for a block in Tempo's format, which stores no summaries.
 async fn summaries_from_spans(
     context: &RequestContext,
     meta: &Arc<BlockMeta>,
@@ -127,7 +127,7 @@ async fn summaries_from_spans(
     Ok(here().filter_map(summary).collect())
 }
 
-/// A trace is in several places here only if the run could not know it.
+/// Adds `known` to `summaries`, and merges the summaries of the same trace from different sources.
 fn merge_summaries(summaries: &mut BTreeMap<TraceId, TraceSummary>, known: Vec<TraceSummary>) {
     for summary in known {
         match summaries.get_mut(&summary.id) {

@@ -168,7 +168,7 @@ impl ServiceSpanCounter {
         }
     }
 
-    /// Returns the slot of the minute that ends at `minute`, or `None` if it is outside both periods.
+    /// Returns the time slot (0 for the previous period, else the step) of `minute`, or `None` if it is outside both periods.
     fn time_slot(&self, minute: u64) -> Option<u32> {
         let slot = minute.saturating_sub(self.start).div_ceil(self.step);
         let is_within = self.previous_start < minute && minute <= self.end;
@@ -186,7 +186,7 @@ impl ServiceSpanCounter {
         self.selection.environment.is_none() && !node.environment.is_empty()
     }
 
-    /// Whether the report is about this one service.
+    /// Whether the report is about a single service, and `node` is that service.
     fn is_selected_service(&self, node: &Node) -> bool {
         self.selection.service.is_some() && self.selection.includes(node.service_name())
     }
@@ -210,7 +210,7 @@ fn to_metrics_group(key: Vec<&str>, mut cells: Vec<(u32, f64)>) -> MetricsGroup 
     }
 }
 
-/// The cells of each subject.
+/// Accumulates the counts for each `ServiceReportKey`.
 ///
 /// Calls and requests are counted for all services, even if the report is about one. Only all sources together show which
 /// addresses belong to that service.
@@ -220,7 +220,7 @@ struct CountsByReportKey<'a> {
 }
 
 impl<'a> CountsByReportKey<'a> {
-    /// `names` has the operation for each span name, if the report is about one service.
+    /// Counts a rollup's spans. `names` maps span names to operations, and is empty unless the report is about one service.
     fn add_spans(&mut self, rollup: &'a Rollup, names: &'a [Cow<'_, str>]) {
         let counter = self.counter;
         for (key, cell) in &rollup.cells {
@@ -291,7 +291,7 @@ impl<'a> CountsByReportKey<'a> {
         }
     }
 
-    /// `operations` has each label without its IDs, if the report is about one service.
+    /// Counts a rollup's calls, queue delays and errors. `operations` has its labels with IDs replaced, for a single-service report.
     fn add_activity(&mut self, rollup: &'a Rollup, operations: &'a [Cow<'_, str>]) {
         let (counter, activity) = (self.counter, &rollup.activity);
         let node = |code| activity.nodes.get(code);
@@ -372,7 +372,7 @@ impl<'a> CountsByReportKey<'a> {
         }
     }
 
-    /// `tallies` are those of the calls from `caller` to `callee`.
+    /// Counts the failed requests of `caller` that its calls to `callee` affected. `tallies` are the counters of those calls.
     fn add_affected_requests(
         &mut self,
         caller: &'a Node,

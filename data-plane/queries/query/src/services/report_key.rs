@@ -62,7 +62,7 @@ pub enum ServiceReportKey<'a> {
         callee: ServiceMapNodeId<'a>,
         environment: &'a str,
     },
-    /// The requests of one version. This and the following subjects are counted only for the selected service.
+    /// The requests of one version. This variant and the following ones are counted only for the selected service.
     Version(&'a str),
     Errors {
         operation: &'a str,
@@ -111,7 +111,7 @@ impl<'a> ServiceMapNodeId<'a> {
 }
 
 impl<'a> ServiceReportKey<'a> {
-    /// Returns the group's key. The limit on groups keeps the smallest keys, so the most important subjects sort first.
+    /// Encodes the key as a metrics group key. The group limit keeps the smallest keys, so the most important variants sort first.
     pub(super) fn to_group_key(self) -> Vec<&'a str> {
         let (tag, nodes, texts): (_, &[ServiceMapNodeId<'a>], &[&'a str]) = match self {
             Self::Uncountable => ("a", &[], &[]),
@@ -151,7 +151,7 @@ impl<'a> ServiceReportKey<'a> {
             .collect()
     }
 
-    /// Returns `None` for the group of a process that runs another version of Takt.
+    /// Decodes the key of a metrics group. Returns `None` for an unknown key, as sent by another version of Takt.
     #[must_use]
     pub fn from_group(group: &'a MetricsGroup) -> Option<Self> {
         let texts = group.key.iter().map(|part| match part {

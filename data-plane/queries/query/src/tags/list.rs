@@ -1,4 +1,4 @@
-//! The question which tags there are, or which values one has.
+//! The query that lists tag names, or the values of one tag.
 
 use std::collections::BTreeSet;
 
@@ -15,11 +15,11 @@ use super::TagListResult;
 use crate::error::QueryError;
 use crate::prune;
 
-/// A list, and the spans that it is of.
+/// A query for tag names or values, with the filter and time range that select the spans.
 #[derive(Debug)]
 pub(crate) struct TagListQuery {
     pub(crate) target: TagListTarget,
-    /// The text of the filter. What of it cannot be read matches every span.
+    /// The filter's source text. Parts that cannot be parsed match every span.
     pub(crate) query: String,
     pub(crate) filter: Option<Filter>,
     pub(crate) window: TimeRange,
@@ -28,13 +28,13 @@ pub(crate) struct TagListQuery {
 
 #[derive(Debug)]
 pub(crate) enum TagListTarget {
-    /// In one scope, or in all.
+    /// The tag names of one scope, or of all scopes if `None`.
     Names(Option<TagScope>),
     Values(Field),
 }
 
 impl TagListTarget {
-    /// What the list has many of.
+    /// Returns "names" or "values", for use in messages.
     pub(crate) fn name(&self) -> &'static str {
         match self {
             Self::Names(_) => "names",
@@ -68,7 +68,7 @@ impl TagListQuery {
         TagListResult::empty(self.limits)
     }
 
-    /// What the index of a block tells without its columns; nothing when it does not know all.
+    /// Computes the list from a block's index alone. Returns `None` if the columns must be scanned.
     pub(crate) fn lookup_in_index(
         &self,
         meta: &BlockMeta,
@@ -107,7 +107,7 @@ impl TagListQuery {
         }
     }
 
-    /// Asks columns at hand.
+    /// Computes the list from in-memory spans.
     pub(crate) fn scan_columns(
         &self,
         columns: &SpanColumns,
@@ -164,7 +164,7 @@ fn index_scope(scope: TagScope) -> Place {
     }
 }
 
-/// All names a block has.
+/// Returns the attribute names in a block's index, for one scope or for all.
 fn indexed_names(opened: &NativeBlock, selected: Option<TagScope>) -> TagNames {
     let named = selected_scopes(selected).map(|scope| {
         let keys = opened
@@ -179,7 +179,7 @@ fn indexed_names(opened: &NativeBlock, selected: Option<TagScope>) -> TagNames {
     }
 }
 
-/// The values that the index of a block has of a field; nothing when it does not have them all.
+/// Returns the values of a field from a block's index, or `None` if the index does not have all of them.
 fn indexed_values(
     opened: &NativeBlock,
     field: &Field,

@@ -1,24 +1,24 @@
-//! Names of tags, or values of one, as pieces of a query find them.
+//! The mergeable result of a query for tag names or values.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use takt_engine::{TagLimits, TagNames, TagScope, TagValue, TagValueType, TagValues};
 
-/// Names by their scope, or values, which have none: never more than the answer may hold. Of more than the bounds
-/// allow the first in order stay, so that an answer does not depend on which piece was done first.
+/// Tag names by scope, or tag values under the scope `None`. If a limit is exceeded, the entries that sort first are kept,
+/// so the result does not depend on the order in which jobs finish.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct TagListResult {
     by_scope: BTreeMap<Option<TagScope>, BoundedTagSet>,
-    /// For each scope.
+    /// The size limits, which apply to each scope separately.
     limits: TagLimits,
-    /// Something was left out.
+    /// Whether entries were omitted because of the limits.
     pub(crate) truncated: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct BoundedTagSet {
     items: BTreeSet<TagValue>,
-    /// Of their texts.
+    /// Total length of the items' texts.
     bytes: usize,
 }
 
@@ -58,7 +58,7 @@ impl TagListResult {
         }
     }
 
-    /// Joins what another piece found.
+    /// Merges the result of another job into this one.
     pub(crate) fn merge(&mut self, other: Self) {
         self.truncated |= other.truncated;
         for (scope, entries) in other.by_scope {
@@ -66,7 +66,7 @@ impl TagListResult {
         }
     }
 
-    /// Everything, by scope. No scope is empty.
+    /// Returns the entries of each non-empty scope.
     pub(crate) fn into_entries(
         self,
     ) -> impl Iterator<Item = (Option<TagScope>, BTreeSet<TagValue>)> {
@@ -75,7 +75,7 @@ impl TagListResult {
         entries.filter(|(_, items)| !items.is_empty())
     }
 
-    /// Bytes held.
+    /// Returns the memory used, in bytes.
     pub(crate) fn memory(&self) -> usize {
         let each = self.by_scope.values();
         each.map(|entries| entries.bytes + 2 * size_of::<TagValue>() * entries.items.len())
@@ -84,7 +84,7 @@ impl TagListResult {
 }
 
 impl BoundedTagSet {
-    /// Whether something had to be left out.
+    /// Inserts an item, and evicts the last items while a limit is exceeded. Returns whether any was evicted.
     fn add(&mut self, item: TagValue, bounds: TagLimits) -> bool {
         let size = item.text.len();
         if !self.items.insert(item) {

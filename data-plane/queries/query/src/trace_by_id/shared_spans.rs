@@ -1,4 +1,4 @@
-//! Zipkin lets a client span and the server span it calls share one id; viewers need two.
+//! Makes span IDs unique in Zipkin traces, where a client span and its server span may share one ID.
 
 use std::collections::{HashMap, HashSet};
 
@@ -15,8 +15,8 @@ pub(super) fn has_zipkin_shared_ids(spans: &HashSet<(SpanId, u8)>) -> bool {
         .any(|(id, kind)| *kind == SpanKind::SERVER.0 && spans.contains(&(*id, SpanKind::CLIENT.0)))
 }
 
-/// Gives each such server span the smallest unused number as its id, makes it the child of the client
-/// span, and takes the children of the shared id along.
+/// Gives a new ID (the smallest unused number) to each server span that shares its ID with a client span. The server span
+/// becomes the client span's child, and the parent of the shared ID's children.
 pub(super) fn assign_unique_ids(proto: &[u8]) -> Result<Vec<u8>, DecodeError> {
     let mut trace = Trace::decode(proto)?;
     let clients: HashSet<Vec<u8>> = spans_mut(&mut trace)

@@ -1,4 +1,4 @@
-//! A trace found, and then shown in part or compared with another.
+//! Operations on looked-up traces: filtered views of one trace, and the diff of two.
 
 use futures::future::try_join;
 use takt_model::TenantId;
@@ -10,12 +10,12 @@ use crate::error::QueryError;
 use crate::request::{TraceDiffRequest, TraceLookupRequest};
 use crate::response::{EncodedTrace, QueryResponse, extend_unique};
 
-/// Why two traces are not compared.
+/// The reason why two traces cannot be compared.
 #[derive(Debug, thiserror::Error)]
 pub enum TraceDiffError {
     #[error("Not Found")]
     NotFound,
-    /// What is missing of one side would look like a difference.
+    /// One trace is partial, so its missing spans would look like differences.
     #[error("fetch {side} trace: trace {id}: partial traces cannot be diffed: {why}")]
     Partial {
         side: &'static str,
@@ -30,14 +30,13 @@ pub enum TraceDiffError {
     TooDeep,
 }
 
-/// Memory that is asked for to look at the spans of a trace, for each of its encoded bytes: structs and
-/// strings of their own take several times what they take on the wire.
+/// Memory reserved per encoded byte to decode a trace, whose structs and strings are much larger than the wire format.
 const DECODE_EXPANSION: usize = 5;
 
-/// As [`find_trace`], but only what `view` asks for.
+/// Like [`find_trace`], but applies the transformation `view` to the trace.
 ///
 /// # Errors
-/// As [`find_trace`], and when there is no memory to look at the spans.
+/// As [`find_trace`], and when there is not enough memory to decode the spans.
 pub async fn trace_view(
     context: &RequestContext,
     tenants: &[TenantId],

@@ -1,8 +1,8 @@
-//! A number of places, given to those who wait tenant by tenant: however many pieces one tenant has
-//! waiting, another one's next piece comes after at most one of each tenant. Callers of a tenant take turns, too.
+//! A semaphore that serves waiting tenants round-robin, and likewise the callers within a tenant. However many jobs one
+//! tenant queues, another tenant's next job waits for at most one of them.
 //!
-//! A piece can take seconds. So that nobody waits for those of others, who has none under way gets a place
-//! beyond the number, and shares the processors with them; at most as many are lent as there are.
+//! A job can take seconds, so a tenant that holds no permit may borrow one beyond the limit instead of waiting.
+//! Borrowing at most doubles the number of permits.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
@@ -21,13 +21,13 @@ pub(super) struct FairSemaphore(Arc<Mutex<SemaphoreState>>);
 struct SemaphoreState {
     permits: usize,
     free: usize,
-    /// Places beyond their number.
+    /// Number of permits granted beyond the limit.
     lent: usize,
-    /// How many places each tenant has, if any.
+    /// Number of permits that each tenant holds. Tenants without any have no entry.
     in_use: BTreeMap<TenantId, usize>,
-    /// No queue is empty.
+    /// The queue of each waiting tenant. Empty queues are removed.
     waiting: BTreeMap<TenantId, TenantQueue>,
-    /// Who was served last; the next one in order comes next.
+    /// The tenant that was served last, where the round-robin continues.
     last: Option<TenantId>,
 }
 
@@ -35,17 +35,17 @@ type GrantCallback = Mutex<Option<Box<dyn FnOnce(WorkerPermit) + Send>>>;
 /// A request in a queue. It is void once its [`WaitGuard`] is dropped.
 type Waiter = Weak<GrantCallback>;
 
-/// Withdraws a request for a place when it is dropped.
+/// Withdraws a queued request for a permit on drop.
 #[must_use]
 pub(super) struct WaitGuard {
     _begin: Arc<GrantCallback>,
 }
 
-/// The calls of each caller of a tenant that waits, the next one's first.
+/// The waiting requests of one tenant, grouped by caller. The caller at the front is served next.
 #[derive(Debug, Default)]
 struct TenantQueue(VecDeque<(Option<CredentialKey>, VecDeque<Waiter>)>);
 
-/// A place; given on when dropped.
+/// A permit of the semaphore. On drop, it passes to the next waiter.
 #[derive(Debug)]
 pub(crate) struct WorkerPermit {
     semaphore: FairSemaphore,
@@ -71,7 +71,7 @@ impl FairSemaphore {
         }
     }
 
-    /// Waits for a place. The caller must keep polling, because the place is taken from the moment that it is granted.
+    /// Waits for a permit. The caller must keep polling, because the permit is held from the moment that it is granted.
     pub(super) async fn acquire(&self, budget: &TenantBudgetHandle) -> WorkerPermit {
         let (grant, granted) = oneshot::channel();
         let _request = self.acquire_with_callback(budget, move |turn| drop(grant.send(turn)));
@@ -80,7 +80,7 @@ impl FairSemaphore {
             .expect("a request is kept until it is granted")
     }
 
-    /// Calls `begin` as soon as there is a place: at once, or on the thread that frees one.
+    /// Calls `begin` with a permit as soon as one is free: immediately, or on the thread that releases it.
     pub(super) fn acquire_with_callback(
         &self,
         budget: &TenantBudgetHandle,
@@ -98,7 +98,7 @@ impl FairSemaphore {
         Some(WaitGuard { _begin: begin })
     }
 
-    /// Hands the place of `tenant` to the next who waits, or keeps it free.
+    /// Passes a permit of `tenant` to the next waiter, or frees it.
     fn release(&self, mut tenant: TenantId) {
         loop {
             let next = self.0.lock().release_to_next(&tenant);
@@ -114,7 +114,7 @@ impl FairSemaphore {
 }
 
 impl SemaphoreState {
-    /// Takes a place, if there is one.
+    /// Takes a free permit for `tenant`, or lends one if the tenant holds none. Returns whether it succeeded.
     fn try_acquire(&mut self, tenant: &TenantId) -> bool {
         if self.free > 0 {
             self.free -= 1;
@@ -127,7 +127,7 @@ impl SemaphoreState {
         true
     }
 
-    /// Takes back a place of `tenant`. Who gets it, with the call to answer; without one, it is free.
+    /// Releases a permit of `tenant`. Returns the tenant and waiter that receive it, if any.
     fn release_to_next(&mut self, tenant: &TenantId) -> Option<(TenantId, Waiter)> {
         if let Some(taken) = self.in_use.get_mut(tenant) {
             *taken -= 1;
@@ -149,7 +149,7 @@ impl SemaphoreState {
         self.grant_to(next?)
     }
 
-    /// Who comes after the last one served, of those that may.
+    /// Returns the next waiting tenant, in round-robin order, for which `may` is true.
     fn next_tenant(&self, may: impl Fn(&TenantId) -> bool) -> Option<TenantId> {
         let after = self.last.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
         let later = self.waiting.range::<TenantId, _>((after, Bound::Unbounded));
@@ -157,7 +157,7 @@ impl SemaphoreState {
         round.find(|tenant| may(tenant)).cloned()
     }
 
-    /// Takes a place for the first call of a tenant.
+    /// Assigns a permit to the next waiter of the tenant `next`, and returns that waiter.
     fn grant_to(&mut self, next: TenantId) -> Option<(TenantId, Waiter)> {
         let queue = self.waiting.get_mut(&next)?;
         let call = queue.pop()?;

@@ -1,4 +1,4 @@
-//! How much memory one query may take, of what its tenant may, of what all queries together may.
+//! Memory accounting for queries, with limits per query, per tenant and for all queries together.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use crate::error::QueryError;
 
-/// A query's memory: a bound of its own within those of its tenant and of all.
+/// The memory budget of one query. Reservations also count toward its tenant's share and the global budget.
 #[derive(Debug, Clone)]
 pub(crate) struct QueryMemory {
     own: MemoryBudget,
@@ -21,7 +21,7 @@ pub(crate) struct QueryMemory {
 /// A reservation in a query's memory, which is released on drop.
 #[derive(Debug)]
 pub struct MemoryLease {
-    /// `None` where the query's own bound does not count.
+    /// The reservation in the per-query budget. `None` if the lease is exempt from that limit.
     own: Option<MemoryReservation>,
     share: FairReservation,
     query: QueryMemory,
@@ -64,7 +64,7 @@ impl MemoryWait {
 }
 
 impl QueryMemory {
-    /// For one query of `tenant`, and of one of its callers.
+    /// Creates a budget of `own_bytes` for one query of `tenant`, within the global budget `all`.
     pub(crate) fn new(
         all: &FairBudget,
         tenant: TenantId,
@@ -82,7 +82,7 @@ impl QueryMemory {
         &self.budget_handle
     }
 
-    /// What neither this query nor all together have taken yet.
+    /// Returns the bytes that are free in both the query's budget and the global budget.
     pub(crate) fn available_bytes(&self) -> usize {
         let own = self.own.limit().saturating_sub(self.own.used());
         own.min(self.all.limit().saturating_sub(self.all.used()))
@@ -96,7 +96,7 @@ impl QueryMemory {
         }
     }
 
-    /// For what the query's caller must not know of: bounded by what its tenant and all queries may take.
+    /// Returns an empty lease that is exempt from the per-query limit, for spans that are hidden from the caller.
     pub(crate) fn lease_without_query_limit(&self) -> MemoryLease {
         MemoryLease {
             own: None,
@@ -119,10 +119,10 @@ impl MemoryLease {
         Ok(())
     }
 
-    /// Holds `bytes` in all from now on.
+    /// Sets the size of the reservation to `bytes`.
     ///
     /// # Errors
-    /// When the query, its tenant or all queries together would hold too much; then this lease is as before.
+    /// When the limit of the query, its tenant or all queries would be exceeded. The lease is then unchanged.
     pub fn resize(&mut self, bytes: usize) -> Result<(), QueryError> {
         let used = self.share.bytes();
         let Some(more) = bytes.checked_sub(used) else {

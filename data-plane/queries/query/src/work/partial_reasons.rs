@@ -1,7 +1,7 @@
-//! What an answer lacks, noted by whichever piece of the query finds it out.
+//! Collects the reasons why a query's result is partial.
 //!
-//! A block that cannot be read never stops a query: the answer is made of the others, and says so. Only
-//! when none of several can be read, and there are no recent spans either, is it the store that fails, and the query with it.
+//! An unreadable block is skipped and reported. The query fails only if several blocks are unreadable, no block was read and
+//! there are no recent spans, which suggests that the store is down.
 
 use std::collections::BTreeMap;
 
@@ -9,20 +9,20 @@ use takt_block::BlockKey;
 
 use crate::error::QueryError;
 
-/// So much of a reason is told; a header has to hold it.
+/// Maximum length of a block's error text, which must fit into a response header.
 const MAX_REASON_CHARS: usize = 300;
 
 #[derive(Debug, Default)]
 pub(super) struct PartialResultReasons {
     reasons: Vec<String>,
-    /// Blocks that are there, and why nobody knows what is in them.
+    /// The blocks whose metadata cannot be read, each with its error.
     unlisted: BTreeMap<BlockKey, String>,
     unread: BTreeMap<BlockKey, String>,
     read_any: bool,
 }
 
 impl PartialResultReasons {
-    /// There are spans that no block has.
+    /// Records that the query has recent spans, so that it does not fail even if every block is unreadable.
     pub(super) fn record_recent_spans_read(&mut self) {
         self.read_any = true;
     }
@@ -41,7 +41,7 @@ impl PartialResultReasons {
         self.unlisted.insert(block, reason);
     }
 
-    /// What a block gave, or nothing if the block is to blame.
+    /// Passes on the result of reading a block. If the block is unreadable, records the error and returns `None`.
     pub(super) fn tolerate_block_error<T>(
         &mut self,
         block: BlockKey,
