@@ -1,6 +1,6 @@
-//! Numbers and byte strings of the index: LEB128 varints, zigzag, length-prefixed bytes.
+//! Encodes and decodes the primitives of the index: LEB128 varints, zigzag integers and length-prefixed bytes.
 //!
-//! Reading never trusts a count: it is checked against the bytes that are left before anything is allocated.
+//! The reader checks every stored count against the remaining input before it allocates memory.
 
 use crate::Error;
 
@@ -51,7 +51,6 @@ impl<'a> ByteReader<'a> {
         Self { rest: bytes, part }
     }
 
-    /// How many bytes are left.
     pub(crate) fn remaining(&self) -> usize {
         self.rest.len()
     }
@@ -96,7 +95,7 @@ impl<'a> ByteReader<'a> {
         }
     }
 
-    /// Reads a number of up to eight bytes without a branch for each byte. Returns `None` if it is longer, or near the end.
+    /// Reads a varint of up to eight bytes without branching on each byte. Returns `None` if it is longer, or near the input's end.
     #[inline]
     fn read_varint_fast(&mut self) -> Option<u64> {
         let word = u64::from_le_bytes(*self.rest.first_chunk()?);
@@ -141,7 +140,7 @@ impl<'a> ByteReader<'a> {
         Ok((number >> 1).cast_signed() ^ -(number & 1).cast_signed())
     }
 
-    /// A count of things that take at least `each` bytes, so it cannot exceed what is left.
+    /// Reads the length of a list whose items take at least `each` bytes. Fails if the remaining input is too short for it.
     pub(crate) fn read_list_length(&mut self, each: usize) -> Result<usize, Error> {
         let count = self.read_varint()?;
         let max = self.rest.len() / each.max(1);
@@ -162,7 +161,7 @@ impl<'a> ByteReader<'a> {
         std::str::from_utf8(bytes).map_err(|_| self.corruption_error("a string is not valid UTF-8"))
     }
 
-    /// So many things, each of a byte at least. Collecting results would not know their number, and grow by doubling.
+    /// Reads `count` items by calling `take` for each. Unlike `collect`, it allocates the vector only once.
     pub(crate) fn read_list<T>(
         &mut self,
         count: usize,
@@ -175,7 +174,7 @@ impl<'a> ByteReader<'a> {
         Ok(all)
     }
 
-    /// Numbers that must all be less than `limit`.
+    /// Reads `count` dictionary codes, and fails unless all are less than `limit`.
     pub(crate) fn read_codes(&mut self, count: usize, limit: usize) -> Result<Vec<u32>, Error> {
         let codes = self.read_list(count, Self::read_varint32)?;
         match codes.iter().all(|code| (*code as usize) < limit) {

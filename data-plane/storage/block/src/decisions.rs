@@ -1,4 +1,4 @@
-//! The decision index: what sampling decided about each trace of a block, in a byte or two beside its [`TraceFilter`].
+//! The decision index, which stores the sampling decision of each trace in a block's [`TraceFilter`] in one or two bytes.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use takt_trace::SpanColumns;
 
 use crate::TraceFilter;
 
-/// What all spans of a trace say of its fate, and how much of it they are.
+/// The sampling decision that all spans of a trace record, and whether the trace is complete.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct StoredSamplingDecision {
     #[serde(flatten)]
@@ -20,32 +20,32 @@ pub struct StoredSamplingDecision {
     pub completeness: TraceCompleteness,
 }
 
-/// All is absent for a trace that no sampler has seen.
+/// How a trace was sampled. All fields are unset for a trace that did not pass through a sampler.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SamplingVerdict {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub policy: Option<u32>,
-    /// Of the set of policies.
+    /// The version of the policy set that made the decision.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<u64>,
-    /// The probability of being kept, to three digits: budgets have another one each second.
+    /// The probability of keeping the trace. Rounded to three significant digits, because budgets change it every second.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub share: Option<f64>,
-    /// It was dropped, and brought back.
+    /// Whether the trace was dropped at first and restored later.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub restored: bool,
-    /// By `policy`, for a span that came late.
+    /// Whether `policy` restored the trace because of a span that arrived late.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub revived: bool,
 }
 
-/// What spans show to be missing. That a leaf is, none shows.
+/// Whether a trace lacks its root or other parent spans. Missing leaf spans cannot be detected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum TraceCompleteness {
     Complete,
-    /// The root is there, and the parent of another span is not.
+    /// The root span is present, but the parent of another span is missing.
     LacksParents,
     LacksRoot,
 }
@@ -66,7 +66,7 @@ impl SamplingVerdict {
 }
 
 impl TraceCompleteness {
-    /// Of a trace by its ordinal.
+    /// Determines the completeness of the trace at index `trace` in `columns`.
     #[must_use]
     pub fn for_trace(columns: &SpanColumns, trace: u32) -> Self {
         let rows = || columns.trace_rows(trace).map(|row| row as usize);
@@ -84,7 +84,7 @@ impl TraceCompleteness {
 }
 
 impl StoredSamplingDecision {
-    /// Of a trace by its ordinal; none if its spans differ in what they say, as when it was judged in two parts.
+    /// Returns the decision for the trace at index `trace`, or `None` if its spans disagree, as when it was sampled in two parts.
     #[must_use]
     pub fn for_trace(columns: &SpanColumns, trace: u32) -> Option<Self> {
         let states = columns.trace_rows(trace);
@@ -108,26 +108,26 @@ impl StoredSamplingDecision {
     }
 }
 
-/// For each entry of a block's [`TraceFilter`], in its order, the number of one of a few decisions.
+/// Maps each entry of a block's [`TraceFilter`] to the sampling decision of that trace, using dictionary encoding.
 #[derive(Clone, PartialEq, Serialize, Deserialize, derive_more::Debug)]
 #[debug("SamplingDecisionIndex({})", distinct.len())]
 pub struct SamplingDecisionIndex {
     distinct: Arc<[StoredSamplingDecision]>,
-    /// Little-endian, of [`code_width`] bytes each; from 1 on, and 0 for a trace that has to be read.
+    /// One little-endian code of [`code_width`] bytes per filter entry: a 1-based index into `distinct`, or 0 if unknown.
     #[serde(with = "base64_text")]
     codes: Arc<[u8]>,
 }
 
-/// JSON has no share that is not a number.
+/// Equality is total because the only float, the sampling probability, is never NaN: JSON cannot represent NaN.
 impl Eq for SamplingDecisionIndex {}
 
-/// Bytes of a code.
+/// Returns the size in bytes of one code in an index with `distinct` different decisions.
 fn code_width(distinct: usize) -> usize {
     1 + usize::from(distinct > usize::from(u8::MAX))
 }
 
 impl SamplingDecisionIndex {
-    /// None if no sampler has seen any of the spans. `filter` is that of `columns`.
+    /// Builds the index for `columns`, whose trace filter is `filter`. Returns `None` if no span records a sampling decision.
     pub(crate) fn from_spans(columns: &SpanColumns, filter: &TraceFilter) -> Option<Self> {
         let states = &columns.trace_states;
         let mut codes = (0..).take(states.len());
@@ -159,7 +159,7 @@ impl SamplingDecisionIndex {
         })
     }
 
-    /// None if `filter` does not have the trace, or only its spans can tell.
+    /// Looks up a trace's decision. Returns `None` if the trace is not in `filter`, or if the caller must read its spans.
     pub(crate) fn get(&self, filter: &TraceFilter, id: TraceId) -> Option<StoredSamplingDecision> {
         let (width, mut code) = (code_width(self.distinct.len()), [0; 2]);
         let bytes = self.codes.chunks_exact(width).nth(filter.position(id)?)?;

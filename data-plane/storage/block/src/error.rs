@@ -1,4 +1,4 @@
-//! What can be wrong with a block, by part.
+//! The error type for writing and reading blocks.
 
 use parquet::errors::ParquetError;
 
@@ -9,7 +9,7 @@ pub enum Error {
     Empty,
     #[error("the data exceeds a limit of the block format: {0}")]
     TooLarge(&'static str),
-    /// A mistake in this crate, never in the data.
+    /// An internal inconsistency, which indicates a bug in this crate rather than bad data.
     #[error("the block layout is inconsistent: {0}")]
     Layout(&'static str),
     #[error("column `{0}` contains invalid UTF-8")]
@@ -76,7 +76,7 @@ pub enum Error {
         found: u64,
         expected: u64,
     },
-    /// Somewhere that no page and no index covers.
+    /// The checksum of a whole object does not match. Damage within a page or the index has a more specific error.
     #[error("`{0}` does not match its checksum")]
     Checksum(&'static str),
     #[error("the index is damaged: the part at byte {0} does not match its checksum")]

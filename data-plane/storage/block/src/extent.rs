@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Error;
 
-/// Limits what a damaged part can make a reader allocate.
+/// Maximum decompressed size of an extent. Limits the memory that corrupt data can make a reader allocate.
 const MAX_DECOMPRESSED: usize = 1 << 30;
 const ZSTD_LEVEL: i32 = 3;
 
@@ -35,8 +35,10 @@ impl Extent {
         self.offset..self.offset.saturating_add(self.length)
     }
 
+    /// Checks that `bytes` are the bytes that this extent describes.
+    ///
     /// # Errors
-    /// When `bytes` are not the bytes that were stored.
+    /// When their length or checksum does not match.
     pub fn verify_checksum(&self, bytes: &[u8]) -> Result<(), Error> {
         match Self::from_bytes(self.offset, bytes) == *self {
             true => Ok(()),

@@ -1,4 +1,4 @@
-//! Which traces a block may hold, in five bytes each, so that nobody opens it for others.
+//! A compact set of a block's traces, at five bytes per trace, which lets a lookup by trace ID skip the block.
 
 use std::sync::Arc;
 
@@ -7,14 +7,14 @@ use base64::prelude::BASE64_STANDARD_NO_PAD;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use takt_model::TraceId;
 
-/// The first 40 bits of a hash of each trace id, in order, without repetitions. Of a million traces one that
-/// is not there seems to be in a million lookups.
+/// A probabilistic set of trace IDs, stored as a sorted list of distinct 40-bit hashes (*fingerprints*).
+/// With a million traces, about one lookup in a million is a false positive.
 #[derive(Clone, PartialEq, Eq, Default, derive_more::Debug)]
 #[debug("TraceFilter({})", self.0.len())]
 pub struct TraceFilter(Arc<[[u8; FINGERPRINT_BYTES]]>);
 
 const FINGERPRINT_BYTES: usize = 5;
-/// After so many, what is left is halved: senders can choose ids whose hashes lie close.
+/// Number of interpolation steps before a lookup falls back to binary search, in case a sender chose IDs with clustered hashes.
 const MAX_INTERPOLATION_STEPS: usize = 8;
 
 impl TraceFilter {
@@ -34,13 +34,13 @@ impl TraceFilter {
         Self(numbers.into_iter().map(encode_fingerprint).collect())
     }
 
-    /// False is certain.
+    /// Whether the trace may be in the filter. There are false positives, but no false negatives.
     #[must_use]
     pub fn may_contain(&self, id: TraceId) -> bool {
         self.position(id).is_some()
     }
 
-    /// Where among the [numbers](Self::fingerprints) that of a trace is.
+    /// Returns the index of a trace's fingerprint in [`fingerprints`](Self::fingerprints), if it is present.
     pub(crate) fn position(&self, id: TraceId) -> Option<usize> {
         // Hashes are spread evenly, so each guess is off by about the root of the one before. A trace is looked for in thousands
         // of filters, and halving would miss the processor's cache with nearly every step.
@@ -65,31 +65,31 @@ impl TraceFilter {
         )
     }
 
-    /// Has the processor fetch what [`may_contain`](Self::may_contain) looks at first. Nothing depends on it, so many such reads overlap.
+    /// Loads the entry that [`may_contain`](Self::may_contain) probes first into the CPU cache, so that cache misses can overlap.
     pub(crate) fn prefetch(&self, id: TraceId) {
         let guess =
             (u128::from(Self::fingerprint(id)) * self.0.len() as u128) >> (8 * FINGERPRINT_BYTES);
         std::hint::black_box(self.0.get(usize::try_from(guess).unwrap_or(0)).copied());
     }
 
-    /// The same number for each trace in every block, and rarely for two.
+    /// Returns the fingerprints of all traces in the filter, in ascending order.
     pub fn fingerprints(&self) -> impl ExactSizeIterator<Item = u64> + '_ {
         self.0.iter().map(decode_fingerprint)
     }
 
-    /// The number of a trace.
+    /// Returns the 40-bit fingerprint of a trace ID. It is the same in every block, and collisions are rare.
     #[must_use]
     pub fn fingerprint(id: TraceId) -> u64 {
         Self::fingerprint_from_hash(hash(id))
     }
 
-    /// The hash of a trace id, whose first 40 bits are its [number](Self::fingerprint).
+    /// Returns the 64-bit hash of a trace ID. Its first 40 bits are the [fingerprint](Self::fingerprint).
     #[must_use]
     pub fn hash(id: TraceId) -> u64 {
         hash(id)
     }
 
-    /// The [number](Self::fingerprint) of the trace with a [hash](Self::hash).
+    /// Converts the [hash](Self::hash) of a trace ID to its [fingerprint](Self::fingerprint).
     #[must_use]
     pub fn fingerprint_from_hash(hash: u64) -> u64 {
         hash >> (u64::BITS - Self::BITS)
@@ -111,8 +111,8 @@ fn encode_fingerprint(number: u64) -> [u8; FINGERPRINT_BYTES] {
     [a, b, c, d, e]
 }
 
-/// Part of the format. Ids need not be random: both halves are spread by odd constants (the fractions of the
-/// golden ratio and of the square root of 3), and the end is that of `SplitMix64`.
+/// Hashes a trace ID, which need not be random. The result is stored, so this function must never change.
+/// It multiplies the halves by odd constants (from the golden ratio and the square root of 3), then applies the `SplitMix64` finalizer.
 fn hash(id: TraceId) -> u64 {
     let (high, low) = id.0.split_at(8);
     let half = |bytes: &[u8]| u64::from_be_bytes(bytes.try_into().expect("half of sixteen"));
@@ -124,7 +124,7 @@ fn hash(id: TraceId) -> u64 {
     x ^ (x >> 31)
 }
 
-/// Base64 of all prefixes, one behind the other.
+/// Serializes the filter as one Base64 string of the concatenated fingerprints.
 impl Serialize for TraceFilter {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         to.serialize_str(&BASE64_STANDARD_NO_PAD.encode(self.0.as_flattened()))

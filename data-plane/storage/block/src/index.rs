@@ -1,6 +1,6 @@
-//! The `index` object: a header, a table of sections, the sections; every byte under a CRC.
+//! Reads and writes a block's `index` object: a header, a section table and the sections. A CRC covers every byte.
 //!
-//! The layout is described byte by byte in `docs/developers/block-format.md`; this file and its children are that page in code.
+//! `docs/developers/block-format.md` specifies the layout that this module and its submodules implement.
 
 pub(crate) mod column_directory;
 pub(crate) mod groups;
@@ -17,20 +17,20 @@ use crate::codec::{ByteReader, ByteWriter};
 use crate::meta::VERSION;
 
 const MAGIC: [u8; 8] = *b"TAKTIDX\n";
-/// Magic, version, block id, data size, tail size, tail CRC, number of sections.
+/// Size of the header: magic, version, block ID, data size, tail size, tail CRC and number of sections.
 const HEADER_BYTES: usize = 8 + 4 + 16 + 8 + 8 + 4 + 4;
-/// Kind, stored bytes, raw bytes, CRC of the stored bytes.
+/// Size of an entry in the section table: kind, compressed size, uncompressed size and CRC of the compressed bytes.
 const SECTION_ENTRY_BYTES: usize = 4 + 8 + 8 + 4;
-/// Sections compress well at a level whose cost is a few milliseconds a block.
+/// The zstd level for index sections. It compresses well and costs a few milliseconds per block.
 const LEVEL: i32 = 6;
-/// The trace table is mostly random IDs and times, which a higher level does not make smaller.
+/// The zstd level for the trace table, whose mostly random IDs and times do not shrink at higher levels.
 const TRACES_LEVEL: i32 = 1;
-/// A section may unpack to so many bytes, or to [`MAX_RATIO`] times its stored size if that is more.
+/// A section may decompress to this many bytes, or to [`MAX_RATIO`] times its compressed size if that is more.
 const MIN_DECOMPRESSED_LIMIT: usize = 1 << 20;
 const MAX_RATIO: usize = 64;
 
 named! {
-    /// The parts of an index, by the number they have in the file.
+    /// The sections of an index. The discriminant identifies the section in the file.
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
     #[repr(u32)]
     pub(crate) enum IndexSection {
@@ -40,12 +40,12 @@ named! {
         Scopes = 4 => "scopes",
         Catalogue = 5 => "catalogue",
         Values = 6 => "values",
-        /// Absent in the oldest blocks. Section 8, which earlier releases wrote, is ignored.
+        /// Corrections for spans that do not end at `start + duration`. Absent in the oldest blocks. The obsolete section 8 is ignored.
         Ends = 7 => "ends",
     }
 }
 
-/// What the index says of the files beside it.
+/// The header of an index: the format version, and the values that tie the index to its block and `data.parquet`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct IndexHeader {
     pub(crate) version: u32,
@@ -55,7 +55,7 @@ pub(crate) struct IndexHeader {
     pub(crate) tail_crc: u32,
 }
 
-/// Joins sections, given in the order of [`IndexSection::ALL`], to an index.
+/// Compresses `sections`, given in the order of [`IndexSection::ALL`], and assembles the `index` object.
 pub(crate) fn encode_index(header: &IndexHeader, sections: [Vec<u8>; 7]) -> Result<Bytes, Error> {
     let too_large = |_| Error::TooLarge("an index section cannot be compressed");
     let stored = (IndexSection::ALL.iter().zip(&sections))
@@ -83,7 +83,7 @@ pub(crate) fn encode_index(header: &IndexHeader, sections: [Vec<u8>; 7]) -> Resu
     Ok(out.0.into())
 }
 
-/// One zstd frame, and a skippable one behind it where the first is smaller than readers accept for so many bytes.
+/// Compresses a section into one zstd frame. Pads it with a skippable frame if readers would reject its compression ratio.
 fn compress_section(section: IndexSection, raw: &[u8]) -> std::io::Result<Vec<u8>> {
     const SKIPPABLE: u32 = 0x184d_2a50;
     let level = match section {
@@ -101,12 +101,12 @@ fn compress_section(section: IndexSection, raw: &[u8]) -> std::io::Result<Vec<u8
     Ok(out)
 }
 
-/// The most that so many stored bytes may unpack to.
+/// Returns the largest decompressed size that readers accept for a section of `stored` compressed bytes.
 fn max_decompressed_size(stored: usize) -> usize {
     MIN_DECOMPRESSED_LIMIT.max(stored.saturating_mul(MAX_RATIO))
 }
 
-/// An index whose header and checksums are sound; sections are unpacked on demand.
+/// An `index` object whose header and checksums are verified. Sections are decompressed on demand.
 #[derive(Debug)]
 pub(crate) struct IndexFile {
     pub(crate) header: IndexHeader,
@@ -177,7 +177,6 @@ impl IndexFile {
         found.map_or(0, |stored| usize::try_from(stored.raw).unwrap_or(0))
     }
 
-    /// The bytes of a section.
     pub(crate) fn decompress_section(
         &self,
         section: IndexSection,

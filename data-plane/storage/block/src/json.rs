@@ -1,8 +1,8 @@
-//! Attribute values as text that any Parquet reader can show and ours can take back exactly.
+//! Converts attribute values to and from JSON text without loss, so that any Parquet reader can display them.
 //!
-//! Arrays, key-value lists, bytes and empty values become OTLP/JSON (`{"arrayValue":…}`). A message
-//! that would not come back byte for byte (unknown fields, NaN payloads) is kept as `{"protobuf":"<base64>"}`,
-//! and so is one that is too long to be read by people: as a tree it takes hundreds of times its length.
+//! Arrays, key-value lists, bytes and empty values become OTLP/JSON (`{"arrayValue":…}`). A message that would not round-trip
+//! exactly (unknown fields, NaN payloads) is stored as `{"protobuf":"<base64>"}`. Very long messages are stored that way too,
+//! because their JSON tree can take hundreds of times their size in memory.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -11,7 +11,7 @@ use serde_json::value::RawValue;
 use serde_json::{Map, Number, Value as Json, json};
 use takt_trace::{Value, ValueRef};
 
-/// Longer messages are not written as OTLP/JSON.
+/// Maximum size of a protobuf message that is written as OTLP/JSON. Longer ones are written as Base64.
 const MAX_JSON_MESSAGE_BYTES: usize = 16 << 10;
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -58,7 +58,7 @@ struct KeyValue {
     value: Option<AnyValue>,
 }
 
-/// An encoded `AnyValue` as JSON text.
+/// Converts a protobuf-encoded `AnyValue` to JSON text.
 pub(crate) fn any_value_to_text(message: &[u8]) -> String {
     let short = (message.len() <= MAX_JSON_MESSAGE_BYTES).then_some(message);
     let exact = short.and_then(|short| {
@@ -69,7 +69,7 @@ pub(crate) fn any_value_to_text(message: &[u8]) -> String {
     exact.unwrap_or_else(|| json!({ "protobuf": STANDARD.encode(message) }).to_string())
 }
 
-/// The inverse of [`any_value_to_text`]; nothing if the text is none of its making.
+/// Parses the output of [`any_value_to_text`] back into a protobuf-encoded `AnyValue`. Returns `None` if the text is invalid.
 pub(crate) fn text_to_any_value(text: &str) -> Option<Vec<u8>> {
     json_to_message(&serde_json::from_str(text).ok()?)
 }
@@ -81,7 +81,7 @@ fn json_to_message(json: &Json) -> Option<Vec<u8>> {
     Some(json_to_any(json)?.encode_to_vec())
 }
 
-/// One value of an overflow object: plain JSON where that is exact, otherwise as [`any_value_to_text`] has it.
+/// Encodes a value for the overflow column: as a JSON scalar if that is lossless, otherwise like [`any_value_to_text`].
 pub(crate) fn attribute_to_json(value: ValueRef<'_>) -> String {
     let json = match value {
         ValueRef::String(text) => Json::from(text),
@@ -119,7 +119,7 @@ pub(crate) fn json_to_attribute(text: &RawValue) -> Option<Value> {
     }
 }
 
-/// A number that a JSON reader gives back bit for bit.
+/// Converts a float to a JSON number, or returns `None` if parsing that number would not restore the same bits.
 fn float_to_json(number: f64) -> Option<Json> {
     let json = Number::from_f64(number)?;
     let back: f64 = serde_json::from_str(&json.to_string()).ok()?;

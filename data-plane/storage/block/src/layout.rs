@@ -1,4 +1,4 @@
-//! The columns of `data.parquet`, derived from the catalogue alone: writer and reader agree by construction.
+//! Derives the columns of `data.parquet` from the column directory alone, so that the writer and the reader always agree.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,47 +14,47 @@ use crate::index::column_directory::{
 };
 use crate::meta::STRIPED_VERSION;
 
-/// A column that every block has: what reading, writing and the schema know of it.
+/// Describes a column that every block has, as opposed to an attribute column.
 #[derive(Debug)]
 pub(crate) struct FixedColumn {
     pub(crate) name: &'static str,
-    /// What a reader asks for to get it; nothing where the index says the same.
+    /// The projection columns that require this column. Empty if readers get the same data from the index.
     pub(crate) part_of: &'static [Column],
     pub(crate) source: ColumnSource,
 }
 
-/// How the span columns hold the values of a column. Its type, nulls and encoding follow from this.
+/// Where `SpanColumns` stores the values of a fixed column. Determines the column's Parquet type, nullability and encoding.
 #[derive(Debug)]
 pub(crate) enum ColumnSource {
     /// The id of each span's trace.
     OfTrace,
     TraceIds(ColumnAccessor<Vec<TraceId>>),
     SpanIds(ColumnAccessor<Vec<SpanId>>),
-    /// Null where zero.
+    /// The parent span IDs. A zero ID is stored as null.
     ParentIds,
-    /// Rows of the block in memory, places within the trace in the file.
+    /// The row of each span's parent: relative to the block in memory, and relative to the trace in the file.
     ParentRows,
     U8(ColumnAccessor<Vec<u8>>),
     U64(ColumnAccessor<Vec<u64>>),
-    /// Rows of a table that has as many as its column.
+    /// Row numbers in the resource or scope table. The second accessor is a column of that table, which gives its length.
     Rows(ColumnAccessor<Vec<u32>>, ColumnAccessor<Vec<u32>>),
-    /// Null where there is none.
+    /// Optional integers, stored as null where absent.
     Numbers(ColumnAccessor<SparseColumn<u32>>),
     Names(ColumnAccessor<Vec<u32>>, ColumnAccessor<Dict>),
-    /// Names of each span's scope.
+    /// A string field of each span's instrumentation scope, as dictionary codes and their dictionary.
     OfScope(ColumnAccessor<Vec<u32>>, ColumnAccessor<Dict>),
-    /// Null where there is none.
+    /// Optional strings, as dictionary codes and their dictionary. Stored as null where absent.
     Texts(ColumnAccessor<SparseColumn<u32>>, ColumnAccessor<Dict>),
 }
 
-/// A place in the span columns.
+/// Shared and mutable accessors for one field of `SpanColumns`.
 #[derive(Debug)]
 pub(crate) struct ColumnAccessor<T> {
     pub(crate) of: fn(&SpanColumns) -> &T,
     pub(crate) of_mut: fn(&mut SpanColumns) -> &mut T,
 }
 
-/// Rows of name, part of, and held with its places in the span columns.
+/// Builds a `FixedColumn` slice from lines of the form `name | projection column | source(fields of SpanColumns);`.
 macro_rules! columns {
     ($($name:literal | $($part_of:ident)? | $source:ident $(($($($field:ident).+),+))?;)+) => {
         &[$(FixedColumn {
@@ -114,24 +114,23 @@ impl ColumnSource {
         }
     }
 
-    /// Whether memory has a value only where the file has one.
+    /// Whether the in-memory column is a `SparseColumn`, which has no entries for null rows.
     const fn is_sparse(&self) -> bool {
         matches!(self, Self::Numbers(_) | Self::Texts(..))
     }
 }
 
-/// What a leaf column holds.
+/// The data that a Parquet leaf column stores.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum LeafContent {
-    /// Of spans, events or links.
+    /// A built-in field of spans, events or links.
     Fixed(AttributeScope, &'static FixedColumn),
-    /// The values of one type of a key, both by their place in the catalogue.
+    /// The values of one type of one attribute key. The `usize` is the key's index in the column directory.
     Attr(AttributeScope, usize, AttributeType),
-    /// The values of rare keys, a JSON object a row.
+    /// The values of rare attribute keys, as one JSON object per row.
     Overflow(AttributeScope),
 }
 
-/// The type of a leaf column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LeafType {
     Id(i32),
@@ -146,7 +145,7 @@ pub(crate) enum LeafType {
 
 #[derive(Debug, Clone)]
 pub(crate) struct LeafColumn {
-    /// Unique among the columns, or within the event or link.
+    /// The column's name, which is unique among the top-level columns or within the event or link struct.
     pub(crate) name: String,
     pub(crate) content: LeafContent,
     pub(crate) leaf_type: LeafType,
@@ -154,7 +153,7 @@ pub(crate) struct LeafColumn {
 }
 
 impl LeafColumn {
-    /// The list column it is in, if any.
+    /// Returns the name of the list column (`events` or `links`) that contains this leaf, if any.
     pub(crate) fn parent_list(&self) -> Option<&'static str> {
         match self.scope() {
             AttributeScope::Event => Some("events"),
@@ -178,7 +177,7 @@ impl LeafColumn {
         matches!(self.content, LeafContent::Fixed(AttributeScope::Span, fixed) if !fixed.source.is_sparse())
     }
 
-    /// The path Parquet knows it by.
+    /// Returns the column's path in the Parquet schema.
     pub(crate) fn path(&self) -> Vec<String> {
         match self.parent_list() {
             None => vec![self.name.clone()],
@@ -240,12 +239,12 @@ impl ColumnLayout {
         Self { leaves }
     }
 
-    /// The Arrow schema to write with: text columns come as dictionaries.
+    /// Returns the Arrow schema for writing, in which all text columns are dictionary arrays.
     pub(crate) fn write_schema(&self) -> SchemaRef {
         self.schema(|_| dictionary_type())
     }
 
-    /// The Arrow schema to read with: codes where the pages hold nothing else, views elsewhere.
+    /// Returns the Arrow schema for reading: dictionary arrays for dictionary-encoded text columns, string views for other text.
     pub(crate) fn read_schema(&self, codings: &[ColumnEncoding]) -> Result<SchemaRef, Error> {
         if codings.len() != self.leaves.len() {
             return Err(Error::corrupt_index(
@@ -277,7 +276,7 @@ impl ColumnLayout {
     }
 }
 
-/// The element of a list of events or links.
+/// Returns the Arrow field for an element of the `events` or `links` list.
 pub(crate) fn list_element_field(children: Fields) -> Arc<Field> {
     Arc::new(Field::new("element", DataType::Struct(children), false))
 }
@@ -344,7 +343,7 @@ fn add_fixed_leaves(
     fixed.iter().map(|fixed| fixed.name.to_owned()).collect()
 }
 
-/// The name itself, or with a tick for each column that has it already.
+/// Appends apostrophes to `name` until it is not in `names`, then inserts it there and returns it.
 fn unique_column_name(names: &mut BTreeSet<String>, mut name: String) -> String {
     while !names.insert(name.clone()) {
         name.push('\'');

@@ -1,4 +1,4 @@
-//! `meta.json`: what a block list needs to know of a block, in the keys of Tempo's own meta.
+//! A block's `meta.json`: the metadata needed to list and prune blocks. It extends Tempo's format, and uses the same keys.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -23,11 +23,11 @@ pub(crate) const STRIPED_VERSION: u32 = 3;
 /// The version of new blocks without stripes.
 pub(crate) const UNSTRIPED_VERSION: u32 = 2;
 
-/// A group of a block in one of Tempo's formats has about so many bytes, or spans where those are known, at most.
+/// Target size in bytes of the groups in which a vParquet block is read. `GROUP_SPANS` also applies if the span count is known.
 const GROUP_BYTES: u64 = 16 << 20;
 const GROUP_SPANS: u64 = 128 << 10;
 
-/// What `format` says in a meta.
+/// Returns the value of the `format` key in `meta.json` for a block format.
 pub(crate) const fn format_name(format: BlockFormat) -> &'static str {
     match format {
         BlockFormat::Native => FORMAT,
@@ -50,28 +50,28 @@ pub fn covering_range(ranges: impl IntoIterator<Item = TimeRange>) -> Option<Tim
     })
 }
 
-/// What the caller knows of the block to be written.
+/// The metadata that the caller supplies for a new block.
 #[derive(Debug, Clone)]
 pub struct BlockSpec {
     pub block: BlockId,
     pub tenant: TenantId,
     pub format: BlockFormat,
-    /// The journal records whose spans the block holds, if it was cut from a journal.
+    /// The journal records whose spans the block contains, if it was built from a journal.
     pub journal: Option<JournalRange>,
-    /// When the first and the last of its spans came in, if that is known.
+    /// The arrival times of the block's first and last spans, if known.
     pub arrived: Option<TimeRange>,
-    /// How often its spans have been rewritten; 0 for a block fresh from the journal.
+    /// How many times the block's spans have been rewritten; 0 for a block built directly from the journal.
     pub compaction_level: u32,
-    /// The blocks whose spans it has.
+    /// The blocks that this block replaces, because it was built from their spans.
     pub replaces: Vec<BlockId>,
-    /// When to look at it again, if it is kept longer than others of its tenant.
+    /// When retention must check the block again. Set only if the block is kept longer than the tenant's other blocks.
     pub expires: Option<UnixNano>,
     /// See [`NativeMeta::origins`].
     pub origins: Vec<BlockId>,
 }
 
 impl BlockSpec {
-    /// A new native block, of which nothing more is known.
+    /// Creates the spec of a native block with all optional metadata unset.
     #[must_use]
     pub fn new(block: BlockId, tenant: TenantId) -> Self {
         Self {
@@ -88,19 +88,19 @@ impl BlockSpec {
     }
 }
 
-/// Journal offsets, `to` excluded.
+/// A range of journal offsets, from `from` (inclusive) to `to` (exclusive).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JournalRange {
-    /// Which journal it was; early blocks do not tell.
+    /// The ID of the journal. Absent in blocks from early releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log: Option<Uuid>,
     pub from: u64,
     pub to: u64,
 }
 
-/// See [`BlockMeta::key`].
+/// Identifies a block across all tenants. See [`BlockMeta::key`].
 pub type BlockKey = (TenantId, BlockId);
-/// See [`BlockMeta::stripe_key`].
+/// Identifies a stripe across all tenants. See [`BlockMeta::stripe_key`].
 pub type StripeKey = (TenantId, StripeId);
 
 /// The metadata of one block, or of one [stripe](StripeLocation) of a block. Unknown keys are ignored when read.
@@ -111,36 +111,36 @@ pub struct BlockMeta {
     pub block: BlockId,
     #[serde(rename = "tenantID")]
     pub tenant: TenantId,
-    /// Earliest start and latest end of its traces, but for the [strays](NativeMeta::strays).
+    /// The earliest start of the block's traces; `end` is the latest end. Both exclude [stray traces](NativeMeta::strays).
     #[serde(rename = "startTime", with = "time")]
     pub start: UnixNano,
     #[serde(rename = "endTime", with = "time")]
     pub end: UnixNano,
-    /// Traces.
+    /// Number of traces in the block.
     #[serde(rename = "totalObjects")]
     pub traces: u64,
-    /// Bytes of `data.parquet`.
+    /// Size of `data.parquet` in bytes.
     pub size: u64,
     #[serde(rename = "compactionLevel")]
     pub compaction_level: u32,
-    /// 0 in Tempo's formats.
+    /// Unused by Takt and present only for compatibility with Tempo. It is 0 in vParquet blocks.
     #[serde(
         rename = "indexPageSize",
         default,
         skip_serializing_if = "Option::is_none"
     )]
     pub index_page_size: Option<u32>,
-    /// Row groups.
+    /// Number of row groups in `data.parquet`.
     #[serde(rename = "totalRecords")]
     pub groups: u32,
-    /// How many objects `bloom-N` there are, in Tempo's formats.
+    /// Number of bloom filter objects (`bloom-N`) of a vParquet block.
     #[serde(
         rename = "bloomShards",
         default,
         skip_serializing_if = "Option::is_none"
     )]
     pub bloom_shards: Option<u32>,
-    /// Bytes of the Parquet footer proper.
+    /// Size of the Parquet footer in bytes, excluding the page index.
     #[serde(rename = "footerSize")]
     pub footer_size: u32,
     #[serde(
@@ -149,76 +149,76 @@ pub struct BlockMeta {
         skip_serializing_if = "Vec::is_empty"
     )]
     pub dedicated_columns: Vec<DedicatedColumnSpec>,
-    /// 1: a span is in one block. Of the ingesters of Tempo 2 it is 0, and each span was written three times.
+    /// 1 if each span was written once. 0 in blocks from Tempo 2 ingesters, which wrote each span three times.
     #[serde(rename = "replicationFactor", default)]
     pub replication_factor: u32,
-    /// Of a block that Tempo wrote nothing is known here, and the version is 0.
+    /// Takt's additional metadata. For a block that Tempo wrote, it has default values and version 0.
     #[serde(default)]
     pub takt: NativeMeta,
 }
 
-/// Before the checksum at the end of a `meta.json`.
+/// The text that precedes the checksum at the end of `meta.json`.
 const CHECKSUM_PREFIX: &[u8] = b",\"crc\":\"";
 
-/// How a `meta.json` ends that begins with `text`.
+/// Returns the end of a `meta.json` that begins with `text`: the checksum field and the closing brace.
 fn checksum_suffix(text: &[u8]) -> Vec<u8> {
     let crc = format!("{:08x}\"}}", crc32fast::hash(text));
     [CHECKSUM_PREFIX, crc.as_bytes()].concat()
 }
 
-/// What only Takt says of a block.
+/// The block metadata that Takt adds to Tempo's format, under the key `takt`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct NativeMeta {
     pub version: u32,
     pub spans: u64,
-    /// Bytes of memory that the columns of its spans take; early blocks do not say.
+    /// Size in bytes of the block's span columns in memory. Absent in blocks from early releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory: Option<u64>,
-    /// Bytes of `index`.
+    /// Size of the `index` object in bytes.
     pub index_size: u64,
-    /// Bytes at the end of `data.parquet` that a reader must have: page index and footer. For a striped block: bytes of its
-    /// [head](BlockMeta::stripe_list_range). The head has no key of its own, because release e206c8d0 drops unknown keys from the tenant's index.
+    /// Size of the page index and footer at the end of `data.parquet`. For a striped block, the size of its
+    /// [stripe list](BlockMeta::stripe_list_range) instead: release e206c8d0 would drop a new key from the tenant's index.
     pub tail_size: u64,
-    /// CRC-32 of all of `data.parquet`; early blocks have none.
+    /// CRC-32 of the whole `data.parquet`. Absent in blocks from early releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub crc: Option<u32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub journal: Option<JournalRange>,
-    /// When its spans came in.
+    /// The arrival times of the block's first and last spans.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "range")]
     pub arrived: Option<TimeRange>,
-    /// The earliest and the latest start of its spans, whatever their clocks were.
+    /// The earliest and latest span start times, including those from senders with wrong clocks.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "range")]
     pub starts: Option<TimeRange>,
     /// The start times of the spans that start after `end`, because their sender's clock was ahead.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "range")]
     pub future_starts: Option<TimeRange>,
-    /// From the earliest start to the latest end of traces that lie more than a day before they came in. One
-    /// clock that is wrong by years does not make the block one of all those years.
+    /// The time range of *stray* traces, whose timestamps are more than a day before their arrival.
+    /// It is stored separately so that one wrong clock does not stretch the block's time range over years.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "range")]
     pub strays: Option<TimeRange>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replaces: Vec<BlockId>,
-    /// Whether it has only some of the spans of what it replaces, and a later block the last.
+    /// Whether this block has only some of the spans of the blocks in `replaces`, and a later block has the rest.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_part: bool,
     /// The blocks from which retention took this block's traces, even through several rewrites. Restoring them makes this block redundant.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub origins: Vec<BlockId>,
-    /// When to look at it again, if it is kept longer than others of its tenant; Unix nanoseconds.
+    /// When retention must check the block again. Set only if the block is kept longer than the tenant's other blocks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<UnixNano>,
-    /// Of a foreign block, which may be written anew under its id: when the `meta.json` that was read was stored; Unix nanoseconds.
+    /// For a block from another program, the modification time of its `meta.json`. Detects a rewrite under the same block ID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stored: Option<UnixNano>,
-    /// Absent in early blocks and in Tempo's: those may hold any trace.
+    /// The filter of the block's trace IDs. Absent in early blocks and in Tempo's, which may therefore contain any trace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub filter: Option<TraceFilter>,
-    /// Absent where no sampler has seen a span, and in early blocks.
+    /// The sampling decision of each trace. Absent if no span records a decision, and in blocks from early releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decisions: Option<SamplingDecisionIndex>,
-    /// Absent in striped blocks and in the blocks of earlier releases.
+    /// Hints for finding traces that also have spans in other blocks. Absent in striped blocks and those of earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub split_hints: Option<SplitHints>,
     /// Whether `filter`, `decisions` and `split_hints` were left out to save memory, and can be read from the store.
@@ -230,13 +230,13 @@ pub struct NativeMeta {
 }
 
 impl BlockMeta {
-    /// What tells it from all other blocks. An id alone does not: a directory that is copied to another tenant keeps it.
+    /// Returns the tenant and block ID. The ID alone is not unique, because a block copied to another tenant keeps its ID.
     #[must_use]
     pub fn key(&self) -> BlockKey {
         (self.tenant.clone(), self.block)
     }
 
-    /// Identifies a stripe among all of its tenant. A block without stripes counts as its stripe 0.
+    /// Returns the ID of this stripe within its tenant. A block without stripes counts as stripe 0.
     #[must_use]
     pub fn stripe_id(&self) -> StripeId {
         StripeId {
@@ -245,7 +245,7 @@ impl BlockMeta {
         }
     }
 
-    /// Identifies a stripe among those of all tenants.
+    /// Returns a key that identifies this stripe across all tenants.
     #[must_use]
     pub fn stripe_key(&self) -> StripeKey {
         (self.tenant.clone(), self.stripe_id())
@@ -257,13 +257,13 @@ impl BlockMeta {
         self.takt.version >= STRIPED_VERSION && self.takt.stripe.is_none()
     }
 
-    /// Returns the bytes at the end of `index` that list the stripes of a striped block.
+    /// Returns the byte range at the end of `index` that lists the stripes of a striped block.
     #[must_use]
     pub fn stripe_list_range(&self) -> Range<u64> {
         self.takt.index_size.saturating_sub(self.takt.tail_size)..self.takt.index_size
     }
 
-    /// Whether it has a trace filter, in memory or in the store. Early blocks and Tempo's have none.
+    /// Whether the block has a trace filter, in memory or in the store. Early blocks and Tempo's blocks have none.
     #[must_use]
     pub fn has_trace_filter(&self) -> bool {
         self.takt.filter.is_some() || self.takt.is_filter_omitted
@@ -278,17 +278,19 @@ impl BlockMeta {
         }
     }
 
-    /// Orders blocks by when their first spans came in.
+    /// Returns a key that sorts blocks by the arrival time of their first span.
     #[must_use]
     pub fn arrival_sort_key(&self) -> (Option<UnixNano>, BlockId) {
         let first = self.takt.arrived.map(|arrived| arrived.start);
         (first, self.block)
     }
 
+    /// Parses a `meta.json` that Takt or Tempo wrote.
+    ///
     /// # Errors
-    /// When the text is not a meta of a format that can be read.
+    /// When the text is invalid, does not match its checksum, or names an unsupported format or version.
     pub fn from_json(text: &[u8]) -> Result<Self, Error> {
-        /// Read first, so that a block of another format is named as such.
+        /// Only the `format` key. It is parsed first so that an unsupported format gets its own error.
         #[derive(Deserialize)]
         struct FormatFieldOnly {
             format: String,
@@ -320,7 +322,7 @@ impl BlockMeta {
         }
     }
 
-    /// The text of `meta.json`. It ends with a checksum of all that is before.
+    /// Serializes the metadata as `meta.json`. The last field is a checksum of the preceding text.
     #[must_use]
     pub fn to_json(&self) -> Vec<u8> {
         let mut text = serde_json::to_vec(self).expect("text and numbers serialise");
@@ -335,13 +337,13 @@ impl BlockMeta {
         parse_format(&self.format).unwrap_or_default()
     }
 
-    /// Whether another program wrote it, which is Tempo.
+    /// Whether the block was written by Tempo rather than by Takt.
     #[must_use]
     pub fn is_written_by_tempo(&self) -> bool {
         self.takt.version == 0 || self.block.is_from_other_program()
     }
 
-    /// In how many groups it is read, at most.
+    /// Returns an upper bound on the number of row groups that a reader divides the block into.
     #[must_use]
     pub fn max_row_group_count(&self) -> u32 {
         if self.block_format() == BlockFormat::Native {
@@ -354,13 +356,13 @@ impl BlockMeta {
         u32::try_from(groups.clamp(1, self.traces.clamp(1, 1 << 16))).expect("of 17 bits at most")
     }
 
-    /// Returns the time range of its traces, and that of its [strays](NativeMeta::strays) if it has any.
+    /// Returns the time range of the block's traces, followed by that of its [stray traces](NativeMeta::strays), if any.
     pub fn time_ranges(&self) -> impl Iterator<Item = TimeRange> + use<> {
         let (start, end) = (self.start, self.end);
         std::iter::once(TimeRange { start, end }).chain(self.takt.strays)
     }
 
-    /// Whether a trace of it may lie in a time.
+    /// Whether the block may contain a trace that overlaps `time`.
     #[must_use]
     pub fn overlaps(&self, time: TimeRange) -> bool {
         self.time_ranges().any(|it| time.overlaps(it.start, it.end))
@@ -391,26 +393,26 @@ impl BlockMeta {
         self.overlaps(time) || future.is_some_and(|it| time.overlaps(it.start, it.end))
     }
 
-    /// Whether all of its traces lie within a time range.
+    /// Whether all traces of the block lie within `time`.
     #[must_use]
     pub fn is_within(&self, time: TimeRange) -> bool {
         self.time_ranges()
             .all(|it| time.contains(it.start) && time.contains(it.end))
     }
 
-    /// Whether it may hold a trace; false is certain.
+    /// Whether the block may contain the trace. There are false positives, but no false negatives.
     #[must_use]
     pub fn may_contain(&self, trace: TraceId) -> bool {
         let filter = self.takt.filter.as_ref();
         filter.is_none_or(|filter| filter.may_contain(trace))
     }
 
-    /// Those that [may hold](Self::may_contain) a trace, in their order.
+    /// Returns the blocks of `all` that [may contain](Self::may_contain) the trace, in their original order.
     pub fn candidates_for_trace(
         all: &[Arc<Self>],
         trace: TraceId,
     ) -> impl Iterator<Item = &Arc<Self>> {
-        /// Asked one after the other, each filter waits for memory by itself.
+        /// Number of filters that are prefetched together, so that their cache misses overlap.
         const AT_ONCE: usize = 32;
         all.chunks(AT_ONCE).flat_map(move |some| {
             let filters = some.iter().filter_map(|meta| meta.takt.filter.as_ref());
@@ -419,14 +421,14 @@ impl BlockMeta {
         })
     }
 
-    /// What sampling decided about a trace that it may hold; none if only the spans can tell.
+    /// Returns the indexed sampling decision for a trace, or `None` if the caller must read the trace's spans to find it.
     #[must_use]
     pub fn sampling_decision(&self, trace: TraceId) -> Option<StoredSamplingDecision> {
         let decisions = self.takt.decisions.as_ref()?;
         decisions.get(self.takt.filter.as_ref()?, trace)
     }
 
-    /// Bytes held for its traces.
+    /// Returns the memory in bytes used by the trace filter, the split hints and the sampling decisions.
     #[must_use]
     pub fn memory(&self) -> usize {
         self.takt.filter.as_ref().map_or(0, TraceFilter::memory)
@@ -447,7 +449,7 @@ impl BlockMeta {
         meta
     }
 
-    /// Where in `data.parquet` the bytes are that [`crate::NativeBlock::parse`] needs.
+    /// Returns the byte range of the page index and footer in `data.parquet`, which [`crate::NativeBlock::parse`] needs.
     #[must_use]
     pub fn parquet_metadata_range(&self) -> Range<u64> {
         self.size.saturating_sub(self.takt.tail_size)..self.size
@@ -488,7 +490,7 @@ pub(crate) mod range {
     }
 }
 
-/// RFC 3339 with as many digits as the moment needs.
+/// Serializes a timestamp as RFC 3339, with as many fractional digits as it needs.
 mod time {
     use super::*;
 

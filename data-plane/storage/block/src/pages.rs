@@ -1,4 +1,4 @@
-//! Where the pages of `data.parquet` lie, from its footer and page index.
+//! Locates the pages of `data.parquet` from its footer and page index.
 
 use std::ops::Range;
 
@@ -9,11 +9,10 @@ use parquet::file::metadata::{
 
 use crate::Error;
 
-/// One page of a column in a row group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PageLocation {
     pub(crate) bytes: Range<u64>,
-    /// The rows of the group it holds; all of them for a dictionary.
+    /// The rows that the page covers, relative to the row group. A dictionary page covers all rows.
     pub(crate) rows: Range<u32>,
     pub(crate) dictionary: bool,
 }
@@ -29,7 +28,7 @@ pub(crate) fn parse_footer(tail: &Bytes, size: u64) -> Result<ParquetMetaData, E
     reader.finish().map_err(Error::FooterDecode)
 }
 
-/// The first byte of the page index, from where on a reader needs the file's end.
+/// Returns the file offset at which the page index begins. A reader needs all bytes from there to the end of the file.
 pub(crate) fn page_index_start(footer: &ParquetMetaData) -> Option<u64> {
     footer
         .row_groups()
@@ -41,8 +40,8 @@ pub(crate) fn page_index_start(footer: &ParquetMetaData) -> Option<u64> {
         .and_then(|offset| u64::try_from(offset).ok())
 }
 
-/// The pages of one column chunk in file order, its dictionary (if any) first. They must be in order,
-/// hold every row once, and end before `data_end`.
+/// Returns the pages of one column chunk in file order, starting with the dictionary page, if any.
+/// Fails unless the pages are in order, cover every row once, and end before `data_end`.
 pub(crate) fn locate_pages(
     footer: &ParquetMetaData,
     data_end: u64,
@@ -103,7 +102,7 @@ pub(crate) fn locate_pages(
     Ok(pages)
 }
 
-/// Where a column chunk lies. The `parquet` crate's own answer panics on negative numbers.
+/// Returns the validated byte range of a column chunk. The `parquet` crate's equivalent panics on negative numbers.
 pub(crate) fn column_chunk_range(
     column: &ColumnChunkMetaData,
     data_end: u64,
@@ -122,7 +121,7 @@ pub(crate) fn column_chunk_range(
     Ok(start..end)
 }
 
-/// Ascending, with those that touch as one.
+/// Sorts byte ranges and merges those that overlap or are adjacent.
 pub(crate) fn coalesce_ranges(mut ranges: Vec<Range<u64>>) -> Vec<Range<u64>> {
     ranges.sort_unstable_by_key(|range| range.start);
     ranges.dedup_by(|next, range| {

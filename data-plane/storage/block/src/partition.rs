@@ -25,22 +25,22 @@ pub struct IndexPartition {
     /// The format version. It is 0 in partitions of release 613eef3b, which have the layout of version 1.
     #[serde(default)]
     pub version: u32,
-    /// A UUID of version 7, so it contains the time of creation.
+    /// The partition's ID. It is a version 7 UUID, so it contains the creation time.
     pub id: PartitionId,
     /// Size and CRC-32 of the whole object.
     pub size: u64,
     pub crc: u32,
-    /// The stripes of these blocks are numbered consecutively. A [`Posting`] refers to a stripe by that number.
+    /// The indexed blocks. Their stripes are numbered consecutively, and a [`Posting`] refers to a stripe by that number.
     pub blocks: Vec<IndexedBlock>,
     /// Maps the hash of a trace id to the stripes that have the trace.
     pub traces: SortedPostingRun,
     /// Maps the hash of an attribute value, or of a linked trace id, to the stripes that have it.
     pub values: SortedPostingRun,
     pub compared: ComparisonCoverage,
-    /// Whether its [rootless traces](crate::SplitHints::rootless) were too many to look up in the other partitions.
+    /// Whether this partition had too many [rootless traces](crate::SplitHints::rootless) to look them up in the others.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_unchecked_traces: bool,
-    /// Also has lists for blocks of other partitions that share traces with this one.
+    /// The lists of split traces per block, including blocks of other partitions that share traces with this one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub splits: Vec<SplitTraceLists>,
 }
@@ -53,23 +53,23 @@ pub struct IndexedBlock {
     pub traces: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollup: Option<Extent>,
-    /// The fine histograms and the activity of services of the rollup.
+    /// The location of the rollup's detail, which contains the fine histograms and the service activity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollup_detail: Option<Extent>,
-    /// Set if the block has sampled traces.
+    /// The range of times and policy versions of the block's sampling decisions, if it has any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decisions: Option<SamplingDecisionBounds>,
-    /// Set once the block has left the catalogue. If it returns, it is indexed again: later partitions were not compared with it.
+    /// Whether the block was removed from the catalogue. A restored block is indexed again, because later partitions ignored it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_removed: bool,
 }
 
-/// Which of the partitions that existed at the time a partition was compared with, to find split traces.
+/// How thoroughly a partition was compared with the older partitions to find split traces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ComparisonCoverage {
     All,
-    /// Only the stripes that its [hints](crate::SplitHints) point to. That finds every span that is stored twice.
+    /// Only the stripes that the [hints](crate::SplitHints) point to were compared. This still finds every duplicated span.
     Overlapping,
     /// There were too many split traces to list, so queries compare the blocks themselves.
     Nothing,
@@ -80,7 +80,7 @@ pub enum ComparisonCoverage {
 pub struct SplitTraceLists {
     pub block: BlockId,
     pub all: Extent,
-    /// Only the traces that have a span in several places.
+    /// The location of a second list, with only the traces that have duplicated spans.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copied: Option<Extent>,
     /// The time range that covers all parts of the listed traces. Absent in partitions of version 0.
@@ -93,10 +93,10 @@ pub struct SplitTraceLists {
 }
 
 impl IndexPartition {
-    /// The version that this build writes. It ignores partitions of later versions.
+    /// The partition format version that this build writes. Partitions with a later version are ignored.
     pub const VERSION: u32 = 1;
 
-    /// Whether its lists may lack traces whose parts are far apart in time.
+    /// Whether the partition's lists of split traces may omit traces whose parts are far apart in time.
     #[must_use]
     pub fn may_lack_split_traces(&self) -> bool {
         self.compared == ComparisonCoverage::Overlapping

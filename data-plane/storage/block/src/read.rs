@@ -1,4 +1,4 @@
-//! A block opened from its meta, its index and the end of its data; spans by row group and projection.
+//! Opens a native block from its metadata, index and Parquet footer, and reads selected columns of its row groups.
 
 mod check;
 mod columns;
@@ -33,13 +33,13 @@ use crate::{Error, pages};
 pub use fetch::FetchedRanges;
 pub use reuse::ColumnReusePlan;
 
-/// A block ready to be asked.
+/// An open native block: the parsed index and Parquet footer. The caller fetches the data pages.
 #[derive(Debug)]
 pub struct NativeBlock {
     meta: BlockMeta,
     index: IndexFile,
     groups: Vec<RowGroupMeta>,
-    /// First trace and first row of each group; one more at the end.
+    /// The first trace number and first row of each row group, followed by the total numbers of traces and rows.
     group_starts: Vec<(u32, u32)>,
     traces: BlockTraceTable,
     resources: ResourceTable,
@@ -48,32 +48,34 @@ pub struct NativeBlock {
     ends_before: SparseColumn<u64>,
     catalogue: ColumnDirectory,
     layout: ColumnLayout,
-    /// Says of no column that it is packed; `compressed` (by group and leaf column) does.
+    /// The Parquet metadata, altered to declare all columns uncompressed. `compressed[group][leaf]` has the real setting.
     parquet: ArrowReaderMetadata,
     compressed: Vec<Vec<bool>>,
     values: OnceLock<DistinctValues>,
     summaries: OnceLock<TraceSummaries>,
 }
 
-/// Where a trace is.
+/// The position of a trace within a block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TraceLocation {
     /// The trace's number in the block.
     pub trace: u32,
     pub group: usize,
-    /// Its rows, counted from the start of the group.
+    /// The trace's rows, relative to the start of the row group.
     pub rows: Range<u32>,
 }
 
 impl NativeBlock {
-    /// The bytes at the end of `data.parquet` that [`NativeBlock::parse`] takes as `footer`.
+    /// Returns the byte range at the end of `data.parquet` that [`NativeBlock::parse`] takes as `footer`.
     #[must_use]
     pub fn footer_range(meta: &BlockMeta) -> Range<u64> {
         meta.parquet_metadata_range()
     }
 
+    /// Opens a block from its metadata, its `index` object and the bytes of `footer_range`.
+    ///
     /// # Errors
-    /// When one of the three does not fit the others, is damaged, or is of a version to come.
+    /// When the three inputs do not match each other, are damaged, or have an unsupported version.
     pub fn parse(meta: BlockMeta, index: &Bytes, footer: &Bytes) -> Result<Self, Error> {
         let index_file = IndexFile::parse(index)?;
         check::check_index_and_footer(&meta, &index_file, footer)?;
@@ -125,7 +127,7 @@ impl NativeBlock {
         self.parquet.metadata()
     }
 
-    /// Bytes held in memory, for the cache's budget.
+    /// Estimates the memory in bytes that the open block uses, for the cache's size limit.
     #[must_use]
     pub fn memory(&self) -> usize {
         let pages: usize = self.groups.iter().flat_map(|group| &group.pages).count();
@@ -154,7 +156,7 @@ impl NativeBlock {
         self.groups.get(group).map_or(0, |group| group.rows)
     }
 
-    /// From the earliest start to the latest end of a row group's spans.
+    /// Returns the time range from the earliest span start to the latest span end in a row group.
     #[must_use]
     pub fn group_time_range(&self, group: usize) -> TimeRange {
         self.groups
@@ -176,13 +178,13 @@ impl NativeBlock {
         self.traces.len()
     }
 
-    /// The ids of all traces, by their number in the block.
+    /// Returns the IDs of all traces, indexed by trace number.
     #[must_use]
     pub fn trace_ids(&self) -> &[TraceId] {
         &self.traces.id
     }
 
-    /// When they began, in nanoseconds since the Unix epoch.
+    /// Returns the start time of each trace in Unix nanoseconds, indexed by trace number.
     #[must_use]
     pub fn trace_starts(&self) -> &[u64] {
         &self.traces.start
@@ -193,6 +195,8 @@ impl NativeBlock {
         self.traces.find(id).map(|trace| self.locate(trace))
     }
 
+    /// Returns the row group and the rows of the trace with this number.
+    ///
     /// # Panics
     /// When the block has no such trace.
     #[must_use]
@@ -207,7 +211,7 @@ impl NativeBlock {
         }
     }
 
-    /// The traces of a row group by their number in the block.
+    /// Returns the range of trace numbers that a row group contains.
     #[must_use]
     pub fn row_group_trace_range(&self, group: usize) -> Range<u32> {
         match (

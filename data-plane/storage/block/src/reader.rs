@@ -7,7 +7,7 @@ use takt_trace::{Projection, SpanColumns};
 
 use crate::{BlockMeta, Error, FetchedRanges, NativeBlock, TraceFilter, TraceLocation, vparquet};
 
-/// What all formats can do. A *group* has whole traces: a row group of a native block, an even share of the traces of one of Tempo's.
+/// An open block of any format, read in *groups* of whole traces: native row groups, or equal slices of a vParquet block's traces.
 #[derive(Debug)]
 pub enum BlockReader {
     Native(Box<NativeBlock>),
@@ -18,7 +18,7 @@ pub enum BlockReader {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum RowSelector {
     All,
-    /// Those of whole traces, ascending. Of Tempo's formats, the traces between them are read, too.
+    /// Ascending row ranges that cover whole traces. For vParquet blocks, the traces between the ranges are read too.
     Ranges(Vec<Range<u32>>),
 }
 
@@ -33,7 +33,7 @@ impl RowSelector {
     }
 }
 
-/// The same call of either.
+/// Evaluates the same expression for either variant of `BlockReader`.
 macro_rules! either {
     ($reader:expr, $opened:ident => $call:expr) => {
         match $reader {
@@ -44,7 +44,7 @@ macro_rules! either {
 }
 
 impl BlockReader {
-    /// The index that tells of keys, values and traces without reading columns. Tempo's blocks have none.
+    /// Returns the native block, whose index lists keys, values and traces. Returns `None` for a vParquet block.
     #[must_use]
     pub fn as_native(&self) -> Option<&NativeBlock> {
         match self {
@@ -58,13 +58,13 @@ impl BlockReader {
         either!(self, opened => opened.meta())
     }
 
-    /// Bytes held in memory, for the cache's budget.
+    /// Estimates the memory in bytes that the open block uses, for the cache's size limit.
     #[must_use]
     pub fn memory(&self) -> usize {
         either!(self, opened => opened.memory())
     }
 
-    /// The columns of `data.parquet`, and the bytes that each takes there.
+    /// Returns the path and the compressed size in bytes of each column of `data.parquet`.
     #[must_use]
     pub fn column_bytes(&self) -> Vec<(String, u64)> {
         let parquet = either!(self, opened => opened.parquet());
@@ -81,7 +81,7 @@ impl BlockReader {
             .collect()
     }
 
-    /// The number of groups; [`BlockMeta::max_row_group_count`] at most.
+    /// Returns the number of row groups, which is at most [`BlockMeta::max_row_group_count`].
     #[must_use]
     pub fn group_count(&self) -> usize {
         either!(self, opened => opened.group_count())
@@ -103,19 +103,19 @@ impl BlockReader {
             .sum()
     }
 
-    /// The traces of a group by their number in the block.
+    /// Returns the range of trace numbers that a row group contains.
     #[must_use]
     pub fn row_group_trace_range(&self, group: usize) -> Range<u32> {
         either!(self, opened => opened.row_group_trace_range(group))
     }
 
-    /// The ids of all traces, by their number in the block.
+    /// Returns the IDs of all traces, indexed by trace number.
     #[must_use]
     pub fn trace_ids(&self) -> &[TraceId] {
         either!(self, opened => opened.trace_ids())
     }
 
-    /// When they began, in nanoseconds since the Unix epoch.
+    /// Returns the start time of each trace in Unix nanoseconds, indexed by trace number.
     #[must_use]
     pub fn trace_starts(&self) -> &[u64] {
         either!(self, opened => opened.trace_starts())
@@ -126,7 +126,7 @@ impl BlockReader {
         either!(self, opened => opened.find(id))
     }
 
-    /// The traces whose [numbers](TraceFilter::fingerprint) are among `numbers`, which are sorted.
+    /// Returns the ID and location of each trace whose [fingerprint](TraceFilter::fingerprint) is in the sorted slice `numbers`.
     #[must_use]
     pub fn find_by_fingerprints(&self, numbers: &[u64]) -> Vec<(TraceId, TraceLocation)> {
         let ids = (0..).zip(self.trace_ids());
@@ -140,7 +140,7 @@ impl BlockReader {
             .collect()
     }
 
-    /// The bytes of `data.parquet` that [`BlockReader::decode`] needs, ascending, adjacent ones joined.
+    /// Returns the byte ranges of `data.parquet` that [`BlockReader::decode`] needs, sorted and with adjacent ranges merged.
     ///
     /// # Errors
     /// When there is no such group.
@@ -160,10 +160,10 @@ impl BlockReader {
         }
     }
 
-    /// The spans of a group, or of some of its rows. Only what the projection names may be looked at, and the ids and times of traces.
+    /// Decodes the selected rows of a group. Only the projected columns and the IDs and times of traces are valid in the result.
     ///
     /// # Errors
-    /// When there is no such group, `rows` are not those of [located](Self::find) traces, or bytes are missing or damaged.
+    /// When the group does not exist, `rows` does not cover whole [traces](Self::find), or bytes are missing or damaged.
     pub fn decode(
         &self,
         group: usize,

@@ -24,18 +24,18 @@ use crate::index::tables::{put_dict, read_dict};
 use frame::{COUNTS, DETAIL};
 use histogram::{non_negative_float, put_histogram, read_histogram};
 
-/// Minimum size of a cell: its key, one bucket and one exemplar. It limits the memory that a declared count can claim.
+/// Minimum encoded size of a cell (a key, one bucket and one exemplar). Used to validate a stored cell count before allocating.
 const MIN_CELL_BYTES: usize = 6 + 3 + 27;
-/// Low bits of a variance that are not stored. The remaining 20 bits of the mantissa are rounded up.
+/// Number of low bits of an `f64` variance that are not stored. The remaining 20 bits of the mantissa are rounded up.
 const DROPPED_BITS: u32 = 32;
 
-/// Encodes the counts by powers of two, the sample weights, the variances and the exemplars.
+/// Encodes the counts part of a rollup: its power-of-two duration histograms, sample weights, variances and exemplars.
 #[must_use]
 pub fn encode(rollup: &Rollup) -> Vec<u8> {
     COUNTS.encode_frame(&encode_counts_payload(rollup))
 }
 
-/// Encodes the fine histograms and the activity. The rollup must have its [full detail](RollupDetailLevel::Full).
+/// Encodes a rollup's fine histograms and service activity. The rollup must have its [full detail](RollupDetailLevel::Full).
 #[must_use]
 pub fn encode_detail(rollup: &Rollup) -> Vec<u8> {
     DETAIL.encode_frame(&encode_detail_payload(rollup))
@@ -120,7 +120,7 @@ fn add_minutes(input: &ByteReader<'_>, previous: u32, difference: u32) -> Result
         .ok_or_else(|| input.corruption_error("a minute is outside the range of timestamps"))
 }
 
-/// Writes a sparse list, so that cells without sampled spans take no space.
+/// Writes the variances of the cells as a sparse list, so that cells without sampled spans take no space.
 fn put_variances(out: &mut ByteWriter, cells: &[(SpanGroupKey, SpanGroupRollup)]) {
     let all = cells.iter().map(|(_, cell)| cell.variances).enumerate();
     let sampled = all.filter(|(_, variances)| variances.iter().any(|it| *it > 0.0));

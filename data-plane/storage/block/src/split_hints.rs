@@ -1,4 +1,4 @@
-//! Says where the other parts of some traces can be, so that finding them need not read a tenant's whole index (ADR 112).
+//! Hints that narrow the search for traces split across blocks, so that it need not read a tenant's whole index (ADR 112).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,12 +9,12 @@ use takt_trace::{NO_ROW, SpanColumns, SpanKind};
 
 use crate::{TraceFilter, covering_range};
 
-/// With more outliers than this, reading the trace filters of their times takes fewer requests than a lookup for each.
+/// Maximum number of outlier traces. Beyond it, reading the trace filters for their times is cheaper than a lookup for each.
 const MAX_OUTLIERS: usize = 256;
-/// The traces of an interval of [`SplitHints::MARGIN`] are outliers if there are fewer than this.
+/// Traces count as outliers if fewer than this many start in the same interval of length [`SplitHints::MARGIN`].
 const MIN_TRACES_PER_INTERVAL: usize = 64;
 
-/// Describes the traces of a block or live segment to the search for split traces.
+/// A summary of the traces in a block or live segment, which tells the search for split traces where to look for other parts.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SplitHints {
@@ -100,7 +100,7 @@ impl SplitHints {
     }
 }
 
-/// The caller of a server span waits for it, so a part that begins with one is close in time to its parent.
+/// Whether a trace has no root and does not begin with a server span, so that its missing parent may have run at any time.
 fn is_rootless(spans: &SpanColumns, trace: u32) -> bool {
     if spans.traces.root[trace as usize] != NO_ROW {
         return false;

@@ -14,15 +14,15 @@ use crate::{BlockMeta, Error, Extent, SamplingDecisionIndex, TraceFilter};
 #[serde(rename_all = "camelCase")]
 pub struct StripeLocation {
     pub number: u32,
-    /// The stripe's index describes a Parquet file with one row group. Adding this to an offset in that file gives the offset in
-    /// `data.parquet`.
+    /// The stripe's base offset. The stripe's index describes a standalone Parquet file with one row group; adding `base` to an
+    /// offset in that file gives the offset in `data.parquet`.
     pub base: u64,
     /// Size of the block's `data.parquet`.
     pub block_size: u64,
     pub index: Extent,
     /// The page index and footer of the stripe's own Parquet file.
     pub tail: Extent,
-    /// The trace filter and the sampling decisions.
+    /// The location of the stripe's trace filter and sampling decisions.
     pub filter: Extent,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollup: Option<Extent>,

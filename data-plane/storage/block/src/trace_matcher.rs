@@ -12,7 +12,7 @@ pub struct TraceMatcher {
 }
 
 impl TraceMatcher {
-    /// Takes the filter of each source. There must be fewer than 16 million sources.
+    /// Creates a matcher from the trace filter of each source. There must be fewer than 16 million sources.
     #[must_use]
     pub fn new(sources: &[TraceFilter]) -> Self {
         let count = sources.iter().map(|it| it.fingerprints().len()).sum();

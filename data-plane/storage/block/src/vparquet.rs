@@ -1,7 +1,7 @@
-//! Tempo's blocks, vParquet4 and vParquet5: one row per trace, sorted by id, with bloom filters beside it (ADR 72).
+//! Reads and writes Tempo's block formats, vParquet4 and vParquet5: one row per trace, sorted by ID, plus bloom filters (ADR 72).
 //!
-//! One [`schema`] says what both versions have, and in which order. Between it and Parquet's levels stands a [`table`] of lists, which
-//! the writer fills from span columns and the reader turns into OTLP for the decoder that all spans go through.
+//! [`schema`] defines the columns of both versions. A [`table`] of nested lists converts to and from Parquet's repetition and
+//! definition levels. The writer fills it from span columns; the reader converts it to OTLP for the regular span decoder.
 //!
 //! Start reading at [`schema`], then [`VparquetFooter`].
 

@@ -1,4 +1,4 @@
-//! Span columns in, a block out: order the traces, cut row groups, choose encodings, encode, index.
+//! Encodes span columns as a block: groups spans by trace, splits them into row groups, encodes the columns and builds the index.
 
 mod arrays;
 mod chunks;
@@ -32,27 +32,27 @@ use chunks::ColumnChunkWriter;
 pub use schema::AttributeKeyCounts;
 pub use striped::{BytesToAppend, StripedBlockWriter};
 
-/// A row group ends with the first trace that brings it to so many spans.
+/// Target number of spans per row group. A group ends after the trace that brings it to this size.
 const GROUP_ROWS: u32 = 128 << 10;
-/// Initial capacity of the output for each span. A buffer that grows from nothing is copied many times.
+/// Typical encoded size of one span, used to preallocate the output buffer.
 const USUAL_SPAN_BYTES: usize = 40;
 
-/// The objects of a block. `meta` is to be stored last: its presence makes the block.
+/// The encoded objects of a block. Store `meta` last, because it makes the block visible.
 #[derive(Debug, Clone)]
 pub struct EncodedBlock {
     pub meta: BlockMeta,
-    /// `data.parquet`.
+    /// The contents of `data.parquet`.
     pub data: Bytes,
-    /// `index`.
+    /// The contents of the `index` object.
     pub index: Bytes,
-    /// `bloom-0` and so on, of Tempo's formats.
+    /// The bloom filter objects (`bloom-0` and so on) of a vParquet block. Empty for a native block.
     pub blooms: Vec<Bytes>,
 }
 
 /// Writes the spans of `columns`, which may be in any order, as one block of the format of `spec`.
 ///
 /// # Errors
-/// When there are no spans, or more of something than the format can count.
+/// When there are no spans, or the data exceeds a limit of the format.
 pub fn write(columns: &SpanColumns, spec: &BlockSpec) -> Result<EncodedBlock, Error> {
     write_with_group_size(columns, spec, GROUP_ROWS)
 }
@@ -137,7 +137,6 @@ fn encode_native_block(
     })
 }
 
-/// Rows and traces of one row group.
 struct RowGroupRange {
     rows: Range<u32>,
     traces: Range<u32>,
@@ -164,7 +163,7 @@ fn split_row_groups(columns: &SpanColumns, group_rows: u32) -> Vec<RowGroupRange
     group_ranges
 }
 
-/// The rows of each scope's table, as one row group.
+/// Returns the row group mapping of each attribute scope for spans that form a single row group.
 fn single_row_group_mappings(columns: &SpanColumns) -> [values::RowGroupMapping; 5] {
     let spans = u32::try_from(columns.len()).expect("rows are u32 by construction");
     values::map_rows_to_groups(columns, &[spans])
@@ -190,7 +189,7 @@ fn build_column_directory(
     catalogue
 }
 
-/// The file, and where each leaf of each row group has values.
+/// Encodes `data.parquet`. Also returns the null mask of each leaf column in each row group.
 fn encode_parquet(
     columns: &SpanColumns,
     layout: &ColumnLayout,
@@ -307,7 +306,7 @@ fn build_page_info(page: &pages::PageLocation, data: &Bytes, present: &LeafNullM
 }
 
 impl BlockMeta {
-    /// What all formats say of a block with these spans and objects.
+    /// Builds the metadata fields that all block formats share, from the block's spans and encoded objects.
     pub(crate) fn from_spans(
         columns: &SpanColumns,
         spec: &BlockSpec,
@@ -369,10 +368,10 @@ fn footer_size(data: &[u8]) -> u32 {
     u32::from_le_bytes(size)
 }
 
-/// A trace that is older than this when it comes in is a stray.
+/// A trace that started more than this long before its arrival is a *stray*, and does not widen the block's time range.
 const STRAY_AGE: Duration = Duration::from_secs(24 * 3600);
 
-/// When the traces were, and when the strays among them.
+/// Returns the time range of the block's traces, and separately that of its stray traces (see `STRAY_AGE`), if any.
 fn trace_time_ranges(
     columns: &SpanColumns,
     arrived: Option<TimeRange>,
@@ -392,7 +391,6 @@ fn trace_time_ranges(
     }
 }
 
-/// An offset into bytes that are in memory.
 fn offset_to_usize(offset: u64) -> usize {
     usize::try_from(offset).unwrap_or(usize::MAX)
 }

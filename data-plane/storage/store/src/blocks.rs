@@ -131,6 +131,8 @@ impl Store {
         ObjectUpload::new(self, self.partition_path(tenant, id), Attributes::default())
     }
 
+    /// Deletes the object of an index partition.
+    ///
     /// # Errors
     /// When the store is unreachable.
     pub async fn delete_partition(&self, tenant: &TenantId, id: PartitionId) -> Result<(), Error> {

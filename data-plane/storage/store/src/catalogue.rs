@@ -16,7 +16,7 @@ pub use self::change::{BlockDisposal, CommitError, PartitionChange};
 pub use self::cleanup::CleanupReport;
 use crate::{Metrics, Store};
 
-/// Reads and changes the lists of blocks. Clones share their state.
+/// A handle that reads and changes each tenant's list of blocks. Clones share their state.
 #[derive(Debug, Clone, derive_more::Deref)]
 pub struct Catalogue {
     #[deref]

@@ -7,14 +7,14 @@ use takt_store_reader::object_error;
 
 use crate::{CLOCK, Error, Store};
 
-/// A store's response to a conditional write.
+/// How an object store handles a conditional write ("create if absent") to an existing object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ConditionalWriteSupport {
-    /// It kept an existing object.
+    /// The store kept the existing object, as required.
     Enforced,
-    /// It replaced an existing object.
+    /// The store ignored the condition and overwrote the existing object.
     Ignored,
-    /// It failed with this error, although plain writes succeed.
+    /// The conditional write failed with this error, although plain writes succeed.
     Rejected(String),
 }
 
@@ -41,7 +41,7 @@ impl ConditionalWriteSupport {
         }
     }
 
-    /// Does the same as [`Self::probe`] for a `path` without an object, and first tests that a conditional write creates one.
+    /// Tests that a conditional write creates an object at the unused `path`, and then runs [`Self::probe`] on it.
     ///
     /// # Errors
     /// When a plain write fails too.

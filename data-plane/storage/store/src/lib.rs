@@ -41,7 +41,7 @@ pub use stripes::BlockUpload;
 pub use upload::ObjectUpload;
 pub use write_attempts::WriteRetryTracker;
 
-/// An empty object whose timestamp tells the store's time.
+/// The name of an empty object whose modification time is used to read the store's clock.
 const CLOCK: &str = "@clock";
 
 /// A handle that reads and writes the object store. Clones share connections and caches.
@@ -50,9 +50,9 @@ pub struct Store {
     #[deref]
     reader: StoreReader,
     objects: Arc<dyn ObjectStore>,
-    /// See [`Settings::merged_class`].
+    /// The object attributes for the data of merged blocks, which set the storage class from [`Settings::merged_class`].
     merged_attributes: Attributes,
-    /// See [`Settings::adopt`].
+    /// Whether Tempo's blocks may be replaced and deleted. See [`Settings::adopt`].
     adopts: bool,
     write_problem: write_attempts::FailingWritesAlert,
 }
@@ -85,7 +85,7 @@ impl Store {
         Ok(store.with_modifiable_tempo_blocks(settings.adopt))
     }
 
-    /// Returns a store that uses any client, such as one in memory.
+    /// Creates a store on top of an existing client, such as an in-memory one.
     #[must_use]
     pub fn from_client(
         objects: Arc<dyn ObjectStore>,
@@ -106,7 +106,7 @@ impl Store {
         }
     }
 
-    /// See [`StoreReader::with_shared_caches`].
+    /// Attaches caches that are shared with other processes. See [`StoreReader::with_shared_caches`].
     #[must_use]
     pub fn with_shared_caches(self, shared: shared::SharedCaches) -> Self {
         let reader = self.reader.with_shared_caches(shared);
@@ -120,7 +120,7 @@ impl Store {
         Self { reader, ..self }
     }
 
-    /// See [`StoreReader::uncached`].
+    /// Returns a handle whose reads bypass the caches. See [`StoreReader::uncached`].
     #[must_use]
     pub fn uncached(&self) -> Self {
         let mut store = self.clone();
@@ -128,7 +128,7 @@ impl Store {
         store
     }
 
-    /// Returns a store for blocks of another kind. Its prefix starts with `@`, which no tenant's name contains.
+    /// Returns a store for a separate set of blocks under the prefix `@<kind>`. No tenant name contains `@`, so they cannot collide.
     #[must_use]
     pub fn with_sub_prefix(&self, kind: &'static str) -> Self {
         let mut store = self.clone();
@@ -137,6 +137,8 @@ impl Store {
         store
     }
 
+    /// Checks that the store's access level allows deleting and rewriting blocks.
+    ///
     /// # Errors
     /// When this process may not delete or rewrite existing blocks.
     pub fn ensure_may_delete_blocks(&self) -> Result<(), Error> {

@@ -1,4 +1,4 @@
-//! From settings to a client of the backend.
+//! The storage settings, and the creation of an object store client from them.
 
 mod aws;
 mod azure;
@@ -32,21 +32,21 @@ pub use self::protection::DeletedObjectRetention;
 pub use self::url::open_url;
 use crate::Error;
 
-/// Where blocks are and how to get there; the names are Tempo's.
+/// The location of the object store and the options for accessing it. The names follow Tempo's configuration.
 #[derive(Debug, Clone)]
 pub struct Settings {
     pub backend: Backend,
-    /// Selects the identity if the backend has no credentials, and the proxy.
+    /// The environment variables that select the proxy and, if the backend has no credentials, the cloud identity.
     pub environment: Environment,
     /// PEM file with CA certificates to trust in addition to the system's.
     pub ca_file: Option<PathBuf>,
-    /// Bytes that indexes and columns may hold in memory once they were read.
+    /// Maximum size in bytes of the in-memory cache of block indexes and columns.
     pub cache_bytes: u64,
-    /// One try of one request.
+    /// Timeout for a single attempt of a request.
     pub try_timeout: Duration,
-    /// All tries of one request together; within it a failed try is repeated with back-off and jitter.
+    /// Time limit for all attempts of a request. Within it, failed attempts are retried with backoff and jitter.
     pub deadline: Duration,
-    /// The storage class of the data of merged blocks, by the backend's name for it; none is the bucket's own.
+    /// The backend's storage class for the data of merged blocks. `None` uses the bucket's default.
     pub merged_class: Option<String>,
     /// Whether blocks that Tempo wrote may be replaced and deleted.
     pub adopt: bool,
@@ -54,7 +54,7 @@ pub struct Settings {
     pub read_only: bool,
     /// Time after which a ranged read from a bucket is sent a second time. Zero disables hedging.
     pub hedge_requests_at: Duration,
-    /// Cache for ranged reads from a bucket. A local directory has none.
+    /// The disk cache for ranged reads from a bucket. Ignored for the local backend.
     pub disk_cache: Option<DiskCacheSettings>,
 }
 
@@ -70,7 +70,7 @@ pub struct DiskCacheSettings {
 }
 
 impl Settings {
-    /// The defaults for a directory.
+    /// Returns the default settings for a store in the local directory `path`.
     #[must_use]
     pub fn local(path: PathBuf) -> Self {
         Self {
@@ -89,7 +89,7 @@ impl Settings {
     }
 }
 
-/// The kinds of storage.
+/// The storage backend: a local directory or a cloud object store.
 #[derive(Debug, Clone)]
 pub enum Backend {
     Local { path: PathBuf },
@@ -113,7 +113,7 @@ pub struct S3 {
     pub session_token: Option<String>,
     pub insecure: bool,
     pub forcepathstyle: bool,
-    /// `None` leaves encryption to the bucket's default.
+    /// The server-side encryption to request. `None` uses the bucket's default.
     pub sse: Option<S3Encryption>,
 }
 
@@ -148,10 +148,10 @@ pub struct Azure {
     pub endpoint: Option<String>,
 }
 
-/// A client of the backend, and the prefix below which everything is.
+/// Creates a client for the configured backend, and returns it with the path prefix of all objects.
 ///
 /// # Errors
-/// When the settings do not make one.
+/// When the settings are invalid, or the local directory cannot be used.
 pub fn open(settings: &Settings) -> Result<(Arc<dyn ObjectStore>, Path), Error> {
     let client = BackendClient::new(settings)?;
     Ok((client.objects, client.prefix))
@@ -194,7 +194,6 @@ pub(crate) struct BackendClient {
     pub(crate) objects: Arc<dyn ObjectStore>,
     pub(crate) lister: Option<DirectoryLister>,
     pub(crate) prefix: Path,
-    /// See [`describe_identity`].
     pub(crate) identity: String,
 }
 
@@ -244,7 +243,7 @@ fn read_file(path: &std::path::Path, what: &str) -> Result<Vec<u8>, Error> {
         .map_err(|error| Error::Setup(format!("cannot read {what} `{}`: {error}", path.display())))
 }
 
-/// Written files and their directories are synced: the journal forgets what the store says it has.
+/// Creates a client for a local directory. It syncs every write to disk, because the journal discards spans once they are stored.
 fn local_client(path: &std::path::Path, read_only: bool) -> Result<BackendClient, Error> {
     let exists = match read_only {
         true => std::fs::read_dir(path).map(drop),
@@ -264,8 +263,8 @@ fn local_client(path: &std::path::Path, read_only: bool) -> Result<BackendClient
     })
 }
 
-/// Deletes staged files, `<object>#<number>`, that were last written to so long ago, and directories that are empty then. Returns
-/// the objects whose staged files remain.
+/// Recursively deletes temporary files (`<object>#<number>`) that are at least `age` old, and any directories left empty.
+/// Returns the paths of the objects that still have a temporary file.
 pub(crate) fn delete_temp_files(
     dir: &std::path::Path,
     age: Duration,

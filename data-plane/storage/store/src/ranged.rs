@@ -55,20 +55,19 @@ struct RangeCachingStore {
     inner: Arc<dyn ObjectStore>,
     hedger: Arc<Hedger>,
     cache: Option<DiskCache>,
-    /// Applies only to reads. Writes and deletions always invalidate the cache.
+    /// Whether reads skip the cache. Writes and deletions invalidate it regardless.
     bypass_cache: bool,
 }
 
-/// A response whose body has been read to the end.
 struct RangeResponse {
-    /// After a cache hit, only the location and the size are set.
+    /// The object's metadata. After a cache hit, only the location and the size are set.
     meta: ObjectMeta,
     range: Range<u64>,
     bytes: Bytes,
 }
 
 impl RangeCachingStore {
-    /// Reads the body too, because a response can stall after its headers.
+    /// Fetches a range including its whole body, so that hedging also covers a response that stalls after its headers.
     async fn fetch(&self, path: &Path, options: &GetOptions) -> Result<RangeResponse> {
         let found = self.inner.get_opts(path, options.clone()).await?;
         let (meta, range) = (found.meta.clone(), found.range.clone());

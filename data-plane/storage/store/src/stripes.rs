@@ -8,7 +8,7 @@ use takt_store_reader::{DATA, INDEX};
 
 use crate::{Error, ObjectUpload, Store};
 
-/// An empty object that marks a striped block while it is written. No listing shows an upload, and a redaction must wait for it.
+/// The name of an empty marker object that exists while a striped block is uploaded, so that a redaction can see and wait for it.
 const UNFINISHED: &str = "unfinished";
 
 impl Store {
@@ -23,7 +23,7 @@ impl Store {
     }
 }
 
-/// The objects of a striped block that is being written.
+/// An upload in progress of the data and index objects of a striped block.
 #[derive(Debug)]
 pub struct BlockUpload {
     store: Store,
@@ -47,6 +47,8 @@ impl BlockUpload {
         })
     }
 
+    /// Appends bytes to the block's data and index objects.
+    ///
     /// # Errors
     /// When the store rejects an object.
     pub async fn write(&mut self, appended: &BytesToAppend) -> Result<(), Error> {
@@ -54,7 +56,7 @@ impl BlockUpload {
         self.index.write(&appended.index).await.map(drop)
     }
 
-    /// Stores both objects, and then the metadata.
+    /// Completes the uploads of the data and the index, and then stores the block's metadata.
     ///
     /// # Errors
     /// When the store rejects an object.

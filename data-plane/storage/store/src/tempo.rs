@@ -33,6 +33,8 @@ impl Store {
         self.adopts || !block.is_from_other_program()
     }
 
+    /// Checks that Takt may replace or delete all of the given blocks.
+    ///
     /// # Errors
     /// When one of the blocks may not be replaced or deleted.
     pub fn ensure_modifiable<'a>(
@@ -85,7 +87,7 @@ impl Store {
             .await
     }
 
-    /// Copies a block's metadata to another object name, if it exists under the first.
+    /// Copies a block's metadata object from the name `from` to the name `to`. Does nothing if the source does not exist.
     pub(crate) async fn copy_meta(
         &self,
         meta: &BlockMeta,

@@ -13,7 +13,7 @@ use crate::{Error, Store};
 const PART_BYTES: usize = 8 << 20;
 const PARTS_IN_FLIGHT: usize = 2;
 
-/// An object that becomes visible when it is [finished](Self::finish).
+/// A streaming upload of one object, which becomes visible when the upload is [finished](Self::finish).
 #[derive(derive_more::Debug)]
 #[debug("ObjectUpload({path})")]
 pub struct ObjectUpload {
@@ -22,7 +22,7 @@ pub struct ObjectUpload {
     attributes: Attributes,
     size: u64,
     crc: crc32fast::Hasher,
-    /// The first bytes, until there are enough for a multipart upload.
+    /// The bytes written so far, buffered until there are enough to start a multipart upload.
     buffered: Vec<u8>,
     parts: Option<WriteMultipart>,
 }
@@ -46,7 +46,7 @@ impl ObjectUpload {
         self.size
     }
 
-    /// Appends bytes, and returns where they are.
+    /// Appends bytes to the object, and returns their offset, length and checksum.
     ///
     /// # Errors
     /// When the store rejects the object.
@@ -101,7 +101,7 @@ impl ObjectUpload {
     }
 }
 
-/// A bucket keeps and bills the parts of an upload until it is aborted.
+/// Aborts an unfinished multipart upload, because the bucket would otherwise keep its parts and charge for them.
 impl Drop for ObjectUpload {
     fn drop(&mut self) {
         if let Some(parts) = self.parts.take()

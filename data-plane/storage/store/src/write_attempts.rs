@@ -11,10 +11,10 @@ use tokio::time::Instant;
 use crate::Store;
 
 const PROBLEM: &str = "block_writes";
-/// Failures that end sooner are not a problem.
+/// How long writes must keep failing before a problem is reported.
 const REPORT_AFTER: Duration = Duration::from_secs(10);
 
-/// The problem that all writers of a store share.
+/// The shared state behind the "cannot write blocks" problem, which stays raised while any writer of the store is failing.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct FailingWritesAlert {
     problems: Problems,
@@ -22,7 +22,7 @@ pub(crate) struct FailingWritesAlert {
     writers: Arc<Mutex<usize>>,
 }
 
-/// The attempts of one retry loop that must succeed before a block is stored. Drop it when the loop ends.
+/// Tracks the failures of one retry loop that stores a block, and reports a problem if they persist. Drop it when the loop ends.
 #[derive(Debug)]
 #[must_use]
 pub struct WriteRetryTracker {
@@ -32,7 +32,7 @@ pub struct WriteRetryTracker {
 }
 
 impl WriteRetryTracker {
-    /// Records a failed attempt. Lasting failures are a problem until this value is dropped.
+    /// Records a failed attempt. After ten seconds of failures, raises a problem that lasts until this tracker is dropped.
     pub fn record_failure(&mut self, error: &dyn Display) {
         if self.began.elapsed() < REPORT_AFTER {
             return;

@@ -1,4 +1,4 @@
-//! Which attribute keys the block has, with which types, how often, and where their values are.
+//! The directory of a block's attribute keys: their types, their frequencies and where their values are stored.
 
 use takt_model::named;
 use takt_trace::{AttrTable, KeyColumn};
@@ -6,7 +6,7 @@ use takt_trace::{AttrTable, KeyColumn};
 use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
 
-/// What an attribute belongs to.
+/// The kind of entity that an attribute is attached to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum AttributeScope {
     Span,
@@ -27,7 +27,7 @@ impl AttributeScope {
 }
 
 named! {
-    /// The types a value can have in a column of its own, by the ending of the column's name where a key has several.
+    /// The type of an attribute value. If a key has several types, the type's name is a suffix of the additional column names.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub enum AttributeType {
         String => "string",
@@ -63,27 +63,27 @@ impl AttributeType {
     }
 }
 
-/// One attribute key of a scope.
+/// An attribute key of one scope, with the value types that it has in the block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AttributeKey {
     pub name: String,
-    /// The types it was seen with, the most frequent one first.
+    /// The value types that occur for this key, most frequent first.
     pub types: Vec<AttributeTypeUsage>,
 }
 
 impl AttributeKey {
-    /// Whether a span has it. A stripe also lists the keys of the columns that only other stripes use.
+    /// Whether the key has at least one value. A stripe also lists keys that occur only in other stripes of its block.
     #[must_use]
     pub fn has_values(&self) -> bool {
         self.types.iter().any(|typed| typed.count > 0)
     }
 }
 
-/// One type of a key.
+/// How often an attribute key has values of one type, and where those values are stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AttributeTypeUsage {
     pub kind: AttributeType,
-    /// How many spans (for events and links: how many of those) have such a value.
+    /// Number of spans that have a value of this type. For event and link attributes, the number of events or links.
     pub count: u64,
     pub(crate) storage: ValueStorage,
 }
@@ -95,20 +95,18 @@ pub(crate) enum ValueStorage {
     Overflow,
 }
 
-/// How a leaf column is encoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ColumnEncoding {
-    /// No dictionary.
     Plain,
-    /// Every data page holds dictionary codes; there is no other.
+    /// All data pages contain dictionary codes; none falls back to plain encoding.
     Dictionary,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct ColumnDirectory {
-    /// By [`AttributeScope`].
+    /// The attribute keys of each scope, indexed by [`AttributeScope`].
     pub(crate) keys: [Vec<AttributeKey>; 5],
-    /// One for each leaf column, in file order; empty until the writer has decided.
+    /// The encoding of each leaf column, in file order. Empty until the writer has chosen the encodings.
     pub(crate) codings: Vec<ColumnEncoding>,
 }
 
@@ -184,16 +182,16 @@ fn read_key(input: &mut ByteReader<'_>) -> Result<AttributeKey, Error> {
     Ok(AttributeKey { name, types })
 }
 
-/// A key must be on this share of all rows, or this many, to get a column: below, a column's fixed
-/// cost (some 600 bytes a row group) exceeds what it saves.
+/// A key gets its own column if it occurs in one of this many rows, and in at least `RARE_KEY_ROWS` rows.
+/// For rarer keys, the fixed cost of a column (about 600 bytes per row group) exceeds the savings.
 const RARE_KEY_DIVISOR: u64 = 2_000;
 const RARE_KEY_ROWS: u64 = 48;
 /// A rare key gets a column if its values are longer than this on average. Queries for other rare keys then skip them.
 const LONG_VALUE_BYTES: u64 = 1024;
-/// Most columns of one scope; keys beyond, the rarest, go to the overflow.
+/// Maximum number of attribute columns per scope. The rarest keys beyond this limit go to the overflow column.
 const MAX_COLUMNS: usize = 512;
 
-/// The keys of a table whose row `r` counts `weight(r)` times, in a block where the scope has `total` things.
+/// Lists the keys of `table` and chooses their storage. Row `r` counts `weight(r)` times, out of `total` rows in the scope.
 pub(crate) fn collect_keys(
     table: &AttrTable,
     total: u64,

@@ -1,4 +1,4 @@
-//! The row groups: rows, traces, times for pruning, and a checksum for every page.
+//! The index section that describes each row group: row and trace counts, times for pruning, and page checksums.
 
 use takt_model::{TimeRange, UnixNano};
 
@@ -12,18 +12,17 @@ pub(crate) struct RowGroupMeta {
     /// Earliest span start and latest span end.
     pub(crate) start: u64,
     pub(crate) end: u64,
-    /// The longest duration of a span.
     pub(crate) duration_max: u64,
-    /// For each leaf column its dictionary page (if it has one) and its data pages, in file order.
+    /// For each leaf column, the dictionary page (if any) and the data pages, in file order.
     pub(crate) pages: Vec<Vec<PageInfo>>,
 }
 
-/// What is known of a page without reading it.
+/// The metadata that the index stores for one Parquet page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct PageInfo {
-    /// The CRC-32 of the page with its header.
+    /// The CRC-32 of the page, including its header.
     pub(crate) crc: u32,
-    /// Whether a row of the page has a value. False for dictionaries.
+    /// Whether the page has at least one non-null value. False for dictionary pages.
     pub(crate) has_values: bool,
 }
 

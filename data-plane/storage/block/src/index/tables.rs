@@ -1,4 +1,4 @@
-//! The resource table and the scope table, whole, so that Takt's readers need one small reference column.
+//! The index sections that store the complete resource and scope tables, so that readers need only a row number per span.
 
 use takt_trace::{AttrTable, Dict, KeyColumn, ResourceTable, ScopeTable, SparseColumn};
 
@@ -78,7 +78,7 @@ pub(crate) fn decode_scopes(bytes: &[u8]) -> Result<ScopeTable, Error> {
     })
 }
 
-/// By how much spans end before their start and duration say, by their row in the block.
+/// Encodes the `ends` section: for each span that does not end at `start + duration`, its row and the difference.
 pub(crate) fn encode_end_time_corrections(ends_before: &SparseColumn<u64>) -> Vec<u8> {
     let mut out = ByteWriter::default();
     put_sparse(&mut out, ends_before, |out, nanos| out.put_varint(nanos));
@@ -174,7 +174,7 @@ fn put_u32(out: &mut ByteWriter, value: u32) {
     out.put_varint(u64::from(value));
 }
 
-/// The gaps between rows, then the values.
+/// Writes a sparse column: its length, the delta-encoded row numbers, then the values.
 fn put_sparse<T: Copy>(
     out: &mut ByteWriter,
     sparse: &SparseColumn<T>,

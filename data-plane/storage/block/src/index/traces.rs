@@ -1,6 +1,6 @@
-//! The trace table: every trace of the block with its place and what a search result shows of it.
+//! The index section that lists every trace of a block, with its rows and the summary shown in search results.
 //!
-//! Traces are numbered in the order of their rows, so a trace's first row is the sum of the spans before it.
+//! Traces are numbered in row order, so a trace's first row is the total number of spans in the traces before it.
 
 use std::sync::OnceLock;
 
@@ -13,41 +13,41 @@ use super::tables::{put_dict, read_dict};
 use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
 
-/// Initial capacity of the section for each trace.
+/// Typical encoded size of one trace, used to preallocate the section's buffer.
 const USUAL_TRACE_BYTES: usize = 56;
 
 #[derive(Debug)]
 pub(crate) struct BlockTraceTable {
     pub(crate) id: Vec<TraceId>,
-    /// The first row of each trace, counted from the start of the block; one more at the end.
+    /// The first row of each trace within the block, followed by the total number of rows.
     pub(crate) first: Vec<u32>,
     pub(crate) start: Vec<u64>,
     pub(crate) end: Vec<u64>,
-    /// The root's place within its trace, or [`NO_ROW`].
+    /// The row of each trace's root span relative to the trace's first row, or [`NO_ROW`].
     pub(crate) root: Vec<u32>,
     pub(crate) bytes: Vec<u64>,
-    /// Built by the first lookup. Scans and merges do not need it.
+    /// Maps a trace ID to its position in this table. Built on the first lookup, since scans and merges do not need it.
     by_id: OnceLock<HashTable<u32>>,
     /// Where the [`TraceSummaries`] begin in the section.
     summaries_offset: usize,
 }
 
-/// What only results of searches need. It is read when one does.
+/// The root span and per-service span counts of each trace. Decoded lazily, because only search results need them.
 #[derive(Debug)]
 pub(crate) struct TraceSummaries {
-    /// Counted from the start of the trace.
+    /// The start time of each root span, relative to the start of its trace.
     root_start: Vec<u64>,
     root_service: Vec<u32>,
     root_name: Vec<u32>,
     names: Dict,
     services: Dict,
-    /// Where the counts of each trace begin in `counts`; one more at the end.
+    /// The offset of each trace's first entry in `counts`, followed by the length of `counts`.
     counts_at: Vec<u32>,
-    /// (service, spans, errors).
+    /// The service code, span count and error count for each service of each trace.
     counts: Vec<(u32, u32, u32)>,
 }
 
-/// `columns` are clustered, so that trace `t` has the rows after those of trace `t - 1`.
+/// Encodes the trace table. `columns` must be clustered: the rows of trace `t` directly follow those of trace `t - 1`.
 pub(crate) fn encode(columns: &SpanColumns) -> Vec<u8> {
     let traces = &columns.traces;
     let mut out = ByteWriter(Vec::with_capacity(USUAL_TRACE_BYTES * traces.len()));
@@ -98,7 +98,7 @@ fn root_rows(columns: &SpanColumns) -> impl Iterator<Item = (usize, usize)> + '_
     columns.traces.root.iter().enumerate().filter_map(known)
 }
 
-/// Start, service and name of the root, for the traces that have one.
+/// Writes the name, service and start time of the root span of each trace that has one.
 fn put_roots(out: &mut ByteWriter, columns: &SpanColumns) {
     let mut codes = Vec::from_iter(root_rows(columns).map(|(_, root)| columns.name[root]));
     let names = columns.names.recode(&mut codes);
@@ -174,7 +174,7 @@ impl BlockTraceTable {
         })
     }
 
-    /// The rest of the section of which these were taken.
+    /// Decodes the trace summaries from the end of `section`, which must be the section that this table was decoded from.
     pub(crate) fn decode_summaries(&self, section: &[u8]) -> Result<TraceSummaries, Error> {
         let mut input = ByteReader::new("traces", section);
         input.read_raw(self.summaries_offset)?;
@@ -211,7 +211,7 @@ impl BlockTraceTable {
         })
     }
 
-    /// What the traces with a root have, by the numbers of all.
+    /// Expands one value per trace with a root span into one value per trace, using the default for traces without a root.
     fn pad_for_rootless_traces<T: Default>(&self, of_roots: Vec<T>) -> Vec<T> {
         let mut of_roots = of_roots.into_iter();
         let each = self.root.iter().map(|root| match *root {
@@ -260,14 +260,14 @@ impl BlockTraceTable {
         }
     }
 
-    /// With the heads, in a section of so many bytes: a number takes a byte at least there, and four here.
+    /// Estimates the memory used by the table and its decoded summaries, given the size of the uncompressed section.
     pub(crate) fn memory(&self, section: usize) -> usize {
         self.id.len() * (16 + 4 + 8 + 8 + 4 + 8 + 5)
             + 4 * section.saturating_sub(self.summaries_offset)
     }
 }
 
-/// `count` numbers as running sums from 0, with the total at the end.
+/// Reads `count` varints and returns their prefix sums, starting with 0 and ending with the total.
 fn read_prefix_sums(input: &mut ByteReader<'_>, count: usize) -> Result<Vec<u32>, Error> {
     let mut sums = Vec::with_capacity(count + 1);
     let mut sum = 0_u32;

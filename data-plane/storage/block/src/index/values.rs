@@ -1,6 +1,6 @@
-//! Distinct values with counts by row group: tag-value queries and pruning read nothing else.
+//! The index section that lists distinct values and their counts per row group, for tag-value queries and pruning.
 //!
-//! A key with more values than fit the bounds is flagged instead; its column has to be read.
+//! If a key's values exceed the size limits, the section only marks the key as unlisted, and queries must read its column.
 
 use std::ops::Range;
 use std::sync::OnceLock;
@@ -11,19 +11,19 @@ use super::column_directory::{AttributeScope, AttributeType, ColumnDirectory};
 use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
 
-/// What damage is reported of.
+/// The name of this section in corruption errors.
 const PART: &str = "values";
-/// Most distinct values of one type of one key.
+/// Maximum number of distinct values that are listed for one type of one key.
 const MAX_VALUES: usize = 2_048;
-/// Most bytes of distinct strings of one key.
+/// Maximum total size of the distinct strings that are listed for one key.
 const MAX_BYTES: usize = 64 << 10;
 
-/// A field every span (or event) has, besides its attributes.
+/// A built-in field of a span, event or scope, as opposed to an attribute.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Intrinsic {
     Name,
     StatusMessage,
-    /// OTLP's numbers as integers.
+    /// The span kind. Like `Status`, it is listed as the integer value of the OTLP enum.
     Kind,
     Status,
     EventName,
@@ -50,7 +50,7 @@ impl Intrinsic {
     }
 }
 
-/// One distinct value and how many spans (events, links) of each row group have it.
+/// A distinct value, and the number of spans (or events or links) that have it in each row group.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ValueOccurrences {
     pub value: Value,
@@ -63,18 +63,18 @@ impl ValueOccurrences {
         self.groups.iter().map(|count| u64::from(*count)).sum()
     }
 
-    /// Whether a span (event, link) of the row group has it.
+    /// Whether this value occurs in the given row group.
     #[must_use]
     pub fn occurs_in_group(&self, group: usize) -> bool {
         self.groups.get(group).is_some_and(|count| *count > 0)
     }
 }
 
-/// Where the rows of a table fall: in a row group each, or shared by spans of several.
+/// Maps the rows of a span, event, link, resource or scope table to the row groups that use them.
 pub(crate) enum RowGroupMapping {
-    /// The first row past each group.
+    /// Each row belongs to one row group. Contains the exclusive end row of each group.
     Ends(Vec<u32>),
-    /// How many spans of each group refer to each row.
+    /// Row groups share the rows. Contains, for each group and row, the number of spans that refer to the row.
     Shared(Vec<Vec<u32>>),
 }
 
@@ -110,7 +110,7 @@ impl RowGroupMapping {
     }
 }
 
-/// The rows of each scope's table, by [`AttributeScope`].
+/// Returns the row group mapping of each scope's table, indexed by [`AttributeScope`].
 pub(crate) fn map_rows_to_groups(columns: &SpanColumns, ends: &[u32]) -> [RowGroupMapping; 5] {
     let shared = |refs: &[u32], length: usize| {
         let mut start = 0;
@@ -229,7 +229,7 @@ fn put_strings(
     put_value_counts(out, &used, true);
 }
 
-/// Values of a fixed size, in the order they were first seen.
+/// Writes the distinct values of a fixed-size type, in order of first occurrence, and their counts per row group.
 fn put_numbers<T: Copy, const N: usize>(
     out: &mut ByteWriter,
     values: &SparseColumn<T>,
@@ -251,7 +251,7 @@ fn put_numbers<T: Copy, const N: usize>(
     put_value_counts(out, &used, false);
 }
 
-/// As [`put_numbers`] puts them, for a number of each span.
+/// Writes the distinct values of a `u8` span column as 64-bit integers, in the format of [`put_numbers`].
 fn put_u8_values(out: &mut ByteWriter, numbers: &[u8], spans: &RowGroupMapping) {
     let groups = spans.group_count();
     let mut seen = Vec::<u8>::new();
@@ -290,14 +290,14 @@ fn put_value_counts(out: &mut ByteWriter, used: &[(&[u8], &[u32])], prefixed: bo
     }
 }
 
-/// The values of all keys, as far as the index holds them. A list takes many times its bytes once it is decoded, so that
-/// is done for those alone that somebody asks for.
+/// The lists of distinct values that the index stores for attribute keys and intrinsics.
+/// Each list is decoded on first use, because it then takes many times its encoded size.
 #[derive(Debug)]
 pub(crate) struct DistinctValues {
     bytes: Vec<u8>,
     groups: usize,
     intrinsics: Vec<LazyValueList>,
-    /// By scope, key and type as in the catalogue.
+    /// The value lists of attributes, indexed by scope, key and type in the order of the column directory.
     attrs: [Vec<Vec<LazyValueList>>; 5],
 }
 
@@ -349,7 +349,7 @@ impl DistinctValues {
         self.get_or_decode(&self.intrinsics[intrinsic as usize])
     }
 
-    /// One list a type of the key; nothing where the values are not held.
+    /// Returns the distinct values of a key, as one list per value type. A list is `None` if the index does not store it.
     pub(crate) fn attribute_values(
         &self,
         scope: AttributeScope,
@@ -385,7 +385,7 @@ impl DistinctValues {
     }
 }
 
-/// How many values a list has, unless they are not held.
+/// Reads the header of a value list. Returns the number of values, or `None` if the index does not store them.
 fn read_value_list_length(
     input: &mut ByteReader<'_>,
     groups: usize,

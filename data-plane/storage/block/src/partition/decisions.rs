@@ -4,11 +4,11 @@ use serde::{Deserialize, Serialize};
 use takt_policy::trace_state::RecordedDecision;
 use takt_trace::SpanColumns;
 
-/// The range of the times and policy set versions of some sampling decisions.
+/// The minimum and maximum time and policy set version of a set of sampling decisions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SamplingDecisionBounds {
-    /// In Unix seconds, like `max_time`.
+    /// The time of the earliest decision. Like `max_time`, it is in Unix seconds.
     pub min_time: u64,
     pub max_time: u64,
     pub min_version: u64,
@@ -16,7 +16,7 @@ pub struct SamplingDecisionBounds {
 }
 
 impl SamplingDecisionBounds {
-    /// Returns `None` if no span has a sampling decision in its trace state.
+    /// Computes the bounds of the decisions in `spans`. Returns `None` if no span has a decision in its trace state.
     #[must_use]
     pub fn from_spans(spans: &SpanColumns) -> Option<Self> {
         let states = &spans.trace_states;

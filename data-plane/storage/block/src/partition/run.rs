@@ -19,31 +19,31 @@ const MAX_BUCKET_BITS: u32 = 28;
 /// A directory entry is an offset and a CRC-32. The directory ends with one more offset.
 const OFFSET_BYTES: u64 = 8;
 const ENTRY_BYTES: u64 = OFFSET_BYTES + 4;
-/// Postings with this stripe number or a higher one are filler. Release 613eef3b ignores them too, because no such stripe exists.
+/// The lowest stripe number that marks a posting as filler (padding). Release 613eef3b ignores it as a nonexistent stripe.
 const FILLER_STRIPE: u32 = 1 << 21;
-/// The last filler posting of a slot has the slot's checksum, and takes this many bytes.
+/// Size of the last filler posting of a slot, which contains the slot's checksum.
 const TRAILER_BYTES: usize = 6;
-/// Filler postings take five or six bytes, so they can fill any gap of 25 bytes or more before the trailer.
+/// Smallest gap in a slot that can always be padded: filler postings take five or six bytes, and the trailer follows them.
 const MIN_FILLER_BYTES: u64 = 25 + TRAILER_BYTES as u64;
 
-/// Says that a stripe has something with a hash.
+/// An index entry which records that a stripe contains a trace ID or value with this hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Posting {
     pub hash: u64,
     pub stripe: u32,
 }
 
-/// The position and the shape of a run.
+/// The location and layout of a sorted run, which is a stored hash index from trace IDs or values to stripes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SortedPostingRun {
-    /// Offset of the directory.
+    /// Offset of the bucket directory in the partition object.
     directory: u64,
     bucket_bits: u32,
     /// Number of leading bits of each hash that are stored.
     hash_bits: u32,
     pub postings: u64,
-    /// Absent in runs of release 613eef3b.
+    /// The layout of the fixed-size slots that contain the buckets. Absent in runs written by release 613eef3b.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     slots: Option<Slots>,
 }
@@ -62,9 +62,9 @@ impl Slots {
 }
 
 impl SortedPostingRun {
-    /// Among ten billion traces, one lookup in 450,000 reads a stripe in vain.
+    /// Number of hash bits stored per trace ID. With ten billion traces, one lookup in 450,000 is a false positive.
     pub const TRACE_BITS: u32 = 52;
-    /// Among ten billion values, one lookup in 1,800 reads a stripe in vain.
+    /// Number of hash bits stored per value. With ten billion values, one lookup in 1,800 is a false positive.
     pub const VALUE_BITS: u32 = 44;
 
     /// Clears the bits of a hash that a run with `hash_bits` does not store.
@@ -73,20 +73,20 @@ impl SortedPostingRun {
         hash & !u64::MAX.checked_shr(hash_bits).unwrap_or(0)
     }
 
-    /// Returns the buckets that have the hashes of a range.
+    /// Returns the numbers of the buckets that cover a range of hashes.
     #[must_use]
     pub fn bucket_range(&self, hashes: &RangeInclusive<u64>) -> Range<u64> {
         self.bucket_for_hash(*hashes.start())..self.bucket_for_hash(*hashes.end()) + 1
     }
 
-    /// Returns the bytes of the directory that describe some buckets.
+    /// Returns the byte range of the directory entries for `buckets`.
     #[must_use]
     pub fn directory_range(&self, buckets: &Range<u64>) -> Range<u64> {
         let entry = |bucket: u64| self.directory.saturating_add(bucket * ENTRY_BYTES);
         entry(buckets.start)..entry(buckets.end).saturating_add(OFFSET_BYTES)
     }
 
-    /// Returns the bytes of the buckets that a part of the directory describes.
+    /// Returns the byte range of the buckets that the given directory entries describe.
     ///
     /// # Errors
     /// When the directory is damaged.
@@ -98,7 +98,7 @@ impl SortedPostingRun {
             .ok_or_else(|| Error::corrupt_index(PART, "its directory has an invalid offset"))
     }
 
-    /// Returns the bytes in which a bucket is stored, unless it or an earlier bucket is too large for its slot.
+    /// Returns the byte range of a bucket's slot, if the run has slots. An oversized bucket can displace the bucket from it.
     #[must_use]
     pub fn slot_range(&self, bucket: u64) -> Option<Range<u64>> {
         let range = self
@@ -107,7 +107,7 @@ impl SortedPostingRun {
         range.filter(|range| range.end <= self.directory)
     }
 
-    /// Returns the bucket in the bytes of [`slot_range`](Self::slot_range), or `None` if it must be read through the directory.
+    /// Extracts a bucket from the bytes of its [slot](Self::slot_range). Returns `None` if it must be read through the directory.
     #[must_use]
     pub fn bucket_from_slot(&self, bucket: u64, data: Bytes) -> Option<FetchedPostingBuckets> {
         let (postings, stored) = data.split_last_chunk::<TRAILER_BYTES>()?;
@@ -144,7 +144,7 @@ impl SortedPostingRun {
     }
 }
 
-/// Includes the bucket's number, so that a directory of zeros does not read as empty buckets.
+/// Returns the CRC-32 of a bucket. It covers the bucket's number, so that a zeroed directory does not pass as empty buckets.
 fn checksum(bucket: u64, bytes: &[u8]) -> u32 {
     let mut crc = crc32fast::Hasher::new();
     crc.update(&bucket.to_le_bytes());
@@ -177,14 +177,14 @@ fn fill_slot(bucket: u64, out: &mut ByteWriter, mut length: u64) {
     out.put_raw(&trailer(bucket, &out.0));
 }
 
-/// Consecutive buckets of a run, as they were read.
+/// The raw bytes of consecutive buckets of a sorted run, with their directory entries.
 #[derive(Debug, Clone)]
 pub struct FetchedPostingBuckets {
     pub run: SortedPostingRun,
     pub numbers: Range<u64>,
-    /// The bytes of [`SortedPostingRun::directory_range`].
+    /// The directory entries of the buckets, fetched from [`SortedPostingRun::directory_range`].
     pub directory: Bytes,
-    /// The bytes of [`SortedPostingRun::data_range`].
+    /// The encoded buckets, fetched from [`SortedPostingRun::data_range`].
     pub data: Bytes,
 }
 

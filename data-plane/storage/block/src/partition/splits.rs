@@ -18,9 +18,9 @@ pub struct StripeId {
 /// A trace that has spans in several stripes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SplitTrace {
-    /// See [`TraceFilter::fingerprint`](crate::TraceFilter::fingerprint).
+    /// The [fingerprint](crate::TraceFilter::fingerprint) of the trace ID.
     pub fingerprint: u64,
-    /// Whether one of its spans is in several of the stripes, as after a client's retry.
+    /// Whether the same span is stored in several of the stripes, for example after a client's retry.
     pub has_duplicates: bool,
     pub stripes: Vec<StripeId>,
 }
@@ -47,6 +47,8 @@ pub fn encode_split_traces(traces: &[&SplitTrace]) -> Vec<u8> {
     out.0
 }
 
+/// Decodes a list that `encode_split_traces` wrote.
+///
 /// # Errors
 /// When the list is damaged.
 pub fn decode_split_traces(bytes: &[u8]) -> Result<Vec<SplitTrace>, Error> {

@@ -1,4 +1,4 @@
-//! Whether index and footer fit each other, before a number of theirs is used.
+//! Checks that a block's metadata, index and Parquet footer are consistent, before the reader relies on them.
 
 use bytes::Bytes;
 use parquet::arrow::ArrowSchemaConverter;
@@ -11,7 +11,7 @@ use crate::layout::ColumnLayout;
 use crate::meta::BlockMeta;
 use crate::{Error, pages};
 
-/// What a row takes at least: its span id, which is stored as it is.
+/// Minimum size of a row in the file: its span ID, which is stored uncompressed.
 const ROW_BYTES: u64 = 8;
 
 pub(super) fn check_index_and_footer(
@@ -35,7 +35,7 @@ pub(super) fn check_index_and_footer(
     Ok(())
 }
 
-/// Index and footer must tell the same story, and the sums must not overflow.
+/// Checks that the row groups in the index match the footer and the trace table, and that the row count is plausible.
 pub(super) fn check_row_groups(
     groups: &[RowGroupMeta],
     traces: &BlockTraceTable,
@@ -71,7 +71,7 @@ pub(super) fn check_row_groups(
     }
 }
 
-/// The footer must describe the columns of the layout, and pages within the data.
+/// Checks that the footer's schema matches `layout`, and that all pages lie within the file's data.
 pub(super) fn check_footer(
     parquet: &ParquetMetaData,
     layout: &ColumnLayout,

@@ -1,4 +1,4 @@
-//! The columns of a row group back to span columns.
+//! Converts the decoded Parquet columns of a row group to `SpanColumns`.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -19,7 +19,7 @@ use crate::index::traces::BlockTraceTable;
 use crate::json;
 use crate::layout::{ColumnSource, LeafColumn, LeafContent};
 
-/// What needs no column: the trace table, and the trace of each of so many rows.
+/// Creates `SpanColumns` for the traces in `selection` from the index alone: the trace table and the trace of each row.
 pub(crate) fn columns_from_trace_index(
     traces: &BlockTraceTable,
     selection: &[Range<u32>],
@@ -55,7 +55,7 @@ pub(crate) fn columns_from_trace_index(
     }
 }
 
-/// Where columns go to.
+/// Stores decoded Parquet columns in the matching fields of a `SpanColumns`.
 pub(super) struct SpanColumnFiller<'a> {
     pub(super) out: &'a mut SpanColumns,
     pub(super) catalogue: &'a ColumnDirectory,
@@ -64,12 +64,12 @@ pub(super) struct SpanColumnFiller<'a> {
     pub(super) stored_parents: &'a mut Vec<u32>,
 }
 
-/// What is wrong with a column.
+/// A message that says why a column could not be decoded.
 type DecodeFailureReason = &'static str;
 
 const NO_VALUE: DecodeFailureReason = "a row refers to a value that does not exist";
 
-/// The array of a leaf.
+/// Returns the Arrow array of a leaf column in `batch`, which may be nested in the `events` or `links` list.
 pub(super) fn leaf_array<'a>(batch: &'a RecordBatch, leaf: &LeafColumn) -> Option<&'a ArrayRef> {
     let Some(name) = leaf.parent_list() else {
         return batch.column_by_name(&leaf.name);
@@ -79,7 +79,7 @@ pub(super) fn leaf_array<'a>(batch: &'a RecordBatch, leaf: &LeafColumn) -> Optio
 }
 
 impl SpanColumnFiller<'_> {
-    /// Whose the events and links of a batch are.
+    /// Records the row of the span that owns each event and link in `batch`.
     pub(super) fn fill_owning_span_rows(&mut self, batch: &RecordBatch) {
         let rows = |name| {
             list_column(batch, name)
@@ -89,7 +89,7 @@ impl SpanColumnFiller<'_> {
         (self.out.events.span, self.out.links.span) = (rows("events"), rows("links"));
     }
 
-    /// Leaves come in the order of the file, which is that of the keys.
+    /// Stores the values of one leaf column. Call it for the leaves in file order, which determines the order of attribute keys.
     pub(super) fn fill_leaf(
         &mut self,
         leaf: &LeafColumn,
@@ -195,7 +195,7 @@ impl SpanColumnFiller<'_> {
         Ok(())
     }
 
-    /// Rare keys: one object a row, of which only the named keys are taken.
+    /// Extracts the projected keys from the overflow column, which stores rare attributes as one JSON object per row.
     fn fill_rare_attributes(
         &mut self,
         scope: AttributeScope,
@@ -223,7 +223,7 @@ impl SpanColumnFiller<'_> {
     }
 }
 
-/// In-trace places to rows.
+/// Converts the position of each span's parent within its trace to a row number in `out`.
 fn to_parent_rows(
     out: &SpanColumns,
     positions: &SparseColumn<u32>,
@@ -239,7 +239,7 @@ fn to_parent_rows(
     Ok(parent)
 }
 
-/// Not `KeyColumn::push`: the other types of the key are in columns of their own and filled already.
+/// Appends a value to the column of its type. Avoids `KeyColumn::push`, because the key's other types may be filled already.
 fn push_value(column: &mut takt_trace::KeyColumn, row: u32, value: Value) {
     match value {
         Value::String(text) => {
@@ -260,7 +260,7 @@ fn list_column<'a>(batch: &'a RecordBatch, name: &str) -> Option<&'a ListArray> 
     batch.column_by_name(name)?.as_list_opt()
 }
 
-/// The row of each child.
+/// Returns, for each element of a list array, the row that contains it.
 fn parent_row_per_element(list: &ListArray) -> Vec<u32> {
     let mut rows = Vec::with_capacity(list.values().len());
     for (row, ends) in (0_u32..).zip(list.value_offsets().windows(2)) {
@@ -270,7 +270,7 @@ fn parent_row_per_element(list: &ListArray) -> Vec<u32> {
     rows
 }
 
-/// Early blocks have 2^64 less the difference where a span ends before it starts.
+/// Repairs the durations of spans that end before they start, which early blocks stored as wrapped negative numbers.
 pub(super) fn fix_negative_durations(out: &mut SpanColumns) {
     let bits = out.duration.iter().fold(0, |bits, nanos| bits | nanos);
     if bits.cast_signed() < 0 {
@@ -302,7 +302,7 @@ fn to_sparse_strings(
     Ok((SparseColumn { rows, values }, dict))
 }
 
-/// OTLP/JSON back to messages.
+/// Converts a column of OTLP/JSON text to dictionary-encoded protobuf `AnyValue` messages.
 fn json_to_any_values(
     values: ColumnValues<'_>,
 ) -> Result<(SparseColumn<u32>, Dict), DecodeFailureReason> {

@@ -1,4 +1,4 @@
-//! Fetched pages to span columns: check, unpack, decode.
+//! Verifies, decompresses and decodes fetched pages into span columns.
 
 use std::ops::Range;
 
@@ -25,15 +25,15 @@ use crate::index::groups::PageInfo;
 use crate::layout::{ColumnAccessor, ColumnSource, LeafContent};
 use crate::pages::PageLocation;
 
-/// The parent of a span of which only [`Column::IsRoot`] was asked.
+/// A nonzero stand-in for the parent ID, used when the projection has [`Column::IsRoot`] but the span IDs were not read.
 const PLACEHOLDER_PARENT: SpanId = SpanId([u8::MAX; 8]);
 
 impl NativeBlock {
-    /// Spans of a row group. Filled is what the projection names, and always: the traces, `trace`,
-    /// and the tables of resources and scopes. `rows` must begin and end with a trace.
+    /// Decodes the projected columns of a row group, or of its `rows`, which must begin and end at trace boundaries.
+    /// The result always includes the `trace` column and the tables of traces, resources and scopes.
     ///
     /// # Errors
-    /// When bytes are missing or damaged, or `rows` cut a trace.
+    /// When bytes are missing or damaged, or `rows` begins or ends inside a trace.
     pub fn decode(
         &self,
         group: usize,
@@ -45,7 +45,7 @@ impl NativeBlock {
         self.decode_row_ranges(group, projection, std::slice::from_ref(&rows), bytes)
     }
 
-    /// The same of several ranges of rows, which ascend. `bytes` need be those of the pages that have any of them.
+    /// Decodes several ascending row ranges of a row group. `bytes` must include every needed page that overlaps them.
     ///
     /// # Errors
     /// As [`decode`](Self::decode), and when the ranges do not ascend.
@@ -108,7 +108,7 @@ impl NativeBlock {
         }
     }
 
-    /// What the index knows of the rows.
+    /// Creates the `SpanColumns` for `row_ranges` with only the data that the index provides, without reading any page.
     fn columns_from_index(
         &self,
         group: usize,
@@ -170,15 +170,14 @@ impl NativeBlock {
     }
 }
 
-/// Who makes values of the pages of a column.
 enum PageDecoder {
-    /// And where they go.
+    /// The fast decoder for start times and durations, with the accessor of the field to fill.
     Times(&'static ColumnAccessor<Vec<u64>>),
     Dictionary,
     Parquet,
 }
 
-/// The pages of some rows of a group.
+/// Decodes selected rows of one row group from fetched pages.
 struct RowGroupReader<'a> {
     opened: &'a NativeBlock,
     group: usize,
@@ -234,7 +233,7 @@ impl RowGroupReader<'_> {
         Ok(())
     }
 
-    /// Those of the columns that the `parquet` crate decodes, if any.
+    /// Decodes the `leaves` that have no custom decoder with the `parquet` crate. Returns `None` if there are no such leaves.
     fn read_record_batch(
         &mut self,
         leaves: &[(usize, ColumnPages)],
@@ -256,7 +255,7 @@ impl RowGroupReader<'_> {
         (!its.is_empty()).then(batch).transpose()
     }
 
-    /// Gives the content of each page of a column to `take`, which says none if it is not what the page has to have.
+    /// Verifies and decompresses each page of a column, and passes its body to `take`, which returns `None` for a malformed page.
     fn for_each_page(
         &mut self,
         leaf: usize,
@@ -302,7 +301,7 @@ impl RowGroupReader<'_> {
     }
 }
 
-/// What some rows have, counted from the first of them.
+/// Returns the entries of a sparse column that lie in `rows`, with row numbers relative to `rows.start`.
 fn values_in_range(all: &SparseColumn<u64>, rows: Range<u32>) -> impl Iterator<Item = (u32, u64)> {
     let position = |row| all.rows.partition_point(|known| *known < row);
     (position(rows.start)..position(rows.end))

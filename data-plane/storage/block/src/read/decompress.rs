@@ -1,9 +1,8 @@
-//! Pages are unpacked here, not in the Parquet decoder.
+//! Decompresses Parquet pages before they reach the Parquet decoder.
 //!
-//! The decoder makes a zstd context of each kind for every column it opens. Making one asks the CPU for its
-//! features, which a virtual machine answers by leaving the guest: 12 us each, half of a point read.
-//! One context serves a whole read instead. The decoder is told that nothing is compressed and gets each
-//! page with its own header and plain content.
+//! The decoder creates zstd contexts for every column. Each creation queries the CPU's features, which causes a VM exit in a
+//! virtual machine: 12 us each, and half the time of a point read in total. This module uses one context per read instead.
+//! The decoder gets metadata that declares no compression, and pages with their original header and a decompressed body.
 
 use std::io::Cursor;
 
@@ -14,7 +13,7 @@ use zstd::bulk::Decompressor;
 
 use crate::Error;
 
-/// Which columns of which row groups are packed, and the metadata that denies it.
+/// Marks all columns in `footer` as uncompressed. Also returns which ones are really compressed, by row group and column.
 pub(crate) fn strip_compression_codecs(
     footer: ParquetMetaData,
 ) -> Result<(ParquetMetaData, Vec<Vec<bool>>), Error> {
@@ -41,16 +40,16 @@ pub(crate) fn strip_compression_codecs(
     Ok((builder.set_row_groups(groups).build(), packed))
 }
 
-/// A page may unpack to so many bytes, or to [`MAX_RATIO`] times its stored size if that is more.
+/// A page may decompress to this many bytes, or to [`MAX_RATIO`] times its compressed size if that is more.
 const MIN_DECOMPRESSED_LIMIT: usize = 256 << 20;
 const MAX_RATIO: usize = 1_000;
 
-/// Unpacks the pages of one read.
+/// Decompresses the pages of one read with a single, lazily created zstd context.
 #[derive(Default)]
 pub(crate) struct PageDecompressor(Option<Decompressor<'static>>);
 
 impl PageDecompressor {
-    /// The page with plain content, or nothing if it is not what it says.
+    /// Returns the page with its body decompressed if `packed`. Returns `None` if the body does not match the page header.
     pub(crate) fn decompress(&mut self, page: Bytes, packed: bool) -> Option<Bytes> {
         let (raw, stored) = parse_page_sizes(&page)?;
         let header = page.len().checked_sub(stored)?;
@@ -79,13 +78,13 @@ impl PageDecompressor {
     }
 }
 
-/// What stands behind the header of a page that was unpacked.
+/// Returns the body of a decompressed page, without its header.
 pub(crate) fn page_body(page: &Bytes) -> Option<Bytes> {
     Some(page.slice(page.len().checked_sub(parse_page_sizes(page)?.0)?..))
 }
 
-/// Unpacked and stored size of the content, from the page header: a Thrift struct in compact form whose
-/// first three fields are 32-bit numbers (type, unpacked size, stored size).
+/// Returns the uncompressed and compressed size of a page's body. The page header is a compact Thrift struct
+/// whose first three fields are 32-bit integers: type, uncompressed size and compressed size.
 fn parse_page_sizes(page: &[u8]) -> Option<(usize, usize)> {
     let mut rest = page;
     let mut fields = [0; 3];

@@ -1,8 +1,8 @@
-//! Columns of dictionary pages outside of lists, which are most, straight to rows and codes (ADR 76).
+//! Decodes dictionary-encoded top-level columns, the most common kind, directly to row numbers and codes (ADR 76).
 //!
-//! The `parquet` crate gives each row a place, also those without a value, and most attributes are on few spans. This reads what
-//! `write::chunks` writes, and what the crate writes of numbers. Format: <https://parquet.apache.org/docs/file-format/data-pages/encodings/>,
-//! "Dictionary Encoding" and "Run Length Encoding / Bit-Packing Hybrid".
+//! The `parquet` crate allocates space for null rows too, which is wasteful because most attributes are sparse. This module reads
+//! the output of `write::chunks` and that crate's numeric columns. See "Dictionary Encoding" and "Run Length Encoding /
+//! Bit-Packing Hybrid" in <https://parquet.apache.org/docs/file-format/data-pages/encodings/>.
 
 use std::ops::Range;
 
@@ -11,23 +11,23 @@ use takt_trace::{Dict, NO_ROW};
 
 use crate::codec::ByteReader;
 
-/// Some rows of one column.
+/// Decodes the selected rows of one dictionary-encoded column, page by page.
 #[derive(Debug, Default)]
 pub(super) struct DictionaryDecoder {
     is_nullable: bool,
-    /// The values in the encoding `PLAIN`.
+    /// The body of the dictionary page: the distinct values in Parquet's `PLAIN` encoding.
     dictionary: Bytes,
-    /// Those that have a value, counted among the wanted ones; none are listed unless the column is nullable.
+    /// The non-null rows, as positions among the selected rows. Empty unless the column is nullable.
     rows: Vec<u32>,
     codes: Vec<u32>,
-    /// Both for all rows of the page that is being read.
+    /// Scratch buffers for the non-null rows and the codes of the current page.
     page: (Vec<u32>, Vec<u32>),
-    /// How many of the wanted rows are read.
+    /// Number of selected rows decoded so far.
     rows_read: u32,
 }
 
 impl DictionaryDecoder {
-    /// Begins a column of which `rows` rows are wanted.
+    /// Creates a decoder with capacity for `rows` selected rows.
     pub(super) fn new(is_nullable: bool, rows: usize) -> Self {
         // Growing step by step would touch twice the memory. Capacity that stays unused is never touched.
         Self {
@@ -38,12 +38,12 @@ impl DictionaryDecoder {
         }
     }
 
-    /// Takes the content of the dictionary's page. None if that is not the first.
+    /// Sets the body of the dictionary page. Returns `None` if rows have already been decoded.
     pub(super) fn set_dictionary(&mut self, dictionary: Bytes) -> Option<()> {
         (self.rows_read == 0).then(|| self.dictionary = dictionary)
     }
 
-    /// Appends those of `selection`, which ascend, that the next page has. None if `content` is no page with these `rows`.
+    /// Decodes a data page that covers `rows`, keeping the rows in the sorted `selection`. Returns `None` if it is malformed.
     pub(super) fn decode_page(
         &mut self,
         mut content: &[u8],
@@ -135,7 +135,7 @@ fn shrink_to_fit<T>(mut values: Vec<T>) -> Vec<T> {
     values
 }
 
-/// The parts of `selection`, which ascend, that a page with some `rows` has, counted from its first row.
+/// Intersects the sorted ranges of `selection` with a page's `rows`. The results are relative to the page's first row.
 pub(super) fn ranges_in_page(
     rows: &Range<u32>,
     selection: &[Range<u32>],
@@ -148,14 +148,14 @@ pub(super) fn ranges_in_page(
     some.map(move |it| position(it.start)..position(it.end))
 }
 
-/// So many numbers in a row.
+/// One run of integers in Parquet's RLE/bit-packing hybrid encoding.
 enum RleRun<'a> {
     Repeated(u32),
-    /// From the lowest bit on. More bytes may follow than are theirs.
+    /// Integers packed from the least significant bit. The slice may extend past the end of the run.
     BitPacked(&'a [u8]),
 }
 
-/// Shows the runs of `count` numbers of `width` bits, each with its length. None if there are fewer.
+/// Calls `visit` with each run and its length, for `count` integers of `width` bits. Returns `None` if the input is too short.
 fn for_each_run(
     mut bytes: &[u8],
     width: usize,
@@ -186,7 +186,7 @@ fn for_each_run(
     Some(())
 }
 
-/// Which of so many rows have a value, by their definition levels of one bit.
+/// Decodes the one-bit definition levels of `rows` rows, and stores the numbers of the non-null rows in `out`.
 #[expect(clippy::cast_possible_truncation, reason = "not more than the rows")]
 fn decode_non_null_rows(levels: &[u8], rows: u32, out: &mut Vec<u32>) -> Option<()> {
     let mut next = 0;
@@ -212,7 +212,7 @@ fn decode_non_null_rows(levels: &[u8], rows: u32, out: &mut Vec<u32>) -> Option<
     })
 }
 
-/// So many numbers, behind a byte that says how many bits each has.
+/// Decodes `count` dictionary codes into `out`. The first byte of `content` is their bit width.
 #[expect(clippy::cast_possible_truncation, reason = "the mask has 32 bits")]
 fn decode_codes(content: &[u8], count: usize, out: &mut Vec<u32>) -> Option<()> {
     out.clear();
@@ -239,7 +239,7 @@ fn decode_codes(content: &[u8], count: usize, out: &mut Vec<u32>) -> Option<()> 
     })
 }
 
-/// The first bytes, and zeros where there are too few.
+/// Returns the first `N` bytes, padded with zeros if the slice is shorter.
 #[inline]
 fn zero_pad<const N: usize>(bytes: &[u8]) -> [u8; N] {
     bytes.first_chunk().copied().unwrap_or_else(|| {

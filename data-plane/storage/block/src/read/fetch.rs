@@ -1,4 +1,4 @@
-//! Bytes of `data.parquet` as the caller fetched them, and the checked pages among them.
+//! Containers for the byte ranges that the caller fetched from `data.parquet`, and for the pages verified from them.
 
 use std::io::Cursor;
 use std::ops::Range;
@@ -9,10 +9,10 @@ use parquet::file::reader::{ChunkReader, Length};
 
 use crate::Error;
 
-/// The answer to [`crate::NativeBlock::byte_ranges`]: the same ranges, or wider ones, with their bytes.
+/// The bytes fetched from `data.parquet`. They must cover the ranges that [`crate::NativeBlock::byte_ranges`] returned.
 #[derive(Debug, Clone, Default)]
 pub struct FetchedRanges {
-    /// Sorted by offset.
+    /// The file offset and bytes of each fetched range, sorted by offset.
     parts: Vec<(u64, Bytes)>,
 }
 
@@ -26,7 +26,7 @@ impl FetchedRanges {
         Self { parts }
     }
 
-    /// The whole of `data.parquet`.
+    /// Wraps the complete contents of `data.parquet`.
     #[must_use]
     pub fn from_whole_file(data: Bytes) -> Self {
         Self {
@@ -50,11 +50,11 @@ impl FetchedRanges {
     }
 }
 
-/// Pages whose checksums match, unpacked: all that the Parquet decoder ever sees.
+/// Decompressed pages with verified checksums. They are the only input that the Parquet decoder gets.
 #[derive(Debug, Default)]
 pub(crate) struct VerifiedPages {
     size: u64,
-    /// Sorted by offset.
+    /// The file offset and bytes of each page, sorted by offset.
     pages: Vec<(u64, Bytes)>,
 }
 
@@ -87,7 +87,7 @@ impl ChunkReader for VerifiedPages {
         self.page_at(start).map(Cursor::new)
     }
 
-    /// The decoder reads page by page and asks for the stored length; it gets the page as it is unpacked.
+    /// Returns the whole decompressed page at `start`. Ignores the requested length, which is the page's compressed size.
     fn get_bytes(&self, start: u64, _length: usize) -> ParquetResult<Bytes> {
         self.page_at(start)
     }

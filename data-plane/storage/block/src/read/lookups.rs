@@ -1,4 +1,4 @@
-//! What the index answers alone: keys, their values, which row groups cannot have one, and the heads of traces.
+//! Lookups that need only the index: attribute keys, distinct values with their counts per row group, and trace summaries.
 
 use takt_trace::TraceSummary;
 use zstd::bulk::Decompressor;
@@ -55,8 +55,8 @@ impl NativeBlock {
         })
     }
 
-    /// The distinct values of an attribute with counts, or nothing if there are too many for the index
-    /// or some are arrays or the like. A key the block does not have has no values.
+    /// Returns the distinct values of an attribute with their counts; the list is empty if the block does not have the key.
+    /// Returns `None` if the index does not list them, because there are too many or some are not scalars.
     ///
     /// # Errors
     /// When the index is damaged.
@@ -78,7 +78,7 @@ impl NativeBlock {
         Ok(Some(all))
     }
 
-    /// The distinct values of a field every span (or event) has, or nothing if there are too many for the index.
+    /// Returns the distinct values of a built-in field with their counts, or `None` if there are too many for the index.
     ///
     /// # Errors
     /// When the index is damaged.
@@ -89,7 +89,7 @@ impl NativeBlock {
         self.distinct_value_index()?.intrinsic_values(intrinsic)
     }
 
-    /// What a search result shows of a trace. The first call reads that of all traces; see [`has_decoded_summaries`](Self::has_decoded_summaries).
+    /// Returns the summary of a trace for search results. The first call decodes the summaries of all traces in the block.
     ///
     /// # Errors
     /// When the index is damaged.
@@ -109,7 +109,7 @@ impl NativeBlock {
             .summary(self.summaries.get_or_init(|| heads), trace))
     }
 
-    /// Whether [`trace_summary`](Self::trace_summary) answers at once.
+    /// Whether the summaries are already decoded, so that [`trace_summary`](Self::trace_summary) is cheap.
     #[must_use]
     pub fn has_decoded_summaries(&self) -> bool {
         self.summaries.get().is_some()

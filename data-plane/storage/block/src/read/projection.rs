@@ -1,4 +1,4 @@
-//! Which pages a projection of some rows needs.
+//! Determines which pages are needed to read a projection of selected rows.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -12,10 +12,10 @@ use crate::layout::LeafContent;
 use crate::{Error, pages};
 
 impl NativeBlock {
-    /// The bytes of `data.parquet` that [`NativeBlock::decode`] needs, ascending, adjacent ones joined.
+    /// Returns the byte ranges of `data.parquet` that [`NativeBlock::decode`] needs, sorted and with adjacent ranges merged.
     ///
     /// # Errors
-    /// When there is no such row group or `rows` cut a trace.
+    /// When the row group does not exist, or `rows` begins or ends inside a trace.
     pub fn byte_ranges(
         &self,
         group: usize,
@@ -26,7 +26,7 @@ impl NativeBlock {
         self.byte_ranges_for_rows(group, projection, std::slice::from_ref(&rows))
     }
 
-    /// The same for [`NativeBlock::decode_row_ranges`].
+    /// Returns the byte ranges of `data.parquet` that [`NativeBlock::decode_row_ranges`] needs.
     pub(crate) fn byte_ranges_for_rows(
         &self,
         group: usize,
@@ -45,13 +45,13 @@ impl NativeBlock {
         ))
     }
 
-    /// Whether the ids of parents that stand in the block are those of their rows.
+    /// Whether the projection needs parent IDs that must be derived from parent rows. Since version 2, the file omits those IDs.
     pub(super) fn must_derive_parent_ids(&self, projection: &Projection) -> bool {
         self.meta.takt.version >= 2
             && (projection.has(&Column::ParentId) || projection.has(&Column::IsRoot))
     }
 
-    /// With what it takes to fill the columns that were asked for.
+    /// Extends `projection` with the columns from which the requested ones are derived.
     pub(super) fn projection_with_dependencies<'a>(
         &self,
         projection: &'a Projection,
@@ -70,8 +70,8 @@ impl NativeBlock {
         })
     }
 
-    /// The leaf columns a projection needs, ascending, with their pages. A column that has no value
-    /// in these rows is left out: its absence reads the same.
+    /// Returns the leaf columns that a projection needs, in file order, with their pages.
+    /// Omits sparse columns that are entirely null in those pages, because reading them would change nothing.
     pub(super) fn required_leaves(
         &self,
         group: usize,
@@ -91,7 +91,7 @@ impl NativeBlock {
         Ok(leaves)
     }
 
-    /// The pages of a column that hold some of the rows, which ascend, with their checksums.
+    /// Returns the pages of a column that overlap the sorted ranges `rows`, with their checksums.
     fn pages_for_rows(
         &self,
         group: usize,
@@ -117,7 +117,7 @@ impl NativeBlock {
         Ok(infos.zip(pages).filter(is_selected).collect())
     }
 
-    /// Rows within the group and traces within the block.
+    /// Validates `rows`, which defaults to the whole row group, and returns it with the range of trace numbers that it covers.
     pub(super) fn row_and_trace_ranges(
         &self,
         group: usize,
@@ -146,7 +146,7 @@ impl NativeBlock {
     }
 }
 
-/// Pages of one column with what the index knows of them.
+/// The pages of one column, each with its metadata from the index and its location.
 pub(super) type ColumnPages = Vec<(PageInfo, pages::PageLocation)>;
 
 fn is_leaf_projected(

@@ -79,7 +79,7 @@ impl ColumnReusePlan {
         }
     }
 
-    /// Adds the reused columns to `decoded`, which has the [missing](Self::missing) ones.
+    /// Copies the reused columns into `decoded`, which is the result of decoding `missing_columns`.
     pub fn copy_reused_columns(&self, opened: &NativeBlock, decoded: &mut SpanColumns) {
         for (projection, from) in &self.copies {
             if let Projection::Only(columns) = &*opened.projection_with_dependencies(projection) {

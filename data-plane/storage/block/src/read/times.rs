@@ -1,6 +1,6 @@
-//! Start times and durations, which nearly every question reads, straight from their pages (ADR 75).
+//! A fast decoder for span start times and durations, which nearly every query reads (ADR 75).
 //!
-//! They are in Parquet's `BYTE_STREAM_SPLIT`: the first bytes of all values of a page, then the second ones, and so on.
+//! They use Parquet's `BYTE_STREAM_SPLIT` encoding: the first byte of every value in a page, then every second byte, and so on.
 
 use std::ops::Range;
 
@@ -8,7 +8,7 @@ use super::dictionary::ranges_in_page;
 
 const WIDTH: usize = size_of::<u64>();
 
-/// Appends those of `selection`, which ascend, that a page with some `rows` has. None if it has not as many values as rows.
+/// Decodes a page that covers `rows`, and appends the values in the sorted `selection` to `out`. Returns `None` if its size is wrong.
 pub(super) fn decode_page(
     content: &[u8],
     rows: &Range<u32>,
@@ -34,7 +34,7 @@ fn interleave_streams(streams: [&[u8]; WIDTH], out: &mut Vec<u64>) {
     out.extend(rest.map(|at| u64::from_le_bytes(streams.map(|stream| stream[at]))));
 }
 
-/// Eight times eight bytes, mirrored at the diagonal: quarters change places, then their quarters, then bytes (Hacker's Delight, 7-3).
+/// Transposes an 8x8 matrix of bytes by swapping 4x4 blocks, then 2x2 blocks, then single bytes (Hacker's Delight, 7-3).
 #[inline]
 fn transpose_bytes(mut words: [u64; WIDTH]) -> [u64; WIDTH] {
     let mut swap = |upper: [usize; 4], apart: usize, mask: u64| {

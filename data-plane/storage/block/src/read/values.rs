@@ -1,4 +1,4 @@
-//! The values of one column, whoever has decoded its pages.
+//! A common interface to the values of a column, whichever decoder produced them.
 
 use arrow_array::cast::AsArray as _;
 use arrow_array::types::{ArrowPrimitiveType, Int32Type};
@@ -7,7 +7,7 @@ use takt_trace::{Dict, NO_ROW};
 
 use super::dictionary::DictionaryDecoder;
 
-/// Nothing comes of those that are not what is asked for, or name a value that their dictionary has not.
+/// The decoded values of one column. Conversions return `None` if the type is wrong or a dictionary code is out of range.
 pub(super) enum ColumnValues<'a> {
     Array(&'a ArrayRef),
     Dictionary(DictionaryDecoder),
@@ -36,7 +36,7 @@ impl<'a> ColumnValues<'a> {
         }
     }
 
-    /// The numbers of those rows; `of` makes one of its bytes in a dictionary.
+    /// Returns the non-null values as numbers. `of` converts the bytes of a dictionary entry to a number.
     pub(super) fn into_numbers<T: ArrowPrimitiveType, const N: usize>(
         self,
         of: impl Fn([u8; N]) -> T::Native,
@@ -55,7 +55,7 @@ impl<'a> ColumnValues<'a> {
         Some(map_non_null(flags, |row| flags.value(row)))
     }
 
-    /// One for every row: zeros where there is none.
+    /// Returns one ID of `N` bytes per row, converted with `of`. Null rows get an all-zero ID.
     pub(super) fn into_ids<const N: usize, T>(self, of: impl Fn([u8; N]) -> T) -> Option<Vec<T>> {
         let array: &FixedSizeBinaryArray = self.into_array()?.as_fixed_size_binary_opt()?;
         let ids = array.value_data().as_chunks().0.get(..array.len())?.iter();
@@ -68,7 +68,7 @@ impl<'a> ColumnValues<'a> {
         })
     }
 
-    /// Codes of the texts that occur. A dictionary page holds those of the whole row group, each once.
+    /// Returns a dictionary code for each non-null row, and a dictionary with only the strings that those rows use.
     pub(super) fn into_strings(self) -> Option<(Vec<u32>, Dict)> {
         let array = match self {
             Self::Dictionary(coded) => return coded.into_strings(),
@@ -100,7 +100,7 @@ impl<'a> ColumnValues<'a> {
     }
 }
 
-/// Something of each row that has a value.
+/// Calls `of` with the index of each non-null row, and collects the results.
 fn map_non_null<T>(array: &dyn Array, of: impl FnMut(usize) -> T) -> Vec<T> {
     let mut all = Vec::with_capacity(array.len() - array.null_count());
     match array.nulls() {

@@ -12,7 +12,7 @@ use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
 use crate::index::tables::{put_dict, read_dict};
 
-/// Minimum sizes, which limit the memory that a declared count can claim.
+/// Minimum encoded size of a node. Like the next two constants, it is used to validate a stored count before allocating.
 const MIN_NODE_BYTES: usize = 6;
 const MIN_PART_BYTES: usize = 2 + 3;
 const MIN_ENTRY_BYTES: usize = 5 + 3 + 1;
@@ -77,7 +77,7 @@ pub(super) fn read_detail(input: &mut ByteReader<'_>, rollup: &mut Rollup) -> Re
     Ok(())
 }
 
-/// Reads the fine histograms of a detail of version 1. The edges that follow them obey other rules, so they are not used.
+/// Reads the fine histograms of a version 1 detail. Ignores the service graph edges after them, which were counted differently.
 pub(super) fn read_detail_v1(input: &mut ByteReader<'_>, rollup: &mut Rollup) -> Result<(), Error> {
     for (_, cell) in &mut rollup.cells {
         cell.parts = vec![NodeRoleDurations {
@@ -138,7 +138,7 @@ fn read_node_role_durations(
     Ok(parts)
 }
 
-/// Returns the number of the subject's variant, followed by its fields.
+/// Encodes an `ActivityKind` as a variant tag followed by three fields.
 fn encode_activity_kind(subject: ActivityKind) -> [u32; 4] {
     match subject {
         ActivityKind::Calls {
@@ -189,7 +189,7 @@ fn read_activity_kind(
     }
 }
 
-/// Writes the tallies up to the last one that is not zero.
+/// Writes the duration histogram and the tallies of an activity entry, omitting trailing zero tallies.
 fn put_measures(out: &mut ByteWriter, measures: &ActivityMeasures) {
     put_histogram(out, &measures.durations);
     let last = measures.tallies.iter().rposition(|it| it.count > 0);

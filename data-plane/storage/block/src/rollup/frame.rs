@@ -3,13 +3,12 @@
 use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
 
-/// The zstd compression level.
 const LEVEL: i32 = 6;
 /// A payload of up to this many bytes is accepted in a frame of any size.
 const SMALL_PAYLOAD: usize = 1 << 20;
-/// A larger payload may be at most this many times as large as its frame.
+/// Maximum ratio of payload size to frame size, for payloads larger than `SMALL_PAYLOAD`.
 const MAX_RATIO: usize = 64;
-/// Larger payloads are always rejected.
+/// Maximum size of a decompressed payload, whatever the size of its frame.
 const MAX_PAYLOAD: usize = 1 << 30;
 
 pub(super) const COUNTS: RollupFrameFormat = RollupFrameFormat {
@@ -23,7 +22,7 @@ pub(super) const DETAIL: RollupFrameFormat = RollupFrameFormat {
     version: 2,
 };
 
-/// One of the two stored parts of a rollup.
+/// The frame format of one of the two stored parts of a rollup: the counts or the detail.
 pub(super) struct RollupFrameFormat {
     /// The part's name in error messages.
     pub(super) name: &'static str,
@@ -32,7 +31,6 @@ pub(super) struct RollupFrameFormat {
     version: u32,
 }
 
-/// The content of a frame.
 #[derive(Debug)]
 pub(super) struct DecodedFrame {
     pub(super) version: u32,

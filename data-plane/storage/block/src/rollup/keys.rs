@@ -40,7 +40,7 @@ pub(super) fn read_key(
     })
 }
 
-/// Writes the fields of an example that follow the reference to its trace.
+/// Writes an exemplar's span ID, start time and duration. The caller writes the trace ID.
 pub(super) fn put_exemplar<T>(out: &mut ByteWriter, example: &SpanExemplar<T>, key: &SpanGroupKey) {
     out.put_raw(&example.span.0);
     out.put_varint(key.minute_end() - example.start);

@@ -1,6 +1,6 @@
-//! The objects `bloom-N`: which traces a block may hold. The file and the hashes are those of the Go library `bits-and-blooms/bloom` v3.
+//! The `bloom-N` objects: bloom filters of a block's trace IDs, compatible with the Go library `bits-and-blooms/bloom` v3.
 //!
-//! A file has three numbers of 64 bits, big endian (bits, hashes, bits again), and then the bits in such words, the lowest first.
+//! An object consists of big-endian 64-bit words: the bit count, the hash count, the bit count again, then the bits, lowest first.
 
 use bytes::Bytes;
 use murmur3::murmur3_x64_128_of_slice as murmur;
@@ -11,21 +11,21 @@ use crate::{BlockMeta, Error};
 /// Tempo's `bloom_filter_shard_size_bytes`, in bits.
 const SHARD_BITS: usize = 8 * 102_400;
 const MAX_SHARDS: usize = 1000;
-/// What is wrong once in a hundred times: `-ln(0.01) / ln(2)^2` bits a trace, in millionths, and `ln(2)` hashes for each.
+/// Filter bits per trace, in millionths, for a false positive rate of 1%: `-ln(0.01) / ln(2)^2`.
 const MICROBITS_PER_TRACE: usize = 9_585_059;
 const HASHES: u64 = 7;
-/// More are a damaged file, and would take their time.
+/// Maximum number of hash functions. A filter that declares more is treated as corrupt, because it would be slow to query.
 const MAX_HASHES: u64 = 64;
 const HEADER_BYTES: usize = 3 * size_of::<u64>();
 
-/// How many objects a block has.
+/// Returns the number of bloom filter shards (`bloom-N` objects) of a block.
 #[must_use]
 pub fn shard_count(meta: &BlockMeta) -> u32 {
     // Tempo's first blocks did not say.
     meta.bloom_shards.filter(|shards| *shards > 0).unwrap_or(10)
 }
 
-/// Which of so many tells of a trace.
+/// Returns the number of the bloom filter shard that covers a trace ID.
 #[must_use]
 pub fn shard_for_trace(trace: TraceId, shards: u32) -> u32 {
     fnv_1(&trace.0) % shards
@@ -36,10 +36,10 @@ fn fnv_1(bytes: &[u8]) -> u32 {
     bytes.iter().fold(0x811c_9dc5, step)
 }
 
-/// Whether the block of this object may hold a trace of its [`shard_for_trace`]; false is certain.
+/// Whether the bloom filter `object`, chosen with [`shard_for_trace`], may contain the trace. There are no false negatives.
 ///
 /// # Errors
-/// When the object is no filter.
+/// When `object` is not a valid bloom filter.
 pub fn may_contain(object: &[u8], trace: TraceId) -> Result<bool, Error> {
     let (words, rest) = object.as_chunks();
     let [bits, hashes, _, words @ ..] = words else {
@@ -53,7 +53,7 @@ pub fn may_contain(object: &[u8], trace: TraceId) -> Result<bool, Error> {
     Ok(bit_positions(trace, bits, hashes).all(|(byte, bit)| object[byte] & bit != 0))
 }
 
-/// The objects of a block with these traces.
+/// Builds the bloom filter shards for a block that contains `traces`.
 pub(super) fn build_shards(traces: &[TraceId]) -> Vec<Bytes> {
     let bits = traces
         .len()
@@ -72,7 +72,7 @@ pub(super) fn build_shards(traces: &[TraceId]) -> Vec<Bytes> {
     objects.into_iter().map(Bytes::from).collect()
 }
 
-/// The bits of a trace: which byte of the object, and which bit of that.
+/// Returns the filter bits for a trace ID, each as a byte offset in the object and a bit mask.
 #[expect(
     clippy::cast_possible_truncation,
     reason = "halves of a hash, and places in bytes that are in memory"

@@ -1,11 +1,11 @@
-//! Attributes that have a column of their own, as `dedicatedColumns` of a meta lists them.
+//! Dedicated columns: the attributes that have their own Parquet column, as listed under `dedicatedColumns` in `meta.json`.
 
 use serde::{Deserialize, Serialize};
 
-/// One of them. Early versions of Tempo wrote the keys in full.
+/// Describes one dedicated attribute column. The serde aliases accept the long JSON keys of early Tempo versions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DedicatedColumnSpec {
-    /// `resource`, `span` or `event`; none is `span`.
+    /// The attribute's scope: `resource`, `span` or `event`. Defaults to `span`.
     #[serde(
         rename = "s",
         alias = "scope",
@@ -15,7 +15,7 @@ pub struct DedicatedColumnSpec {
     scope: Option<String>,
     #[serde(rename = "n", alias = "name")]
     pub name: String,
-    /// `string` or `int`; none is `string`.
+    /// The attribute's type: `string` or `int`. Defaults to `string`.
     #[serde(
         rename = "t",
         alias = "type",
@@ -23,7 +23,7 @@ pub struct DedicatedColumnSpec {
         skip_serializing_if = "Option::is_none"
     )]
     kind: Option<String>,
-    /// How the column is encoded, which the file tells as well.
+    /// Tempo's encoding options for the column. Readers do not need them, because the Parquet file records the encoding.
     #[serde(
         rename = "o",
         alias = "options",
@@ -33,7 +33,7 @@ pub struct DedicatedColumnSpec {
     options: Option<Vec<String>>,
 }
 
-/// Tempo's defaults: scope, name and type. The last column tells whether vParquet4 has it, which knows no numbers and has fixed columns for some.
+/// Tempo's default dedicated columns: scope, name, type, and whether the column is also a default in vParquet4.
 const DEFAULTS: [(Option<&str>, &str, Option<&str>, bool); 14] = [
     (Some("resource"), "k8s.cluster.name", None, false),
     (Some("resource"), "k8s.namespace.name", None, false),
@@ -52,7 +52,7 @@ const DEFAULTS: [(Option<&str>, &str, Option<&str>, bool); 14] = [
 ];
 
 impl DedicatedColumnSpec {
-    /// Those of a Tempo that is not told otherwise, which merges only blocks that have the same.
+    /// Returns Tempo's default dedicated columns. Tempo compacts blocks together only if their dedicated columns are equal.
     pub(super) fn defaults(is_v5: bool) -> Vec<Self> {
         let known = DEFAULTS.iter().filter(|(.., in_v4)| is_v5 || *in_v4);
         let dedicated = known.map(|(scope, name, kind, _)| Self {

@@ -1,4 +1,4 @@
-//! A block of Tempo's opened in two steps, and read in groups of traces that fit into memory, whatever its row groups are.
+//! Opens a vParquet block in two steps, and reads it in groups of traces that fit in memory, regardless of its row groups.
 
 mod otlp;
 mod projection;
@@ -23,40 +23,42 @@ use crate::pages::{self, PageLocation};
 use crate::{BlockMeta, Error, FetchedRanges, TraceLocation};
 use projection::ColumnSelection;
 
-/// So many traces are between Parquet and span columns at a time.
+/// Number of traces that are converted from Parquet to span columns at a time.
 const BATCH: usize = 256;
 
-/// The first step: a block whose columns are those of its version.
+/// The parsed footer of a vParquet block, with a validated schema. This is the first of the two steps to open the block.
 #[derive(Debug)]
 pub struct VparquetFooter {
     meta: BlockMeta,
     schema: VparquetSchema,
     parquet: ParquetMetaData,
-    /// For each column of the schema, its number in the file.
+    /// For each leaf column of `schema`, its column index in the file.
     column_indexes: Vec<usize>,
 }
 
-/// A block ready to be asked. Its rows are traces.
+/// An open vParquet block. Each Parquet row is one trace.
 #[derive(Debug)]
 pub struct VparquetBlock {
     file: VparquetFooter,
-    /// Ascending.
+    /// The IDs of all traces, in ascending order.
     ids: Vec<TraceId>,
     starts: Vec<u64>,
-    /// The first trace of each group; one more at the end.
+    /// The number of the first trace in each group, followed by the total number of traces.
     group_starts: Vec<u32>,
     spans: Vec<u32>,
 }
 
 impl VparquetFooter {
-    /// The bytes at the end of `data.parquet` that [`VparquetFooter::parse`] takes.
+    /// Returns the byte range at the end of `data.parquet` that [`VparquetFooter::parse`] needs.
     #[must_use]
     pub fn byte_range(meta: &BlockMeta) -> Range<u64> {
         meta.size.saturating_sub(u64::from(meta.footer_size) + 8)..meta.size
     }
 
+    /// Parses the footer of a vParquet block and validates its schema.
+    ///
     /// # Errors
-    /// When it is damaged, or a column is not there as the meta's version has it.
+    /// When the footer is damaged, or its columns do not match the format and dedicated columns that `meta` declares.
     pub fn parse(meta: BlockMeta, footer: &Bytes) -> Result<Self, Error> {
         let parquet = catch_parquet_panic(|| {
             let mut reader = ParquetMetaDataReader::new();
@@ -89,7 +91,7 @@ impl VparquetFooter {
             .map_or(Ok(footer), |column| Err(Error::Dedicated(column)))
     }
 
-    /// A dedicated column that has values, and no key in the meta.
+    /// Returns the path of a dedicated column that has values but is not declared in `meta.json`, if there is one.
     fn find_undeclared_column(&self) -> Option<String> {
         let known =
             ColumnSelection::from_projection(&Projection::All).required_leaves(&self.schema);
@@ -115,10 +117,10 @@ impl VparquetFooter {
         Some(column.column_path().string())
     }
 
-    /// The bytes that [`VparquetFooter::open`] needs: what is known of each trace, and where the pages are.
+    /// Returns the byte ranges that [`VparquetFooter::open`] needs: the trace-level columns and the page index.
     ///
     /// # Errors
-    /// When they are not within the file.
+    /// When the footer has no page index or points outside the file.
     pub fn ranges_needed_to_open(&self) -> Result<Vec<Range<u64>>, Error> {
         let tail = self.parquet_metadata_range()?;
         let mut ranges = Vec::new();
@@ -134,8 +136,10 @@ impl VparquetFooter {
         Ok(pages::coalesce_ranges(ranges))
     }
 
+    /// Opens the block by reading the page index and each trace's ID, start time and span count.
+    ///
     /// # Errors
-    /// When bytes are missing or damaged, or the traces are not in order.
+    /// When bytes are missing or damaged, or the traces are not sorted by ID.
     pub fn open(mut self, bytes: &FetchedRanges) -> Result<VparquetBlock, Error> {
         let tail = bytes.get(&self.parquet_metadata_range()?)?;
         let indexed = catch_parquet_panic(|| Ok(pages::parse_footer(&tail, self.meta.size)));
@@ -191,7 +195,7 @@ impl VparquetFooter {
         [trace.id, trace.start, trace.services.spans]
     }
 
-    /// From the first index of pages to the end.
+    /// Returns the byte range from the start of the page index to the end of the file.
     fn parquet_metadata_range(&self) -> Result<Range<u64>, Error> {
         let columns = self.parquet.row_groups().iter().flat_map(|it| it.columns());
         let start = columns
@@ -203,7 +207,7 @@ impl VparquetFooter {
         Ok(start.ok_or(Error::Footer("a column has no page index"))?..self.meta.size)
     }
 
-    /// The row groups that have some of the traces: number, first trace, and which of its rows.
+    /// Returns, for each Parquet row group that overlaps `traces`, its index, its first trace number and the overlapping rows.
     fn row_groups(&self, traces: Range<u32>) -> impl Iterator<Item = (usize, u32, Range<u32>)> {
         let mut next = 0_u32;
         let groups = self.parquet.row_groups().iter().enumerate();
@@ -215,7 +219,7 @@ impl VparquetFooter {
         })
     }
 
-    /// The pages of a column that have some rows of a row group, its dictionary first.
+    /// Returns the pages of a column that overlap `rows` of a row group, starting with the dictionary page, if any.
     fn pages_for_rows(
         &self,
         group: usize,
@@ -232,7 +236,7 @@ impl VparquetFooter {
         Ok(pages)
     }
 
-    /// Hands over some columns of some traces, a batch at a time.
+    /// Reads the columns `leaves` for `traces` in batches, and calls `take` with each batch and its trace numbers.
     fn for_each_column_batch(
         &self,
         leaves: &[LeafId],
@@ -259,7 +263,7 @@ impl VparquetFooter {
         Ok(())
     }
 
-    /// A reader that stands at the first of `rows`. It sees the pages that have them as if they were the whole column.
+    /// Creates a column reader over only the pages that overlap `rows`, positioned at the first of those rows.
     fn column_reader(
         &self,
         group: usize,
@@ -329,7 +333,7 @@ impl VparquetBlock {
         self.spans.len()
     }
 
-    /// As its traces say of their services.
+    /// Returns the number of spans in a group, according to the per-service statistics of its traces.
     pub(crate) fn group_span_count(&self, group: usize) -> u32 {
         self.spans.get(group).copied().unwrap_or(0)
     }
@@ -380,7 +384,7 @@ impl VparquetBlock {
         Ok(pages::coalesce_ranges(ranges))
     }
 
-    /// As spans that have just come in: not clustered, and with parents yet to be found. What the projection does not name is empty or zero.
+    /// Decodes a group like newly ingested spans: not clustered, and with parent rows unresolved. Unprojected fields are empty or zero.
     pub(crate) fn decode(
         &self,
         group: usize,
@@ -440,7 +444,7 @@ fn skip_rows(column: &mut ColumnReader, rows: usize) -> Result<usize, ParquetErr
     }
 }
 
-/// No checksum covers the footer or the headers of pages, and the `parquet` crate panics at some of what damage makes of them.
+/// Runs `decode` and converts a panic to an error. The `parquet` crate can panic on corrupt metadata, which has no checksum.
 fn catch_parquet_panic<T>(
     decode: impl FnOnce() -> Result<T, ParquetError>,
 ) -> Result<T, ParquetError> {

@@ -1,4 +1,4 @@
-//! The columns of both versions, in Tempo's order: its compactor moves rows by the numbers of their columns.
+//! The Parquet schemas of vParquet4 and vParquet5. The column order must match Tempo's, whose compactor copies columns by index.
 
 use std::sync::Arc;
 
@@ -7,15 +7,15 @@ use parquet::schema::types::{Type, TypePtr};
 
 use super::DedicatedColumnSpec;
 
-/// A column, by its place in [`VparquetSchema::leaves`].
+/// The index of a leaf column in [`VparquetSchema::leaves`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct LeafId(pub(super) usize);
 
-/// Something repeated or optional, by its place in [`VparquetSchema::lists`]. Each item of the list around it, or each trace, owns one.
+/// The index of a repeated or optional field in [`VparquetSchema::lists`]. Each item of the enclosing list (or trace) *owns* one list.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ListId(pub(super) usize);
 
-/// A column that is a list itself.
+/// A repeated or optional leaf column, with the list that groups its values.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct RepeatedColumn {
     pub(super) list: ListId,
@@ -34,7 +34,6 @@ pub(super) enum PhysicalType {
     Double,
 }
 
-/// An encoding, and what compresses it.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct EncodingAndCodec(pub(super) Encoding, pub(super) Compression);
 
@@ -54,7 +53,7 @@ const RAW_LENGTHS: EncodingAndCodec =
 
 #[derive(Debug)]
 pub(super) struct LeafSpec {
-    /// The innermost one that it is in.
+    /// The innermost list that contains this column, or `None` for a trace-level column.
     pub(super) list: Option<ListId>,
     pub(super) form: PhysicalType,
     pub(super) coding: EncodingAndCodec,
@@ -63,11 +62,11 @@ pub(super) struct LeafSpec {
 #[derive(Debug)]
 pub(super) struct ListSpec {
     pub(super) parent: Option<ListId>,
-    /// The definition level of its items, and the repetition level of all but the first: nothing else is optional.
+    /// The list's nesting depth: the definition level of its items, and the repetition level of every item but the first.
     pub(super) depth: i16,
 }
 
-/// The attributes of resources, scopes, spans, events or links.
+/// The columns that store the attributes of a resource, scope, span, event or link.
 #[derive(Debug)]
 pub(super) struct AttributeSchema {
     pub(super) list: ListId,
@@ -77,15 +76,15 @@ pub(super) struct AttributeSchema {
     pub(super) ints: RepeatedColumn,
     pub(super) doubles: RepeatedColumn,
     pub(super) bools: RepeatedColumn,
-    /// Any other value, in protobuf's JSON.
+    /// The column for values that fit none of the typed columns, stored as OTLP/JSON.
     pub(super) json: RepeatedColumn,
     pub(super) dedicated: Vec<DedicatedColumnSchema>,
 }
 
-/// A column for one key: dedicated, or fixed in vParquet4.
+/// A column that stores a single attribute key: a dedicated column, or one of vParquet4's fixed attribute columns.
 #[derive(Debug)]
 pub(super) struct DedicatedColumnSchema {
-    /// None where no key is assigned to it.
+    /// The attribute key that the column stores, or `None` if the column is unused.
     pub(super) key: Option<String>,
     pub(super) is_int: bool,
     pub(super) values: RepeatedColumn,
@@ -96,7 +95,7 @@ pub(super) struct VparquetSchema {
     pub(super) is_v5: bool,
     pub(super) parquet: TypePtr,
     pub(super) leaves: Vec<LeafSpec>,
-    /// Each behind the one around it.
+    /// All lists of the schema. A nested list comes after the list that contains it.
     pub(super) lists: Vec<ListSpec>,
     pub(super) trace: TraceSchema,
 }
@@ -164,7 +163,7 @@ pub(super) struct SpanSchema {
     pub(super) dropped_events: LeafId,
     pub(super) links: LinkSchema,
     pub(super) dropped_links: LeafId,
-    /// The start in steps of so many seconds.
+    /// The columns with the span's rounded start time, each with its step in seconds. Empty in vParquet4.
     pub(super) rounded: Vec<(u64, LeafId)>,
 }
 
@@ -187,7 +186,7 @@ pub(super) struct LinkSchema {
     pub(super) dropped_attributes: LeafId,
 }
 
-/// The fixed columns of vParquet4, and their keys.
+/// The fixed resource attribute columns of vParquet4, as pairs of column name and attribute key.
 const FIXED_RESOURCE_COLUMNS: [(&str, &str); 8] = [
     ("Cluster", "cluster"),
     ("Namespace", "namespace"),
@@ -219,20 +218,20 @@ impl VparquetSchema {
         }
     }
 
-    /// The lists that a column is in, the innermost first.
+    /// Returns the lists that contain a column, from innermost to outermost.
     pub(super) fn enclosing_lists(&self, leaf: LeafId) -> impl Iterator<Item = ListId> {
         std::iter::successors(self.leaves[leaf.0].list, |list| self.lists[list.0].parent)
     }
 }
 
-/// Each call adds columns behind those that there are.
+/// Builds a vParquet schema. Each `add_*` method appends columns, so the order of the calls is the order in the file.
 struct SchemaBuilder<'a> {
     is_v5: bool,
     dedicated: &'a [DedicatedColumnSpec],
     leaves: Vec<LeafSpec>,
     lists: Vec<ListSpec>,
     current_list: Option<ListId>,
-    /// Of the group that is being described.
+    /// The fields added so far to the current Parquet group.
     fields: Vec<TypePtr>,
 }
 
@@ -416,7 +415,7 @@ impl SchemaBuilder<'_> {
         self.add_leaf("DroppedAttributesCount", PhysicalType::I32, DELTA)
     }
 
-    /// The n-th key of a scope and type has the n-th column. vParquet4 always has ten for texts; vParquet5 has those that are assigned.
+    /// Adds a scope's dedicated columns, in key order. vParquet4 always has ten string columns; vParquet5 has only the assigned ones.
     fn add_dedicated_columns(&mut self, scope: &str, attrs: &mut AttributeSchema) {
         let (all, is_v5) = (self.dedicated, self.is_v5);
         let keys = |kind: &'static str, max| {
@@ -506,7 +505,7 @@ impl SchemaBuilder<'_> {
         many
     }
 
-    /// A repeated group; in vParquet4 with the three levels that Parquet recommends.
+    /// Adds a list whose item fields `item` defines: a repeated group in vParquet5, Parquet's three-level list in vParquet4.
     fn add_list<T>(&mut self, name: &str, item: impl FnOnce(&mut Self, ListId) -> T) -> T {
         let (fields, described) = self.collect_list_fields(item);
         if self.is_v5 {
@@ -542,7 +541,7 @@ impl SchemaBuilder<'_> {
         ));
     }
 
-    /// The fields of an item of a new list.
+    /// Registers a new list, calls `item` to define the fields of its items, and returns those fields with the result of `item`.
     fn collect_list_fields<T>(
         &mut self,
         item: impl FnOnce(&mut Self, ListId) -> T,

@@ -1,4 +1,4 @@
-//! Some traces as lists and columns, and Parquet's definition and repetition levels for them (Melnik et al., *Dremel*, 2010).
+//! Converts traces between nested lists of values and Parquet's definition and repetition levels (Melnik et al., *Dremel*, 2010).
 
 use std::ops::Range;
 
@@ -10,7 +10,7 @@ use parquet::errors::{ParquetError, Result};
 
 use super::schema::{LeafId, ListId, PhysicalType, VparquetSchema};
 
-/// What was not read is empty, or zero.
+/// A batch of traces as flat value columns plus list offsets. Columns that were not read return empty or zero values.
 #[derive(Debug)]
 pub(super) struct ShreddedTable<'a> {
     schema: &'a VparquetSchema,
@@ -22,13 +22,13 @@ pub(super) struct ShreddedTable<'a> {
 #[derive(Debug, Default, Clone)]
 struct ListOffsets {
     count: usize,
-    /// For each owner, where its items end.
+    /// The end offset of the items of each owner (a trace, or an item of the enclosing list).
     ends: Vec<usize>,
 }
 
 #[derive(Debug, Default, Clone)]
 struct LeafValues {
-    /// The bits of anything but bytes.
+    /// The values of a numeric or boolean column, as raw bits.
     numbers: Vec<u64>,
     bytes: Vec<u8>,
     ends: Vec<usize>,
@@ -55,7 +55,7 @@ impl<'a> ShreddedTable<'a> {
         }
     }
 
-    /// The items that an owner has in a list.
+    /// Returns the indexes of the items in `list` that belong to `owner`, which is a trace or an item of the enclosing list.
     pub(super) fn item_range(&self, list: ListId, owner: usize) -> Range<usize> {
         range_from_end_offsets(&self.lists[list.0].ends, owner)
     }
@@ -69,7 +69,7 @@ impl<'a> ShreddedTable<'a> {
         &values.bytes[range_from_end_offsets(&values.ends, at)]
     }
 
-    /// Says how many items the next owner has in a list.
+    /// Records that the next owner (a trace, or an item of the enclosing list) has `count` items in `list`.
     pub(super) fn push_item_count(&mut self, list: ListId, count: usize) {
         let items = &mut self.lists[list.0];
         items.count += count;
@@ -86,7 +86,7 @@ impl<'a> ShreddedTable<'a> {
         values.ends.push(values.bytes.len());
     }
 
-    /// Takes the table's traces from a column. The first column of a list tells its items, and the others have to agree.
+    /// Reads one column for the table's traces. The first column read from a list sets its offsets; later ones must match.
     pub(super) fn read_column(&mut self, leaf: LeafId, column: &mut ColumnReader) -> Result<()> {
         let (mut levels, traces) = (DremelLevels::default(), self.traces);
         let numbers: Vec<u64> = match column {
@@ -130,7 +130,7 @@ impl<'a> ShreddedTable<'a> {
         }
     }
 
-    /// The levels of the items of each list.
+    /// Computes the definition and repetition levels of each list, indexed by `ListId`.
     pub(super) fn compute_levels(&self) -> Vec<DremelLevels> {
         let traces = DremelLevels {
             definition: vec![0; self.traces],
@@ -144,7 +144,7 @@ impl<'a> ShreddedTable<'a> {
         all
     }
 
-    /// Hands a column over, given the [levels](Self::compute_levels).
+    /// Moves the values of `leaf` to a Parquet column writer. `levels` is the result of [`compute_levels`](Self::compute_levels).
     #[expect(clippy::cast_possible_truncation, reason = "the bits are those of 32")]
     pub(super) fn write_column(
         &mut self,
@@ -217,7 +217,7 @@ impl DremelLevels {
             .zip(self.repetition.iter().copied())
     }
 
-    /// What the levels of a column tell of the list at a depth that it is in.
+    /// Reconstructs the offsets of the enclosing list at nesting depth `depth` from a column's levels.
     fn list_offsets(&self, depth: i16) -> ListOffsets {
         let mut items = ListOffsets::default();
         for (definition, repetition) in self.pairs() {
@@ -234,7 +234,7 @@ impl DremelLevels {
         items
     }
 
-    /// The levels of the items of a list, where these are those of its owners.
+    /// Computes the levels of a nested list from its offsets `items`. `self` has the levels of the enclosing list.
     fn child_levels(&self, items: &ListOffsets, depth: i16) -> Self {
         let (mut within, mut owners) = (Self::default(), 0..);
         for (definition, repetition) in self.pairs() {

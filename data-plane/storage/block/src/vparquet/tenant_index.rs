@@ -1,4 +1,4 @@
-//! The list of a tenant's blocks that Tempo's readers download in place of listing the bucket, in both its forms.
+//! Encodes Tempo's tenant index, in protobuf and JSON: the list of blocks that Tempo downloads instead of listing the bucket.
 
 use std::io::Write as _;
 
@@ -11,10 +11,10 @@ use takt_trace::wire::{put_bytes, put_message, put_varint_field};
 
 use crate::BlockMeta;
 
-/// The names of the two objects, below the tenant.
+/// The names of the protobuf and JSON index objects in the tenant's directory.
 pub const NAMES: [&str; 2] = ["index.pb.zst", "index.json.gz"];
 
-/// The objects in the order of [`NAMES`]. They list no compacted blocks: Tempo finds those when it makes the next.
+/// Encodes both index objects, in the order of [`NAMES`]. They omit compacted blocks, which Tempo finds when it rebuilds the index.
 #[must_use]
 pub fn write(metas: &[&BlockMeta], now: UnixNano) -> [Vec<u8>; 2] {
     let mut proto = Vec::new();
@@ -41,7 +41,7 @@ pub fn write(metas: &[&BlockMeta], now: UnixNano) -> [Vec<u8>; 2] {
         .map(|packed| packed.expect("memory is a place to write to"))
 }
 
-/// `BlockMeta` of Tempo's `backend/v1/v1.proto`.
+/// Encodes `meta` as the `BlockMeta` message of Tempo's `backend/v1/v1.proto`.
 fn put_meta(out: &mut Vec<u8>, meta: &BlockMeta) {
     put_bytes(out, 1, meta.format.as_bytes());
     put_bytes(out, 2, meta.block.0.as_bytes());

@@ -1,4 +1,4 @@
-//! Span columns in, a block of Tempo's out.
+//! Encodes span columns as a block in one of Tempo's vParquet formats.
 
 mod attributes;
 mod nested_sets;
@@ -21,10 +21,10 @@ use super::schema::{EncodingAndCodec, LeafId, VparquetSchema};
 use super::{DedicatedColumnSpec, bloom};
 use crate::{BlockMeta, BlockSpec, EncodedBlock, Error};
 
-/// Tempo's are of about this size, and a trace by its id takes one of each column.
+/// Target size of a data page, similar to Tempo's. A lookup by trace ID reads one page of each column.
 const PAGE_BYTES: usize = 256 << 10;
 
-/// Writes all spans. A row group ends with the first trace that brings it to `group_spans`.
+/// Encodes all spans as a vParquet block. A row group ends after the trace that brings it to `group_spans` spans.
 pub(crate) fn write(
     columns: &SpanColumns,
     spec: &BlockSpec,

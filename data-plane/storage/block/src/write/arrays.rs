@@ -1,4 +1,4 @@
-//! Span columns to Arrow arrays: one row group at a time, every leaf of the layout.
+//! Converts span columns to an Arrow array for each leaf column, one row group at a time.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::layout::{ColumnLayout, ColumnSource, FixedColumn, LeafColumn, LeafCon
 /// Which rows of a table become array elements.
 enum SourceRows<'a> {
     Range(Range<u32>),
-    /// One element a reference, into a table of this length.
+    /// One element for each row number in the slice. The `usize` is the number of rows in the referenced table.
     Refs(&'a [u32], usize),
 }
 
@@ -29,13 +29,13 @@ pub(crate) struct ArrayBuilder<'a> {
     pub(crate) layout: &'a ColumnLayout,
     pub(crate) schema: SchemaRef,
     pub(crate) codings: &'a [ColumnEncoding],
-    /// By leaf: values that are stored as JSON text.
+    /// The JSON text of each leaf column that is stored as JSON, indexed by leaf.
     pub(crate) texts: &'a [Option<JsonColumn>],
 }
 
 impl ArrayBuilder<'_> {
-    /// Gives each column of the schema to `write`, for the rows of one row group. One is there at a time.
-    /// Returns where each leaf has values.
+    /// Builds each top-level column for the `rows` of one row group and passes it to `write`, so only one is in memory at a time.
+    /// Returns the null mask of each leaf column.
     pub(crate) fn for_each_column(
         &self,
         rows: &Range<u32>,
@@ -133,7 +133,7 @@ impl ArrayBuilder<'_> {
         }
     }
 
-    /// The codes of a leaf of texts.
+    /// Returns the dictionary codes of a text column for `rows`, or `None` if the leaf is not a text column.
     fn dictionary_codes(
         &self,
         at: usize,
@@ -210,7 +210,7 @@ impl ArrayBuilder<'_> {
         }
     }
 
-    /// The rows of the spans, or of their events or links.
+    /// Maps a range of span rows to the rows of those spans' events or links. For other scopes, returns the range unchanged.
     fn scope_row_range(&self, scope: AttributeScope, rows: &Range<u32>) -> Range<u32> {
         match scope {
             AttributeScope::Event => event_or_link_range(&self.columns.events.span, rows),
@@ -285,15 +285,15 @@ impl ArrayBuilder<'_> {
     }
 }
 
-/// Where a leaf has values, of a row group that was written.
+/// Records which rows of one leaf column in a row group are non-null.
 pub(crate) struct LeafNullMask {
     nulls: Option<NullBuffer>,
-    /// Where the elements of each row begin, of a leaf in a list.
+    /// For a leaf inside a list, the offset of each row's first element.
     elements: Option<OffsetBuffer<i32>>,
 }
 
 impl LeafNullMask {
-    /// Whether some of the rows have one.
+    /// Whether any of `rows` has a non-null value.
     pub(crate) fn has_value_in(&self, rows: Range<usize>) -> bool {
         let elements = match &self.elements {
             None => rows,
@@ -310,7 +310,6 @@ impl LeafNullMask {
     }
 }
 
-/// The attributes of a scope.
 pub(crate) fn attr_table(columns: &SpanColumns, scope: AttributeScope) -> &takt_trace::AttrTable {
     match scope {
         AttributeScope::Span => &columns.attrs,
@@ -343,7 +342,7 @@ fn id_length<const N: usize>() -> i32 {
     i32::try_from(N).expect("ids are short")
 }
 
-/// The parent's place within its trace.
+/// Builds the `parent_row` column: the position of each span's parent within its trace, or null if it has none there.
 fn parent_row_array(columns: &SpanColumns, rows: &Range<u32>) -> ArrayRef {
     let mut first = rows.start;
     let parents = rows.clone().map(|row| {
@@ -364,7 +363,7 @@ fn u32_array(sparse: &SparseColumn<u32>, take: &SourceRows<'_>) -> ArrayRef {
     Arc::new(UInt32Array::new(values.into(), nulls))
 }
 
-/// Texts as codes of a dictionary, one for each row.
+/// A dictionary-encoded text column, with one nullable code per row.
 pub(crate) struct DictionaryColumn<'a> {
     pub(crate) codes: UInt32Array,
     pub(crate) dict: &'a Dict,
@@ -397,13 +396,13 @@ impl<'a> DictionaryColumn<'a> {
     }
 }
 
-/// A column on its way into the file.
+/// One top-level column of a row group, ready to be written to the Parquet file.
 pub(crate) enum OutputColumn<'a> {
     Dictionary(DictionaryColumn<'a>),
     Array(ArrayRef),
 }
 
-/// Values at their places, with nulls between.
+/// Expands the selected rows of a sparse column to one value per row, plus a null mask for the rows without a value.
 fn to_dense<T: Copy + Default>(
     sparse: &SparseColumn<T>,
     take: &SourceRows<'_>,

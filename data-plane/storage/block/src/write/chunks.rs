@@ -1,8 +1,7 @@
 //! Writes the Parquet pages of dictionary columns and of ID columns.
 //!
-//! The `parquet` crate is slow for both. It hashes every value of a dictionary column, although span columns already have a code for
-//! it, and it makes a reference-counted slice of every ID. Format: <https://parquet.apache.org/docs/file-format/data-pages/encodings/>, "Dictionary
-//! Encoding" and "Run Length Encoding / Bit-Packing Hybrid".
+//! The `parquet` crate is slow for both: it hashes dictionary values that already have a code, and reference-counts every ID.
+//! The encodings are specified at <https://parquet.apache.org/docs/file-format/data-pages/encodings/>.
 
 #![expect(
     clippy::cast_possible_truncation,
@@ -30,7 +29,7 @@ use super::arrays::{DictionaryColumn, OutputColumn};
 use super::encoding::PAGE_ROWS;
 use crate::codec::ByteWriter;
 
-/// Numbers below this are codes themselves.
+/// Exclusive limit for `u32` values that are used directly as indexes into the dictionary builder's lookup table.
 const MAX_DIRECT_CODE: usize = 1 << 20;
 
 /// Writes columns of one file, with the encoding and the compression that the file's properties select.
@@ -182,13 +181,12 @@ struct DictionaryPage {
     content: Vec<u8>,
 }
 
-/// The pages of a column chunk, before compression.
 struct UncompressedPages {
     dictionary: Option<DictionaryPage>,
     data: Vec<DataPage>,
 }
 
-/// Encodes IDs as `PLAIN`.
+/// Splits a column of IDs into data pages with Parquet's `PLAIN` encoding.
 fn plain_pages(column: &ColumnDescPtr, ids: &FixedSizeBinaryArray) -> UncompressedPages {
     let page = |from: usize| {
         let ids = ids.slice(from, PAGE_ROWS.min(ids.len() - from));
@@ -216,7 +214,7 @@ fn plain_pages(column: &ColumnDescPtr, ids: &FixedSizeBinaryArray) -> Uncompress
     }
 }
 
-/// Those of numbers and ids that can be codes themselves.
+/// Dictionary-encodes a column of small integers or trace IDs without hashing. Returns `None` for any other column.
 fn try_dictionary_pages(column: &ColumnDescPtr, array: &ArrayRef) -> Option<UncompressedPages> {
     let number = |code: usize, out: &mut ByteWriter| out.put_raw(&(code as u32).to_le_bytes());
     if let Some(numbers) = array.as_primitive_opt::<UInt8Type>() {
@@ -251,7 +249,7 @@ fn try_dictionary_pages(column: &ColumnDescPtr, array: &ArrayRef) -> Option<Unco
 
 const UNUSED: u32 = u32::MAX;
 
-/// The values of a row group, numbered in the order of their first use.
+/// Builds the dictionary page of a column chunk, renumbering the input codes in order of first use.
 struct DictionaryBuilder<'a> {
     renamed: Vec<u32>,
     count: u32,
@@ -261,7 +259,7 @@ struct DictionaryBuilder<'a> {
 }
 
 impl<'a> DictionaryBuilder<'a> {
-    /// For codes that are less than `limit`.
+    /// Creates a builder for input codes below `limit`. `put` writes the value of a code.
     fn new(limit: usize, put: &'a dyn Fn(usize, &mut ByteWriter)) -> Self {
         Self {
             renamed: vec![UNUSED; limit],
@@ -324,7 +322,7 @@ fn dictionary_pages<T: ArrowPrimitiveType>(
     UncompressedPages { dictionary, data }
 }
 
-/// Which rows have a value, as definition levels of one bit.
+/// Writes the one-bit definition levels that mark which of `rows` rows are non-null.
 fn put_definition_levels(nulls: Option<&NullBuffer>, rows: usize, out: &mut ByteWriter) {
     let mut levels = ByteWriter::default();
     match nulls.filter(|nulls| nulls.null_count() > 0) {
@@ -343,7 +341,7 @@ fn put_definition_levels(nulls: Option<&NullBuffer>, rows: usize, out: &mut Byte
     out.put_raw(&levels.0);
 }
 
-/// Numbers of `width` bits: eight or more of the same as one, the others packed in groups of eight.
+/// Writes integers of `width` bits in Parquet's hybrid encoding: runs of eight or more as RLE, and the rest bit-packed.
 fn put_rle_hybrid(numbers: &[u32], width: u32, out: &mut ByteWriter) {
     let (mut packed, mut at) = (0, 0);
     while at < numbers.len() {

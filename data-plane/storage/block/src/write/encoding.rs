@@ -1,6 +1,6 @@
-//! How each column is encoded: decided by counting, so that a dictionary never overflows into plain pages.
+//! Chooses each column's Parquet encoding by counting distinct values, so that no dictionary falls back to plain pages.
 //!
-//! The figures behind the choices stand in ADR 0004.
+//! ADR 0004 has the measurements behind these choices.
 
 use parquet::basic::{Compression, Encoding, ZstdLevel};
 use parquet::file::properties::{EnabledStatistics, WriterProperties, WriterVersion};
@@ -13,14 +13,14 @@ use crate::Error;
 use crate::index::column_directory::{AttributeScope, AttributeType, ColumnEncoding};
 use crate::layout::{ColumnLayout, ColumnSource, LeafColumn, LeafContent, LeafType};
 
-/// Rows of a data page: what a point read must unpack of every column.
+/// Number of rows per data page. Reading a single trace decompresses at least this many rows of each column.
 pub(crate) const PAGE_ROWS: usize = 4_096;
-/// No dictionary of a row group comes near this, so none falls back to plain pages.
+/// The size limit for dictionary pages, set so high that the writer never falls back to plain encoding.
 const DICTIONARY_LIMIT: usize = 1 << 30;
 const DICTIONARY_ZSTD: i32 = 3;
-/// Columns without a dictionary are mostly random IDs and times, in which a higher level searches for matches in vain.
+/// The zstd level for columns without a dictionary. They are mostly random IDs and times, which higher levels do not shrink.
 const PLAIN_ZSTD: i32 = 1;
-/// A number with more distinct values than this gets no dictionary.
+/// Maximum number of distinct values for which a numeric attribute column is dictionary-encoded.
 const MAX_DISTINCT_NUMBERS: usize = 4_096;
 
 pub(crate) fn choose_encodings(
@@ -148,7 +148,6 @@ pub(crate) fn writer_properties(
     Ok(builder.build())
 }
 
-/// The encoding of a column without a dictionary.
 fn non_dictionary_encoding(leaf: &LeafColumn) -> Encoding {
     match leaf.leaf_type {
         LeafType::U64 | LeafType::F64 => Encoding::BYTE_STREAM_SPLIT,

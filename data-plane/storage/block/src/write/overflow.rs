@@ -1,4 +1,4 @@
-//! Values that are stored as JSON text: the rare keys of a scope, and values that are neither text nor number.
+//! Builds the columns that store JSON text: the overflow column for rare keys, and columns of non-scalar attribute values.
 
 use serde_json::Value as Json;
 use takt_trace::{AttrTable, Dict, KeyColumn, SpanColumns, SparseColumn, ValueRef};
@@ -8,14 +8,14 @@ use crate::index::column_directory::{AttributeKey, AttributeType, ColumnDirector
 use crate::json;
 use crate::layout::{ColumnLayout, LeafContent};
 
-/// A text column in the making.
+/// A sparse, dictionary-encoded column of JSON text.
 #[derive(Debug, Default)]
 pub(crate) struct JsonColumn {
     pub(crate) codes: SparseColumn<u32>,
     pub(crate) dict: Dict,
 }
 
-/// The texts of every leaf that needs some, by leaf.
+/// Builds the JSON text for each leaf of `layout`. The entry is `None` for leaves that do not store JSON.
 pub(crate) fn build_json_columns(
     columns: &SpanColumns,
     catalogue: &ColumnDirectory,
@@ -51,7 +51,7 @@ fn encode_complex_values(column: &KeyColumn) -> JsonColumn {
     }
 }
 
-/// One object for each row that has a rare key.
+/// Builds the overflow column, with one JSON object for each row that has a rare key.
 fn encode_rare_keys(table: &AttrTable, keys: &[AttributeKey]) -> JsonColumn {
     let mut cells: Vec<(u32, usize, AttributeType)> = Vec::new();
     for (at, key) in keys.iter().enumerate() {

@@ -19,7 +19,7 @@ const MAX_KEYS: usize = 50_000;
 #[derive(Debug, Clone, Default)]
 pub struct AttributeKeyCounts {
     spans: u64,
-    /// By [`AttributeScope`], then by [`AttributeType`].
+    /// The usage of each key, indexed by [`AttributeScope`], key name and [`AttributeType`].
     usage: [BTreeMap<String, [KeyUsage; 5]>; 5],
 }
 
@@ -31,7 +31,7 @@ struct KeyUsage {
 }
 
 impl AttributeKeyCounts {
-    /// Counts all spans of a block or stripe, from its index alone.
+    /// Adds the attribute counts of a block or stripe, using only its index.
     pub fn add_block(&mut self, block: &NativeBlock) {
         self.spans += block.meta().takt.spans;
         for scope in AttributeScope::ALL {
@@ -54,7 +54,7 @@ impl AttributeKeyCounts {
         }
     }
 
-    /// `bytes` returns the total length of the values for a position in `keys`.
+    /// Adds the usage of `keys` to the counts of `scope`. `bytes` returns the total value length for an index into `keys` and a type.
     fn add(
         &mut self,
         scope: AttributeScope,
@@ -113,7 +113,7 @@ impl AttributeKeyCounts {
     }
 }
 
-/// Reorders `table` so that it begins with the keys of `schema`, and returns its catalogue. Everything that `schema` lacks is rare.
+/// Moves the keys of `schema` to the front of `table`, and lists all its keys. Keys and types not in `schema` go to the overflow.
 pub(super) fn reorder_keys_to_schema(
     table: &mut AttrTable,
     schema: &[AttributeKey],

@@ -43,15 +43,15 @@ pub struct BytesToAppend {
 #[debug("StripedBlockWriter({})", spec.block)]
 pub struct StripedBlockWriter {
     spec: BlockSpec,
-    /// The keys that have a column, by [`AttributeScope`].
+    /// The attribute keys that have their own column, indexed by [`AttributeScope`].
     schema: [Vec<AttributeKey>; 5],
-    /// Created with the first stripe.
+    /// The writer of `data.parquet`, created when the first stripe is added.
     file: Option<SerializedFileWriter<Vec<u8>>>,
     data_size: u64,
     data_crc: crc32fast::Hasher,
     index_size: u64,
     stripes: Vec<BlockMeta>,
-    /// One for each stripe. They are stored next to each other, so that one request reads them all.
+    /// The encoded rollup of each stripe. `finish` stores them contiguously, so that one request can read them all.
     rollups: Vec<Option<Vec<u8>>>,
 }
 
@@ -183,7 +183,7 @@ impl StripedBlockWriter {
         )
     }
 
-    /// Appends the only row group of a Parquet file, and returns by how much its offsets have grown.
+    /// Appends the only row group of the Parquet file `data` to the block's file, and returns how far its offsets shifted.
     fn copy_row_group(&mut self, data: &Bytes) -> Result<u64, Error> {
         let footer = ParquetMetaDataReader::new()
             .with_page_index_policy(PageIndexPolicy::Optional)
@@ -255,7 +255,7 @@ impl StripedBlockWriter {
     }
 }
 
-/// Returns the times of a block's traces, and of its [strays](NativeMeta::strays). A stripe of strays alone has their times as its own.
+/// Combines the stripes' time ranges into the block's range and the range of its [stray traces](NativeMeta::strays).
 fn combined_time_ranges(stripes: &[BlockMeta]) -> Option<(TimeRange, Option<TimeRange>)> {
     let is_stray = |meta: &&BlockMeta| {
         let arrived = meta.takt.arrived;

@@ -12,7 +12,7 @@ use takt_store_reader::{DATA, INDEX, META, StoredMeta};
 use super::Catalogue;
 use crate::{BlockUpload, Error, IndexPartitions, TenantBlocks};
 
-/// Why a change was not made.
+/// The reason why a change to the catalogue could not be committed.
 #[derive(Debug, thiserror::Error)]
 pub enum CommitError {
     #[error("block `{0}` was replaced or deleted by another operation")]
@@ -37,23 +37,23 @@ impl CommitError {
 /// What happens to the blocks that a commit removes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum BlockDisposal {
-    /// They are deleted once no reader needs them.
+    /// The removed blocks are deleted once no reader needs them.
     #[default]
     Delete,
-    /// They can be [restored](Catalogue::restore) until they are [purged](Catalogue::purge_expired).
+    /// The removed blocks expire: they can be [restored](Catalogue::restore) until they are [purged](Catalogue::purge_expired).
     Expire,
-    /// They are expired already, and are deleted. Their replacements become expired blocks.
+    /// The removed blocks had already expired and are now deleted. Their replacements become expired blocks.
     ReplaceExpired,
 }
 
 /// The part of a commit that changes partitions.
 #[derive(Debug, Clone, Default)]
 pub struct PartitionChange {
-    /// A partition whose object is stored.
+    /// The partition to add. Its object must already be stored.
     pub adds: Option<IndexPartition>,
     pub removes: Vec<PartitionId>,
-    /// If the new partition has blocks that were not indexed before: the partitions that it was compared with. The commit fails if
-    /// other blocks were indexed since, because neither side would list the traces that they share.
+    /// The partitions that the new one was compared with, if it indexes new blocks. The commit fails if other blocks have been
+    /// indexed since then, because no partition would list the traces that they share with the new one.
     pub compared_with: Option<Arc<IndexPartitions>>,
 }
 
@@ -64,7 +64,6 @@ pub(super) struct CommitPrecondition {
     pub(super) expired: Vec<BlockId>,
     /// Blocks that must not have been committed, or removed as abandoned.
     pub(super) staged: Vec<BlockId>,
-    /// See [`PartitionChange::compared_with`].
     pub(super) compared_with: Option<Arc<IndexPartitions>>,
 }
 
@@ -132,11 +131,11 @@ impl Catalogue {
         committed.or_else(CommitError::ignore_if_already_removed)
     }
 
-    /// Puts a block, or nothing, in the place of others: for every reader at once, or not at all.
+    /// Atomically replaces the blocks `removes` with `block`, or just removes them if `block` is `None`.
     ///
     /// # Errors
-    /// When one of `removes` is not there any more, or the store cannot be asked. In the second case it may have happened all the
-    /// same; to look at the blocks again tells.
+    /// When one of `removes` is no longer active, or the store is unreachable. In the second case the change may still have
+    /// been committed; refresh the list of blocks to find out.
     pub async fn replace_blocks(
         &self,
         tenant: &TenantId,
@@ -171,17 +170,17 @@ impl Catalogue {
         committed.or_else(CommitError::ignore_if_already_removed)
     }
 
-    /// Stores a block that replaces others. It counts once it is [committed](Self::commit).
+    /// Stores a block that will replace others. Readers ignore it until it is [committed](Self::commit).
     ///
     /// # Errors
-    /// When what it replaces is Tempo's, or the store cannot be asked.
+    /// When a block that it replaces belongs to Tempo, or the store is unreachable.
     pub async fn stage_block(&self, block: &EncodedBlock) -> Result<(), Error> {
         self.check_removable(&block.meta.tenant, &block.meta.takt.replaces)?;
         self.ensure_index(&block.meta.tenant).await?;
         self.store.put_block(block).await
     }
 
-    /// Like [`stage_block`](Self::stage_block), for a striped block.
+    /// Starts the upload of a striped block that will replace others. Readers ignore it until it is committed.
     ///
     /// # Errors
     /// As [`stage_block`](Self::stage_block).
@@ -191,7 +190,7 @@ impl Catalogue {
         BlockUpload::begin(&self.store, &spec.tenant, spec.block).await
     }
 
-    /// The metas of some blocks, as far as they are known.
+    /// Checks that this process may remove `blocks`, and returns the metadata of those that are in the cached block list.
     ///
     /// # Errors
     /// When this process does not own the store, or a block is Tempo's and not adopted.
@@ -219,7 +218,7 @@ impl Catalogue {
         Ok(metas.cloned().collect())
     }
 
-    /// Without an index a block would count as soon as it is stored, whatever comes of the change.
+    /// Writes the tenant's index if it has none. Without an index, readers would use a staged block before it is committed.
     async fn ensure_index(&self, tenant: &TenantId) -> Result<(), Error> {
         if !self.tenant_entry(tenant).has_index() {
             self.write_index(tenant).await?;
@@ -227,7 +226,7 @@ impl Catalogue {
         Ok(())
     }
 
-    /// Puts [staged](Self::stage_block) blocks in the place of others.
+    /// Atomically replaces the blocks `removes` with blocks that were [staged](Self::stage_block).
     ///
     /// # Errors
     /// As [`replace_blocks`](Self::replace_blocks).
@@ -248,8 +247,8 @@ impl Catalogue {
         committed.await.map(drop)
     }
 
-    /// Like [`commit`](Self::commit), and changes partitions at the same moment. Returns false and changes nothing if `indexing` is
-    /// out of date: a partition that it removes is gone, a block that it indexes is gone, or other blocks were indexed.
+    /// Like [`commit`](Self::commit), but also changes partitions in the same commit. Returns false and changes nothing if `indexing`
+    /// is out of date: a partition that it removes or a block that it indexes is gone, or other blocks have been indexed.
     ///
     /// # Errors
     /// As [`replace_blocks`](Self::replace_blocks).
@@ -307,7 +306,7 @@ impl Catalogue {
         committed
     }
 
-    /// Writing large blocks can take so long that a redaction deletes their first objects as abandoned.
+    /// Checks that the objects of slowly written blocks still exist, because a redaction may have deleted them as abandoned.
     async fn ensure_still_staged(&self, staged: &[BlockMeta]) -> Result<(), CommitError> {
         let slow = |meta: &&BlockMeta| meta.is_striped() || meta.takt.is_part;
         for meta in Vec::from_iter(staged.iter().filter(slow)) {
@@ -346,10 +345,10 @@ impl Catalogue {
         }
     }
 
-    /// Takes a damaged block out of all answers, which say so from then on. It stays where it is, for whoever can mend it.
+    /// Excludes a damaged block from all queries, whose results then report the omission. Its objects are kept for repair.
     ///
     /// # Errors
-    /// When it is not there any more, or the store cannot be asked.
+    /// When the block is no longer active, or the store is unreachable.
     pub async fn quarantine(
         &self,
         tenant: &TenantId,
@@ -377,7 +376,7 @@ impl Catalogue {
             .map(drop)
     }
 
-    /// Returns false if the change's partitions are out of date.
+    /// Commits `change` if `precondition` is met, retrying after concurrent commits. Returns false if its partitions are out of date.
     async fn try_commit_change(
         &self,
         tenant: &TenantId,

@@ -14,16 +14,16 @@ use takt_store_reader::{META, StoredMeta};
 use super::Catalogue;
 use crate::Error;
 
-/// How long a change is kept although the index includes it, because a reader may have started with the previous index.
+/// How long a change object is kept after the index includes it, because a reader may have started with the previous index.
 /// Unfinished blocks are kept equally long, because their writer may be slow.
 const CLEANUP_DELAY: Duration = Duration::from_secs(24 * 3600);
-/// How long a void is kept: as long as a journal's fences. A writer that pauses for longer could finish a block whose spans are in another.
+/// How long the tombstone of an unfinished block is kept, to stop a paused writer from finishing it. Matches the journal's fences.
 const VOID_RETENTION: Duration = Duration::from_hours(30 * 24);
 /// Maximum number of damaged blocks that one call verifies again.
 const MAX_VERIFIED: usize = 3;
 /// Maximum number of blocks with unreadable metadata that one call reads again.
 const MAX_REREAD: usize = 500;
-/// A block without a write for this long has no writer any more, because every request times out within minutes.
+/// Time without a write after which an unfinished block counts as abandoned. Every request times out well before that.
 const WRITER_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// The result of [`Catalogue::clean_up`].
@@ -209,8 +209,7 @@ impl Catalogue {
         Ok((index, found))
     }
 
-    /// Deletes the partitions that were retired at a time that `is_past_grace`, and those that were stored before `abandoned` and
-    /// never committed.
+    /// Deletes retired partitions whose grace period has passed, and uncommitted partitions that were stored before `abandoned`.
     async fn delete_unused_partitions(
         &self,
         tenant: &TenantId,

@@ -18,7 +18,7 @@ use crate::{Error, TenantBlocks, UnreadableBlock};
 const CONCURRENT_REQUESTS: usize = 32;
 
 impl Catalogue {
-    /// Reads the metadata of the expired blocks in `listed`, and returns them as if they were the tenant's blocks.
+    /// Reads the metadata of the expired blocks in `listed`, and returns a block list that contains only those blocks.
     ///
     /// # Errors
     /// When the store is unreachable.
@@ -100,7 +100,7 @@ impl Catalogue {
         Ok(())
     }
 
-    /// Moves the metadata of expired blocks back from Tempo's marker for deleted blocks.
+    /// Moves each block's metadata back to `meta.json` from the name that marks it as compacted for Tempo.
     async fn clear_compacted_markers(&self, metas: &[BlockMeta]) -> Result<(), Error> {
         let unmark = |at: usize| async move {
             let meta = &metas[at];

@@ -13,7 +13,7 @@ use super::network::{self, check_header, check_url};
 use super::{Environment, S3, S3Encryption, Settings, read_file};
 use crate::Error;
 
-/// A builder that has credentials, and their identity.
+/// An S3 client builder with credentials configured, and the identity that they belong to.
 type AuthenticatedS3Builder = Result<(AmazonS3Builder, CloudIdentity), Error>;
 
 const KEY_ID: &str = "AWS_ACCESS_KEY_ID";
@@ -29,7 +29,7 @@ const CONTAINER_TOKEN_FILE: &str = "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE";
 const TASK_ENDPOINT: &str = "http://169.254.170.2";
 const INSTANCE_ENDPOINT: &str = "http://169.254.169.254";
 
-/// Returns the client and a description of its identity.
+/// Builds the S3 client, and returns it with a description of the identity that it uses.
 pub(super) fn build_client(
     s3: &S3,
     settings: &Settings,
@@ -133,7 +133,7 @@ fn with_keys(
     })
 }
 
-/// Selects an identity in the order of the AWS SDKs.
+/// Selects an AWS identity from the environment variables, with the same precedence as the AWS SDKs.
 fn from_environment(
     builder: AmazonS3Builder,
     environment: &Environment,

@@ -10,7 +10,7 @@ use super::network::{self, check_header, check_url};
 use super::{Azure, Environment, Settings, read_file};
 use crate::Error;
 
-/// A builder that has credentials, and their identity.
+/// An Azure client builder with credentials configured, and the identity that they belong to.
 type AuthenticatedAzureBuilder = Result<(MicrosoftAzureBuilder, CloudIdentity), Error>;
 
 const CLIENT_ID: &str = "AZURE_CLIENT_ID";
@@ -25,7 +25,7 @@ const SAS_TOKEN: [&str; 2] = ["AZURE_STORAGE_SAS_TOKEN", "AZURE_STORAGE_SAS_KEY"
 /// The endpoint that the client uses by default for a managed identity.
 const METADATA_ENDPOINT: &str = "http://169.254.169.254";
 
-/// Returns the client and a description of its identity.
+/// Builds the Azure client, and returns it with a description of the identity that it uses.
 pub(super) fn build_client(
     azure: &Azure,
     settings: &Settings,
@@ -93,7 +93,7 @@ fn from_environment(
     use_managed_identity(builder, environment, environment.get(CLIENT_ID))
 }
 
-/// Names the application that signs in to Microsoft Entra ID with `method`.
+/// Configures the client ID, tenant and authority for signing in to Microsoft Entra ID. `method` names the credential in messages.
 fn use_app_identity(
     builder: MicrosoftAzureBuilder,
     environment: &Environment,

@@ -20,7 +20,7 @@ use crate::Error;
 pub(super) enum ContainerAuthToken {
     None,
     Value(HeaderValue),
-    /// Read for each request, because the platform replaces the file.
+    /// A file that contains the token. It is read for each request, because the platform rotates it.
     File(PathBuf),
 }
 
@@ -42,7 +42,7 @@ impl ContainerAuthToken {
     }
 }
 
-/// A connector or a client whose requests carry the token.
+/// Wraps an HTTP connector or client to set the token as the `Authorization` header of every request.
 #[derive(Debug)]
 pub(super) struct TokenInjector<T> {
     pub(super) inner: T,

@@ -16,7 +16,7 @@ use super::network::is_header_value;
 
 type SharedCredentialProvider<T> = Arc<dyn CredentialProvider<Credential = T>>;
 
-/// A token endpoint did not issue usable credentials, so the bucket received no request.
+/// The error for a token endpoint that did not issue usable credentials. No request was sent to the bucket.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot get credentials from `{host}`: {cause}")]
 pub struct CredentialsError {
@@ -28,7 +28,7 @@ pub struct CredentialsError {
 pub(super) struct CloudIdentity {
     /// A phrase such as "the ECS task role".
     pub(super) description: String,
-    /// The endpoint that issues its credentials. A key has none.
+    /// The URL of the endpoint that issues the credentials, or `None` for a static key.
     pub(super) token_url: Option<String>,
 }
 

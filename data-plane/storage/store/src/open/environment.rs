@@ -5,7 +5,7 @@ use std::fmt;
 
 use crate::Error;
 
-/// Every variable that the store uses. The others are never visible to it.
+/// The environment variables that the store reads. It ignores all others.
 const VARIABLES: &[&str] = &[
     "AWS_ACCESS_KEY_ID",
     "AWS_CA_BUNDLE",
@@ -68,7 +68,7 @@ impl fmt::Debug for Environment {
 }
 
 impl Environment {
-    /// Collects the variables through `variable`, which returns the value of one.
+    /// Captures the environment by calling `variable` to look up each name that the store uses.
     #[must_use]
     pub fn read(variable: &dyn Fn(&str) -> Option<String>) -> Self {
         let read = |name: &'static str| {
@@ -82,17 +82,17 @@ impl Environment {
         self.0.get(name).map(String::as_str)
     }
 
-    /// Returns the value of the first of these variables that is set.
+    /// Returns the value of the first variable in `names` that is set.
     pub(super) fn first_value(&self, names: &[&str]) -> Option<&str> {
         names.iter().find_map(|name| self.get(name))
     }
 
-    /// Returns the name and the value of the first of these variables that is set.
+    /// Returns the name and value of the first variable in `names` that is set.
     pub(super) fn first_entry<'a>(&self, names: &[&'a str]) -> Option<(&'a str, &str)> {
         names.iter().find_map(|name| Some((*name, self.get(name)?)))
     }
 
-    /// Returns a variable that `identity` cannot work without.
+    /// Returns the value of the variable `name`, or an error which says that `identity` requires it.
     pub(super) fn require(&self, name: &str, identity: &str) -> Result<&str, Error> {
         self.get(name).ok_or_else(|| {
             Error::Setup(format!(
@@ -101,7 +101,7 @@ impl Environment {
         })
     }
 
-    /// Fails if one of these variables is set. They select `identity`, which Takt does not support.
+    /// Fails if any variable in `names` is set, with an error which says that Takt does not support `identity`.
     pub(super) fn reject_if_set(&self, names: &[&str], identity: &str) -> Result<(), Error> {
         match self.first_entry(names) {
             Some((name, _)) => Err(Error::Setup(format!(

@@ -42,7 +42,7 @@ pub(super) struct ExternalAccount {
     service_account_impersonation: Impersonation,
 }
 
-/// The location of the other issuer's token.
+/// Where to get the subject token: the external identity provider's token that is exchanged for a Google access token.
 #[derive(Deserialize)]
 struct SubjectTokenSource {
     file: Option<PathBuf>,
@@ -51,13 +51,13 @@ struct SubjectTokenSource {
     headers: BTreeMap<String, String>,
     #[serde(default)]
     format: SubjectTokenFormat,
-    /// Marks an AWS source, whose `url` does not return a token.
+    /// Set only for AWS credential sources, which are not supported because their `url` does not return a token.
     environment_id: Option<String>,
 }
 
 #[derive(Default, Deserialize)]
 struct SubjectTokenFormat {
-    /// Set if the token is a field of a JSON object.
+    /// The name of the JSON field that contains the token. `None` if the token is plain text.
     subject_token_field_name: Option<String>,
 }
 
@@ -136,7 +136,7 @@ impl FederatedTokenProvider {
         CloudIdentity::from_token_endpoint(&self.account.token_url, description)
     }
 
-    /// Reads the other issuer's token, which may have been replaced since the last call.
+    /// Reads the external identity provider's token from its file or URL. It is not cached, because it may be rotated.
     async fn subject_token(&self) -> Result<String, CloudRequestError> {
         let source = &self.account.credential_source;
         let bytes = match &source.file {

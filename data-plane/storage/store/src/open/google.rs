@@ -20,7 +20,7 @@ const GCLOUD_FILE: &str = ".config/gcloud/application_default_credentials.json";
 const METADATA_ENDPOINT: &str = "http://metadata.google.internal";
 const OAUTH_ENDPOINT: &str = "https://accounts.google.com";
 
-/// Returns the client and a description of its identity.
+/// Builds the GCS client, and returns it with a description of the identity that it uses.
 pub(super) fn build_client(
     gcs: &Gcs,
     settings: &Settings,

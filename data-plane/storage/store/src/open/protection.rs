@@ -15,12 +15,12 @@ use crate::Error;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DeletedObjectRetention {
     pub versioning: bool,
-    /// Detected only on GCS.
+    /// Whether the bucket has a soft delete policy. Detected only on GCS.
     pub soft_delete: bool,
 }
 
 impl DeletedObjectRetention {
-    /// Reads the settings of a GCS bucket. On other stores, it writes and deletes an empty object.
+    /// Detects whether a bucket keeps deleted objects: on GCS from its settings, elsewhere by writing and deleting an empty object.
     ///
     /// # Errors
     /// When a request fails, for example because the identity may not read the bucket's settings.

@@ -30,7 +30,7 @@ const ALIASES: [(&str, &str); 6] = [
     ("AZURE_TENANT_ID", "AZURE_STORAGE_TENANT_ID"),
 ];
 
-/// Variables that each select a complete identity that only `object_store` knows. It then creates the credentials itself.
+/// Variables that select an Azure identity which only `object_store` supports. If one is set, that crate creates the credentials.
 const OTHER_AZURE_IDENTITIES: [&str; 4] = [
     "AZURE_MSI_RESOURCE_ID",
     "AZURE_OBJECT_ID",
@@ -44,7 +44,7 @@ const OTHER_GOOGLE_IDENTITIES: [&str; 4] = [
     "GOOGLE_SERVICE_ACCOUNT_PATH",
 ];
 
-/// `object_store` creates credential providers only as part of a bucket's client. That client makes no request.
+/// A placeholder bucket name for clients that are built only to obtain their credential provider, and never send a request.
 const UNUSED: &str = "unused";
 
 /// Returns a client for the bucket in `url`, or `None` if `scheme` is not that of a bucket. `variables` is the whole environment.
@@ -91,7 +91,7 @@ fn environment(variables: &EnvironmentVariables) -> Environment {
     })
 }
 
-/// Returns the options of a builder among the variables whose names start with `prefix`.
+/// Parses the non-empty variables whose names start with `prefix` into configuration keys and values for a client builder.
 fn options_from_variables<K: FromStr>(
     variables: &EnvironmentVariables,
     prefix: &str,

@@ -34,19 +34,19 @@ use tokio::time::{Instant, sleep, timeout};
 use super::RangeResponse;
 use crate::{DiskCacheSettings, Metrics};
 
-/// Limits how long the cache keeps an object that another process has deleted.
+/// Maximum age of an entry. Limits how long the cache keeps an object that another process has deleted.
 const MAX_AGE: Duration = Duration::from_secs(3600);
 const EXPIRE_EVERY: Duration = Duration::from_secs(60);
-/// A slower read is a miss.
+/// Timeout for reading an entry from disk. A slower read counts as a cache miss.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
-/// Limits the threads that a hanging disk can block.
+/// Maximum number of concurrent disk reads, which limits the threads that a hanging disk can block.
 const MAX_CONCURRENT_READS: usize = 32;
 const MAX_QUEUED_BYTES: usize = 32 << 20;
 const MAX_QUEUED_WRITES: usize = 1024;
 /// Memory per entry, including the unused capacity of the index's collections.
 const INDEX_BYTES_PER_ENTRY: u64 = 320;
 const TAG_BYTES: u64 = 16;
-/// Number of invalidation counters. Objects that share a counter only lose some writes.
+/// Number of invalidation counters, which objects share by hash. A collision only causes a cache write to be skipped.
 const GENERATIONS: usize = 1024;
 
 /// A handle to the cache. The background task ends when the last clone is dropped.
@@ -103,7 +103,7 @@ struct EvictionQueueEntry {
 
 struct QueuedWrite {
     key: RangeKey,
-    /// The object's generation before the bytes were requested.
+    /// The object's invalidation counter before the fetch. The write is discarded if the counter has changed since.
     generation: u64,
     object_size: u64,
     bytes: Bytes,
@@ -223,7 +223,7 @@ impl DiskCache {
         timeout(READ_TIMEOUT, read).await.map_err(io::Error::from)?
     }
 
-    /// Returns `None` if the queue is full, or if the range would displace over a quarter of the cache.
+    /// Queues a fetched range for writing. Returns `None` if the queue is full, or the range exceeds a quarter of the cache.
     fn enqueue(&self, key: RangeKey, generation: u64, response: &RangeResponse) -> Option<()> {
         if key.stored_length() > self.ring.capacity / 4 {
             return None;
@@ -367,7 +367,7 @@ impl RingBufferIndex {
         }
     }
 
-    /// Removes an entry and returns true, unless the range has been removed or written again elsewhere.
+    /// Removes the entry for `key` if it is still stored at `position`. Returns whether it was removed.
     fn remove_at(&mut self, key: RangeKey, position: u64) -> bool {
         let entry = self.entries.get(&key);
         let is_present = entry.is_some_and(|entry| entry.position == position);

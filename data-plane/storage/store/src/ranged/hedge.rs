@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use prometheus_client::metrics::counter::Counter;
 
-/// Each request earns one credit, and a hedge costs this many.
+/// Number of credits that a hedged request costs. Each request earns one credit.
 const HEDGE_COST: u32 = 10;
-/// Allows a burst of ten hedges.
+/// Maximum number of saved credits, which allows a burst of ten hedged requests.
 const MAX_CREDITS: u32 = 10 * HEDGE_COST;
 
 /// Hedges at most one request in ten, so that an overloaded store gets little extra load.
 #[derive(Debug)]
 pub(super) struct Hedger {
-    /// Zero disables hedging.
+    /// How long to wait for a response before sending the second request. Zero disables hedging.
     delay: Duration,
     credits: AtomicU32,
     hedges: Counter,

@@ -1,4 +1,4 @@
-//! A table as an `ExportTraceServiceRequest`. The numbers are those of the fields in OTLP's `trace.proto` and `common.proto`.
+//! Encodes vParquet rows as an OTLP `ExportTraceServiceRequest`. The field numbers are from `trace.proto` and `common.proto`.
 
 use takt_model::TraceId;
 use takt_trace::encode::{RawAttributeValue, put_value, value_from_json};
@@ -10,7 +10,7 @@ use crate::vparquet::schema::{
 };
 use crate::vparquet::table::ShreddedTable;
 
-/// Appends the traces of a table, which have these ids.
+/// Appends the traces of `table` to `out` as OTLP protobuf. `ids` has the ID of each trace.
 pub(super) fn put_traces(
     out: &mut Vec<u8>,
     (schema, table): (&VparquetSchema, &ShreddedTable<'_>),

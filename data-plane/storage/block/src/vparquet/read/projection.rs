@@ -1,10 +1,10 @@
-//! Which columns, and which keys of the attribute columns, a projection needs.
+//! Determines which vParquet columns and attribute keys a projection needs.
 
 use takt_trace::{Column, Projection};
 
 use crate::vparquet::schema::{AttributeSchema, LeafId, VparquetSchema};
 
-/// A span with a link of this kind into its own trace is no root.
+/// The link attribute for OpenTracing references. A span with a `child_of` link into its own trace is not a root.
 const REFERENCE_TYPE: &str = "opentracing.ref_type";
 
 pub(super) struct ColumnSelection<'a> {
@@ -12,7 +12,7 @@ pub(super) struct ColumnSelection<'a> {
     pub(super) span_keys: KeySelection<'a>,
     pub(super) event_keys: KeySelection<'a>,
     pub(super) link_keys: KeySelection<'a>,
-    /// Whether the table of traces has to know their roots.
+    /// Whether the columns that identify each trace's root span must be read.
     roots: bool,
 }
 
@@ -29,7 +29,7 @@ impl KeySelection<'_> {
         }
     }
 
-    /// A key with a column of its own is among the others when its value has another type.
+    /// Returns the columns needed for the selected keys. Includes the generic columns, where a dedicated key's other types are stored.
     fn required_leaves(&self, attrs: &AttributeSchema) -> Vec<LeafId> {
         if matches!(self, Self::Only(keys) if keys.is_empty()) {
             return Vec::new();
@@ -102,7 +102,7 @@ impl<'a> ColumnSelection<'a> {
         }
     }
 
-    /// Start and duration are always among them: the times of traces follow from those.
+    /// Returns the columns that the projection needs. Always includes span start and duration, which determine the trace times.
     pub(super) fn required_leaves(&self, schema: &VparquetSchema) -> Vec<LeafId> {
         let resources = &schema.trace.resources;
         let (scopes, spans) = (&resources.scopes, &resources.scopes.spans);

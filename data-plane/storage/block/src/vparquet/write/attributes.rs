@@ -1,4 +1,4 @@
-//! Attributes into their columns: those of their own where key and type fit, else those of all.
+//! Writes each attribute to its dedicated column if the key and type match one, and otherwise to the generic attribute columns.
 
 use takt_trace::encode::{RawAttributeValue, value_to_json};
 use takt_trace::wire::{Field, ProtobufReader};
@@ -6,12 +6,12 @@ use takt_trace::wire::{Field, ProtobufReader};
 use crate::vparquet::schema::{AttributeSchema, RepeatedColumn};
 use crate::vparquet::table::ShreddedTable;
 
-/// A value as the format sees it.
+/// An attribute value, classified by how vParquet stores it.
 enum VparquetValue<'a> {
     One(RawAttributeValue<'a>),
-    /// Of one type, or empty.
+    /// An array that is empty or whose elements all have the same scalar type.
     Array(Vec<RawAttributeValue<'a>>),
-    /// An encoded `AnyValue` for which there is no column.
+    /// A protobuf-encoded `AnyValue` that fits no typed column and is stored as JSON.
     Other(&'a [u8]),
 }
 
@@ -37,7 +37,7 @@ impl<'a> VparquetValue<'a> {
     }
 }
 
-/// Adds the attributes of the next owner. `own_arrays` says whether columns of their own take arrays.
+/// Appends the attributes of one resource, scope, span, event or link. `own_arrays` allows arrays in dedicated columns.
 pub(super) fn push_attributes<'a>(
     table: &mut ShreddedTable<'_>,
     attrs: &AttributeSchema,
@@ -126,7 +126,7 @@ fn push_values(
     }
 }
 
-/// The items of an encoded `AnyValue` that is an array of one plain type.
+/// Returns the elements of a protobuf-encoded `AnyValue` if it is an array whose elements all have the same scalar type.
 fn parse_uniform_array(encoded: &[u8]) -> Option<Vec<RawAttributeValue<'_>>> {
     let (5, Field::Bytes(items)) = parse_single_field(encoded)? else {
         return None;

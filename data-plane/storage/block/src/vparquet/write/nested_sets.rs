@@ -1,7 +1,7 @@
-//! The tree of a trace as numbers, by which Tempo answers structural operators (Celko's nested sets).
+//! Numbers the spans of a trace with the nested set model (Celko), which Tempo uses to evaluate structural operators.
 //!
-//! One counter goes from 1 through the trees of all roots, children in the order of the file. A span takes `left` on the way in and `right`
-//! on the way out. What no root reaches keeps zeros.
+//! A depth-first traversal visits all roots, and children in file order, with one counter that starts at 1. A span gets `left`
+//! on entry and `right` on exit. Spans that are not reachable from a root keep zeros.
 
 use hashbrown::HashMap;
 use takt_model::SpanId;
@@ -9,14 +9,14 @@ use takt_trace::{SpanColumns, SpanKind};
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub(super) struct NestedSetNode {
-    /// `left` of the parent; -1 for a root.
+    /// The `left` number of the parent span, or -1 for a root span.
     pub(super) parent: i32,
     pub(super) left: i32,
     pub(super) right: i32,
     pub(super) children: i32,
 }
 
-/// One for each of the rows of a trace.
+/// Computes the nested set numbers for each of `rows`, which are the spans of one trace.
 pub(super) fn compute_nested_sets(columns: &SpanColumns, rows: &[u32]) -> Vec<NestedSetNode> {
     let mut nested = vec![NestedSetNode::default(); rows.len()];
     let is_root = |at: &usize| columns.parent_id[rows[*at] as usize].is_zero();
@@ -48,7 +48,7 @@ pub(super) fn compute_nested_sets(columns: &SpanColumns, rows: &[u32]) -> Vec<Ne
     nested
 }
 
-/// None if more than two spans have one id. Two are Zipkin's client and server: a server is the child of the client, all others of the server.
+/// Lists each span's children, or returns `None` if over two spans share an ID. Two may share one, as Zipkin's client and server do.
 fn child_lists(columns: &SpanColumns, rows: &[u32]) -> Option<Vec<Vec<usize>>> {
     let kind = |at: usize| SpanKind(columns.kind[rows[at] as usize]);
     let mut by_id = HashMap::<SpanId, (usize, Option<usize>)>::with_capacity(rows.len());

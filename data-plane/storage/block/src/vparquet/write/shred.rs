@@ -1,4 +1,4 @@
-//! Traces from span columns into a table.
+//! Converts traces from span columns to a `ShreddedTable`.
 
 use takt_model::SpanId;
 use takt_trace::SpanColumns;
@@ -12,10 +12,10 @@ use super::nested_sets::{self, NestedSetNode};
 use crate::vparquet::schema::{AttributeSchema, LeafId, VparquetSchema};
 use crate::vparquet::table::ShreddedTable;
 
-/// The rows of a trace by resource and scope.
+/// The rows of one trace, grouped by resource and then by scope.
 type GroupedTraceRows = Vec<RowsByKey<RowsByKey<u32>>>;
 
-/// These traces, by ordinal, in this order. Their spans stay in the order in which they came.
+/// Builds a table of the traces at the indexes `traces`, in that order. Spans keep their arrival order within each scope.
 pub(super) fn shred_traces<'a>(
     columns: &SpanColumns,
     schema: &'a VparquetSchema,
