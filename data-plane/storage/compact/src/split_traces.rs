@@ -70,8 +70,12 @@ impl TenantSplitTraces {
         loose: SpanColumns,
     ) -> Result<Self, Error> {
         let (partitions, all) = (Arc::clone(&stored.partitions), stored.metas.iter().cloned());
-        let (indexed, unlisted): (Vec<_>, Vec<_>) =
-            all.partition(|it| partitions.lists_split_traces_of(it.block));
+        let has_complete_lists = |meta: &Arc<BlockMeta>| {
+            let partition = partitions.find_for_block(meta.block);
+            partitions.lists_split_traces_of(meta.block)
+                && partition.is_some_and(|it| !it.0.may_lack_split_traces())
+        };
+        let (indexed, unlisted): (Vec<_>, Vec<_>) = all.partition(has_complete_lists);
         // Tempo's blocks have no trace filters, so only those of the targets' time are opened.
         let times = covering_range(targets.iter().flat_map(|it| it.time_ranges()));
         let is_compared = |it: &&Arc<BlockMeta>| {
@@ -145,7 +149,39 @@ impl TenantSplitTraces {
                 .filter(|it| self.blocks.contains_key(&it.block));
             stripes.entry(trace.fingerprint).or_default().extend(stored);
         }
-        let split = BTreeSet::from_iter(stripes.keys().copied());
+        Ok(WholeTraceMatches {
+            selectors: Arc::clone(selectors),
+            split: stripes.keys().copied().collect(),
+            matching: self.evaluate_joined(stripes, selectors).await?,
+        })
+    }
+
+    /// Returns the matching traces among those that have quarantined spans.
+    pub(crate) async fn evaluate_loose(
+        &self,
+        selectors: &Arc<Vec<TraceSelector>>,
+    ) -> Result<BTreeSet<TraceId>, Error> {
+        let fingerprints = self
+            .loose
+            .traces
+            .id
+            .iter()
+            .map(|id| TraceFilter::fingerprint(*id));
+        let split: BTreeMap<_, _> = fingerprints
+            .filter_map(|it| Some((it, self.unlisted.get(&it)?.clone())))
+            .collect();
+        let mut matching = matching_traces(selectors, &self.loose);
+        matching.retain(|id| !split.contains_key(&TraceFilter::fingerprint(*id)));
+        matching.extend(self.evaluate_joined(split, selectors).await?);
+        Ok(matching)
+    }
+
+    /// Reads each trace from its stripes, adds its quarantined spans, and returns the traces that match.
+    async fn evaluate_joined(
+        &self,
+        stripes: BTreeMap<u64, BTreeSet<StripeId>>,
+        selectors: &Arc<Vec<TraceSelector>>,
+    ) -> Result<BTreeSet<TraceId>, Error> {
         let traces = stripes
             .into_iter()
             .map(|(fingerprint, stripes)| SplitTrace {
@@ -167,18 +203,7 @@ impl TenantSplitTraces {
             };
             matching.extend(takt_kit::blocking(evaluate).await);
         }
-        Ok(WholeTraceMatches {
-            selectors: Arc::clone(selectors),
-            split,
-            matching,
-        })
-    }
-
-    /// Returns the matching traces that exist only in quarantine files and in no block. CPU-bound.
-    pub(crate) fn evaluate_loose(&self, selectors: &[TraceSelector]) -> BTreeSet<TraceId> {
-        let mut matching = matching_traces(selectors, &self.loose);
-        matching.retain(|id| !self.unlisted.contains_key(&TraceFilter::fingerprint(*id)));
-        matching
+        Ok(matching)
     }
 }
 

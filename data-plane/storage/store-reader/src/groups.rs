@@ -59,25 +59,28 @@ impl RowGroupStream<'_> {
     /// # Errors
     /// When the next group is unreadable or damaged.
     pub async fn next(&mut self) -> Result<Option<RowGroupSpans>, Error> {
-        let (opened, group) = match self.open.take() {
-            Some(open) => open,
-            None => match self.stripes.pop() {
-                Some(stripe) => (
-                    Box::pin(self.store.open_verified_uncached(&stripe)).await?,
-                    0,
-                ),
-                None => return Ok(None),
-            },
+        let (opened, group) = loop {
+            if let Some(open) = self
+                .open
+                .take()
+                .filter(|(it, group)| *group < it.group_count())
+            {
+                break open;
+            }
+            let Some(stripe) = self.stripes.pop() else {
+                return Ok(None);
+            };
+            self.open = Some((
+                Box::pin(self.store.open_verified_uncached(&stripe)).await?,
+                0,
+            ));
         };
-        if opened.group_count() == 0 {
-            return Ok(None);
-        }
         let read = RowGroupSpans {
             stripe: opened.meta().stripe_id().number,
             spans: Arc::unwrap_or_clone(self.store.read_row_group(&opened, group).await?),
             bytes: opened.meta().size / opened.group_count() as u64,
         };
-        self.open = (group + 1 < opened.group_count()).then_some((opened, group + 1));
+        self.open = Some((opened, group + 1));
         Ok(Some(read))
     }
 }

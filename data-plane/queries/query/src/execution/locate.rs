@@ -27,7 +27,8 @@ const BYTES_PER_NEW_TRACE: u64 = FILTER_BYTES_PER_TRACE + 8;
 const FULL_COMPARISON_DIVISOR: u64 = 4;
 
 const TOO_MANY_TRACES: &str = "some traces may be incomplete or have spans twice: the traces that are not indexed yet, or those around them, exceed `query.trace_index_bytes`";
-const TOO_MANY_ROOTLESS: &str = "some traces may lack parts that are more than five minutes apart: too many new traces have no root span to look them all up in the index";
+const TOO_MANY_FEDERATED: &str = "some traces may be incomplete or have spans twice: a query of several tenants compares all their traces, which exceed `query.trace_index_bytes`";
+const TOO_MANY_ROOTLESS: &str = "some traces may lack parts that are more than five minutes apart: not all new traces without a root span have been looked up in the index yet";
 
 /// Finds the sources of a query's split traces.
 #[derive(Debug)]
@@ -249,7 +250,11 @@ impl SplitTraceLocator {
             bytes <= max_bytes
         });
         if unlisted.len() < count {
-            handle.mark_partial(TOO_MANY_TRACES.to_owned());
+            let reason = self
+                .index
+                .as_ref()
+                .map_or(TOO_MANY_FEDERATED, |_| TOO_MANY_TRACES);
+            handle.mark_partial(reason.to_owned());
         }
         // Live spans arrived after the indexed ones.
         let newest = indexed

@@ -43,6 +43,22 @@ async fn a_selector_sees_the_parts_of_a_trace_in_other_blocks() {
 }
 
 #[tokio::test]
+async fn quarantined_spans_are_joined_with_blocks_that_are_not_searched() {
+    let tenant = Tenant::new();
+    tenant.put(0, &spans(0..3, 1)).await;
+    let (store, blocks) = (tenant.catalogue().store().clone(), tenant.blocks().await);
+    let quarantined = reorder::dedup_spans(tenant.columns(9, &spans(2..4, 2)));
+    let splits = Box::pin(TenantSplitTraces::find(store, &blocks, &[], quarantined))
+        .await
+        .unwrap();
+    for (query, expected) in [("{ } | count() = 2", 2), ("{ } | count() = 1", 3)] {
+        let selectors = Arc::new(vec![TraceSelector::new(query, TimeRange::ALL).unwrap()]);
+        let found = Box::pin(splits.evaluate_loose(&selectors)).await.unwrap();
+        assert_eq!(found, BTreeSet::from([trace_id(expected)]), "{query}");
+    }
+}
+
+#[tokio::test]
 async fn a_restore_after_a_redaction_replaces_the_kept_traces() {
     let tenant = Tenant::new();
     let whole = tenant.put(0, &spans(0..5, 1)).await;

@@ -309,7 +309,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         progress.reset(targets.len());
         let store = self.parts.catalogue.store().uncached();
         let splits = TenantSplitTraces::find(store.clone(), stored, targets, loose).await?;
-        let mut traces = splits.evaluate_loose(selectors);
+        let mut traces = splits.evaluate_loose(selectors).await?;
         for meta in targets {
             let matches = Arc::new(splits.evaluate(meta, selectors).await?);
             let mut groups = store.stream_row_groups(meta).await?;

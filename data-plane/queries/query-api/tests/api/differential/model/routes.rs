@@ -85,6 +85,8 @@ fn normalize(value: &mut Value) {
     match value {
         Value::Object(fields) => {
             fields.remove("exemplars");
+            // The service report divides by the time until now. Its counts are compared instead.
+            fields.remove("rate");
             fields.retain(|key, it| {
                 key != "message" || !it.as_str().is_some_and(|it| it.contains("estimates"))
             });
