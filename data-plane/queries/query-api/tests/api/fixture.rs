@@ -1,5 +1,6 @@
 //! A whole read path in a temporary directory, and spans to put into it.
 
+mod cluster;
 mod maintenance;
 mod policies;
 mod process;
@@ -47,6 +48,7 @@ use tonic::transport::Channel;
 use tonic::transport::server::TcpIncoming;
 use tower::ServiceExt as _;
 
+pub(crate) use self::cluster::Journals;
 pub(crate) use self::maintenance::{Maintenance, stripes_of};
 pub(crate) use self::process::{ObjectRead, Process};
 pub(crate) use self::random::Random;
@@ -515,12 +517,12 @@ impl Fixture {
             }),
             ..BlockSpec::new(block, tenant)
         };
-        self.store_segment(segment, &spec, GROUP_ROWS).await;
+        self.store_segment(self, segment, &spec, GROUP_ROWS).await;
     }
 
-    /// Writes the single tenant's live spans to a block that says that they `arrived` then.
-    pub(crate) async fn flush(&self, arrived: TimeRange, group_rows: u32) {
-        let segment = self.seal(TenantId::SINGLE);
+    /// Moves the single tenant's live spans from `source` to a block of this fixture, which says that they `arrived` then.
+    pub(crate) async fn flush(&self, source: &Self, arrived: TimeRange, group_rows: u32) {
+        let segment = source.seal(TenantId::SINGLE);
         let spec = BlockSpec {
             arrived: Some(arrived),
             ..BlockSpec::new(
@@ -528,15 +530,23 @@ impl Fixture {
                 TenantId::for_single_tenant_mode(),
             )
         };
-        self.store_segment(&segment, &spec, group_rows).await;
+        self.store_segment(source, &segment, &spec, group_rows)
+            .await;
     }
 
-    async fn store_segment(&self, segment: &Segment, spec: &BlockSpec, group_rows: u32) {
+    async fn store_segment(
+        &self,
+        source: &Self,
+        segment: &Segment,
+        spec: &BlockSpec,
+        group_rows: u32,
+    ) {
         let encoded =
             takt_block::write_with_group_size(segment.columns(), spec, group_rows).unwrap();
         self.catalogue.store().put_block(&encoded).await.unwrap();
         self.catalogue.add_block(encoded.meta);
-        self.live
+        source
+            .live
             .release_sealed_segment(&spec.tenant, segment.target_block().unwrap());
     }
 

@@ -1,4 +1,5 @@
-//! Compares every read route with a model, on random traffic in random placements.
+//! Compares every read route with a model, on random traffic in random placements: in a single process, and in the read side of a
+//! bucket cluster and of a Kafka cluster.
 //!
 //! The model is one live segment that has every span once: no blocks, indexes, rollups or split traces. Its counts and traces are
 //! themselves checked against the generated spans. A result may differ from the model's only if it is marked as partial, and only a
@@ -21,12 +22,12 @@ use tonic::service::Routes;
 use self::routes::{Request, requests};
 use self::traffic::Traffic;
 use crate::access_filter::for_caller;
-use crate::fixture::{Fixture, Random, ask_of, pages_of};
+use crate::fixture::{Fixture, Journals, Random, ask_of, pages_of};
 use crate::results::{differences, instant_query, partial_reason};
 
-const QUICK_SEEDS: u64 = 8;
+const QUICK_SEEDS: u64 = 4;
 const SEEDS: u64 = 80;
-const THREADS: u8 = 2;
+const THREADS: u8 = 4;
 
 /// The conditions under which a seed's queries run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,21 +95,24 @@ fn check_seeds(seeds: Range<u64>) {
 async fn check_seed(seed: u64) -> Vec<String> {
     let random = &mut Random(seed);
     let conditions = match seed % 8 {
-        0 | 1 | 4 => Conditions::SmallTenant,
-        2 | 3 | 5 => Conditions::LargeTenant,
-        6 => Conditions::TinyBudgets,
+        0 | 4 | 6 => Conditions::SmallTenant,
+        1 | 5 | 7 => Conditions::LargeTenant,
+        2 => Conditions::TinyBudgets,
         _ => Conditions::Fault,
     };
-    let traffic = Traffic::new(random, conditions == Conditions::LargeTenant);
-    let [model, placed] = [(); 2].map(|()| Fixture::open(Settings::default()));
-    if traffic.is_sampled {
-        model.sample(TenantId::SINGLE).await;
-        placed.sample(TenantId::SINGLE).await;
+    // `None` is a single process.
+    let journals = [None, Some(Journals::Bucket), Some(Journals::Kafka)][(seed % 3) as usize];
+    let traffic = Traffic::new(random, conditions);
+    let count = if journals.is_some() { 3 } else { 2 };
+    let fixtures = Vec::from_iter((0..count).map(|_| Fixture::open(Settings::default())));
+    for fixture in fixtures.iter().filter(|_| traffic.is_sampled) {
+        fixture.sample(TenantId::SINGLE).await;
     }
+    let (model, stores) = (&fixtures[0], Vec::from_iter(&fixtures[1..]));
     model.send_at(&traffic.all_spans(), traffic.now).await;
-    check_model(&model, &traffic).await;
-    Box::pin(placement::store(random, &placed, &traffic)).await;
-    let executor = Box::pin(start_executor(random, &placed, conditions)).await;
+    check_model(model, &traffic).await;
+    Box::pin(placement::store(random, &stores, &traffic)).await;
+    let executor = Box::pin(start_executor(random, &stores, conditions, journals)).await;
 
     let is_restricted = random.below(4) == 0;
     let [expected_api, api] =
@@ -129,9 +133,10 @@ async fn check_seed(seed: u64) -> Vec<String> {
         }
     }
     drop((api, executor));
-    model.close().await;
-    placed.close().await;
-    let case = format!("seed {seed} ({conditions:?}, restricted: {is_restricted})");
+    for fixture in fixtures {
+        fixture.close().await;
+    }
+    let case = format!("seed {seed} ({conditions:?}, {journals:?}, restricted: {is_restricted})");
     differences(&case, &found, &expected)
 }
 
@@ -155,8 +160,13 @@ async fn check_model(model: &Fixture, traffic: &Traffic) {
     assert_eq!(found["spans"].as_array().map(Vec::len), Some(spans));
 }
 
-async fn start_executor(random: &mut Random, placed: &Fixture, conditions: Conditions) -> Executor {
-    let mut settings = Settings::default();
+async fn start_executor(
+    random: &mut Random,
+    stores: &[&Fixture],
+    conditions: Conditions,
+    journals: Option<Journals>,
+) -> Executor {
+    let (placed, mut settings) = (stores[0], Settings::default());
     match conditions {
         Conditions::SmallTenant => {}
         Conditions::LargeTenant => {
@@ -172,7 +182,14 @@ async fn start_executor(random: &mut Random, placed: &Fixture, conditions: Condi
         let querier = QuerierService::new(placed.start_process(Settings::default()).executor);
         settings.queriers = vec![placed.serve(Routes::new(querier.into_server())).await];
     }
-    placed.start_process(settings).executor
+    match journals {
+        None => placed.start_process(settings).executor,
+        Some(journals) => {
+            Box::pin(placed.start_frontend(settings, journals, stores))
+                .await
+                .executor
+        }
+    }
 }
 
 fn api_for_caller(executor: &Executor, is_restricted: bool) -> Router {

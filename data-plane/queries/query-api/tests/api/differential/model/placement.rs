@@ -6,7 +6,9 @@ use takt_model::{TenantId, TimeRange, UnixNano};
 use super::traffic::{HOUR, Traffic};
 use crate::fixture::{Fixture, Maintenance, Random, stripes_of};
 
-pub(super) async fn store(random: &mut Random, fixture: &Fixture, traffic: &Traffic) {
+/// Sends each request to one of the live `stores`. All blocks are written to the first.
+pub(super) async fn store(random: &mut Random, stores: &[&Fixture], traffic: &Traffic) {
+    let fixture = stores[0];
     let seconds = |start, end| TimeRange {
         start: UnixNano::from_secs(start),
         end: UnixNano::from_secs(end),
@@ -16,24 +18,35 @@ pub(super) async fn store(random: &mut Random, fixture: &Fixture, traffic: &Traf
     if traffic.is_large {
         let arrival = traffic.start - 5 * HOUR;
         fixture.send_at(&traffic.history(), traffic.now).await;
-        fixture.flush(seconds(arrival, arrival), 1000).await;
+        fixture
+            .flush(fixture, seconds(arrival, arrival), 1000)
+            .await;
         maintenance.index_each_block().await;
     }
     let history = maintenance.blocks().await.metas.len();
     let (requests_per_block, live) = (1 + random.below(5), random.below(4));
-    let mut first_arrival = None;
+    // The arrival of the oldest request in each live store.
+    let mut oldest = vec![None; stores.len()];
     for (at, export) in traffic.exports.iter().enumerate() {
-        fixture.send_at(&export.spans, traffic.now).await;
-        let since = *first_arrival.get_or_insert(export.arrival);
+        let store = random.below(stores.len());
+        stores[store].send_at(&export.spans, traffic.now).await;
+        oldest[store].get_or_insert(export.arrival);
         if at + live < traffic.exports.len() && random.below(requests_per_block) == 0 {
-            fixture
-                .flush(seconds(since, export.arrival), [3, 1000][random.below(2)])
-                .await;
-            first_arrival = None;
+            for (store, since) in stores.iter().zip(&mut oldest) {
+                if let Some(since) = since.take() {
+                    fixture
+                        .flush(
+                            store,
+                            seconds(since, export.arrival),
+                            [3, 1000][random.below(2)],
+                        )
+                        .await;
+                }
+            }
             Box::pin(maintain(random, &maintenance, history)).await;
         }
     }
-    if first_arrival.is_some() && random.below(3) == 0 {
+    if oldest[0].is_some() && random.below(3) == 0 {
         fixture.seal(TenantId::SINGLE);
     }
 }

@@ -3,6 +3,7 @@
 use takt_kit::{Clock as _, SystemClock};
 use takt_model::UnixNano;
 
+use super::Conditions;
 use crate::fixture::{Random, Span, span};
 
 pub(super) const HOUR: u64 = 3600;
@@ -40,21 +41,26 @@ pub(super) struct Traffic {
     pub(super) traces: u64,
     pub(super) is_sampled: bool,
     pub(super) is_large: bool,
+    /// Whether the traffic avoids the case that hints cannot find (ADR 112): a distant part that begins with a root or a server span.
+    follows_hints: bool,
     spans: Vec<SentSpan>,
     /// In the order of their arrival.
     pub(super) exports: Vec<Export>,
 }
 
 impl Traffic {
-    /// A large tenant has only traces whose distant parts can be found by their hints.
-    pub(super) fn new(random: &mut Random, is_large: bool) -> Self {
+    pub(super) fn new(random: &mut Random, conditions: Conditions) -> Self {
         let now = SystemClock.now();
         let mut this = Self {
             now,
             start: (now.as_secs() / HOUR - 12) * HOUR,
             traces: 8 + random.below(40) as u64,
             is_sampled: random.below(4) == 0,
-            is_large,
+            is_large: conditions == Conditions::LargeTenant,
+            follows_hints: matches!(
+                conditions,
+                Conditions::LargeTenant | Conditions::TinyBudgets
+            ),
             spans: Vec::new(),
             exports: Vec::new(),
         };
@@ -153,7 +159,7 @@ impl Traffic {
         if !is_skewed && random.below(3) == 0 {
             let delay = seconds + [1, 400, 2 * HOUR][random.below(3)];
             // A small tenant also finds a second root.
-            let parent = Some(1).filter(|_| self.is_large || random.below(4) > 0);
+            let parent = Some(1).filter(|_| self.follows_hints || random.below(4) > 0);
             plan.push((5, parent, "mail", CONSUMER, delay, 50));
         }
         for (id, parent, service, kind, offset, millis) in plan {
@@ -180,7 +186,7 @@ impl Traffic {
             }
             let lateness = [0, 0, 0, 3, 40, 1500][random.below(6)];
             let mut arrival = start + offset + millis / 1000 + lateness;
-            if self.is_large {
+            if self.follows_hints {
                 arrival = match id {
                     5 => arrival.max(last_arrival),
                     _ if is_skewed => start + lateness.min(40),
