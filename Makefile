@@ -307,7 +307,7 @@ worst-request: $(KAFKA) ## measures the cost per byte of known expensive request
 	$(QUICK)-fuzz --seconds $(FUZZ_SECONDS) --kafka $(dir $(KAFKA)) --worst-request $(QUICK)
 
 model-test: test-tools ## compares every read route with a model for SEEDS seeds from FIRST
-	TAKT_MODEL_SEEDS=$(SEEDS) TAKT_MODEL_FIRST=$(or $(FIRST),0) $(NEXTEST) --test api --run-ignored only --no-capture differential::model
+	$(if $(wildcard /dev/shm),TMPDIR=/dev/shm) TAKT_MODEL_SEEDS=$(SEEDS) TAKT_MODEL_FIRST=$(or $(FIRST),0) $(NEXTEST) --test api --run-ignored only --no-capture differential::model
 
 differential: ## compares the engine with the reference evaluator on CASES random queries, starting at SEED
 	cargo build --locked --release --workspace --example differential
