@@ -28,11 +28,15 @@ mod top;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::{FromArgMatches as _, Parser, Subcommand};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// How long an idle blocking thread lives. Each thread holds allocator pages that no purge can release (ADR 90).
+const IDLE_THREAD_LIFETIME: Duration = Duration::from_millis(50);
 
 /// A distributed-tracing platform: OTLP in, columnar blocks in object storage, TraceQL out.
 #[derive(Debug, Parser)]
@@ -155,5 +159,6 @@ fn build_runtime() -> anyhow::Result<tokio::runtime::Runtime> {
     Ok(tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("takt")
+        .thread_keep_alive(IDLE_THREAD_LIFETIME)
         .build()?)
 }

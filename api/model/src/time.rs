@@ -80,6 +80,15 @@ impl TimeRange {
         start <= self.end && end >= self.start
     }
 
+    /// Returns the range with `margin` added at both ends.
+    #[must_use]
+    pub fn widen(self, margin: Duration) -> Self {
+        Self {
+            start: self.start.minus(margin),
+            end: self.end.plus(margin),
+        }
+    }
+
     #[must_use]
     pub fn contains(&self, moment: UnixNano) -> bool {
         self.start <= moment && moment <= self.end

@@ -31,7 +31,7 @@ const PRECISE: &str = "precise";
 /// Maximum number of warnings about hints. They must fit into a response header.
 const MAX_WARNINGS: usize = 3;
 
-/// Removes the hints that have no effect, and returns a warning for each one that the author probably expected to have one.
+/// Removes the query hints that Takt ignores, and returns a warning for each that a user would expect to work.
 ///
 /// `sample=true`, which Grafana's Traces Drilldown adds by itself, is removed silently. Sampling does not help here: it reads
 /// the same columns as a full scan, cannot use rollups, and misses rare spans.

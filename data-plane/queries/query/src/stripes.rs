@@ -3,12 +3,12 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use takt_block::partition::{IndexPartition, IndexedBlock, PartitionId, SortedPostingRun};
 use takt_block::{BlockKey, BlockMeta, StripeKey, TraceFilter};
 use takt_model::{BlockFormat, BlockId, TenantId, TimeRange, TraceId};
+use takt_store_reader::splits::TEMPO_MARGIN;
 use takt_store_reader::{Error, IndexPartitions, StoreReader, TenantBlocks};
 
 use crate::error::QueryError;
@@ -19,7 +19,7 @@ pub(crate) const SMALL_READS: usize = 256;
 /// Number of concurrent requests for trace filters, which have up to a few megabytes.
 const FILTER_READS: usize = 8;
 /// Approximate size of a trace filter per trace, including the sampling decisions.
-const FILTER_BYTES_PER_TRACE: u64 = 6;
+const FILTER_PART_BYTES_PER_TRACE: u64 = 6;
 
 /// The [fingerprint](TraceFilter::fingerprint) of a trace ID.
 pub(crate) type TraceFingerprint = u64;
@@ -31,11 +31,7 @@ pub(crate) fn lacks_trace_filter(meta: &BlockMeta) -> bool {
 
 /// Returns the time range in which blocks without an index are searched for other parts of the traces of `time`.
 pub(crate) fn widen_by_one_hour(time: TimeRange) -> TimeRange {
-    const MARGIN: Duration = Duration::from_hours(1);
-    TimeRange {
-        start: time.start.minus(MARGIN),
-        end: time.end.plus(MARGIN),
-    }
+    time.widen(TEMPO_MARGIN)
 }
 
 /// The partitions of each tenant of a query.
@@ -127,7 +123,7 @@ pub async fn load_trace_filters(
     let mut bytes = 0;
     let beyond = omitted.into_iter().skip_while(|meta| {
         let fits = bytes <= max_bytes as u64;
-        bytes += FILTER_BYTES_PER_TRACE * meta.traces;
+        bytes += FILTER_PART_BYTES_PER_TRACE * meta.traces;
         fits
     });
     let beyond: HashSet<StripeKey> = beyond.map(|meta| meta.stripe_key()).collect();

@@ -26,7 +26,7 @@ pub(crate) struct FixedColumn {
 /// Where `SpanColumns` stores the values of a fixed column. Determines the column's Parquet type, nullability and encoding.
 #[derive(Debug)]
 pub(crate) enum ColumnSource {
-    /// The id of each span's trace.
+    /// The trace ID column. Its values are in the trace table, and are repeated for each span.
     OfTrace,
     TraceIds(ColumnAccessor<Vec<TraceId>>),
     SpanIds(ColumnAccessor<Vec<SpanId>>),

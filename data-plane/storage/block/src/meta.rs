@@ -160,7 +160,7 @@ pub struct BlockMeta {
 /// The text that precedes the checksum at the end of `meta.json`.
 const CHECKSUM_PREFIX: &[u8] = b",\"crc\":\"";
 
-/// Returns the end of a `meta.json` that begins with `text`: the checksum field and the closing brace.
+/// Returns the last bytes of a `meta.json`: a field with the checksum of the preceding `text`, and the closing brace.
 fn checksum_suffix(text: &[u8]) -> Vec<u8> {
     let crc = format!("{:08x}\"}}", crc32fast::hash(text));
     [CHECKSUM_PREFIX, crc.as_bytes()].concat()
@@ -263,7 +263,8 @@ impl BlockMeta {
         self.takt.index_size.saturating_sub(self.takt.tail_size)..self.takt.index_size
     }
 
-    /// Whether the block has a trace filter, in memory or in the store. Early blocks and Tempo's blocks have none.
+    /// Whether the block has a trace filter, in memory or in the store. Early blocks and Tempo's blocks have none. A striped
+    /// block has none either, but each of its stripes does.
     #[must_use]
     pub fn has_trace_filter(&self) -> bool {
         self.takt.filter.is_some() || self.takt.is_filter_omitted

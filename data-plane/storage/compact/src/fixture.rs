@@ -22,7 +22,7 @@ pub(crate) const YEAR: Duration = Duration::from_hours(365 * 24);
 
 pub(crate) struct Fixture {
     pub(crate) parts: CompactorContext,
-    /// The clock of `parts`. The store keeps the right time.
+    /// The clock that the jobs read. A test can advance it; the object store still dates its objects by the system clock.
     pub(crate) clock: ManualClock,
     pub(crate) tenant: TenantId,
     pub(crate) block: BlockId,
@@ -61,6 +61,22 @@ impl Fixture {
             block,
             _dir: dir,
         }
+    }
+
+    /// Stores another block with one span of this age.
+    pub(crate) async fn put_block(&self, age: Duration) -> BlockId {
+        let spec = BlockSpec::new(
+            takt_kit::ids::new_block_id(&self.clock),
+            self.tenant.clone(),
+        );
+        let encoded = takt_block::write(&one_span(self.clock.now().minus(age)), &spec).unwrap();
+        self.parts
+            .catalogue
+            .store()
+            .put_block(&encoded)
+            .await
+            .unwrap();
+        spec.block
     }
 
     pub(crate) async fn blocks(&self) -> Arc<TenantBlocks> {

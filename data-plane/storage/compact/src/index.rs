@@ -62,7 +62,10 @@ impl TenantCompactor<'_> {
         }
     }
 
-    async fn remove_partitions(&self, removes: Vec<PartitionId>) -> Result<(), RewriteError> {
+    pub(crate) async fn remove_partitions(
+        &self,
+        removes: Vec<PartitionId>,
+    ) -> Result<(), RewriteError> {
         let indexing = PartitionChange {
             removes,
             ..PartitionChange::default()

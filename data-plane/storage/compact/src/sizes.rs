@@ -43,6 +43,11 @@ impl SizeLimits {
         self.memory_bytes as u64 / 24
     }
 
+    /// Maximum number of traces whose other parts retention or a redaction searches for at a time.
+    pub(crate) fn max_traces_per_search(&self) -> u64 {
+        self.memory_bytes as u64 / 64
+    }
+
     /// Maximum number of split traces that a partition lists.
     pub(crate) fn max_split_traces(&self) -> usize {
         self.memory_bytes / 512

@@ -7,10 +7,11 @@ use std::sync::Arc;
 use takt_block::partition::{SplitTrace, StripeId};
 use takt_block::{BlockMeta, SplitHints, TraceFilter, covering_range};
 use takt_model::{BlockId, TraceId};
-use takt_store::splits::{NewTraces, SplitScope, SplitSearch};
+use takt_store::splits::{NewTraces, SplitScope, SplitSearch, TEMPO_MARGIN};
 use takt_store::{Error, IndexPartitions, Store, TenantBlocks};
 use takt_trace::{Projection, SpanColumns, reorder};
 
+use crate::SizeLimits;
 use crate::select::TraceSelector;
 
 /// Maximum number of split traces that are read and evaluated in one batch.
@@ -63,29 +64,29 @@ impl WholeTraceMatches {
 
 impl TenantSplitTraces {
     /// Locates the split traces of the `targets` blocks and of the `loose` (quarantined) spans, among the tenant's `stored` blocks.
+    /// Takes memory for each trace of the targets, so pass [one batch](Self::batch_len) at a time.
     pub(crate) async fn find(
         store: Store,
         stored: &TenantBlocks,
         targets: &[Arc<BlockMeta>],
-        loose: SpanColumns,
+        loose: Arc<SpanColumns>,
     ) -> Result<Self, Error> {
-        let (partitions, all) = (Arc::clone(&stored.partitions), stored.metas.iter().cloned());
-        let has_complete_lists = |meta: &Arc<BlockMeta>| {
-            let partition = partitions.find_for_block(meta.block);
-            partitions.lists_split_traces_of(meta.block)
+        let partitions = Arc::clone(&stored.partitions);
+        let is_listed = |block: BlockId| {
+            let partition = partitions.find_for_block(block);
+            partitions.lists_split_traces_of(block)
                 && partition.is_some_and(|it| !it.0.may_lack_split_traces())
         };
-        let (indexed, unlisted): (Vec<_>, Vec<_>) = all.partition(has_complete_lists);
-        // Tempo's blocks have no trace filters, so only those of the targets' time are opened.
-        let times = covering_range(targets.iter().flat_map(|it| it.time_ranges()));
-        let is_compared = |it: &&Arc<BlockMeta>| {
-            it.has_trace_filter() || times.is_some_and(|times| it.overlaps(times))
-        };
         let (mut stripes, mut new) = (Vec::new(), Vec::new());
-        for meta in Vec::from_iter(unlisted.iter().filter(is_compared)) {
+        for meta in targets {
             for stripe in &*store.read_stripes(meta).await? {
+                let mut traces = store.read_new_traces(stripe).await?;
+                if is_listed(meta.block) {
+                    // The lists already have its parts in the other listed blocks.
+                    (traces.hints, traces.arrived) = (SplitHints::default(), None);
+                }
                 stripes.push(stripe.stripe_id());
-                new.push(store.read_new_traces(stripe).await?);
+                new.push(traces);
             }
         }
         let filter = TraceFilter::from_ids(&loose.traces.id);
@@ -95,11 +96,25 @@ impl TenantSplitTraces {
             hints,
             arrived: None,
         });
+        // Tempo's blocks have no trace filters, so only those around the targets' time are opened.
+        let times = covering_range(targets.iter().flat_map(|it| it.time_ranges()));
+        let is_near =
+            |meta: &BlockMeta| times.is_some_and(|it| meta.overlaps(it.widen(TEMPO_MARGIN)));
+        let target_ids = BTreeSet::from_iter(targets.iter().map(|it| it.block));
+        let mut others = stored.metas.clone();
+        others.retain(|it| {
+            !target_ids.contains(&it.block)
+                && (is_listed(it.block) || !it.is_written_by_tempo() || is_near(it))
+        });
         let search = SplitSearch {
             new,
-            indexed: &indexed,
+            indexed: &others,
             partitions: &partitions,
-            always_compared: targets.iter().map(|it| it.block).collect(),
+            always_compared: others
+                .iter()
+                .map(|it| it.block)
+                .filter(|it| !is_listed(*it))
+                .collect(),
             scope: SplitScope::All,
             max_nearby_bytes: u64::MAX,
             max_rootless_bytes: u64::MAX,
@@ -120,10 +135,20 @@ impl TenantSplitTraces {
                 .iter()
                 .map(|it| (it.block, Arc::clone(it)))
                 .collect(),
-            loose: Arc::new(loose),
+            loose,
             partitions,
             store,
         })
+    }
+
+    /// Returns how many of the first `blocks` one search can hold in memory. That is at least one, unless there are none.
+    pub(crate) fn batch_len(blocks: &[Arc<BlockMeta>], sizes: &SizeLimits) -> usize {
+        let mut traces = 0;
+        let fits = |meta: &&Arc<BlockMeta>| {
+            traces += meta.traces;
+            traces == meta.traces || traces <= sizes.max_traces_per_search()
+        };
+        blocks.iter().take_while(fits).count()
     }
 
     /// Reads all parts of the split traces of `block`, and evaluates `selectors` on the joined traces.
@@ -133,16 +158,18 @@ impl TenantSplitTraces {
         selectors: &Arc<Vec<TraceSelector>>,
     ) -> Result<WholeTraceMatches, Error> {
         let ids = BTreeSet::from([block.block]);
-        let mut listed = self
+        let listed = self
             .store
             .read_split_lists(&block.tenant, &self.partitions, &ids, SplitScope::All)
-            .await;
-        if let Some((_, error)) = listed.failed_partitions.pop() {
-            return Err(error);
-        }
-        let mut stripes = self.unlisted.clone();
-        stripes.retain(|_, stripes| stripes.iter().any(|it| it.block == block.block));
-        for trace in listed.traces {
+            .await
+            .fail_if_unreadable()?;
+        let own = self
+            .unlisted
+            .iter()
+            .filter(|(_, stripes)| stripes.iter().any(|it| it.block == block.block));
+        let mut stripes =
+            BTreeMap::from_iter(own.map(|(trace, stripes)| (*trace, stripes.clone())));
+        for trace in listed {
             let stored = trace
                 .stripes
                 .into_iter()

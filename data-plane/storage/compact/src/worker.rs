@@ -361,6 +361,26 @@ impl<S: ControlChannel> CompactionWorker<S> {
         Ok(())
     }
 
+    /// Removes the partition, or quarantines the block, that `error` reports as damaged. Returns any other error.
+    async fn remove_damaged_object(
+        &self,
+        tenant: &TenantId,
+        error: takt_store::Error,
+    ) -> Result<(), RewriteError> {
+        match error {
+            takt_store::Error::Partition { partition, .. } => {
+                self.tenant_compactor(tenant)
+                    .remove_partitions(vec![partition])
+                    .await
+            }
+            error => Ok(self
+                .parts
+                .quarantine_if_damaged(tenant, error)
+                .await
+                .map(drop)?),
+        }
+    }
+
     /// Deletes all stored data of a tenant that is being deleted, and reports the progress to the control plane.
     async fn purge_tenant(&self, tenant: &TenantId) -> Result<log::JobResult, JobError> {
         let report = |status: tonic::Status| match status.code() {

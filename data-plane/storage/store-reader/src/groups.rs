@@ -80,7 +80,7 @@ impl RowGroupStream<'_> {
             spans: Arc::unwrap_or_clone(self.store.read_row_group(&opened, group).await?),
             bytes: opened.meta().size / opened.group_count() as u64,
         };
-        self.open = Some((opened, group + 1));
+        self.open = (group + 1 < opened.group_count()).then_some((opened, group + 1));
         Ok(Some(read))
     }
 }

@@ -27,6 +27,8 @@ const LOOKUP_BYTES: u64 = 4 << 10;
 /// New traces are also compared with the stripes that arrived up to this long after them. Blocks are not indexed in order of
 /// arrival, so such a stripe may have been indexed without being compared with the new traces.
 const LATER_ARRIVALS: Duration = Duration::from_hours(1);
+/// Blocks without a trace filter or an index, such as Tempo's, are searched only for the parts of a trace within this time.
+pub const TEMPO_MARGIN: Duration = Duration::from_hours(1);
 const CONCURRENT_READS: usize = 32;
 /// If a batch of lookups reads more bytes than this, it reads only two partitions at a time, to limit memory use.
 const MAX_CONCURRENT_BYTES: u64 = 32 << 20;
@@ -122,6 +124,18 @@ pub struct ListedSplits {
     pub failed_partitions: Vec<(PartitionId, Error)>,
 }
 
+impl ListedSplits {
+    /// Returns the traces.
+    ///
+    /// # Errors
+    /// When a partition could not be read.
+    pub fn fail_if_unreadable(mut self) -> Result<Vec<SplitTrace>, Error> {
+        self.failed_partitions
+            .pop()
+            .map_or(Ok(self.traces), |it| Err(it.1))
+    }
+}
+
 impl StoreReader {
     /// Reads the trace filter and hints of an unindexed stripe, as input for the search for split traces.
     ///
@@ -174,7 +188,7 @@ impl StoreReader {
         takt_kit::blocking(complete).await
     }
 
-    /// Reads the split traces that the partitions list for `blocks`. The result can refer to blocks that were since removed.
+    /// Reads the stored lists of split traces for `blocks`. The result can refer to blocks that were since removed.
     pub async fn read_split_lists(
         &self,
         tenant: &TenantId,
@@ -289,10 +303,11 @@ impl<'a> SplitFinder<'a> {
         // A late root can have children in any block since its start.
         let start = hints().filter_map(|it| it.first_outlier).min();
         let since = start.map(|start| {
-            with_margin(TimeRange {
+            TimeRange {
                 start,
                 ..TimeRange::ALL
-            })
+            }
+            .widen(SplitHints::MARGIN)
         });
         let mut overlapping = remaining.clone();
         overlapping.retain(|_, meta| since.is_some_and(|it| meta.may_have_spans_in(it)));
@@ -406,7 +421,7 @@ impl NearbyTimes {
             ..it
         };
         Self {
-            periods: merge_ranges(periods.map(with_margin)),
+            periods: merge_ranges(periods.map(|it| it.widen(SplitHints::MARGIN))),
             arrivals: merge_ranges(arrivals().map(with_later)),
         }
     }
@@ -421,13 +436,6 @@ impl NearbyTimes {
             .iter()
             .any(|it| meta.may_have_spans_in(*it) || arrived_in(it))
             || self.arrivals.iter().any(arrived_in)
-    }
-}
-
-fn with_margin(time: TimeRange) -> TimeRange {
-    TimeRange {
-        start: time.start.minus(SplitHints::MARGIN),
-        end: time.end.plus(SplitHints::MARGIN),
     }
 }
 

@@ -57,7 +57,7 @@ impl Default for RestoredTraceCache {
 }
 
 impl RestoredTraceCache {
-    /// Whether `trace` was known to be fully restored before `began`. An earlier query may not see the restored spans' block.
+    /// Whether `trace` was known to be fully restored before the query `began`. A query that started before the restore may lack the new block.
     fn contains(&self, dropped: &SpanSource, trace: TraceFingerprint, began: Instant) -> bool {
         let SpanSource::Block(meta) = dropped else {
             return false;

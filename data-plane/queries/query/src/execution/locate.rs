@@ -1,4 +1,4 @@
-//! Locates the parts of a query's split traces: from the partitions' lists, and by searching for those of unindexed data (ADR 112).
+//! Locates the parts of a query's split traces (ADR 112). Partitions list them for indexed blocks; for other data, the query searches.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;

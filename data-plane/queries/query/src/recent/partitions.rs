@@ -22,7 +22,7 @@ use crate::work::RunningQuery;
 /// Extra time to wait for peers that only report catalogue changes. The next catalogue refresh finds missed changes anyway.
 const UPDATE_WAIT: Duration = Duration::from_millis(50);
 
-/// A pending snapshot request. The flag is true if the peer is queried only for catalogue changes.
+/// A pending snapshot request. The flag is true if the peer has no spans, and is only asked which blocks it has written.
 type PendingSnapshot<'a> = BoxFuture<'a, (bool, Option<RecentSnapshot>)>;
 
 /// Collects the recent spans from the live stores and samplers. Records the partitions without a response in `running`.

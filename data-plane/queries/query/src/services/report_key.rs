@@ -24,7 +24,7 @@ pub struct ServiceMapNodeId<'a> {
 /// The spans or calls that one group counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ServiceReportKey<'a> {
-    /// Spans that a rollup cannot count.
+    /// Marks that the report lacks spans, because a rollup cannot represent them.
     Uncountable,
     /// The spans of an environment, even if the report is about another one.
     Environment(&'a str),

@@ -163,19 +163,16 @@ impl<'a> SplitTraceLister<'a> {
             .iter()
             .flat_map(|it| &self.blocks[&it.block].takt.replaces);
         let sources = BTreeSet::from_iter(sources.copied());
-        let mut listed = self
+        let listed = self
             .store
             .read_split_lists(self.job.tenant, partitions, &sources, SplitScope::All)
-            .await;
-        if let Some((_, error)) = listed.failed_partitions.pop() {
-            return Err(error);
-        }
+            .await
+            .fail_if_unreadable()?;
         let search = SplitSearch {
             new,
             indexed: &indexed,
             partitions,
             always_compared: listed
-                .traces
                 .into_iter()
                 .flat_map(|it| it.stripes)
                 .map(|it| it.block)

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use takt_block::BlockMeta;
 use takt_model::TimeRange;
 use takt_store::BlockDisposal;
-use takt_trace::{SpanColumns, reorder};
+use takt_trace::reorder;
 
 use super::{HOUR, Tenant, spans, trace_id};
 use crate::select::TraceSelector;
@@ -28,7 +28,7 @@ async fn a_selector_sees_the_parts_of_a_trace_in_other_blocks() {
         ] {
             let (store, blocks) = (tenant.catalogue().store().clone(), tenant.blocks().await);
             let targets = [Arc::clone(&roots)];
-            let splits = TenantSplitTraces::find(store, &blocks, &targets, SpanColumns::default());
+            let splits = TenantSplitTraces::find(store, &blocks, &targets, Arc::default());
             let selectors = Arc::new(vec![TraceSelector::new(query, TimeRange::ALL).unwrap()]);
             let splits = Box::pin(splits).await.unwrap();
             let matches = Box::pin(splits.evaluate(&roots, &selectors)).await.unwrap();
@@ -43,14 +43,47 @@ async fn a_selector_sees_the_parts_of_a_trace_in_other_blocks() {
 }
 
 #[tokio::test]
+async fn a_selector_sees_a_later_part_in_a_merged_block_without_a_partition() {
+    let tenant = Tenant::new();
+    let targets = [tenant.put(0, &spans(0..3, 1)).await];
+    tenant
+        .merge(&[tenant.put(5, &spans(2..3, 2)).await], None)
+        .await;
+    let (catalogue, partition) = (
+        tenant.catalogue(),
+        tenant.blocks().await.partitions.all()[0].id,
+    );
+    Box::pin(tenant.job(&catalogue).remove_partitions(vec![partition]))
+        .await
+        .unwrap();
+    let blocks = tenant.blocks().await;
+    let splits =
+        TenantSplitTraces::find(catalogue.store().clone(), &blocks, &targets, Arc::default());
+    let selectors = Arc::new(vec![
+        TraceSelector::new("{ } | count() = 2", TimeRange::ALL).unwrap(),
+    ]);
+    let splits = Box::pin(splits).await.unwrap();
+    let matches = Box::pin(splits.evaluate(&targets[0], &selectors))
+        .await
+        .unwrap();
+    let found = matches.among(&reorder::dedup_spans(tenant.columns(0, &spans(0..3, 1))));
+    assert_eq!(found, BTreeSet::from([trace_id(2)]));
+}
+
+#[tokio::test]
 async fn quarantined_spans_are_joined_with_blocks_that_are_not_searched() {
     let tenant = Tenant::new();
     tenant.put(0, &spans(0..3, 1)).await;
     let (store, blocks) = (tenant.catalogue().store().clone(), tenant.blocks().await);
     let quarantined = reorder::dedup_spans(tenant.columns(9, &spans(2..4, 2)));
-    let splits = Box::pin(TenantSplitTraces::find(store, &blocks, &[], quarantined))
-        .await
-        .unwrap();
+    let splits = Box::pin(TenantSplitTraces::find(
+        store,
+        &blocks,
+        &[],
+        Arc::new(quarantined),
+    ))
+    .await
+    .unwrap();
     for (query, expected) in [("{ } | count() = 2", 2), ("{ } | count() = 1", 3)] {
         let selectors = Arc::new(vec![TraceSelector::new(query, TimeRange::ALL).unwrap()]);
         let found = Box::pin(splits.evaluate_loose(&selectors)).await.unwrap();

@@ -1,11 +1,12 @@
 //! The retention job: removes blocks that are past their tenant's retention. They can be restored until the planner purges them.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use takt_block::BlockMeta;
 use takt_follower::ControlChannel;
-use takt_model::{TenantId, TimeRange};
-use takt_store::BlockDisposal;
+use takt_model::{BlockId, Limits, TenantId, TimeRange};
+use takt_store::{BlockDisposal, UnreadableBlock};
 use takt_trace::SpanColumns;
 use takt_wire::takt::control::log::v1 as log;
 
@@ -15,6 +16,9 @@ use crate::retention::format_duration;
 use crate::rewrite::RewriteError;
 use crate::select::TraceSelector;
 use crate::split_traces::TenantSplitTraces;
+
+/// A damaged block may have parts of the traces that ran within this time of its creation. A merge can create it hours later.
+const DAMAGE_MARGIN: Duration = Duration::from_hours(24);
 
 impl<S: ControlChannel> CompactionWorker<S> {
     /// Expires the blocks that are past the tenant's retention. Traces that match a `compaction.keep` rule are copied to new blocks.
@@ -37,8 +41,8 @@ impl<S: ControlChannel> CompactionWorker<S> {
         let due: Vec<Arc<BlockMeta>> = due.cloned().collect();
         progress.reset(due.len());
         let mut gone = expired_unreadable_blocks(&listed.unreadable, &limits, now);
-        let mut splits = None;
-        for meta in &due {
+        let (mut splits, mut batch_end) = (None, 0);
+        for (at, meta) in due.iter().enumerate() {
             let base = retention_start(meta);
             let longer = Vec::from_iter(
                 limits
@@ -51,22 +55,36 @@ impl<S: ControlChannel> CompactionWorker<S> {
                 progress.increment();
                 continue;
             };
+            if let Some(UnreadableBlock { block: damaged, .. }) =
+                nearby_damage(meta, &listed.unreadable)
+            {
+                tracing::warn!(%tenant, block = %meta.block, %damaged, "retention keeps a block, because `compaction.keep` needs a damaged block to evaluate its traces");
+                progress.increment();
+                continue;
+            }
             let selectors = compile_selectors(longer.iter().map(|rule| rule.query.as_str()))?;
             let evaluate = async {
                 let splits: &TenantSplitTraces = match &mut splits {
-                    Some(splits) => splits,
-                    none => {
-                        let (store, loose) = (catalogue.store().uncached(), SpanColumns::default());
-                        none.insert(TenantSplitTraces::find(store, &listed, &due, loose).await?)
+                    Some(splits) if at < batch_end => splits,
+                    other => {
+                        batch_end = at
+                            + TenantSplitTraces::batch_len(
+                                &due[at..],
+                                &self.tenant_compactor(tenant).sizes,
+                            );
+                        let (store, batch) = (catalogue.store().uncached(), &due[at..batch_end]);
+                        other.insert(
+                            TenantSplitTraces::find(store, &listed, batch, Arc::default()).await?,
+                        )
                     }
                 };
                 splits.evaluate(meta, &Arc::new(selectors)).await
             };
             let matches = match Box::pin(evaluate).await {
                 Ok(matches) => matches,
-                // The planner plans another job, which does without the damaged block.
+                // The planner plans another job, which does without the damaged object.
                 Err(error) => {
-                    self.parts.quarantine_if_damaged(tenant, error).await?;
+                    self.remove_damaged_object(tenant, error).await?;
                     break;
                 }
             };
@@ -87,20 +105,47 @@ impl<S: ControlChannel> CompactionWorker<S> {
                 Err(error) => return Err(error.into()),
             }
         }
-        if !gone.is_empty() {
-            result.objects_deleted = gone.len() as u64;
-            let expired = catalogue.commit(tenant, Vec::new(), gone, BlockDisposal::Expire);
-            expired.await.map_err(RewriteError::from)?;
+        result.objects_deleted = gone.len() as u64;
+        self.expire_whole_blocks(tenant, gone, &limits).await?;
+        Ok(result)
+    }
+
+    async fn expire_whole_blocks(
+        &self,
+        tenant: &TenantId,
+        gone: Vec<BlockId>,
+        limits: &Limits,
+    ) -> Result<(), RewriteError> {
+        let blocks = gone.len();
+        if blocks > 0 {
+            self.parts
+                .catalogue
+                .commit(tenant, Vec::new(), gone, BlockDisposal::Expire)
+                .await?;
             tracing::info!(
                 %tenant,
-                blocks = result.objects_deleted,
+                blocks,
                 retention = format_duration(limits.block_retention),
                 grace_period = format_duration(self.settings.retention_grace),
                 "retention removed blocks; `takt block restore` brings them back within the grace period"
             );
         }
-        Ok(result)
+        Ok(())
     }
+}
+
+/// Returns an unreadable block that may have the part of a trace of `meta` that a keep rule matches.
+fn nearby_damage<'a>(
+    meta: &BlockMeta,
+    unreadable: &'a [UnreadableBlock],
+) -> Option<&'a UnreadableBlock> {
+    let mut times = meta.time_ranges().chain(meta.takt.arrived);
+    let near = |time: TimeRange| {
+        unreadable
+            .iter()
+            .find(|it| time.widen(DAMAGE_MARGIN).contains(it.created_at))
+    };
+    times.find_map(near)
 }
 
 /// Compiles the queries of `compaction.keep`. An invalid query fails the job, so that a typo cannot cause traces to be deleted.
@@ -118,8 +163,6 @@ fn compile_selectors<'a>(
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use takt_follower::View;
 
     use super::*;
@@ -153,5 +196,26 @@ mod tests {
         let blocks = fixture.blocks().await;
         assert_eq!(blocks.metas[0].takt.replaces, [fixture.block]);
         assert!(blocks.expired.contains_key(&fixture.block));
+    }
+
+    #[tokio::test]
+    async fn a_keep_rule_waits_for_a_damaged_block_of_the_same_time() {
+        let fixture = Fixture::new(Duration::from_hours(2)).await;
+        let mut view = View::default();
+        let limits = Arc::make_mut(&mut view.defaults);
+        (limits.block_retention, limits.keeps) = (
+            Duration::from_hours(1),
+            "9d { status = error }".parse().unwrap(),
+        );
+        fixture.parts.view.publish(view);
+        let damaged = fixture.put_block(Duration::from_hours(2)).await;
+        fixture.blocks().await;
+        let catalogue = &fixture.parts.catalogue;
+        catalogue
+            .quarantine(&fixture.tenant, damaged, "damaged".to_owned())
+            .await
+            .unwrap();
+        run_job(&fixture).await;
+        assert_eq!(fixture.blocks().await.metas[0].block, fixture.block);
     }
 }

@@ -289,11 +289,34 @@ impl<S: ControlChannel> CompactionWorker<S> {
             let mut targets = stored.metas.clone();
             targets
                 .retain(|meta| meta.overlaps(window) && only.is_none_or(|only| only == meta.block));
-            let loose = reorder::dedup_spans(reorder::join(&quarantined));
-            match Box::pin(self.search_blocks(&stored, &targets, loose, &selectors, progress)).await
-            {
+            let (loose, sizes) = (
+                Arc::new(reorder::dedup_spans(reorder::join(&quarantined))),
+                self.tenant_compactor(tenant).sizes,
+            );
+            progress.reset(targets.len());
+            let search = async {
+                let (mut traces, mut rest) = (BTreeSet::new(), &targets[..]);
+                loop {
+                    let batch;
+                    (batch, rest) = rest.split_at(TenantSplitTraces::batch_len(rest, &sizes));
+                    traces.extend(
+                        self.search_blocks(
+                            &stored,
+                            batch,
+                            Arc::clone(&loose),
+                            &selectors,
+                            progress,
+                        )
+                        .await?,
+                    );
+                    if rest.is_empty() {
+                        return Ok(traces);
+                    }
+                }
+            };
+            match Box::pin(search).await {
                 Ok(traces) => return Ok(traces),
-                Err(error) => _ = self.parts.quarantine_if_damaged(tenant, error).await?,
+                Err(error) => self.remove_damaged_object(tenant, error).await?,
             }
         }
     }
@@ -302,11 +325,10 @@ impl<S: ControlChannel> CompactionWorker<S> {
         &self,
         stored: &TenantBlocks,
         targets: &[Arc<BlockMeta>],
-        loose: SpanColumns,
+        loose: Arc<SpanColumns>,
         selectors: &Arc<Vec<TraceSelector>>,
         progress: &ProgressCounter,
     ) -> Result<BTreeSet<TraceId>, takt_store::Error> {
-        progress.reset(targets.len());
         let store = self.parts.catalogue.store().uncached();
         let splits = TenantSplitTraces::find(store.clone(), stored, targets, loose).await?;
         let mut traces = splits.evaluate_loose(selectors).await?;

@@ -172,9 +172,9 @@ async fn start_executor(
         Conditions::LargeTenant => {
             settings.trace_index_bytes = placement::budget_for_hints(placed).await
         }
-        Conditions::TinyBudgets => match random.below(2) {
-            0 => settings.trace_index_bytes = random.below(300),
-            _ => settings.query_memory_bytes = 2_000 << random.below(8),
+        Conditions::TinyBudgets => match random.below(3) {
+            0 => settings.query_memory_bytes = 2_000 << random.below(8),
+            _ => settings.trace_index_bytes = random.below(300),
         },
         Conditions::Fault => placement::lose_an_object(random, placed).await,
     }

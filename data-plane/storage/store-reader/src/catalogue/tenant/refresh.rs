@@ -208,7 +208,7 @@ impl TenantCatalogue {
     }
 
     /// Rebuilds the tenant's state from a poll's result, keeping the blocks that this process added in the meantime.
-    /// If `all` has a complete listing, also forgets the blocks that it shows to be deleted.
+    /// `all` is a listing of all the tenant's objects, if the poll made one. It reveals which blocks were deleted.
     fn apply_poll(&self, poll_result: PollResult, all: Option<&FullListing<'_>>) {
         let PollResult {
             began,

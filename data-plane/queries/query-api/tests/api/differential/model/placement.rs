@@ -25,6 +25,7 @@ pub(super) async fn store(random: &mut Random, stores: &[&Fixture], traffic: &Tr
     }
     let history = maintenance.blocks().await.metas.len();
     let (requests_per_block, live) = (1 + random.below(5), random.below(4));
+    let is_maintained = random.below(5) > 0;
     // The arrival of the oldest request in each live store.
     let mut oldest = vec![None; stores.len()];
     for (at, export) in traffic.exports.iter().enumerate() {
@@ -43,7 +44,9 @@ pub(super) async fn store(random: &mut Random, stores: &[&Fixture], traffic: &Tr
                         .await;
                 }
             }
-            Box::pin(maintain(random, &maintenance, history)).await;
+            if is_maintained {
+                Box::pin(maintain(random, &maintenance, history)).await;
+            }
         }
     }
     if oldest[0].is_some() && random.below(3) == 0 {

@@ -17,6 +17,9 @@ const TRACE_STATES: [&str; 3] = [
     "takt=at:5;th:c;p:1;v:1,ot=th:c",
 ];
 
+/// A span's ID, parent, service and kind, its start in seconds after its trace's, and its duration in milliseconds.
+type PlannedSpan = (u8, Option<u8>, &'static str, i32, u64, u64);
+
 /// A span with the facts that the model is checked against. Times are Unix seconds.
 #[derive(Debug, Clone)]
 struct SentSpan {
@@ -122,24 +125,14 @@ impl Traffic {
         )
     }
 
-    /// Adds a request to `web`. It may call `cart`, query a database, and start work in `mail` much later.
-    fn add_trace(&mut self, random: &mut Random, trace: u64, start: u64) {
-        let is_skewed = random.below(12) == 0;
+    /// Plans a request to `web`. It may call `cart`, query a database, and start work in `mail` much later.
+    fn plan_trace(&self, random: &mut Random, trace: u64, is_skewed: bool) -> Vec<PlannedSpan> {
         let is_long = !is_skewed && random.below(8) == 0;
         let seconds = if is_long {
             600 + random.below(3000) as u64
         } else {
             2
         };
-        let (state, skew) = (
-            random.of(&TRACE_STATES),
-            if is_skewed {
-                self.now.as_secs() + 2 * HOUR - start
-            } else {
-                0
-            },
-        );
-        let (has_root, mut last_arrival) = (is_skewed || random.below(8) > 0, 0);
         let mut plan = vec![(1, None, "web", SERVER, 0, seconds * 1000 + trace)];
         if random.below(4) > 0 {
             let offset = random.below(usize::try_from(seconds).unwrap() - 1) as u64;
@@ -160,9 +153,32 @@ impl Traffic {
             let delay = seconds + [1, 400, 2 * HOUR][random.below(3)];
             // A small tenant also finds a second root.
             let parent = Some(1).filter(|_| self.follows_hints || random.below(4) > 0);
-            plan.push((5, parent, "mail", CONSUMER, delay, 50));
+            plan.push((5, parent, "mail", CONSUMER, delay, 1500));
+            plan.extend((random.below(2) == 0).then_some((
+                6,
+                Some(5),
+                "cart",
+                SERVER,
+                delay + 1,
+                20,
+            )));
         }
-        for (id, parent, service, kind, offset, millis) in plan {
+        plan
+    }
+
+    fn add_trace(&mut self, random: &mut Random, trace: u64, start: u64) {
+        let is_skewed = random.below(12) == 0;
+        let (state, skew) = (
+            random.of(&TRACE_STATES),
+            if is_skewed {
+                self.now.as_secs() + 2 * HOUR - start
+            } else {
+                0
+            },
+        );
+        let (has_root, mut last_arrival) = (is_skewed || random.below(8) > 0, 0);
+        for (id, parent, service, kind, offset, millis) in self.plan_trace(random, trace, is_skewed)
+        {
             // Without its root, a trace begins with a server span whose caller is not traced.
             let parent = parent.or_else(|| (id == 1 && !has_root).then_some(9));
             let is_error = random.below(6) == 0;
@@ -188,7 +204,7 @@ impl Traffic {
             let mut arrival = start + offset + millis / 1000 + lateness;
             if self.follows_hints {
                 arrival = match id {
-                    5 => arrival.max(last_arrival),
+                    5 | 6 => arrival.max(last_arrival),
                     _ if is_skewed => start + lateness.min(40),
                     _ => arrival,
                 };
