@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use takt_block::BlockMeta;
+use takt_block::{BlockMeta, SplitHints, TraceFilter};
 use takt_model::TimeRange;
 use takt_store::BlockDisposal;
+use takt_store::splits::{NewTraces, SplitScope, SplitSearch};
 use takt_trace::reorder;
 
 use super::{HOUR, Tenant, spans, trace_id};
@@ -68,6 +69,33 @@ async fn a_selector_sees_a_later_part_in_a_merged_block_without_a_partition() {
         .unwrap();
     let found = matches.among(&reorder::dedup_spans(tenant.columns(0, &spans(0..3, 1))));
     assert_eq!(found, BTreeSet::from([trace_id(2)]));
+}
+
+#[tokio::test]
+async fn a_new_part_is_joined_with_the_distant_parts_of_its_neighbour() {
+    let tenant = Tenant::new();
+    let distant = tenant.put_indexed(0, &spans(0..3, 1)).await;
+    let neighbour = tenant.put_indexed(5, &spans(2..3, 2)).await;
+    let (blocks, catalogue) = (tenant.blocks().await, tenant.catalogue());
+    let search = SplitSearch {
+        new: vec![NewTraces {
+            filter: TraceFilter::from_ids(&[trace_id(2)]),
+            hints: SplitHints::new(neighbour.time_ranges(), TraceFilter::default()),
+            arrived: None,
+        }],
+        indexed: &blocks.metas,
+        partitions: &blocks.partitions,
+        always_compared: BTreeSet::new(),
+        scope: SplitScope::All,
+        max_nearby_bytes: u64::MAX,
+        max_rootless_bytes: u64::MAX,
+    };
+    let found = Box::pin(catalogue.store().find_split_traces(search)).await;
+    let parts = &found.traces[&TraceFilter::fingerprint(trace_id(2))];
+    assert_eq!(
+        parts.indexed,
+        BTreeSet::from([distant.stripe_id(), neighbour.stripe_id()])
+    );
 }
 
 #[tokio::test]
