@@ -2,13 +2,18 @@
 
 import upgrade
 
+# Short enough that blocks are written, indexed and merged during the upgrade.
+COMPACTION, INGEST = {"cycle": "2s", "block_spans": 2000}, {"max_block_age": "2s", "trace_idle": "1s"}
+
 
 class Upgrade(upgrade.Upgrade):
     def test_a_cluster_loses_nothing(self):
-        self.there_and_back("cluster", {"config": {"storage": self.bucket()}})
+        config = {"storage": self.bucket(), "compaction": COMPACTION, "ingest": INGEST}
+        self.there_and_back("cluster", {"config": config})
 
     def test_roles_over_kafka_lose_nothing(self):
-        config = {"storage": self.bucket(), "ingest": {"kafka": {"address": self.broker()}}}
+        ingest = INGEST | {"kafka": {"address": self.broker()}}
+        config = {"storage": self.bucket(), "compaction": COMPACTION, "ingest": ingest}
         one_zone_first = {"roles": {"live-store": {"zones": {"b": {"paused": True}}}}}
         self.there_and_back("roles", {"config": config}, steps=[one_zone_first, {}])
 
