@@ -12,7 +12,7 @@ pub(super) struct RowWeights<'a> {
     by_state: Vec<f64>,
     /// The matching spans of each trace, where [variances](super::confidence) are counted instead of spans.
     pub(super) clusters: Option<Vec<u32>>,
-    /// Of rows that are [aggregates](super::aggregated), how many spans each stands for.
+    /// For rows that come from a rollup, the number of spans that each row stands for.
     pub(super) counts: &'a [f64],
 }
 
