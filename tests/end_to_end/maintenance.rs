@@ -14,7 +14,7 @@ const WAIT: Duration = Duration::from_secs(60);
 /// Configuration that writes small blocks, compacts them every second, and deletes the replaced blocks at once.
 const BUSY: &str = "
 ingest: { max_block_age: 100ms, trace_idle: 0s }
-compaction: { cycle: 1s, compacted_block_retention: 0s }
+compaction: { cycle: 1s }
 ";
 
 /// Sends the first requests of the corpus, each after the previous one is in a block.
@@ -117,7 +117,9 @@ async fn count_traces(
 async fn small_blocks_become_one_and_every_answer_stays() {
     let dir = directory();
     let corpus = shop();
-    let server = start(&dir, BUSY).await;
+    // The test counts blocks on disk. Running queries still need the replaced ones for a moment.
+    let config = BUSY.replace("cycle: 1s", "cycle: 1s, compacted_block_retention: 3s");
+    let server = start(&dir, &config).await;
     send_as_separate_blocks(&server, &corpus, 60).await;
     let mut expected = Vec::new();
     for request in 0..60 {
@@ -161,11 +163,7 @@ async fn traces_that_were_taken_out_are_nowhere() {
     let dir = directory();
     let corpus = shop();
     // With these settings, the blocks that a merge replaces stay readable for an hour.
-    let server = start(
-        &dir,
-        "ingest: { max_block_age: 100ms, trace_idle: 0s }\ncompaction: { cycle: 1s }\n",
-    )
-    .await;
+    let server = start(&dir, BUSY).await;
     send_as_separate_blocks(&server, &corpus, 50).await;
     let merged = eventually(WAIT, || async {
         let jobs = ctl(

@@ -63,8 +63,8 @@ impl Fixture {
         }
     }
 
-    /// Stores another block with one span of this age.
-    pub(crate) async fn put_block(&self, age: Duration) -> BlockId {
+    /// Stores another block with one span of this age, and marks it as damaged.
+    pub(crate) async fn add_damaged_block(&self, age: Duration) {
         let spec = BlockSpec::new(
             takt_kit::ids::new_block_id(&self.clock),
             self.tenant.clone(),
@@ -76,7 +76,12 @@ impl Fixture {
             .put_block(&encoded)
             .await
             .unwrap();
-        spec.block
+        self.blocks().await;
+        let catalogue = &self.parts.catalogue;
+        catalogue
+            .quarantine(&self.tenant, spec.block, "damaged".to_owned())
+            .await
+            .unwrap();
     }
 
     pub(crate) async fn blocks(&self) -> Arc<TenantBlocks> {

@@ -84,6 +84,9 @@ impl TenantSplitTraces {
                 if is_listed(meta.block) {
                     // The lists already have its parts in the other listed blocks.
                     (traces.hints, traces.arrived) = (SplitHints::default(), None);
+                } else {
+                    // A trace with a root can have later parts in any block, so look up all traces.
+                    traces.hints.rootless = traces.filter.clone();
                 }
                 stripes.push(stripe.stripe_id());
                 new.push(traces);

@@ -57,13 +57,31 @@ async fn a_selector_sees_a_later_part_in_a_merged_block_without_a_partition() {
     Box::pin(tenant.job(&catalogue).remove_partitions(vec![partition]))
         .await
         .unwrap();
-    let blocks = tenant.blocks().await;
-    let splits =
-        TenantSplitTraces::find(catalogue.store().clone(), &blocks, &targets, Arc::default());
+    assert_only_trace_two_has_two_spans(&tenant, &targets).await;
+}
+
+#[tokio::test]
+async fn a_selector_on_an_unindexed_block_sees_a_later_indexed_part() {
+    let tenant = Tenant::new();
+    tenant.put_indexed(5, &spans(2..3, 2)).await;
+    let targets = [tenant.put(0, &spans(0..3, 1)).await];
+    assert_only_trace_two_has_two_spans(&tenant, &targets).await;
+}
+
+/// Evaluates a block with the roots of the traces 0 to 2.
+async fn assert_only_trace_two_has_two_spans(tenant: &Tenant, targets: &[Arc<BlockMeta>; 1]) {
+    let (store, blocks) = (tenant.catalogue().store().clone(), tenant.blocks().await);
+    let splits = Box::pin(TenantSplitTraces::find(
+        store,
+        &blocks,
+        targets,
+        Arc::default(),
+    ))
+    .await
+    .unwrap();
     let selectors = Arc::new(vec![
         TraceSelector::new("{ } | count() = 2", TimeRange::ALL).unwrap(),
     ]);
-    let splits = Box::pin(splits).await.unwrap();
     let matches = Box::pin(splits.evaluate(&targets[0], &selectors))
         .await
         .unwrap();

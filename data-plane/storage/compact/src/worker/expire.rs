@@ -17,7 +17,7 @@ use crate::rewrite::RewriteError;
 use crate::select::TraceSelector;
 use crate::split_traces::TenantSplitTraces;
 
-/// A damaged block may have parts of the traces that ran within this time of its creation. A merge can create it hours later.
+/// A damaged block is assumed to have no parts of the traces that started more than this long after its creation.
 const DAMAGE_MARGIN: Duration = Duration::from_hours(24);
 
 impl<S: ControlChannel> CompactionWorker<S> {
@@ -56,7 +56,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
                 continue;
             };
             if let Some(UnreadableBlock { block: damaged, .. }) =
-                nearby_damage(meta, &listed.unreadable)
+                damaged_block_with_parts(meta, &listed.unreadable)
             {
                 tracing::warn!(%tenant, block = %meta.block, %damaged, "retention keeps a block, because `compaction.keep` needs a damaged block to evaluate its traces");
                 progress.increment();
@@ -134,18 +134,14 @@ impl<S: ControlChannel> CompactionWorker<S> {
     }
 }
 
-/// Returns an unreadable block that may have the part of a trace of `meta` that a keep rule matches.
-fn nearby_damage<'a>(
+/// Returns an unreadable block that may have a part of a trace of `meta`. A block can be rewritten long after its spans arrived.
+fn damaged_block_with_parts<'a>(
     meta: &BlockMeta,
     unreadable: &'a [UnreadableBlock],
 ) -> Option<&'a UnreadableBlock> {
-    let mut times = meta.time_ranges().chain(meta.takt.arrived);
-    let near = |time: TimeRange| {
-        unreadable
-            .iter()
-            .find(|it| time.widen(DAMAGE_MARGIN).contains(it.created_at))
-    };
-    times.find_map(near)
+    unreadable
+        .iter()
+        .find(|it| it.created_at >= meta.start.minus(DAMAGE_MARGIN))
 }
 
 /// Compiles the queries of `compaction.keep`. An invalid query fails the job, so that a typo cannot cause traces to be deleted.
@@ -199,8 +195,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_keep_rule_waits_for_a_damaged_block_of_the_same_time() {
-        let fixture = Fixture::new(Duration::from_hours(2)).await;
+    async fn a_keep_rule_waits_for_a_damaged_block() {
+        let fixture = Fixture::new(Duration::from_hours(50)).await;
         let mut view = View::default();
         let limits = Arc::make_mut(&mut view.defaults);
         (limits.block_retention, limits.keeps) = (
@@ -208,13 +204,7 @@ mod tests {
             "9d { status = error }".parse().unwrap(),
         );
         fixture.parts.view.publish(view);
-        let damaged = fixture.put_block(Duration::from_hours(2)).await;
-        fixture.blocks().await;
-        let catalogue = &fixture.parts.catalogue;
-        catalogue
-            .quarantine(&fixture.tenant, damaged, "damaged".to_owned())
-            .await
-            .unwrap();
+        fixture.add_damaged_block(Duration::from_hours(50)).await;
         run_job(&fixture).await;
         assert_eq!(fixture.blocks().await.metas[0].block, fixture.block);
     }

@@ -70,6 +70,12 @@ impl<S: ControlChannel> CompactionWorker<S> {
         let traces = if job.query.is_empty() {
             requested
         } else {
+            // A query can match the readable parts of a trace, although it does not match the whole.
+            for worker in &workers {
+                worker
+                    .ensure_no_unreadable_blocks(tenant, &result, "found")
+                    .await?;
+            }
             Arc::new(found)
         };
         let mut ended = Ok(());
@@ -413,4 +419,28 @@ fn without_traces(columns: &SpanColumns, traces: &BTreeSet<TraceId>) -> SpanColu
     let kept = ids.filter(|(_, id)| !traces.contains(id));
     let kept: Vec<u32> = kept.map(|(trace, _)| trace).collect();
     reorder::select_traces(columns, &kept)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Settings;
+    use crate::fixture::{Fixture, control};
+
+    #[tokio::test]
+    async fn a_query_redacts_nothing_while_a_block_is_damaged() {
+        let fixture = Fixture::new(Duration::ZERO).await;
+        fixture.add_damaged_block(Duration::ZERO).await;
+        let job = log::RedactionJob {
+            query: r#"!{ name = "in the damaged block" }"#.to_owned(),
+            ..log::RedactionJob::default()
+        };
+        let worker = CompactionWorker::new(Settings::default(), fixture.parts.clone(), control());
+        let progress = ProgressCounter::default();
+        let error = Box::pin(worker.redact(&fixture.tenant, &job, &progress))
+            .await
+            .unwrap_err();
+        assert!(matches!(error, JobError::Permanent(it) if it.starts_with("1 traces were found")));
+        assert_eq!(fixture.blocks().await.metas[0].block, fixture.block);
+    }
 }
