@@ -21,7 +21,7 @@ use super::{Effect, FuzzTarget, hash_effect};
 const FIXED: usize = 8 + 4 + 16 + 8 + 8 + 4 + 4;
 /// Offset of the tail's size and checksum in the index header.
 const TAIL: usize = 8 + 4 + 16 + 8;
-const SECTIONS: usize = 8;
+const SECTIONS: usize = 7;
 
 pub(super) fn stored_target(golden: &Path) -> anyhow::Result<FuzzTarget> {
     Ok(FuzzTarget {
