@@ -10,11 +10,11 @@ use crate::retention::format_duration;
 
 /// Maximum difference between this machine's clock and the object store's. Retention pauses if it is exceeded.
 const MAX_SKEW: Duration = Duration::from_mins(15);
-/// Maximum time that the clock may be ahead of the control log, which records the time at least twice a day, before retention pauses.
+/// Retention pauses if the clock is this far ahead of the control log, which records the time at least twice a day.
 const MAX_AHEAD_OF_LOG: Duration = Duration::from_hours(24);
 
 impl CompactorContext {
-    /// Returns the current time if the store and the control log confirm it. Otherwise reports the problem and returns `None`.
+    /// Returns the current time if it agrees with the object store and the control log. Otherwise reports a problem and returns `None`.
     ///
     /// # Errors
     /// When the store is unreachable.

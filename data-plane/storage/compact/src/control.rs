@@ -168,7 +168,7 @@ impl<S: ControlChannel> JobClient<S> {
         let response = usage.post_usage(request);
         match self.replicas.fail_over_if_unavailable(response.await) {
             Ok(response) => Ok(response.unposted.is_empty()),
-            // This hour was counted, or a later one.
+            // The ledger has already recorded this hour or a later one.
             Err(status) if status.code() == Code::FailedPrecondition => Ok(true),
             Err(status) => Err(status),
         }

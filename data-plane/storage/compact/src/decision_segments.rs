@@ -1,7 +1,7 @@
 //! Compares the control plane's registry of decision segments with a tenant's index partitions (ADR 89).
 //!
-//! A partition that indexes sampled blocks is a decision segment, and has the same ID. The catalogues decide which partitions
-//! exist, and the registry is updated to match.
+//! A decision segment is the control plane's record of a partition that indexes sampled blocks, and has the partition's ID. The
+//! catalogues decide which partitions exist, and the planner updates the registry to match.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -70,7 +70,7 @@ fn parse_decision_segment_row(row: &[u8]) -> Option<Segment> {
 }
 
 impl TenantCatalogues<'_> {
-    /// Returns the changes that make the `registered` segments match the partitions. Ignores segments of other programs.
+    /// Returns the changes that make the `registered` segments match the partitions. Ignores segments that Takt did not register.
     pub(crate) fn diff_decision_segments(&self, registered: &[Segment]) -> DecisionSegmentChanges {
         let sides = [
             (TraceSamplingOutcome::Kept, self.kept),
@@ -121,7 +121,7 @@ impl TenantCatalogues<'_> {
             TraceSamplingOutcome::Kept => "",
             TraceSamplingOutcome::Dropped => "@dropped/",
         };
-        // This is the only character of a tenant id that the store escapes.
+        // `*` is the only character of a tenant ID that the store escapes.
         let tenant = self.tenant.as_str().replace('*', "%2A");
         format!("{prefix}{tenant}/takt/partitions/{id}")
     }
@@ -150,7 +150,7 @@ impl TenantCatalogues<'_> {
             return None;
         }
         let times = covering_range(metas.iter().flat_map(|meta| meta.time_ranges()))?;
-        // A sender can write any time into a trace state, and the control plane rejects decisions after the expiry time.
+        // Cap decision times at now: a sender can put any time in a trace state, and the control plane rejects times after expiry.
         let decided = |seconds: u64| UnixNano::from_secs(seconds).min(self.now).0;
         let count: u64 = metas.iter().map(|meta| meta.traces).sum();
         let count_and_filter = |side: TraceSamplingOutcome| {

@@ -1,4 +1,4 @@
-//! Traces that sampling dropped stay in separate blocks for `sampling.dropped_retention`. These blocks are indexed, but never merged.
+//! Retention for the traces that sampling dropped. Their blocks are indexed but never merged, and last `sampling.dropped_retention`.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -104,7 +104,7 @@ impl DroppedTraceStore {
         } else if has_expired || catalogue.needs_cleanup(tenant) {
             catalogue.clean_up(tenant, settings.grace).await?;
         }
-        // This comes last, so that a failure does not keep expired traces in the store.
+        // Remove empty partitions last, so that a failure here does not keep expired traces in the store.
         if let Some(step @ IndexStep::Remove(_)) = next_step(&blocks, &[], &policy) {
             let job = TenantCompactor {
                 catalogue,

@@ -36,7 +36,7 @@ impl TenantCompactor<'_> {
     /// # Errors
     /// When the store is unreachable.
     pub async fn verify_partition(&self, partition: &IndexPartition) -> Result<(), RewriteError> {
-        // It may have been replaced, and its tenant deleted.
+        // The partition may have been replaced in the meantime, or its tenant deleted.
         let listed = self.catalogue.blocks(self.tenant).await?;
         if !(listed.blocks.partitions.all().iter()).any(|it| it.id == partition.id) {
             return Ok(());

@@ -5,9 +5,9 @@
 //! - The planner visits each tenant in turn, submits the work that is due as jobs to the control plane, and keeps the
 //!   tenant's index current.
 //! - A worker leases jobs and runs them. If it crashes, only its lease is lost. Two workers cannot both replace the
-//!   same blocks, because the commit happens in the object store ([`takt_store::Catalogue::replace_blocks`]).
-//! - [Partitions](index) index a tenant's blocks of kept and of dropped traces. The planner
-//!   registers the partitions of sampled traces with the control plane, as decision segments.
+//!   same blocks, because the commit happens in the object store ([`takt_store::Catalogue::commit`]).
+//! - [Partitions](index) index a tenant's blocks, both of traces that sampling kept and of traces that it dropped. The
+//!   planner registers the partitions of sampled traces with the control plane, which calls them decision segments.
 //! - Replaced blocks stay readable until all readers have switched to the new ones.
 //!
 //! Start reading at [`plan`], then `worker`.
@@ -113,7 +113,7 @@ pub struct TenantCompactor<'a> {
 pub struct CompactorContext {
     pub catalogue: Catalogue,
     pub view: ViewHandle,
-    /// Flushes recent spans to blocks before a job needs them, and knows the other processes.
+    /// Flushes recent spans to blocks before a job needs them, and gives access to the cluster's other processes.
     pub placement: Placement,
     /// The directory of spans that could not be written to a block.
     pub quarantine: QuarantineDir,

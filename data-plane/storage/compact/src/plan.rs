@@ -1,7 +1,7 @@
 //! Decides from block metadata which blocks to merge, index, verify and expire. Performs no I/O.
 //!
-//! Each merge reads and writes its spans again, so it has to pay off. Blocks are merged when there are enough for a block of full size,
-//! when their window ([`MergePolicy::window`]) is over, and again when their day is over. A span is rewritten one to three times.
+//! Each merge rewrites its spans, so merges are kept rare: a span is rewritten one to three times. Blocks are merged when they fill
+//! a full-size block, when their time window ([`MergePolicy::window`]) ends, and again when a longer window (by default a day) ends.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -45,7 +45,7 @@ impl MergePolicy {
 
     fn is_small(&self, meta: &BlockMeta) -> bool {
         let (load, limit) = self.merge_cost_and_limit(meta);
-        // Tempo has merged its own blocks. A merge that ran out of memory wrote the parts, and would do so again.
+        // Tempo has already merged its own blocks. A striped part comes from a merge that ran out of memory, and would do so again.
         let is_final = meta.is_written_by_tempo() || meta.takt.is_part && meta.is_striped();
         !is_final
             && meta.takt.spans < self.target_spans() / 2
@@ -91,7 +91,7 @@ pub fn plan_merges(blocks: &[Arc<BlockMeta>], policy: &MergePolicy) -> Vec<Vec<B
         return Vec::new();
     };
     let mut small: Vec<&Arc<BlockMeta>> = blocks.iter().filter(|it| policy.is_small(it)).collect();
-    // The oldest first, so that a new block does not change the merges that are planned already.
+    // Sort oldest first, so that a new block does not change the merges that are already planned.
     small.sort_by_key(|meta| (meta.end, meta.block));
     let mut merges = Vec::new();
     for (is_first, window) in [
@@ -99,7 +99,7 @@ pub fn plan_merges(blocks: &[Arc<BlockMeta>], policy: &MergePolicy) -> Vec<Vec<B
         (false, window.saturating_mul(WINDOW_GROWTH)),
     ] {
         let window = u64::try_from(window.as_nanos()).unwrap_or(u64::MAX).max(1);
-        // Blocks that are kept longer than others are not mixed with those.
+        // Only blocks with the same time window, expiry time and replication factor are merged with each other.
         let mut groups = BTreeMap::<_, Vec<&Arc<BlockMeta>>>::new();
         for meta in small {
             let group = (
@@ -111,7 +111,7 @@ pub fn plan_merges(blocks: &[Arc<BlockMeta>], policy: &MergePolicy) -> Vec<Vec<B
         }
         small = Vec::new();
         for ((number, ..), group) in groups.into_iter().rev() {
-            // Traces end late, and their last spans come later.
+            // Wait a further quarter of the window for traces that end late and spans that arrive late.
             let is_past = (number + 1).saturating_mul(window) + window / 4 <= policy.now.0;
             let is_over = is_past && !is_bulk_loading(&group, policy);
             let batches = match is_over {
@@ -128,7 +128,7 @@ pub fn plan_merges(blocks: &[Arc<BlockMeta>], policy: &MergePolicy) -> Vec<Vec<B
     merges
 }
 
-/// Whether a past window is still receiving many spans, as during a bulk load. Merging what is there would rewrite it twice.
+/// Whether a past time window still receives many spans, as during a bulk load. Merging its blocks now would rewrite them twice.
 fn is_bulk_loading(group: &[&Arc<BlockMeta>], policy: &MergePolicy) -> bool {
     policy
         .sizes
@@ -136,10 +136,10 @@ fn is_bulk_loading(group: &[&Arc<BlockMeta>], policy: &MergePolicy) -> bool {
         && (group.iter()).any(|meta| time_since_last_span(meta, policy.now) < policy.quiet_period)
 }
 
-/// Returns how long ago a block got its last span. For an unmerged block, this counts from its creation if that was later.
+/// Returns the time since a block's last span arrived. For an unmerged block, counts from its creation if that was later.
 fn time_since_last_span(meta: &BlockMeta, now: UnixNano) -> Duration {
     let cut = takt_store::catalogue::block_creation_time(meta.block);
-    // `cut` rounds up to a second. A later time comes from a wrong clock, or from an id that has no time.
+    // The creation time is rounded up by at most a second. A later time comes from a wrong clock, or an ID without a timestamp.
     match meta.compaction_level == 0 && cut <= now.plus(Duration::from_secs(1)) {
         true => now.since(last_arrival_time(meta).max(cut)),
         false => now.since(last_arrival_time(meta)),
@@ -199,7 +199,7 @@ pub fn unindexed_blocks(
         .into_iter()
         .flatten();
     let merged: BTreeSet<BlockId> = merged.collect();
-    // During a bulk load of old spans, the next blocks soon complete a merge.
+    // During a bulk load of old spans, a small block will soon be merged with the next ones, so its indexing waits.
     let is_loading = |meta: &BlockMeta| {
         let is_old = |window: Duration| last_arrival_time(meta).since(meta.end) > window;
         policy.window.is_some_and(is_old)
@@ -258,8 +258,8 @@ pub(crate) fn is_verification_due(
     within > 0 && turns(now) > turns(since)
 }
 
-/// Returns `blocks` without the newest blocks of each disk journal, which must not be merged yet. A process that crashes before
-/// its checkpoint looks for these blocks on restart, and writes their spans again if they are missing.
+/// Returns `blocks` without the newest blocks of each disk journal, which must not be merged yet. After a crash before the
+/// journal's checkpoint, the process looks for these blocks, and writes their spans again if the blocks are missing.
 #[must_use]
 pub fn exclude_newest_per_journal(blocks: &[Arc<BlockMeta>]) -> Vec<Arc<BlockMeta>> {
     let ranges = || {
@@ -307,7 +307,7 @@ pub fn expiry_time(meta: &BlockMeta, limits: &Limits) -> UnixNano {
     let Some(recorded) = meta.takt.expires else {
         return usual;
     };
-    // The rules may have changed since it was written: one that is shorter now has been over for long.
+    // The rules may have changed since the block was written. Ignore those that had already expired at that time.
     let written = takt_store::catalogue::block_creation_time(meta.block);
     let rules = limits.keeps.iter().map(|rule| from.plus(rule.keep));
     let next = rules.filter(|end| *end > written).min();

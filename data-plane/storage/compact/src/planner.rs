@@ -175,7 +175,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
                     self.verify_queue.push_back(next);
                     RETRY
                 });
-            // At least half of the time is for tenants.
+            // Pause at least as long as the verification took, so that planning gets at least half of the time.
             *reads = Instant::now() + pause.max(now.elapsed());
             return;
         }
@@ -208,13 +208,13 @@ impl<S: ControlChannel> CompactionPlanner<S> {
     async fn list_tenants(&self) -> Result<Vec<TenantId>, takt_store::Error> {
         let mut found = self.parts.catalogue.store().list_tenants().await?;
         let view = self.parts.view.load();
-        // Sampling may drop all traces of a tenant.
+        // A tenant may have blocks only in the store of dropped traces, if sampling drops all of its traces.
         if let Some(dropped) = &self.parts.dropped
             && view.sampling.may_have_sampled_traces()
         {
             found.extend(dropped.catalogue.store().list_tenants().await?);
         }
-        // Some that are to be deleted have no blocks.
+        // A tenant that is being deleted needs a purge job even if it has no blocks.
         let tenants = view.tenants.iter();
         let deleting = tenants.filter(|(_, of)| of.state == TenantState::Deleting);
         found.extend(deleting.map(|(tenant, _)| tenant.clone()));
@@ -231,7 +231,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         matches!(sharing.map(owner), None | Some(LocalOrPeer::Local))
     }
 
-    /// Returns `blocks` without those that a journal replay may still look for. If they were merged, it would write them again.
+    /// Returns `blocks` without those that a journal replay may still look for, and would write again if they had been merged.
     async fn mergeable_blocks(
         &self,
         blocks: &[Arc<BlockMeta>],
@@ -251,7 +251,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         Ok(blocks)
     }
 
-    /// Updates the schedule to the `found` tenants. Staggers new tenants, and makes those whose blocks may have changed due now.
+    /// Makes the schedule list the `found` tenants. New tenants are staggered; tenants whose blocks may have changed are due now.
     fn schedule_tenants(&mut self, found: Vec<TenantId>, now: Instant) {
         self.tenants.retain(|tenant, _| found.contains(tenant));
         let view = self.parts.view.load();
@@ -302,7 +302,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
             return Ok((self.settings.busy_interval, CompactionBacklog::default()));
         }
         if state == Some(TenantState::Deleted) {
-            // Stored since by a process that still had spans of it.
+            // A process that still had spans of the tenant may have stored them after the purge.
             catalogue.store().delete_tenant(tenant).await?;
             return Ok((self.settings.idle_interval, CompactionBacklog::default()));
         }
@@ -355,7 +355,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         if policy.window.is_none() {
             return Ok(backlog);
         }
-        // Small tenants first: their blocks cost most for what is in them.
+        // Small tenants get a higher priority, because their blocks have the most overhead per span.
         let priority = if backlog.stored < SMALL_TENANT_BYTES {
             2
         } else {
@@ -366,7 +366,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         for merge in plan::plan_merges(&self.mergeable_blocks(&blocks.metas).await?, policy) {
             let metas = || merge.iter().map(|block| known[block]);
             let bytes = metas().map(|meta| stored_bytes(meta)).sum();
-            // It waits since the last of them was there, however old the spans are.
+            // The merge has been waiting since its last span arrived, regardless of the spans' own timestamps.
             let complete = metas().map(|meta| plan::last_arrival_time(meta)).max();
             let complete = complete.unwrap_or(policy.now);
             backlog.blocks += merge.len();
@@ -453,7 +453,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
             return Duration::MAX;
         };
         let hour = now / HOUR;
-        // The ledger accepts no hour before the last one, so an hour from a wrong clock would stop the billing of storage.
+        // The ledger rejects hours before its latest one, so a future hour from a wrong clock would stop the billing of storage.
         if bytes > 0 && tenant.last_counted_hour < hour && self.is_clock_confirmed {
             tenant.last_counted_hour = hour;
             tenant.unreported_usage.insert(hour, bytes);
@@ -465,7 +465,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
                 .await
             {
                 Ok(true) => {}
-                // Somebody may create it yet.
+                // The control plane does not know the tenant. Keep the usage, because the tenant may still be created.
                 Ok(false) if *hour + UNKNOWN_HOURS > now / HOUR => break,
                 Ok(false) => {}
                 Err(status) => {
@@ -475,7 +475,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
             }
             tenant.unreported_usage.pop_first();
         }
-        // Not all tenants at the stroke of the hour, and none so late that an hour could pass without them.
+        // Spread the tenants' reports over the first quarter of the next hour, early enough that no hour is missed.
         let later = takt_trace::dict::hash(id.as_str().as_bytes()) % (HOUR / 4);
         Duration::from_secs(HOUR - now % HOUR + later)
     }
@@ -517,7 +517,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         let CompactorContext {
             catalogue, metrics, ..
         } = &self.parts;
-        // It may have been replaced since its turn came, and deleted.
+        // The block may have been replaced and deleted since it was queued.
         let listed = catalogue.blocks(&meta.tenant).await?;
         let mut metas = listed.blocks.metas.iter();
         if !metas.any(|other| other.block == meta.block) {

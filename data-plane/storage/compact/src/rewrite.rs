@@ -1,4 +1,4 @@
-//! Replaces blocks with new blocks without stripes: reads the spans, joins them, writes the result and commits it.
+//! Rewrites blocks into the formats that have no stripes: reads the spans, joins them, writes the result and commits it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -81,7 +81,7 @@ pub async fn rewrite_blocks(
         }
     };
     let mut in_order = blocks.to_vec();
-    // The first to come first: of copies, that one stays.
+    // Sort by arrival, so that deduplication keeps the copy of a span that arrived first.
     in_order.sort_by_key(|meta| meta.arrival_sort_key());
     let parts = stream::iter(in_order).map(read);
     let parts: Vec<SpanColumns> = parts.buffered(CONCURRENT_READS).try_collect().await?;
@@ -102,7 +102,7 @@ pub async fn rewrite_blocks(
         takt_block::write(&all, &spec)
     };
     let mut encoded = takt_kit::blocking(encode).await?;
-    // Tempo leaves out of metrics what may have copies elsewhere.
+    // Keep the lowest factor: Tempo's metrics queries use it to skip blocks whose spans may have copies elsewhere.
     encoded.meta.replication_factor = blocks
         .iter()
         .map(|meta| meta.replication_factor)
@@ -116,7 +116,7 @@ pub async fn rewrite_blocks(
     Ok(done)
 }
 
-/// Rewrites one block, which may be far larger than memory, as enough blocks to stay within `memory_bytes`, and commits them
+/// Rewrites one block, which may be far larger than memory, as several blocks if needed to stay within `memory_bytes`. Commits them
 /// atomically. Keeps the spans that `filter` returns. Calls `progress` with the stored size of each row group that it has read.
 ///
 /// # Errors
@@ -152,7 +152,7 @@ pub async fn rewrite_in_parts(
             let mut encoded = takt_kit::blocking(encode).await?;
             encoded.meta.takt.is_part = !is_last;
             if !is_last || !adds.is_empty() {
-                // No single part can stand for the source.
+                // The output has several blocks, and `origins` is valid only for a block that alone replaces the source.
                 encoded.meta.takt.origins.clear();
             }
             encoded.meta.replication_factor = meta.replication_factor;

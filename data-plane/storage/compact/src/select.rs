@@ -34,7 +34,7 @@ impl TraceSelector {
             after: None,
         };
         let scope = EvalContext::new(self.window, &|| true);
-        // Nobody tells it to stop.
+        // The search cannot be cancelled, because the callback above always returns true.
         let found = search(columns, &self.plan, &scope, &options).unwrap_or_default();
         found.into_iter().map(|hit| hit.trace).collect()
     }

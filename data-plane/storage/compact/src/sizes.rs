@@ -33,7 +33,7 @@ impl SizeLimits {
         self.memory_bytes / 3
     }
 
-    /// Maximum memory for the hashes of a new partition. Beyond that they are spilled to the store.
+    /// Maximum memory for the hashes of a new index partition. Further hashes are spilled to the object store.
     pub(crate) fn max_hash_buffer_bytes(&self) -> usize {
         self.memory_bytes / 4
     }
@@ -43,7 +43,7 @@ impl SizeLimits {
         self.memory_bytes as u64 / 24
     }
 
-    /// Maximum number of traces whose other parts retention or a redaction searches for at a time.
+    /// Maximum number of traces in one search for the other parts of split traces, during retention or a redaction.
     pub(crate) fn max_traces_per_search(&self) -> u64 {
         self.memory_bytes as u64 / 64
     }
@@ -53,7 +53,7 @@ impl SizeLimits {
         self.memory_bytes / 512
     }
 
-    /// Maximum number of bytes that a job reads to look up the rootless traces of a new partition.
+    /// Maximum number of bytes that a job reads to find the other parts of a new partition's traces that have no root span.
     pub(crate) fn max_rootless_lookup_bytes(&self) -> u64 {
         self.memory_bytes as u64 / 4
     }

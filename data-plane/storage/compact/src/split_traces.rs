@@ -22,7 +22,7 @@ pub(crate) struct TenantSplitTraces {
     store: Store,
     blocks: HashMap<BlockId, Arc<BlockMeta>>,
     partitions: Arc<IndexPartitions>,
-    /// The split traces that involve unindexed data and so are in no partition's lists: their stripes, by trace fingerprint.
+    /// Maps fingerprints to stripes, for the split traces that no partition lists because they involve unindexed data.
     unlisted: BTreeMap<u64, BTreeSet<StripeId>>,
     /// Spans that are stored outside of blocks, in quarantine files.
     loose: Arc<SpanColumns>,
@@ -82,10 +82,10 @@ impl TenantSplitTraces {
             for stripe in &*store.read_stripes(meta).await? {
                 let mut traces = store.read_new_traces(stripe).await?;
                 if is_listed(meta.block) {
-                    // The lists already have its parts in the other listed blocks.
+                    // Clear the hints: the partitions' lists already locate the parts of these traces in other indexed blocks.
                     (traces.hints, traces.arrived) = (SplitHints::default(), None);
                 } else {
-                    // A trace with a root can have later parts in any block, so look up all traces.
+                    // Treat all traces as rootless, so that each is looked up by ID: even one with a root can have parts in any block.
                     traces.hints.rootless = traces.filter.clone();
                 }
                 stripes.push(stripe.stripe_id());
@@ -144,7 +144,7 @@ impl TenantSplitTraces {
         })
     }
 
-    /// Returns how many of the first `blocks` one search can hold in memory. That is at least one, unless there are none.
+    /// Returns how many leading `blocks` fit into the memory of one search: at least one, unless `blocks` is empty.
     pub(crate) fn batch_len(blocks: &[Arc<BlockMeta>], sizes: &SizeLimits) -> usize {
         let mut traces = 0;
         let fits = |meta: &&Arc<BlockMeta>| {
@@ -220,7 +220,7 @@ impl TenantSplitTraces {
                 stripes: stripes.into_iter().collect(),
             });
         let (mut traces, mut matching) = (Vec::from_iter(traces), BTreeSet::new());
-        // A batch then opens few stripes.
+        // Sort by stripe, so that each batch opens few stripes.
         traces.sort_by(|one, other| one.stripes.cmp(&other.stripes));
         for batch in traces.chunks(TRACES_AT_ONCE) {
             let mut parts = read_parts(&self.store, &self.blocks, batch, &Projection::All).await?;

@@ -1,7 +1,7 @@
-//! Rewrites blocks as one striped block, in bounded memory (ADR 86).
+//! Rewrites blocks, in limited memory, as one striped block: a block whose row groups (stripes) each have an index (ADR 86).
 //!
 //! The sources are read in the order in which their spans arrived, one row group at a time. A trace that continues in a later source
-//! waits in memory until its last part is read. If too many wait, the block is finished with the parts at hand, and another is begun.
+//! is buffered until its last part is read. If the buffer grows too large, the block ends with the buffered parts, and another begins.
 
 mod output;
 mod prescan;
@@ -34,7 +34,7 @@ impl TenantCompactor<'_> {
     ) -> Result<RewriteStats, RewriteError> {
         let store = self.catalogue.store().uncached();
         let mut blocks = blocks.to_vec();
-        // Of a span's copies, the one that arrived first stays.
+        // Sort by arrival, so that deduplication keeps the copy of a span that arrived first.
         blocks.sort_by_key(|meta| meta.arrival_sort_key());
         let mut sources = Vec::new();
         for meta in &blocks {

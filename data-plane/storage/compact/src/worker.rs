@@ -142,7 +142,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
             loop {
                 tokio::select! {
                     ended = &mut work => break ended,
-                    // Somebody else begins at once, instead of when the lease is over.
+                    // Fail the job, so that another worker need not wait for the lease to expire.
                     () = &mut stopped => break Err(JobError::Retryable("the process stopped".to_owned())),
                     () = tokio::time::sleep(TTL / 4) => {}
                 }
@@ -203,7 +203,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
             }
             Some(Kind::TenantPurge(_)) => {
                 let _alone = self.pause_trace_restores(&tenant).await;
-                // First: what waits for the sampler may still be dropped.
+                // Flush first, because spans that await a sampling decision may still go to the store of dropped traces.
                 self.flush_recent_spans().await?;
                 if let Some(dropped) = self.for_dropped_traces() {
                     dropped.delete_tenant_data(&tenant).await?;
@@ -269,7 +269,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         let metas = listed.metas.iter().filter(|meta| ids.contains(&meta.block));
         let metas: Vec<Arc<BlockMeta>> = metas.cloned().collect();
         progress.reset(metas.len());
-        // Those that are gone were merged or deleted since this was planned.
+        // Missing blocks were merged or deleted after the job was planned.
         if metas.len() < 2 {
             return Ok(log::JobResult::default());
         }
@@ -397,7 +397,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
             .catalogue
             .check_removable(tenant, &all.collect::<Vec<_>>())?;
         let mut result = log::JobResult::default();
-        // At least once: a tenant that is not being deleted any more keeps everything.
+        // The extra empty chunk forces at least one report, which fails if the tenant's deletion was cancelled.
         for blocks in listed.metas.chunks(PURGED_AT_ONCE).chain([&[][..]]) {
             let progress = wire::PurgeProgress {
                 blocks: blocks.len() as u64,
@@ -407,7 +407,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
                     .sum(),
             };
             result.objects_deleted += progress.blocks;
-            // Told first: from then on the deletion cannot be taken back.
+            // Report before deleting, because the report prevents an operator from cancelling the tenant's deletion.
             let step = Step::Progressed(progress);
             self.control
                 .record_purge_step(name, step)

@@ -1,4 +1,4 @@
-//! Writes one partition from the spans of new blocks, from existing partitions, or from both.
+//! Writes one index partition from the spans of new blocks, from existing partitions, or from both.
 
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
@@ -22,11 +22,11 @@ use super::compare::{SplitTraceLister, SplitTraceSummary};
 use crate::TenantCompactor;
 use crate::rewrite::RewriteError;
 
-/// Target number of postings that are sorted in memory at a time while a partition is written.
+/// Target number of postings (pairs of hash and stripe) that are sorted in memory at a time while a partition is written.
 const SLICE_POSTINGS: u64 = 512 << 10;
 /// Size limit of a stored rollup: one cell (group of spans) per this many spans, plus `EXTRA_CELLS` per stripe.
 const SPANS_PER_CELL: usize = 64;
-/// Looser size limit, in spans per cell, for a stripe's rollup that is only merged into its block's. Stripes share many cells.
+/// Looser size limit, in spans per cell, for a stripe's rollup that is only merged into its block's rollup, where many cells coincide.
 const SPANS_PER_SHARED_CELL: usize = 16;
 const EXTRA_CELLS: usize = 16;
 /// Maximum number of attempts to write and commit a partition, when other jobs index blocks concurrently.
@@ -122,7 +122,7 @@ pub(crate) struct IndexPartitionBuilder<'a> {
     job: TenantCompactor<'a>,
     store: Store,
     blocks: Vec<(Arc<BlockMeta>, BlockRollup)>,
-    /// The stripes of `blocks`, by their number in the new partition.
+    /// The stripes of `blocks`, indexed by their number in the new partition.
     stripes: Vec<StripeId>,
     /// The rollup of the block that is being added. `None` if a batch of its spans had no rollup, or if it grew too large.
     rollup: Option<Rollup>,
@@ -302,7 +302,7 @@ impl<'a> IndexPartitionBuilder<'a> {
         Ok(Err(RewriteError::Contended))
     }
 
-    /// Whether the commit must check for concurrently added partitions, which were not compared with this partition's blocks.
+    /// Whether the commit must fail if another job has added a partition meanwhile, which was not checked for shared traces.
     fn needs_split_trace_check(&self) -> bool {
         let mut replaced = self.replaced.iter();
         self.replaced.is_empty()
@@ -439,7 +439,7 @@ impl<'a> IndexPartitionBuilder<'a> {
             }
             let hashes = slice.clone();
             let encode = move || {
-                // The stable sort merges runs that are sorted already.
+                // `postings` consists of sorted runs, which the stable sort merges quickly.
                 postings.sort();
                 postings.dedup();
                 (writer.write(&hashes, &postings), writer, postings)

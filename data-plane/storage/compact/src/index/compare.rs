@@ -1,8 +1,8 @@
 //! Lists the traces that a new partition has in several stripes, or shares with other partitions.
 //!
-//! If the tenant is small enough, every trace is looked up in all other partitions while the trace run is written. Otherwise the
-//! [search for split traces](takt_store::splits) follows the hints of the new blocks, and a later merge looks up every trace. The spans
-//! of the found traces are then read, to tell which were stored twice.
+//! If the tenant is small enough, every trace is looked up in all other partitions while the trace postings are written (a full
+//! comparison). Otherwise the [search for split traces](takt_store::splits) follows the new blocks' hints, and a later merge makes the
+//! full comparison. The spans of the traces found are then read, to detect spans that were stored twice.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use super::plan::{is_due_for_full_comparison, is_partition_full};
 use crate::TenantCompactor;
 use crate::split_traces::read_parts;
 
-/// A new partition is compared in full with the other partitions if they have at most this many times as many traces in total.
+/// Maximum ratio of the other partitions' traces to a new partition's traces at which a full comparison is made right away.
 const MAX_RATIO: u64 = 64;
 /// Maximum number of split traces whose spans are read and checked for duplicates in one batch.
 const TRACES_AT_ONCE: usize = 16 << 10;
@@ -53,7 +53,7 @@ pub(super) struct SplitTraceLister<'a> {
     has_unchecked_traces: bool,
     /// The confirmed split traces, by fingerprint. Initially those that the replaced partitions list.
     known: BTreeMap<u64, SplitTrace>,
-    /// Candidate split traces that are not verified yet: the stripes that contain each, by fingerprint.
+    /// Candidate split traces that are not verified yet: maps each trace fingerprint to the stripes that contain it.
     found: BTreeMap<u64, BTreeSet<StripeId>>,
 }
 
@@ -158,7 +158,7 @@ impl<'a> SplitTraceLister<'a> {
         indexed.retain(|it| {
             self.blocks.contains_key(&it.block) && partitions.lists_split_traces_of(it.block)
         });
-        // A rewritten block may share traces with the same distant blocks as its sources.
+        // A rewritten block may share traces with blocks far away in time, so compare it with all that its sources shared traces with.
         let sources = stripes
             .iter()
             .flat_map(|it| &self.blocks[&it.block].takt.replaces);
@@ -292,7 +292,7 @@ impl<'a> SplitTraceLister<'a> {
                 });
             }
         }
-        // A batch then opens few stripes.
+        // Sort by stripe, so that each batch opens few stripes.
         new.sort_unstable_by(|one, other| one.stripes.cmp(&other.stripes));
         for batch in new.chunks(TRACES_AT_ONCE) {
             let VerifiedSplitTraces { split, duplicated } = self.verify_batch(batch).await?;

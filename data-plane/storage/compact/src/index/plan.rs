@@ -16,12 +16,12 @@ use crate::SizeLimits;
 use crate::plan::{MergePolicy, last_arrival_time};
 
 const MERGED_AT_ONCE: usize = 4;
-/// A partition is full, and no longer merged, once its number of traces reaches this many times [`SizeLimits::block_spans`].
+/// Number of traces, as a multiple of [`SizeLimits::block_spans`], at which a partition is full and no longer merged.
 const FULL_BLOCKS: u64 = 4;
 const FULL_BYTES: u64 = 1 << 30;
 /// Estimated size in bytes of one split trace in a partition's lists, assuming that the trace is in two blocks.
 const SPLIT_TRACE_BYTES: u64 = 22;
-/// A large partition is merged only if its blocks end this long before the newest block, as recent blocks may still be merged.
+/// A large partition is merged only if its blocks end at least this long before the newest block. Later blocks may still be merged.
 const MIN_LARGE_MERGE_AGE: Duration = Duration::from_hours(1);
 /// Age at which a partition is rewritten if it has entries of removed blocks, or was not compared with all other partitions.
 const MAX_STALE: Duration = Duration::from_hours(24);
@@ -81,7 +81,7 @@ fn plan_indexing(candidates: &[Arc<BlockMeta>], policy: &MergePolicy) -> Option<
     if traces(candidates) < sizes.max_stripe_traces() && !candidates.iter().any(is_due) {
         return None;
     }
-    // The newest first, because most queries are for those.
+    // `candidates` is sorted newest first. Index those first, because most queries read recent data.
     let (mut chosen, mut total) = (Vec::new(), 0);
     for meta in candidates.iter().take(MAX_BLOCKS) {
         if total >= sizes.block_spans / 4 {
@@ -99,7 +99,7 @@ pub(super) fn is_partition_full(traces: u64, sizes: &SizeLimits) -> bool {
 
 /// Whether a partition is due for a full check for split traces, which looks up each of its traces in all other partitions.
 pub(super) fn is_due_for_full_comparison(partition: &IndexPartition, now: UnixNano) -> bool {
-    // Release 613eef3b did not look up rootless traces, so queries are partial until this is done.
+    // Release 613eef3b did not look up traces without a root span, so queries are partial until its partitions are checked.
     let is_from_earlier_release = partition.version == 0 && partition.may_lack_split_traces();
     is_from_earlier_release
         || partition.compared != ComparisonCoverage::All

@@ -56,7 +56,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         };
         let is_index_coming = blocks.metas.iter().any(lacks_index);
         let again = if is_index_due && waiting >= policy.sizes.max_stripe_traces() {
-            // Every first query reads the filters of these blocks, so a large tenant must not collect many.
+            // A query with a cold cache reads the trace filter of every unindexed block, so keep such blocks few.
             self.settings.busy_interval.min(LARGE_TENANT_CYCLE)
         } else if is_index_due || is_index_coming {
             self.settings.busy_interval
@@ -68,7 +68,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
 
     /// Plans the indexing of a tenant's dropped traces, and updates its decision segments. Returns the time until the next check.
     ///
-    /// `view` must be older than `kept`, so that a registered partition that is missing from the catalogue is known to be removed.
+    /// `view` must be older than `kept`. Only then is a registered partition that the catalogue lacks known to have been removed.
     pub(super) async fn plan_decision_index(
         &self,
         tenant: &TenantId,

@@ -1,4 +1,4 @@
-//! Collects whole traces into stripes, uploads them, and commits the blocks with their partition.
+//! Collects whole traces into stripes, uploads them, and commits the new blocks together with their index partition.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -129,7 +129,7 @@ impl<'a> StripedBlockSink<'a> {
         open.upload.write(&appended?).await?;
         self.index.add_spans(open.stripes, digest).await?;
         open.stripes += 1;
-        // The Parquet footer grows with stripes times columns.
+        // End the block if the writer takes too much memory: its Parquet footer grows with stripes times columns.
         open.is_ended = open.writer.memory() > self.job.sizes.max_pending_trace_bytes();
         self.open = Some(open);
         Ok(())
@@ -156,7 +156,7 @@ impl<'a> StripedBlockSink<'a> {
         let (appended, mut meta) = takt_kit::blocking(move || writer.finish()).await?;
         meta.takt.is_part = is_part;
         if is_part || !self.staged.is_empty() {
-            // No single part can stand for the sources.
+            // The output has several blocks, and `origins` is valid only for a block that alone replaces the sources.
             meta.takt.origins.clear();
         }
         let factors = self.sources.iter().map(|meta| meta.replication_factor);
@@ -194,7 +194,7 @@ impl<'a> StripedBlockSink<'a> {
             removes: self.sources.iter().map(|meta| meta.block).collect(),
             disposal: self.options.disposal,
         };
-        // No query reads an expired block.
+        // The replacement of an expired block needs no index, because queries do not read expired blocks.
         let is_queried = replacement.disposal != BlockDisposal::ReplaceExpired;
         if is_queried && !replacement.staged.is_empty() {
             match Box::pin(self.index.commit(&replacement)).await? {
@@ -224,7 +224,7 @@ fn stripes_needed<'a>(parts: impl Iterator<Item = &'a SpanColumns>, sizes: &Size
         traces += part.traces.len() as u64;
         bytes += part.memory();
     }
-    // A source's row group ends with the trace that fills it. It should not be halved for that.
+    // Allow an extra eighth, so that a source row group whose last trace takes it over the target is not split in two.
     let by_spans = spans.div_ceil(sizes.target_stripe_spans() + sizes.target_stripe_spans() / 8);
     let by_bytes = bytes.div_ceil(sizes.max_stripe_bytes().max(1)) as u64;
     by_spans

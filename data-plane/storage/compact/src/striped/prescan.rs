@@ -18,7 +18,7 @@ pub(super) struct SourceBlockSummary {
     pub(super) last_parts: LastSourceBlockByTrace,
 }
 
-/// Maps each trace that occurs in several sources to the last one. Sorted entries of `fingerprint << SOURCE_BITS | source index`.
+/// Maps each trace that occurs in several sources to the last of them, as sorted `fingerprint << SOURCE_BITS | source index`.
 #[derive(Default)]
 pub(super) struct LastSourceBlockByTrace(Vec<u64>);
 

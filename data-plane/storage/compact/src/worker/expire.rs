@@ -17,7 +17,7 @@ use crate::rewrite::RewriteError;
 use crate::select::TraceSelector;
 use crate::split_traces::TenantSplitTraces;
 
-/// A damaged block is assumed to have no parts of the traces that started more than this long after its creation.
+/// Margin after a damaged block's creation. Traces that started later are assumed to have no spans in that block.
 const DAMAGE_MARGIN: Duration = Duration::from_hours(24);
 
 impl<S: ControlChannel> CompactionWorker<S> {
@@ -28,7 +28,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         progress: &ProgressCounter,
     ) -> Result<log::JobResult, JobError> {
         let mut result = log::JobResult::default();
-        // The planner plans the job again once the clock is confirmed.
+        // The planner submits the job again once this machine's clock is confirmed to be right.
         let Some(now) = self.parts.now_unless_clock_skewed().await? else {
             return Ok(result);
         };
@@ -82,7 +82,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
             };
             let matches = match Box::pin(evaluate).await {
                 Ok(matches) => matches,
-                // The planner plans another job, which does without the damaged object.
+                // The planner submits another job, which runs without the damaged block or partition.
                 Err(error) => {
                     self.remove_damaged_object(tenant, error).await?;
                     break;
@@ -134,7 +134,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
     }
 }
 
-/// Returns an unreadable block that may have a part of a trace of `meta`. A block can be rewritten long after its spans arrived.
+/// Returns an unreadable block that may share a trace with `meta`. Any newer block may, because it can be a rewrite of old spans.
 fn damaged_block_with_parts<'a>(
     meta: &BlockMeta,
     unreadable: &'a [UnreadableBlock],

@@ -23,7 +23,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         progress.reset(2 * MAX_STEPS);
         self.run_index_steps(tenant, progress).await?;
         let mut deleted = self.clean_up_catalogue(tenant).await?;
-        // Without a step, this would create a list of dropped blocks for tenants that do not sample.
+        // Clean up only after a step. Otherwise tenants without sampling would get a catalogue of dropped traces.
         if let Some(dropped) = self.for_dropped_traces()
             && dropped.run_index_steps(tenant, progress).await? > 0
         {

@@ -41,7 +41,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         let only = BlockId(Uuid::from_slice(&job.block).unwrap_or_default());
         let only = (!only.0.is_nil()).then_some(only);
         let began = self.parts.clock.now();
-        // A trace may lie in part among the kept ones, and in part among the dropped.
+        // One trace can have parts in both the store of kept traces and the store of dropped traces.
         let dropped = self.for_dropped_traces();
         let workers: Vec<&Self> = [self].into_iter().chain(&dropped).collect();
         self.flush_recent_spans().await?;
@@ -70,7 +70,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         let traces = if job.query.is_empty() {
             requested
         } else {
-            // A query can match the readable parts of a trace, although it does not match the whole.
+            // A query can match the readable parts of a trace but not the whole trace, so all blocks must be readable.
             for worker in &workers {
                 worker
                     .ensure_no_unreadable_blocks(tenant, &result, "found")
@@ -79,7 +79,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
             Arc::new(found)
         };
         let mut ended = Ok(());
-        // The dropped first: another process that brings them back meanwhile looks afterwards whether they are still there.
+        // Redact dropped traces first. A process that restores a trace concurrently then checks that its dropped spans still exist.
         for worker in workers.iter().rev() {
             ended = ended.and(if job.dry_run {
                 worker
@@ -94,7 +94,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         ended.and(Ok(result))
     }
 
-    /// Returns the tenant's blocks together with its expired ones: a restore must not bring redacted traces back.
+    /// Returns the tenant's blocks, including expired ones, because restoring such a block must not bring redacted traces back.
     async fn list_including_expired(&self, tenant: &TenantId) -> Result<TenantBlocks, JobError> {
         let catalogue = &self.parts.catalogue;
         let mut stored = Arc::unwrap_or_clone(catalogue.refresh(tenant).await?);
@@ -169,7 +169,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
                     .rewrite_blocks(tenant, &[meta], options, Some(Arc::new(choose)), result)
                     .await
                 {
-                    // Whatever took the place of one that is gone is among the holders of the next round.
+                    // If another job has replaced the block, the next round finds the replacement.
                     Ok(()) | Err(RewriteError::Gone(_) | RewriteError::Quarantined(_)) => {
                         progress.increment();
                     }
@@ -191,7 +191,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
     ) -> Result<(), JobError> {
         self.purge_unreadable(tenant).await?;
         Box::pin(self.unindex_removed_blocks(tenant)).await?;
-        // Blocks that were merged before have the traces, too, and readers may still want them: now nobody gets them.
+        // Blocks that earlier merges replaced also contain the traces. Delete them now, even if queries still read them.
         let tidied = self
             .parts
             .catalogue
@@ -206,7 +206,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
                 "index partition `{partition}` is unfinished and may contain hashes of the traces to remove; the job must wait until the partition is complete, or until Takt deletes it after 15 minutes"
             )));
         }
-        // Begun before, it may have them: a worker writes it, or has died.
+        // An unfinished block that is older than the job may contain the traces. Its writer is still running, or has crashed.
         let mut unfinished = tidied.unfinished.iter();
         match unfinished.find(|(_, cut)| *cut <= began) {
             None => Ok(()),
