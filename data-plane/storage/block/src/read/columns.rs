@@ -112,7 +112,7 @@ impl SpanColumnFiller<'_> {
         let numbers =
             |values: ColumnValues<'_>| values.into_numbers::<UInt32Type, _>(u32::from_le_bytes);
         match source {
-            // The index says these.
+            // The index provides the trace IDs and the scopes' names and versions.
             ColumnSource::OfTrace | ColumnSource::OfScope(..) => {}
             ColumnSource::TraceIds(to) => {
                 *(to.of_mut)(out) = values.into_ids(TraceId).ok_or(NO_VALUE)?
@@ -239,7 +239,7 @@ fn to_parent_rows(
     Ok(parent)
 }
 
-/// Appends a value to the column of its type. Avoids `KeyColumn::push`, because the key's other types may be filled already.
+/// Appends a value to the column of its type. Does not use `KeyColumn::push`, because other types of the key may be filled already.
 fn push_value(column: &mut takt_trace::KeyColumn, row: u32, value: Value) {
     match value {
         Value::String(text) => {

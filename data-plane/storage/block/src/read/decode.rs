@@ -157,7 +157,7 @@ impl NativeBlock {
                 .with_row_groups(vec![group])
                 .with_projection(mask)
                 .with_row_selection(selection)
-                // A mask would have it read the pages between the rows, which it is not given.
+                // A mask would make the reader decode the pages between the selected rows, which were not fetched.
                 .with_row_selection_policy(RowSelectionPolicy::Selectors)
                 .with_batch_size(count)
                 .build()

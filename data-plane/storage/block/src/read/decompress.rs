@@ -49,7 +49,7 @@ const MAX_RATIO: usize = 1_000;
 pub(crate) struct PageDecompressor(Option<Decompressor<'static>>);
 
 impl PageDecompressor {
-    /// Returns the page with its body decompressed if `packed`. Returns `None` if the body does not match the page header.
+    /// Returns the page, with its body decompressed if `packed` is true. Returns `None` if the body does not match the page header.
     pub(crate) fn decompress(&mut self, page: Bytes, packed: bool) -> Option<Bytes> {
         let (raw, stored) = parse_page_sizes(&page)?;
         let header = page.len().checked_sub(stored)?;
@@ -89,7 +89,7 @@ fn parse_page_sizes(page: &[u8]) -> Option<(usize, usize)> {
     let mut rest = page;
     let mut fields = [0; 3];
     for field in &mut fields {
-        // One past the field before, type i32.
+        // 0x15 is the Thrift field header for "next field ID, type i32".
         rest = rest.strip_prefix(&[0x15])?;
         let length = rest.iter().take(5).position(|byte| *byte < 0x80)? + 1;
         let zigzag = rest[..length]

@@ -1,8 +1,8 @@
 //! Decodes dictionary-encoded top-level columns, the most common kind, directly to row numbers and codes (ADR 76).
 //!
 //! The `parquet` crate allocates space for null rows too, which is wasteful because most attributes are sparse. This module reads
-//! the output of `write::chunks` and that crate's numeric columns. See "Dictionary Encoding" and "Run Length Encoding /
-//! Bit-Packing Hybrid" in <https://parquet.apache.org/docs/file-format/data-pages/encodings/>.
+//! the pages of `write::chunks`, and numeric pages that the `parquet` crate wrote. See "Dictionary Encoding" and "Run Length
+//! Encoding / Bit-Packing Hybrid" in <https://parquet.apache.org/docs/file-format/data-pages/encodings/>.
 
 use std::ops::Range;
 
@@ -29,7 +29,7 @@ pub(super) struct DictionaryDecoder {
 impl DictionaryDecoder {
     /// Creates a decoder with capacity for `rows` selected rows.
     pub(super) fn new(is_nullable: bool, rows: usize) -> Self {
-        // Growing step by step would touch twice the memory. Capacity that stays unused is never touched.
+        // Allocate once, because growing the vectors would touch twice the memory. Unused capacity is never touched.
         Self {
             is_nullable,
             rows: Vec::with_capacity(if is_nullable { rows } else { 0 }),
@@ -75,7 +75,7 @@ impl DictionaryDecoder {
         Some(())
     }
 
-    /// Returns the rows that have a value. Call it only once.
+    /// Moves out the positions of the non-null rows among the selected rows. Call this method only once.
     pub(super) fn take_rows(&mut self) -> Vec<u32> {
         match self.is_nullable {
             true => shrink_to_fit(std::mem::take(&mut self.rows)),
@@ -97,7 +97,7 @@ impl DictionaryDecoder {
         look_up_codes(self.codes, values.len(), |code| of(values[code]))
     }
 
-    /// Returns the strings, numbered in the order of their first use. Returns `None` if a code is not in the dictionary.
+    /// Returns a code for each non-null row, and the strings in order of first use. Returns `None` if a code or string is invalid.
     pub(super) fn into_strings(self) -> Option<(Vec<u32>, Dict)> {
         let (mut rest, mut texts) = (&self.dictionary[..], Vec::new());
         while let Some((length, after)) = rest.split_first_chunk() {
@@ -118,7 +118,7 @@ impl DictionaryDecoder {
     }
 }
 
-/// Replaces each code by its value, unless a code is `limit` or more. Values of 32 bits reuse the memory of the codes.
+/// Maps each code with `value`. Returns `None` if a code is `limit` or more. A 32-bit `T` reuses the allocation of `codes`.
 fn look_up_codes<T>(
     codes: Vec<u32>,
     limit: usize,

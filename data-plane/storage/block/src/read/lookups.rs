@@ -19,14 +19,14 @@ impl NativeBlock {
         self.catalogue.scope_keys(scope)
     }
 
-    /// Returns a function that gives [`AttributeType::total_value_bytes`] for a position in [`keys`](Self::keys), without reading spans.
+    /// Returns a function that estimates [`AttributeType::total_value_bytes`] of a key, given its index in [`keys`](Self::keys).
     ///
-    /// The result is exact for strings that the index lists. For other values, it is the size of their column.
+    /// The function reads no spans. It is exact for strings that the index lists, and uses the column size for other strings and JSON.
     pub(crate) fn value_size_estimator(
         &self,
         scope: AttributeScope,
     ) -> impl Fn(usize, &AttributeTypeUsage) -> u64 {
-        // Damaged lists must not stop a compaction, which rebuilds them.
+        // A damaged value index must not stop a compaction, because the compaction rebuilds that index.
         let values = self.distinct_value_index().ok();
         move |key: usize, typed: &AttributeTypeUsage| {
             let listed = match typed.kind {
@@ -56,7 +56,7 @@ impl NativeBlock {
     }
 
     /// Returns the distinct values of an attribute with their counts; the list is empty if the block does not have the key.
-    /// Returns `None` if the index does not list them, because there are too many or some are not scalars.
+    /// Returns `None` if the index does not list the values, because there are too many or some are not scalars.
     ///
     /// # Errors
     /// When the index is damaged.

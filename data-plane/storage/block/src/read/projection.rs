@@ -45,7 +45,7 @@ impl NativeBlock {
         ))
     }
 
-    /// Whether the projection needs parent IDs that must be derived from parent rows. Since version 2, the file omits those IDs.
+    /// Whether the projection needs parent IDs that must be derived from parent rows. From version 2, the file omits derivable IDs.
     pub(super) fn must_derive_parent_ids(&self, projection: &Projection) -> bool {
         self.meta.takt.version >= 2
             && (projection.has(&Column::ParentId) || projection.has(&Column::IsRoot))
@@ -165,7 +165,7 @@ fn is_leaf_projected(
     }
 }
 
-/// The keys of a projection that have values in the overflow column.
+/// Returns the projected keys of `scope` that have values in the overflow column, which stores rare attributes.
 pub(super) fn projected_rare_keys<'a>(
     projection: &'a Projection,
     catalogue: &'a ColumnDirectory,
@@ -185,7 +185,7 @@ fn is_key_projected(projection: &Projection, scope: AttributeScope, key: &Attrib
         AttributeScope::Span => Column::Attr(name),
         AttributeScope::Event => Column::EventAttr(name),
         AttributeScope::Link => Column::LinkAttr(name),
-        // Their tables are in the index.
+        // Resource and scope attributes are read from the index, not from the Parquet columns.
         AttributeScope::Resource | AttributeScope::Instrumentation => return false,
     })
 }

@@ -1,9 +1,9 @@
 //! Reuses columns that an earlier read of the same row group has decoded.
 //!
 //! The result is equal to a read that decodes every column: it has the same values, the same order of attribute keys, and no
-//! additional columns. Most columns decode independently of the others. These do not:
+//! additional columns. Most columns decode independently of the others. The exceptions are:
 //!
-//! - `parent_id` is derived from `parent` and `span_id`, so its content depends on which of the three a read names.
+//! - `parent_id` is derived from `parent` and `span_id`, so its content depends on which of the three a read requests.
 //! - Events, links, their attributes and [`Column::Rest`] fill the same tables.
 //! - Both [`Column::Duration`] and [`Column::Rest`] can add to `ends_before`.
 
@@ -42,7 +42,7 @@ impl ColumnReusePlan {
         &self.missing
     }
 
-    /// Returns the missing columns that can be copied from a read that named `earlier`.
+    /// Returns the missing columns that can be copied from the result of a read of the columns `earlier`.
     #[must_use]
     pub fn reusable_columns(&self, earlier: &BTreeSet<Column>) -> BTreeSet<Column> {
         let Projection::Only(missing) = &self.missing else {
@@ -66,10 +66,10 @@ impl ColumnReusePlan {
         reusable.cloned().collect()
     }
 
-    /// Plans to copy the [reusable](Self::reusable_columns) columns from `decoded`, which is the result of a read that named `earlier`.
+    /// Plans to copy the [reusable](Self::reusable_columns) columns from `decoded`, the result of a read of the columns `earlier`.
     pub fn reuse(&mut self, earlier: &BTreeSet<Column>, decoded: Arc<SpanColumns>) {
         let reusable = self.reusable_columns(earlier);
-        // Spans that end before they start are rare, and `ends_before` does not tell which column filled it.
+        // Do not reuse a result with `ends_before` entries, which are rare: either `Duration` or `Rest` may have added them.
         if let Projection::Only(missing) = &mut self.missing
             && !reusable.is_empty()
             && decoded.ends_before.is_empty()
@@ -151,7 +151,7 @@ fn copy_columns(columns: &BTreeSet<Column>, from: &SpanColumns, to: &mut SpanCol
                 to.dropped_events.clone_from(&from.dropped_events);
                 to.dropped_links.clone_from(&from.dropped_links);
             }
-            // `IsRoot` is widened to `ParentId`. The event and link tables are copied below.
+            // `projection_with_dependencies` adds `ParentId` for `IsRoot`. The event and link tables are copied below.
             Column::IsRoot
             | Column::Events
             | Column::EventAttr(_)
@@ -167,7 +167,7 @@ fn copy_columns(columns: &BTreeSet<Column>, from: &SpanColumns, to: &mut SpanCol
     }
 }
 
-/// Restores the order in which decoding adds keys: first those with values in their own columns, then the rare keys.
+/// Sorts the keys of `table` as a full decode would: first the keys with their own columns, then the keys in the overflow column.
 fn sort_keys(table: &mut AttrTable, catalogue: &[AttributeKey]) {
     let AttrTable { keys, mut columns } = std::mem::take(table);
     for value_storage in [ValueStorage::Column, ValueStorage::Overflow] {

@@ -1,6 +1,6 @@
 //! A fast decoder for span start times and durations, which nearly every query reads (ADR 75).
 //!
-//! They use Parquet's `BYTE_STREAM_SPLIT` encoding: the first byte of every value in a page, then every second byte, and so on.
+//! Both columns use Parquet's `BYTE_STREAM_SPLIT` encoding: a page stores byte 0 of every value, then byte 1, and so on.
 
 use std::ops::Range;
 
@@ -8,7 +8,7 @@ use super::dictionary::ranges_in_page;
 
 const WIDTH: usize = size_of::<u64>();
 
-/// Decodes a page that covers `rows`, and appends the values in the sorted `selection` to `out`. Returns `None` if its size is wrong.
+/// Decodes a page that covers `rows`, and appends the values in the sorted `selection` to `out`. Returns `None` for a wrong page size.
 pub(super) fn decode_page(
     content: &[u8],
     rows: &Range<u32>,

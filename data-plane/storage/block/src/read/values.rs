@@ -14,7 +14,7 @@ pub(super) enum ColumnValues<'a> {
 }
 
 impl<'a> ColumnValues<'a> {
-    /// Returns the rows that have a value. Call it only once.
+    /// Returns the positions of the non-null rows. Call this method only once, because it may move them out.
     #[expect(
         clippy::cast_possible_truncation,
         reason = "a row group has fewer than 2^32 rows"

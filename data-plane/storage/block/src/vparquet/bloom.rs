@@ -21,7 +21,7 @@ const HEADER_BYTES: usize = 3 * size_of::<u64>();
 /// Returns the number of bloom filter shards (`bloom-N` objects) of a block.
 #[must_use]
 pub fn shard_count(meta: &BlockMeta) -> u32 {
-    // Tempo's first blocks did not say.
+    // Early Tempo blocks do not record the shard count, and have 10 shards.
     meta.bloom_shards.filter(|shards| *shards > 0).unwrap_or(10)
 }
 

@@ -333,7 +333,7 @@ impl VparquetBlock {
         self.spans.len()
     }
 
-    /// Returns the number of spans in a group, according to the per-service statistics of its traces.
+    /// Returns the number of spans in a group, according to the `ServiceStats` column of the group's traces.
     pub(crate) fn group_span_count(&self, group: usize) -> u32 {
         self.spans.get(group).copied().unwrap_or(0)
     }
@@ -384,7 +384,7 @@ impl VparquetBlock {
         Ok(pages::coalesce_ranges(ranges))
     }
 
-    /// Decodes a group like newly ingested spans: not clustered, and with parent rows unresolved. Unprojected fields are empty or zero.
+    /// Decodes a group into the form of newly ingested spans: not clustered, without parent rows. Unprojected fields are empty or zero.
     pub(crate) fn decode(
         &self,
         group: usize,

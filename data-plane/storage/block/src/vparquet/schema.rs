@@ -11,7 +11,7 @@ use super::DedicatedColumnSpec;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct LeafId(pub(super) usize);
 
-/// The index of a repeated or optional field in [`VparquetSchema::lists`]. Each item of the enclosing list (or trace) *owns* one list.
+/// The index of a repeated or optional field in [`VparquetSchema::lists`].
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ListId(pub(super) usize);
 
@@ -415,7 +415,7 @@ impl SchemaBuilder<'_> {
         self.add_leaf("DroppedAttributesCount", PhysicalType::I32, DELTA)
     }
 
-    /// Adds a scope's dedicated columns, in key order. vParquet4 always has ten string columns; vParquet5 has only the assigned ones.
+    /// Adds a scope's dedicated columns in declared order. vParquet4 always has ten string columns; vParquet5 has only assigned ones.
     fn add_dedicated_columns(&mut self, scope: &str, attrs: &mut AttributeSchema) {
         let (all, is_v5) = (self.dedicated, self.is_v5);
         let keys = |kind: &'static str, max| {

@@ -22,7 +22,7 @@ pub(super) struct ShreddedTable<'a> {
 #[derive(Debug, Default, Clone)]
 struct ListOffsets {
     count: usize,
-    /// The end offset of the items of each owner (a trace, or an item of the enclosing list).
+    /// For each trace, or each item of the enclosing list, the end offset of its items in this list.
     ends: Vec<usize>,
 }
 
@@ -86,7 +86,7 @@ impl<'a> ShreddedTable<'a> {
         values.ends.push(values.bytes.len());
     }
 
-    /// Reads one column for the table's traces. The first column read from a list sets its offsets; later ones must match.
+    /// Reads one column for the table's traces. The first column read from a list sets the list's offsets; later columns must match.
     pub(super) fn read_column(&mut self, leaf: LeafId, column: &mut ColumnReader) -> Result<()> {
         let (mut levels, traces) = (DremelLevels::default(), self.traces);
         let numbers: Vec<u64> = match column {

@@ -14,7 +14,7 @@ use crate::BlockMeta;
 /// The names of the protobuf and JSON index objects in the tenant's directory.
 pub const NAMES: [&str; 2] = ["index.pb.zst", "index.json.gz"];
 
-/// Encodes both index objects, in the order of [`NAMES`]. They omit compacted blocks, which Tempo finds when it rebuilds the index.
+/// Encodes both index objects, in the order of [`NAMES`]. Omits compacted blocks, which Tempo finds when it rebuilds the index.
 #[must_use]
 pub fn write(metas: &[&BlockMeta], now: UnixNano) -> [Vec<u8>; 2] {
     let mut proto = Vec::new();

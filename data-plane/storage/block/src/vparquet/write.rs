@@ -88,7 +88,7 @@ fn writer_properties(schema: &VparquetSchema) -> WriterProperties {
         .set_writer_version(WriterVersion::PARQUET_2_0)
         .set_created_by("takt".to_owned())
         .set_data_page_size_limit(PAGE_BYTES)
-        // As in Tempo's files no column leaves its dictionary halfway, so readers may take that for all its values.
+        // As in Tempo's files, no column falls back to plain encoding, so readers can assume that a dictionary has all values.
         .set_dictionary_page_size_limit(usize::MAX);
     let described = SchemaDescriptor::new(Arc::clone(&schema.parquet));
     for (column, leaf) in described.columns().iter().zip(&schema.leaves) {

@@ -17,7 +17,7 @@ use crate::Error;
 use crate::index::column_directory::{AttributeScope, AttributeType, ColumnEncoding};
 use crate::layout::{ColumnLayout, ColumnSource, FixedColumn, LeafColumn, LeafContent};
 
-/// Which rows of a table become array elements.
+/// Selects the table rows that become the elements of an array.
 enum SourceRows<'a> {
     Range(Range<u32>),
     /// One element for each row number in the slice. The `usize` is the number of rows in the referenced table.
@@ -186,7 +186,7 @@ impl ArrayBuilder<'_> {
         let parents = &self.columns.parent[rows];
         let is_stored = |row: usize| match parents[row] {
             NO_ROW => ids[row].0 != [0; 8],
-            // The server half of a shared span does not name the ID of its parent.
+            // Store the ID if `parent_row` does not give it, as for the server half of a span that shares its ID with the client.
             parent => self.columns.span_id[parent as usize] != ids[row],
         };
         let bytes = Vec::from_iter(ids.iter().map(|id| id.0)).into_flattened();
@@ -342,7 +342,7 @@ fn id_length<const N: usize>() -> i32 {
     i32::try_from(N).expect("ids are short")
 }
 
-/// Builds the `parent_row` column: the position of each span's parent within its trace, or null if it has none there.
+/// Builds the `parent_row` column: the position of each span's parent within its trace, or null if the parent is not in the block.
 fn parent_row_array(columns: &SpanColumns, rows: &Range<u32>) -> ArrayRef {
     let mut first = rows.start;
     let parents = rows.clone().map(|row| {

@@ -44,7 +44,7 @@ impl ColumnChunkWriter {
         Self { properties, zstd }
     }
 
-    /// Writes the next column of a row group, and returns true. Returns false if the `parquet` crate has to write the column.
+    /// Writes the next column of a row group and returns true. Returns false if the caller must write it with the `parquet` crate.
     pub(crate) fn try_append_column<W: Write + Send>(
         &mut self,
         group: &mut SerializedRowGroupWriter<'_, W>,
@@ -110,7 +110,7 @@ impl ColumnChunkWriter {
             encoding,
             count,
         };
-        // These statistics tell readers that a dictionary has all values of its column.
+        // The page encoding statistics tell readers that the dictionary contains all values of the column.
         let mut stats = Vec::new();
         let (mut encoding, mut data_offset) = (Encoding::PLAIN, 0);
         if let Some(DictionaryPage { count, content }) = pages.dictionary {
@@ -230,7 +230,7 @@ fn try_dictionary_pages(column: &ColumnDescPtr, array: &ArrayRef) -> Option<Unco
         return (max < MAX_DIRECT_CODE).then(|| dictionary_pages(column, numbers, dictionary()));
     }
     let ids = array.as_fixed_size_binary_opt()?;
-    // Those of traces, which stand together.
+    // The only dictionary-encoded IDs are trace IDs. A trace's rows are contiguous, so its first row serves as its code.
     let mut last = 0;
     let codes = (0..ids.len()).map(|row| {
         if ids.value(row) != ids.value(last as usize) {
@@ -254,7 +254,7 @@ struct DictionaryBuilder<'a> {
     renamed: Vec<u32>,
     count: u32,
     values: ByteWriter,
-    /// Writes the value of a code in the encoding `PLAIN`.
+    /// Writes the value of an input code in Parquet's `PLAIN` encoding.
     put: &'a dyn Fn(usize, &mut ByteWriter),
 }
 
@@ -327,7 +327,7 @@ fn put_definition_levels(nulls: Option<&NullBuffer>, rows: usize, out: &mut Byte
     let mut levels = ByteWriter::default();
     match nulls.filter(|nulls| nulls.null_count() > 0) {
         Some(nulls) if nulls.null_count() < rows => {
-            // They are packed as Arrow has them.
+            // Arrow's validity bitmap already has the layout of a bit-packed Parquet run.
             let bytes = rows.div_ceil(8);
             levels.put_usize(bytes << 1 | 1);
             levels.put_raw(&nulls.inner().sliced()[..bytes]);
@@ -350,7 +350,7 @@ fn put_rle_hybrid(numbers: &[u32], width: u32, out: &mut ByteWriter) {
             .iter()
             .take_while(|other| **other == number)
             .count();
-        // What is packed before it needs some of them for its last group.
+        // Bit-packed values come in groups of eight, so the pending ones take `fill` values from this run to complete a group.
         let fill = (at - packed).next_multiple_of(8) - (at - packed);
         at += run;
         if run >= fill + 8 {

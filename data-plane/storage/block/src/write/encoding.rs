@@ -18,7 +18,7 @@ pub(crate) const PAGE_ROWS: usize = 4_096;
 /// The size limit for dictionary pages, set so high that the writer never falls back to plain encoding.
 const DICTIONARY_LIMIT: usize = 1 << 30;
 const DICTIONARY_ZSTD: i32 = 3;
-/// The zstd level for columns without a dictionary. They are mostly random IDs and times, which higher levels do not shrink.
+/// The zstd level for columns without a dictionary. These columns are mostly random IDs and times, which higher levels do not shrink.
 const PLAIN_ZSTD: i32 = 1;
 /// Maximum number of distinct values for which a numeric attribute column is dictionary-encoded.
 const MAX_DISTINCT_NUMBERS: usize = 4_096;
@@ -64,7 +64,7 @@ fn should_use_dictionary(columns: &SpanColumns, leaf: &LeafColumn) -> bool {
         LeafContent::Attr(scope, key, kind) => {
             let column = &attr_table(columns, scope).columns[key];
             match kind {
-                // Repeated for every span of its resource or scope, whatever their number.
+                // Resource and scope values are repeated for every span, so they always get a dictionary.
                 _ if matches!(
                     scope,
                     AttributeScope::Resource | AttributeScope::Instrumentation
@@ -111,8 +111,8 @@ pub(crate) fn writer_properties(
         let level = ZstdLevel::try_new(level).map_err(Error::Encode);
         level.map(Compression::ZSTD)
     };
-    // Version 1 pages compress their null bits along with the values; version 2 pages keep them
-    // uncompressed, which costs an eighth of a byte for each span and sparse column.
+    // Version 1 pages compress their definition levels along with the values. Version 2 pages leave
+    // the levels uncompressed, which costs one bit per span in each sparse column.
     let mut builder = WriterProperties::builder()
         .set_writer_version(WriterVersion::PARQUET_1_0)
         .set_created_by(format!(

@@ -1,4 +1,4 @@
-//! Chooses the attribute columns of a striped block. All stripes need the same columns, so they are chosen before the first is written.
+//! Chooses the attribute columns of a striped block before its first stripe is written, because all stripes need the same columns.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use crate::index::column_directory::{
 };
 use crate::index::values;
 
-/// Maximum number of keys that are counted in each scope. Further keys are stored as rare keys.
+/// Maximum number of keys that are counted in each scope. Further keys go to the overflow column.
 const MAX_KEYS: usize = 50_000;
 
 /// How often each attribute key and type occurs in the spans of a block that is about to be written.
@@ -74,7 +74,7 @@ impl AttributeKeyCounts {
         }
     }
 
-    /// Returns the keys and types that get a column.
+    /// Returns the attribute keys and types of `scope` that get their own Parquet column.
     pub(super) fn keys_with_own_columns(&self, scope: AttributeScope) -> Vec<AttributeKey> {
         let usage = &self.usage[scope as usize];
         let key = |(name, by_type): (&String, &[KeyUsage; 5])| {
@@ -94,7 +94,7 @@ impl AttributeKeyCounts {
             AttributeScope::Span | AttributeScope::Resource | AttributeScope::Instrumentation => {
                 self.spans
             }
-            // An index does not count events and links. The most frequent key is a lower limit.
+            // A block's index does not count events and links, so use the count of the most frequent key as a lower limit.
             AttributeScope::Event | AttributeScope::Link => {
                 let counts = usage.values().flatten().map(|it| it.count);
                 counts.max().unwrap_or(0)
@@ -113,7 +113,7 @@ impl AttributeKeyCounts {
     }
 }
 
-/// Moves the keys of `schema` to the front of `table`, and lists all its keys. Keys and types not in `schema` go to the overflow.
+/// Moves the keys of `schema` to the front of `table`, and returns all keys. Keys and types not in `schema` use the overflow column.
 pub(super) fn reorder_keys_to_schema(
     table: &mut AttrTable,
     schema: &[AttributeKey],

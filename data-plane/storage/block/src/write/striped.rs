@@ -31,14 +31,14 @@ const MAGIC_BYTES: u64 = 4;
 /// Estimated memory of the footer for each column of each stripe.
 const COLUMN_CHUNK_BYTES: usize = 1500;
 
-/// Bytes to append to the objects of a block.
+/// The next bytes of a striped block's `data.parquet` and `index` objects, which the caller must append to them.
 #[derive(Debug, Clone, Default)]
 pub struct BytesToAppend {
     pub data: Bytes,
     pub index: Bytes,
 }
 
-/// A striped block that is being written.
+/// Encodes a block one stripe (a row group with its own index) at a time.
 #[derive(derive_more::Debug)]
 #[debug("StripedBlockWriter({})", spec.block)]
 pub struct StripedBlockWriter {
@@ -70,7 +70,7 @@ impl StripedBlockWriter {
         }
     }
 
-    /// Returns the bytes of memory that are held until the block is finished.
+    /// Estimates the memory in bytes that the writer keeps until the block is finished.
     #[must_use]
     pub fn memory(&self) -> usize {
         let file = self.file.as_ref();
@@ -123,7 +123,7 @@ impl StripedBlockWriter {
         Ok(self.record_size_and_checksum(data, out))
     }
 
-    /// Returns the last bytes of both objects, and the block's metadata.
+    /// Returns the last bytes of the `data.parquet` and `index` objects, and the block's metadata.
     ///
     /// # Errors
     /// When no stripe was added.

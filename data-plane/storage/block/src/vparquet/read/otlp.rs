@@ -129,7 +129,7 @@ impl TableToOtlpWriter<'_> {
                 });
             }
         }
-        // Those that are not asked for were not read.
+        // Dedicated columns outside the projection were not read, so they are empty here and need no key filter.
         for own in &attrs.dedicated {
             let count = table.item_range(own.values.list, owner).len();
             if let (Some(key), 1..) = (&own.key, count) {
@@ -144,7 +144,7 @@ impl TableToOtlpWriter<'_> {
         let table = self.table;
         if let Some(json) = table.item_range(attrs.json.list, at).next() {
             let json = table.bytes_at(attrs.json.leaf, json);
-            // What is no value is shown as the text that it is.
+            // Return text that is not valid OTLP/JSON as a string value.
             return match value_from_json(json) {
                 Some(value) => put_value(out, RawAttributeValue::Other(&value)),
                 None => put_value(out, RawAttributeValue::String(json)),

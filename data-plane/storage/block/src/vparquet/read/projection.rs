@@ -29,7 +29,7 @@ impl KeySelection<'_> {
         }
     }
 
-    /// Returns the columns needed for the selected keys. Includes the generic columns, where a dedicated key's other types are stored.
+    /// Returns the columns for the selected keys. Includes the generic columns, which store values that do not fit a dedicated column.
     fn required_leaves(&self, attrs: &AttributeSchema) -> Vec<LeafId> {
         if matches!(self, Self::Only(keys) if keys.is_empty()) {
             return Vec::new();

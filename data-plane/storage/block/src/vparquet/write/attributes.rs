@@ -37,7 +37,7 @@ impl<'a> VparquetValue<'a> {
     }
 }
 
-/// Appends the attributes of one resource, scope, span, event or link. `own_arrays` allows arrays in dedicated columns.
+/// Appends the attributes of one resource, scope, span, event or link. If `own_arrays` is true, dedicated columns accept arrays.
 pub(super) fn push_attributes<'a>(
     table: &mut ShreddedTable<'_>,
     attrs: &AttributeSchema,

@@ -28,7 +28,7 @@ pub(super) fn compute_nested_sets(columns: &SpanColumns, rows: &[u32]) -> Vec<Ne
         span.children = i32::try_from(children.len()).unwrap_or(i32::MAX);
     }
     let mut counter = 0;
-    // A span, and how many of its children are done.
+    // The traversal stack: each entry is a span and the number of its children that have been visited.
     let mut path: Vec<(usize, usize)> = Vec::new();
     for root in roots {
         counter += 1;
@@ -48,7 +48,7 @@ pub(super) fn compute_nested_sets(columns: &SpanColumns, rows: &[u32]) -> Vec<Ne
     nested
 }
 
-/// Lists each span's children, or returns `None` if over two spans share an ID. Two may share one, as Zipkin's client and server do.
+/// Lists each span's children. Returns `None` if three or more spans share an ID; Zipkin's client and server spans share one in pairs.
 fn child_lists(columns: &SpanColumns, rows: &[u32]) -> Option<Vec<Vec<usize>>> {
     let kind = |at: usize| SpanKind(columns.kind[rows[at] as usize]);
     let mut by_id = HashMap::<SpanId, (usize, Option<usize>)>::with_capacity(rows.len());

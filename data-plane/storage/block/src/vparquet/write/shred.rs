@@ -1,4 +1,4 @@
-//! Converts traces from span columns to a `ShreddedTable`.
+//! Converts traces from span columns to a `ShreddedTable`: flat value columns plus the offsets of vParquet's nested lists.
 
 use takt_model::SpanId;
 use takt_trace::SpanColumns;
@@ -96,7 +96,7 @@ impl TraceShredder<'_, '_> {
         for (at, (row, scopes)) in all.iter().enumerate() {
             let service = known.services.get(known.service[*row as usize]);
             self.table.push_bytes(resources.service, service);
-            // An empty name in its column reads as none.
+            // An empty `ServiceName` column value reads as absent, so an empty `service.name` stays among the attributes.
             let is_other = |(key, _): &&(&[u8], RawAttributeValue<'_>)| {
                 service.is_empty() || *key != b"service.name"
             };
@@ -151,7 +151,7 @@ impl TraceShredder<'_, '_> {
             table.push_number(spans.duration, known.end_time(row).wrapping_sub(start));
             table.push_number(spans.status, known.status[at]);
             for (seconds, leaf) in &spans.rounded {
-                // A step has its end, and not its beginning.
+                // Subtract 1 ns because each interval includes its end and excludes its start.
                 table.push_number(*leaf, start.saturating_sub(1) / (seconds * 1_000_000_000));
             }
             self.push_string(
