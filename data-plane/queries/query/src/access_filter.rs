@@ -52,7 +52,7 @@ struct TenantAccessRules {
     text: Arc<str>,
 }
 
-/// The filters of one rule. `None` is a selector that failed to compile: it allows nothing, or denies everything.
+/// The filters of one rule. `None` is a selector that failed to compile: in `allow` it shows no span, in `deny` it hides all.
 #[derive(Debug, PartialEq)]
 struct CompiledAccessRule {
     allow: Vec<Option<Filter>>,
@@ -163,7 +163,7 @@ impl CompiledAccessFilter {
         );
         handle.retain_lease(lease);
         segments.retain(|segment| !segment.columns().is_empty());
-        // Each has a lane of its own, because two of them can hold copies of one span.
+        // Each segment gets its own lane number, because two segments may contain copies of the same span.
         let recent = |(lane, segment)| RecentSegment {
             lane,
             location: crate::recent::SegmentLocation::Local(segment),
@@ -177,7 +177,7 @@ impl CompiledAccessFilter {
         Ok(())
     }
 
-    /// Returns the visible spans of each stripe that a query of a time range needs.
+    /// Returns the visible spans of each stripe in a time-range `scope`. Returns nothing for a lookup by trace ID.
     async fn visible_stripes(
         &self,
         context: &RequestContext,
@@ -293,7 +293,7 @@ struct FilteredBlockKey {
 
 impl FilteredBlockCache {
     pub(crate) fn new(max_bytes: usize) -> Self {
-        // A block of which nothing is seen takes room, too.
+        // The key counts too, so that a stripe without visible spans still has a weight.
         let weight = |key: &FilteredBlockKey, segment: &Segment| {
             let key = key.rules.len() + 128;
             u32::try_from(key + segment.columns().memory()).unwrap_or(u32::MAX)
@@ -362,7 +362,7 @@ async fn filter_stored_trace(
     context.workers().run(handle, work).await.map(Some)
 }
 
-/// Applies the access rules to in-memory spans. With `trace_id`, only to the spans of that trace.
+/// Applies the access rules to in-memory spans. If `trace_id` is set, returns only that trace's spans, including hidden ones.
 fn filter_columns(
     columns: &SpanColumns,
     rules: &[CompiledAccessRule],
@@ -474,7 +474,7 @@ impl CompiledAccessRule {
 }
 
 /// Decodes the visible spans of all parts, without duplicates. If a trace also has hidden spans, `redaction` decides whether
-/// they are omitted, are included in redacted form, or hide the whole trace.
+/// to omit the hidden spans, include them in redacted form, or hide the whole trace.
 fn merge_visible_spans(
     parts: &[AccessFilteredSpans],
     redaction: &Redaction,
@@ -564,9 +564,9 @@ fn compile_deny_filters(selector: &Selector) -> Vec<Option<Filter>> {
 /// Returns a TraceQL condition that is true if an attribute's type differs from that of `value`. `no` negates a comparison.
 fn type_mismatch_condition(value: &Value, no: impl Fn(&str) -> String) -> String {
     match value {
-        // It matches no text, and is true of every one.
+        // The pattern `a^` never matches, so this comparison is true for every string.
         Value::Text(_) => no("!~ \"a^\""),
-        // No number that anybody sends.
+        // 2^53 + 1 is unlikely to occur, so this comparison is true for practically every number.
         Value::Int(_) | Value::Double(_) => no("!= 9007199254740993"),
         Value::Bool(_) => format!("{} && {}", no("!= true"), no("!= false")),
     }
@@ -613,7 +613,7 @@ fn write_condition(text: &mut String, matcher: &Matcher, hides: bool) -> Option<
         Value::Double(number) => format!("{:?}", number.get()),
         Value::Bool(flag) => flag.to_string(),
     };
-    // To hide, what is not there is not equal.
+    // In a deny selector, a missing attribute satisfies `!=` and `!~`.
     let negates = matches!(
         matcher.comparison,
         Comparison::NotEqual | Comparison::MatchesNot
@@ -623,7 +623,7 @@ fn write_condition(text: &mut String, matcher: &Matcher, hides: bool) -> Option<
         && matcher.scope != FieldScope::Intrinsic
         && !matcher.tests_events_or_links();
     let missing = match matcher.or_missing || hides_missing {
-        // `= nil` is refused of some attributes that spans may lack nevertheless.
+        // TraceQL rejects `= nil` for some attributes, although spans can lack them.
         true => format!("!({field} != nil) || "),
         false => String::new(),
     };

@@ -64,7 +64,7 @@ impl CellResponse for RemoteCellSpans {
     }
 }
 
-/// The outstanding requests of one query to other cells.
+/// The outstanding requests of one query to other cells (Takt installations).
 #[derive(derive_more::Debug)]
 #[debug("PendingCellRequests({cells} cells)")]
 pub(crate) struct PendingCellRequests<T> {
@@ -83,7 +83,7 @@ impl<T: Send + 'static> PendingCellRequests<T> {
         &mut self,
         work: impl Future<Output = W>,
     ) -> impl Future<Output = W> {
-        // On the heap: it is held here, and by whoever waits for it.
+        // Boxed, because this future and the caller's future would otherwise both reserve space for `work`.
         let mut work = Box::pin(work);
         async move {
             if self.cells > 0 {
@@ -150,7 +150,7 @@ pub(crate) fn route_to_cells(
     Ok(routes)
 }
 
-/// Prepares a request to the other cells of `routes`. It is sent when the result is first polled.
+/// Prepares a request to each remote cell in `routes`. The requests are sent when the result is first polled.
 pub(crate) fn query_other_cells<T: CellResponse>(
     context: &RequestContext,
     routes: &TenantsByCell,
@@ -250,7 +250,7 @@ async fn query_cell<T: CellResponse>(
             text,
         ))
     };
-    // In memory twice while it is read.
+    // Reserve twice the size, because the body is in memory twice while it is read.
     let read = read_body(body, usize::MAX, cell.timeout(), |bytes| {
         lease.resize(2 * bytes)
     });

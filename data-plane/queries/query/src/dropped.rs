@@ -30,12 +30,12 @@ pub struct TraceSpans {
     pub spans: Option<SpanColumns>,
     /// Reasons why spans may be missing.
     pub partial_reasons: Vec<String>,
-    /// Whether the sampler still has other spans of the trace.
+    /// Whether the sampler still buffers spans of the trace, which are missing from `spans`.
     pub has_buffered_spans: bool,
 }
 
 impl TraceSpans {
-    /// Returns the spans if none can be missing.
+    /// Returns the spans, provided that the result is not partial.
     ///
     /// # Errors
     /// When a source could not be read.
@@ -62,7 +62,7 @@ pub async fn dropped_spans_warning(
             .flatten();
         decisions.any(|decision| decision.restored == Some(RestoreTrigger::LateSpan))
     };
-    // That stays true when the tenant's last policy has gone.
+    // This check comes first, because the spans remain lost after the tenant's last sampling policy is removed.
     if view.limits(tenant).dropped_retention.is_zero() && is_revived() {
         return Some(NOT_RESTORABLE_NOTICE.to_owned());
     }
@@ -77,7 +77,7 @@ pub async fn dropped_spans_warning(
             ));
         }
     };
-    // Zipkin's clients and servers share an id.
+    // Compare the kind too, because Zipkin's client and server spans share an ID.
     let known = kept
         .iter()
         .flat_map(|part| part.span_id.iter().zip(&part.kind));
@@ -94,7 +94,7 @@ pub async fn dropped_spans_warning(
     })
 }
 
-/// Reads a trace from the dataset of `context`, in this cell only.
+/// Reads a trace from this cell only. `context` determines whether its kept or its dropped spans are read.
 ///
 /// # Errors
 /// When no block can be read, or the query runs out of memory.

@@ -29,7 +29,7 @@ pub struct FindRequest {
     pub page: Option<String>,
 }
 
-/// Everywhere that a value was found.
+/// The traces in which a value was found, as the trace ID or in an attribute.
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct FindResponse {
@@ -158,7 +158,7 @@ fn parse_trace_id(value: &str) -> Option<TraceId> {
 fn traceql_for_value(value: &str) -> String {
     let text = Static::String(value.to_owned());
     match value.parse::<i64>() {
-        // `007` and `+7` are not how the number 7 is written.
+        // Only the canonical form counts as a number, so `007` and `+7` do not match the integer 7.
         Ok(number) if number.to_string() == value => {
             let number = Static::Int(number);
             format!("{{ anyAttribute = {text} || anyAttribute = {number} }}")
@@ -192,7 +192,7 @@ fn matching_trace(value: &str, trace: TraceSearchMetadata) -> MatchingTrace {
     }
 }
 
-/// Separates the attributes that matched from the service name, which the query selects for every span.
+/// Converts a span of the result. The query selects `service.name` for every span, so it counts only if it equals `value`.
 fn matching_span(value: &str, span: Span) -> MatchingSpan {
     let service = span.attributes.iter().rfind(|it| it.key == SERVICE_NAME);
     let service = service

@@ -37,7 +37,7 @@ const MAX_NAMED_JOURNALS: usize = 4;
 /// Maximum lag of a Kafka partition's sampler before results are marked as partial. Sampling always adds some delay.
 const MAX_SAMPLER_LAG: Duration = Duration::from_secs(15);
 
-/// Sentinel lag for a journal that a process knows about but does not read.
+/// The special lag value that marks a journal which a process knows about but does not read.
 const UNREAD_JOURNAL_LAG: Duration = Duration::from_nanos(u64::MAX);
 
 /// An immutable segment of one tenant's recent spans, in this process or in a peer.
@@ -133,9 +133,9 @@ impl RecentSnapshot {
     }
 }
 
-/// Returns the spans that any process acknowledged before this call and that are not in blocks. Records gaps in `running`.
+/// Returns the spans that any process acknowledged before this call and that are not in blocks. Gaps mark `running` as partial.
 ///
-/// List the blocks afterwards: spans that move to a block in between are then seen twice, and never missed.
+/// The caller must list the blocks afterwards. Spans that move to a block in between are then seen twice, and never missed.
 pub(crate) async fn snapshot_recent(
     context: &RequestContext,
     tenants: &[TenantId],
@@ -222,7 +222,7 @@ async fn local_snapshot(
     if let Some(own) = progress.first_mut() {
         own.is_caught_up &= is_sent;
     }
-    // Who has a lane for one of them has said more.
+    // These entries have the maximum lag, so the report of a process that does read such a journal takes precedence.
     progress.extend(
         placement
             .unread_journals()
@@ -233,7 +233,7 @@ async fn local_snapshot(
                 lag: UNREAD_JOURNAL_LAG,
             }),
     );
-    // Before its spans: what leaves the sampler meanwhile is found where it went.
+    // Query the samplers before listing the segments, so that spans which leave a sampler in between are not missed.
     let trace = trace_id.map(|id| local_trace_state(context, &lanes, tenants, id));
     let of = tenants.to_vec();
     let segments = takt_kit::blocking(move || {

@@ -186,7 +186,7 @@ impl SearchRun {
         let mut next_page = next_page.map(|page| page.to_token(self.fingerprint));
         let mut message = self.build_response(hits).await?;
         self.warnings.append(&mut self.run.progress.warnings);
-        // Last, because completing the traces reads blocks too.
+        // Collect these reasons after `build_response`, which also reads blocks and can add more.
         partial_reasons.extend(self.run.partial_reasons()?);
         self.run.record_cost();
         let (order, limit) = (self.order, self.limit);
@@ -205,7 +205,7 @@ impl SearchRun {
             self.warnings.extend(other.warnings);
             next_page = other.next_page;
         }
-        // One that another cell answers alone has its pages.
+        // Only a search in a single cell has pages. If that cell is remote, its token is passed on.
         next_page = next_page.filter(|_| !self.is_multi_cell);
         Ok(QueryResponse {
             message,

@@ -148,7 +148,7 @@ pub async fn plan_metrics(
         }
     };
     let mut run = QueryExecution::start(&run_context, &routes.local, plan).await?;
-    // Then spans were looked at that the caller must not see.
+    // With the label policy as a filter, the query also scans hidden spans, and its cost would reveal them.
     run.progress.hides_cost |= visible_labels.is_some();
     Ok(MetricsRun {
         run,
@@ -222,7 +222,7 @@ pub(crate) fn extrapolation_warnings(
     Ok(warnings.map(str::to_owned).collect())
 }
 
-/// Chooses the cells to query. If cells have copies of the same spans, only those that receive new spans are queried.
+/// Chooses the cells for a metrics query. If one cell mirrors another, skips the cells that receive no new spans.
 pub(crate) fn route_metrics(
     context: &RequestContext,
     tenants: &[TenantId],
@@ -262,8 +262,8 @@ fn compile_with_access_filter(
     };
     let metrics = ask(query.clone())?;
     let condition = context.access_condition(tenants);
-    // A sample is told with how many spans it is of, and those are counted first.
-    // Bounds go by the weights of spans that do not match, too.
+    // Sampled results and confidence bounds would reveal hidden spans: a sample reports span counts from before the filter,
+    // and bounds use the weights of spans that do not match.
     let is_plain =
         options.sample.is_none() && options.bound.is_none() && !metrics.uses_events_or_links();
     let condition = condition.filter(|_| is_plain && metrics.evaluates_spans_independently());
@@ -317,7 +317,7 @@ impl MetricsRun {
             status, message, ..
         } in answers.iter().flatten()
         {
-            // The parts of a query may all lack the same.
+            // Several parts of a query may report the same reason.
             if *status == i32::from(PartialStatus::Partial) && !missing.contains(message) {
                 missing.push(message.clone());
             }
@@ -415,7 +415,7 @@ impl MetricsRun {
             return Ok(reply);
         };
         let step = self.request.step;
-        // A sample stands at the end of its interval: all of it must be complete.
+        // A sample's timestamp is the end of its step, and the sample is final only if the whole step is complete.
         let first = complete_from.0.saturating_add(step).next_multiple_of(step);
         (reply.series, _) = self.build_series(0, first..self.sent_from.0).await?;
         reply
@@ -426,7 +426,7 @@ impl MetricsRun {
     }
 
     /// Builds up to `max` series (0 means no limit) from the result so far, with the samples whose timestamps are in `within`.
-    /// Also returns whether series were cut off. Runs on a worker thread.
+    /// Also returns whether `max` truncated the list. Runs on a worker thread.
     async fn build_series(
         &mut self,
         max: usize,
@@ -549,10 +549,10 @@ fn extrapolation_error_warning(partials: &[PartialMetrics]) -> Option<String> {
     ))
 }
 
-/// Explains which groups are missing, if any are.
+/// Returns the reason for a partial result if a limit on the number of groups was exceeded.
 fn group_limit_notice(partial: &PartialMetrics) -> Option<String> {
     partial.groups_truncated.then(|| match partial.limits.groups_per_attribute {
-        // One of them has the totals.
+        // One group holds the totals, and the others hold one value each.
         Some(max) => format!(
             "an attribute exceeds the limit of {} distinct values, so its most frequent values may be missing: compare fewer spans",
             max - 1
@@ -564,7 +564,7 @@ fn group_limit_notice(partial: &PartialMetrics) -> Option<String> {
     })
 }
 
-/// Describes the sample that a query requested. Counts are scaled up even if the sample happens to contain every trace.
+/// Returns the notice for a query that requested sampling. Its counts are estimates even if the sample contains every trace.
 fn sampling_notice(partial: &PartialMetrics) -> String {
     let sampling = partial.sampling;
     if sampling.skipped == 0 {
@@ -586,7 +586,7 @@ fn sampling_notice(partial: &PartialMetrics) -> String {
     )
 }
 
-/// Keeps the last value of each series.
+/// Converts a range response to an instant response, which has the last value of each series.
 pub fn to_instant(range: QueryRangeResponse) -> QueryInstantResponse {
     let last = |series: TimeSeries| {
         let value = series.samples.last()?.value;

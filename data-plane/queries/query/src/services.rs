@@ -1,7 +1,7 @@
 //! Counts the requests of services and operations, and the calls between services, for the service report (ADR 103).
 //!
-//! Blocks with a rollup contribute that rollup. All other spans are read by a metrics query whose jobs compute a rollup and count
-//! it in the same way. The report therefore shares the scheduling, label policies, limits and protocol of metrics queries.
+//! For a block with a rollup, the report counts the rollup. A metrics query reads all other spans: each job builds a rollup of
+//! its spans and counts that. The report therefore shares the scheduling, label policies, limits and protocol of metrics queries.
 //!
 //! A rollup counts the part of a split trace as if it were whole. The query subtracts those parts again, and counts the whole trace.
 
@@ -34,7 +34,7 @@ use crate::work::{QueryHandle, buffered_in_order};
 /// Maximum number of blocks whose rollups are in memory together.
 const ROLLUP_BATCH: usize = 64;
 
-/// Smaller counts are rounding errors from subtracting split traces. A real span has a weight of at least 1.
+/// Minimum count to report. Smaller counts are rounding errors from subtracting split traces, because a span weighs at least 1.
 const MIN_COUNT: f64 = 0.01;
 
 /// The services that a report is about. The default selects all.
@@ -200,7 +200,7 @@ fn compile(
 
 /// Counts the blocks that have a readable rollup, and adds them to [`QuerySources::rolled_up`].
 ///
-/// Under a label policy `sources` has no blocks, only the visible spans. The rollups then stay unread.
+/// Under a label policy, `sources` has only segments of visible spans and no blocks, so no rollup is read.
 async fn count_spans_in_rollups(
     context: &RequestContext,
     plan: &Arc<QueryPlan>,

@@ -115,7 +115,7 @@ pub async fn tag_names(
                 kind: TagValueType::String,
                 text,
             });
-            // Intrinsics are the same everywhere.
+            // Skip the `intrinsic` scope, whose names are the same in every cell.
             if let Some(scope) = TagScope::from_name(&scope.name) {
                 listed.add(Some(scope), names);
             }
@@ -205,7 +205,7 @@ async fn field_values(
     let routes = route_to_cells(context, tenants, RequestCategory::Tags)?;
     let bounds = tag_list_limits(context, tenants, request.query.as_deref(), request.limit)?;
     let query = request.query.clone().unwrap_or_default();
-    // As version 2 has it, which tells the types of values.
+    // Always use the v2 API for other cells, because it returns the types of the values.
     let path = format!(
         "/api/v2/search/tag/{}/values",
         escape_path_segment(&field.to_string())

@@ -40,7 +40,7 @@ pub struct TraceResult {
     pub trace: EncodedTrace,
     /// The size limit in bytes, if the trace was truncated to it.
     pub truncated_at: Option<u64>,
-    /// Whether spans are known to be missing, and not only possibly.
+    /// Whether spans are known to be missing. A partial reason alone only means that they may be missing.
     pub is_incomplete: bool,
 }
 
@@ -77,7 +77,7 @@ pub async fn find_trace(
     if context.has_full_access(tenants) {
         return find_kept_or_dropped(context, tenants, request).await;
     }
-    // Kept until the answer: those who wait for a place wait as long, whether others asked for what there is or not.
+    // Hold the permit during the delay too, so that the wait of other lookups does not reveal whether a hidden trace exists.
     let asks = context.begin_query(tenants);
     let _place = context
         .executor()
@@ -93,7 +93,7 @@ pub async fn find_trace(
     Ok(whole)
 }
 
-/// Looks among the dropped traces if the trace is not among the kept ones.
+/// Looks up a trace among the kept traces, and then among the dropped traces if it was not found.
 async fn find_kept_or_dropped(
     context: &RequestContext,
     tenants: &[TenantId],
@@ -123,7 +123,7 @@ async fn find_trace_in_sources(
     let path = format!("/api/traces/{}", request.id);
     let mut others = query_other_cells(context, &routes, &path, window_parameters(request.window));
     let limit = context.executor().limits(tenants).max_bytes_per_trace.0;
-    // The window is about the whole trace, wherever its parts are.
+    // The trace matches if it overlaps the window as a whole, even if some of its parts lie outside.
     let window = request.window.range();
     let sources = list_sources(context, &routes.local, window, Some(request.id));
     let (sources, running) = others.poll_while_running(sources).await?;
@@ -148,7 +148,7 @@ async fn find_trace_in_sources(
     if !is_complete {
         partial_reasons.push("blocks outside the requested time range were not searched, and may contain more spans of the trace".to_owned());
     }
-    // It is by the spans that must not be seen, too.
+    // The size limit also counts hidden spans, so only a caller with full access learns that it was reached.
     let is_oversized = has_full_access && sources.trace.is_oversized;
     if is_oversized {
         partial_reasons.push(format!("the trace has reached its size limit of {limit} bytes, so later spans may have been rejected"));
@@ -228,7 +228,7 @@ pub(crate) async fn read_fragments(
                 .await?,
         );
     }
-    // The metas of early blocks, and of Tempo's, do not say what they hold, so only those of that time are asked.
+    // A block without a trace filter or partition (an early block, or Tempo's) is opened only if it is near the window.
     let is_opened = |meta: &&Arc<BlockMeta>| {
         let is_located = meta.has_trace_filter() || sources.partitions.find_block(meta).is_some();
         is_located || meta.overlaps(widen_by_one_hour(window))
@@ -412,9 +412,9 @@ fn assemble_trace(
     limit: u64,
     handle: &QueryHandle,
 ) -> Result<(Vec<u8>, Option<u64>), QueryError> {
-    // A client's retry is the same to the nanosecond; Zipkin's reporters do send different spans of one id and kind.
+    // The key includes the times: a retried span has identical times, but Zipkin sends different spans with one ID and kind.
     let mut seen = HashSet::<(SpanId, u8, u64, u64)>::new();
-    // The oldest first: nobody takes the place of a span by sending another like it.
+    // Keep the oldest copy, so that a client cannot replace a stored span by sending another with the same key.
     let mut oldest_first: Vec<&mut TraceFragment> = fragments.iter_mut().rev().collect();
     oldest_first.sort_by_key(|fragment| (fragment.arrival.is_none(), fragment.arrival));
     for fragment in oldest_first {
@@ -431,7 +431,7 @@ fn assemble_trace(
         .unwrap_or(usize::MAX);
     let (mut proto, is_whole) = encode_up_to_limit(&fragments, max_bytes, |_, _| true, handle)?;
     if !is_whole {
-        // The root and the failed spans explain a trace best, so they get their bytes first.
+        // Root spans and failed spans explain a trace best, so they are encoded first.
         proto.clear();
         for rank in 0..3 {
             let has_rank = |columns: &SpanColumns, row| truncation_rank(columns, row) == rank;
@@ -449,7 +449,7 @@ fn assemble_trace(
     Ok((proto, (!is_whole).then_some(limit)))
 }
 
-/// Returns 0 for a root span, 1 for a failed span and 2 for any other.
+/// Returns a span's rank in a truncated trace, where lower ranks are kept first: 0 for a root, 1 for a failed span, else 2.
 fn truncation_rank(columns: &SpanColumns, row: usize) -> u8 {
     match (
         columns.parent_id[row].is_zero(),
@@ -461,7 +461,7 @@ fn truncation_rank(columns: &SpanColumns, row: usize) -> u8 {
     }
 }
 
-/// Encodes as many of the selected spans as fit into `max_bytes`. Also returns whether those are all.
+/// Encodes as many of the selected spans as fit into `max_bytes`. Also returns whether all of them fit.
 fn encode_up_to_limit(
     fragments: &[TraceFragment],
     max_bytes: usize,
@@ -491,7 +491,7 @@ fn encode_up_to_limit(
     Ok((proto, true))
 }
 
-/// Encodes the first rows that fit into `left` bytes. All of them take `size` bytes.
+/// Encodes a prefix of `rows` that fits into `left` bytes. `size` is the encoded size of all `rows`.
 fn encode_truncated(columns: &SpanColumns, rows: &[u32], size: usize, left: usize) -> Vec<u8> {
     let mut keep = rows.len() * left / size.max(1);
     loop {

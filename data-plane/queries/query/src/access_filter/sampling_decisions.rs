@@ -1,16 +1,16 @@
 //! Hides sampling decisions from a caller with a label policy.
 //!
-//! A sampler decides on the whole trace and writes the decision into the trace state of every span (`takt=at:…;p:…`). The policy's
-//! number tells what a hidden span matched, and the other fields tell when hidden spans arrived. The sample rate (`ot=th:…`) stays,
-//! because counts are wrong without it (ADR 79).
+//! A sampler decides on the whole trace and writes the decision into the trace state of every span (`takt=at:…;p:…`). The sampling
+//! policy's ID reveals what a hidden span matched, and the other fields reveal when hidden spans arrived. The sample rate
+//! (`ot=th:…`) stays, because counts are wrong without it (ADR 79).
 
 use takt_policy::trace_state::RecordedDecision;
 use takt_trace::{Dict, SpanColumns, SparseColumn};
 
-/// The trace state that replaces any sampling decision that gives a span the weight 0.
+/// The neutral trace state for a span whose sampling decision excludes it from metrics. It keeps the span's weight at 0.
 const WEIGHTLESS: &str = "takt=at:0;back:1";
 
-/// What the spans are read for.
+/// The purpose for which spans are read. It determines how much of a sampling decision is removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ReadPurpose {
     /// The spans are returned to the caller, including their trace state.

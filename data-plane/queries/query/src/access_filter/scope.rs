@@ -50,7 +50,7 @@ impl VisibleScope {
             window,
         );
         let mut splits = locator.find_unlisted().await?;
-        // Only the lists that reach both into the range and beyond it matter.
+        // Read a block's split-trace lists only if the block or a list overlaps the window, and a list extends beyond it.
         let mut blocks = sources.blocks.clone();
         blocks.retain(|meta| {
             let is_near = meta.may_have_spans_in(window)

@@ -88,7 +88,7 @@ fn merge_trace_metadata(trace: &mut TraceSearchMetadata, part: TraceSearchMetada
         known.error_count += stats.error_count;
     }
     match (&mut trace.span_sets[..], &part.span_sets[..]) {
-        // What was aggregated stays with the spans that it is of.
+        // Merge only spansets without aggregates, because an aggregate is valid only for the spans of its own spanset.
         ([set], [more]) if set.attributes.is_empty() && more.attributes.is_empty() => {
             set.matched += more.matched;
             set.spans.extend(more.spans.iter().cloned());
@@ -112,7 +112,7 @@ pub(crate) fn add_search_metrics(all: &mut SearchMetrics, more: &SearchMetrics) 
 pub(crate) fn to_engine_series(remote: TimeSeries, interval: SteppedTimeRange) -> Series {
     let mut samples = vec![f64::NAN; interval.steps()];
     for sample in remote.samples {
-        // It stands at the end of its step, which need not be a whole millisecond.
+        // A sample's timestamp is the end of its step, truncated to milliseconds. Round it to the nearest step.
         let steps = (millis_to_nanos(sample.timestamp_ms) + interval.step / 2)
             .saturating_sub(interval.start)
             / interval.step;

@@ -12,7 +12,7 @@ use takt_model::UnixNano;
 use crate::execution::{SpanSource, SpanSourceId};
 use crate::stripes::TraceFingerprint;
 
-/// Maximum age of the blocks in which parts of a trace are looked for. Samplers remember their decisions no longer.
+/// Maximum age of the blocks that are searched for partly kept traces. Samplers forget their decisions within this time.
 pub(super) const LOOK_BACK: Duration = Duration::from_hours(2);
 
 /// A trace with both kept and dropped spans, and the indices of the kept and dropped sources that contain it.
@@ -58,7 +58,7 @@ pub(super) fn find_partly_kept_traces(
         HashTable::<(TraceFingerprint, SpanSourceId)>::new(),
         BTreeMap::new(),
     );
-    // Numbers have 40 bits. A 256th of them at a time takes little memory.
+    // Fingerprints have 40 bits. Compare them in 256 ranges, one at a time, to keep the hash table small.
     for end in (1..=256).map(|range: TraceFingerprint| range << 32) {
         table.clear();
         kept.drain_fingerprints_below(end, |trace, source_id| {

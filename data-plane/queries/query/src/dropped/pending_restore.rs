@@ -29,18 +29,18 @@ use crate::stripes::TraceFingerprint;
 use crate::stripes::{list_stripes, load_trace_filters};
 use crate::work::{QueryHandle, RunningQuery};
 
-/// Maximum number of traces whose parts one query compares.
+/// Maximum number of partly kept traces whose kept and dropped spans one query compares.
 const MAX_TRACES: usize = 4096;
-/// Maximum wait for the live store of dropped traces, whose lag must not slow down queries for kept ones.
+/// Maximum wait for the live store of dropped traces to catch up. Its lag must not slow down queries for kept traces.
 const MAX_WAIT: Duration = Duration::from_millis(500);
-/// Time after a block's last span arrived within which the background repair normally checks it for partly kept traces.
+/// Time that the background repair normally needs to check a block for partly kept traces, counted from its last span's arrival.
 const REPAIR_TIME: Duration = Duration::from_mins(2);
 /// Maximum size of [`RestoredTraceCache`].
 const RESTORED_CACHE_BYTES: u64 = 16 << 20;
 
 const INCOMPLETE: &str = "some traces were sampled in two parts, of which one was kept and one was dropped; these traces may be missing spans until the dropped part is restored";
 
-/// For each dropped block, the traces that are also kept and have nothing left to restore, and since when that is known.
+/// Remembers, for each block of dropped spans, which partly kept traces have nothing left to restore, and when that was found.
 ///
 /// A restored trace stays among the dropped ones. Without this cache every query would compare its parts again.
 #[derive(Debug)]
@@ -95,7 +95,7 @@ struct KeptOrDroppedSources {
 }
 
 impl KeptOrDroppedSources {
-    /// Reads the trace filters of the recent blocks that overlap `within`. Adds a reason to `unchecked` if it skips new ones.
+    /// Loads the trace filters of the recent stripes that overlap `within`. Adds a reason to `unchecked` if new ones do not fit.
     async fn new(
         context: RequestContext,
         all: &QuerySources,
@@ -107,7 +107,7 @@ impl KeptOrDroppedSources {
         let stripes = list_stripes(context.store(), &all.blocks, &is_wanted)
             .await
             .into_result()?;
-        // Spans wait for minutes at most, so the newest matter. So many filters stay in the store's cache.
+        // Restores take minutes at most, so the newest filters matter. A quarter of the budget fits in the store's cache.
         let max_bytes = context.settings().trace_index_bytes / 4;
         let (stripes, left_out) = load_trace_filters(context.store(), stripes, max_bytes).await?;
         if (left_out.iter()).any(|meta| last_arrival(meta) >= now.minus(REPAIR_TIME)) {
@@ -315,7 +315,7 @@ impl PendingRestoreFinder<'_> {
         traces: &[PartlyKeptTrace],
     ) -> Result<SpanColumns, QueryError> {
         let context = &self.kept.context;
-        // A context of its own, to tell a source that cannot be read from one that has nothing to add.
+        // A separate query has its own partial reasons, which distinguish an unreadable source from one with nothing to restore.
         let reading = context.begin_query(slice::from_ref(self.tenant));
         let handle = reading.handle().without_query_memory_limit();
         let (mut pending, mut lease) = (Vec::<SpanColumns>::new(), self.query.new_memory_lease());
@@ -344,7 +344,7 @@ impl PendingRestoreFinder<'_> {
         context.workers().run(&handle, join).await
     }
 
-    /// Returns the dropped spans of some traces that will be restored.
+    /// Returns the dropped spans of `traces` that will be restored.
     async fn read_pending_batch(
         &self,
         traces: &[PartlyKeptTrace],
@@ -360,7 +360,7 @@ impl PendingRestoreFinder<'_> {
         let compare = move |_: &QueryHandle| {
             let (kept, dropped) = (kept.merge_deduplicated(), dropped.merge_deduplicated());
             let each = (0..).zip(&dropped.traces.id).filter_map(|(trace, id)| {
-                // Two trace ids can have one number.
+                // A dropped trace may have no kept part, because two trace IDs can have the same fingerprint.
                 let kept = reorder::select_traces(&kept, &[kept.traces.find(*id)?]);
                 spans_to_restore(kept, reorder::select_traces(&dropped, &[trace]))
             });

@@ -10,7 +10,7 @@ use takt_trace::{SpanColumns, reorder};
 
 use super::recorded_sampling_decisions;
 
-/// Returns the dropped spans of one kept trace that will be restored, as they will be stored.
+/// Returns the `dropped` spans of a partly kept trace that will be restored, with the trace state that a restore gives them.
 pub(super) fn spans_to_restore(kept: SpanColumns, dropped: SpanColumns) -> Option<SpanColumns> {
     RestoreReason::for_split_trace(&kept, &dropped)?.prepare_restored_spans(Some(kept), dropped)
 }
@@ -21,7 +21,7 @@ pub struct RestoreReason {
     back: RestoreTrigger,
     /// The policy that now keeps the spans, and the version of its policy set.
     by: Option<(Option<PolicyId>, u64)>,
-    /// The sampling threshold for spans that had no chance of being kept by themselves.
+    /// The sampling threshold given to restored spans that count in metrics, unless their own threshold is higher.
     threshold: Threshold,
 }
 

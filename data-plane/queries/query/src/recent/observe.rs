@@ -52,7 +52,7 @@ impl IngestReport {
             }
         }
         self.days.sort_by_key(|day| Reverse(day.start));
-        // Each sampler finds the same by itself, at about the same time.
+        // Each sampler detects an anomaly independently, so matching anomalies that overlap in time are duplicates.
         let before = self.anomalies.len();
         for (policy, found) in other.anomalies {
             let is_same = |(by, known): &(u32, Anomaly)| {

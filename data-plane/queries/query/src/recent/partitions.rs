@@ -22,7 +22,7 @@ use crate::work::RunningQuery;
 /// Extra time to wait for peers that only report catalogue changes. The next catalogue refresh finds missed changes anyway.
 const UPDATE_WAIT: Duration = Duration::from_millis(50);
 
-/// A pending snapshot request. The flag is true if the peer has no spans, and is only asked which blocks it has written.
+/// A pending snapshot request. The flag is true if the peer serves no spans for this query, and only reports catalogue changes.
 type PendingSnapshot<'a> = BoxFuture<'a, (bool, Option<RecentSnapshot>)>;
 
 /// Collects the recent spans from the live stores and samplers. Records the partitions without a response in `running`.
@@ -37,7 +37,7 @@ pub(super) async fn kafka_snapshot(
         context.executor().view(),
         context.kept_or_dropped() == KeptOrDropped::Kept,
     );
-    // Spans may wait for a sampler after the last policy is gone.
+    // Spans may still wait for a sampler after the tenant's last sampling policy is removed.
     let samples = tenants
         .iter()
         .any(|it| view.sampling.may_have_weighted_spans(it));
@@ -59,7 +59,7 @@ pub(super) async fn kafka_snapshot(
         Some(PartitionRole::Sample) | None => samples,
         Some(PartitionRole::Generate) => false,
     };
-    // A distributor may know before this process that they take spans, and Tempo's may have written to them all along.
+    // Pending partitions may have spans: a distributor can see their activation first, or Tempo may have written to them.
     let pending = view
         .partitions
         .iter()
@@ -93,7 +93,7 @@ pub(super) async fn kafka_snapshot(
     all.merge_until_complete(requests, (awaited, &matters), update_peers)
         .await;
     needed.extend(all.unread_journals().filter(|log| matters(log)).cloned());
-    // In a ring that is new, nobody has looked yet whether they have records.
+    // If all partitions are pending, the ring is new and no process has checked yet whether they have records.
     let is_new = pending.len() == view.partitions.len();
     let is_opened = |log: &JournalName| {
         all.lanes
@@ -120,8 +120,8 @@ impl RecentSnapshot {
         unread.filter_map(LaneProgress::journal_name)
     }
 
-    /// Merges snapshots until every `awaited` journal has a caught-up reader, as has every reported journal for which `matters`
-    /// is true. Then waits briefly for the `update_peers`, which only report catalogue changes.
+    /// Merges snapshots until each `awaited` journal has a caught-up reader. If a snapshot reports an unread journal that `matters`,
+    /// awaits that journal too. Then waits briefly for the `update_peers`, which only report catalogue changes.
     async fn merge_until_complete(
         &mut self,
         mut requests: FuturesUnordered<PendingSnapshot<'_>>,

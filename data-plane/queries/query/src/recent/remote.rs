@@ -29,7 +29,7 @@ use crate::work::QueryHandle;
 /// Time allowed for a peer to open a snapshot, in addition to the journal wait.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// One segment of a snapshot that another process keeps.
+/// A handle to a live segment in another process, which keeps the segment in a snapshot for this query.
 #[derive(Debug, Clone)]
 pub(crate) struct RemoteSegment {
     session: Arc<SnapshotSession>,
@@ -256,7 +256,7 @@ async fn decode_peer_spans(
     spans: proto::Spans,
     handle: &QueryHandle,
 ) -> Result<SpanColumns, QueryError> {
-    // What its caller may not see is among them.
+    // The spans may include some that a label policy hides, so they must not count toward the query's own memory limit.
     let mut lease = handle.without_query_memory_limit().new_memory_lease();
     lease.resize(spans.otlp.len().saturating_mul(EXPANSION / 2))?;
     context

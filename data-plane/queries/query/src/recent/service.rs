@@ -134,7 +134,7 @@ impl RecentSpansService {
             changes: delta.changes,
         });
         let opened = proto::OpenResponse {
-            // Not counted: one from before a restart must not be taken for one from after.
+            // The ID is random, because a counter would reuse IDs after a restart.
             snapshot: takt_kit::ids::random_seed(),
             lanes: lanes.iter().map(encode_lane).collect(),
             segments: messages,

@@ -17,7 +17,7 @@ use crate::response::QueryResponse;
 use crate::series::{enable_extrapolation, extrapolation_warnings};
 use crate::work::QueryHandle;
 
-/// A comparison of a selection of spans with the other spans of a search.
+/// A request to compare selected spans with the baseline, which is the rest of the spans that a search matches.
 #[derive(Debug, Clone, Copy)]
 pub struct SpanComparisonQuery<'a> {
     /// A TraceQL search that matches both the selection and the baseline.
@@ -30,7 +30,7 @@ pub struct SpanComparisonQuery<'a> {
     pub selection_window: Option<TimeRange>,
 }
 
-/// A running comparison. The methods that read fail if the query exceeds a limit or is cancelled.
+/// A running span comparison. Its `read_*` methods fail if the query exceeds a limit or is cancelled.
 #[derive(Debug)]
 pub struct SpanComparisonRun {
     run: QueryExecution,

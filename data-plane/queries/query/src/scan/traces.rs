@@ -22,14 +22,14 @@ use crate::sources::{QuerySources, list_sources_for_plan};
 use crate::stripes::list_stripes;
 use crate::work::{QueryHandle, RunningQuery};
 
-/// A trace with the times of its first and last span.
+/// A trace ID with the trace's start and end time.
 #[derive(Debug, Clone, Copy)]
 pub struct TraceTimes {
     pub id: TraceId,
     pub times: TimeRange,
 }
 
-/// Reads the traces that match a search. The methods that read fail if the query exceeds a limit or is cancelled.
+/// Finds and reads the traces that match a search. Both steps fail if the query exceeds a limit or is cancelled.
 #[derive(Debug)]
 pub struct TraceReader<'a> {
     context: RequestContext,
@@ -104,7 +104,7 @@ impl<'a> TraceReader<'a> {
         while run.advance().await? {}
         run.record_cost();
         self.check_read_limit(run.progress.cost.bytes)?;
-        // If one period cannot be read at all, the other periods still give a partial result.
+        // An unreadable time range only makes the result partial, because the caller also searches other ranges.
         let missing = run.partial_reasons();
         self.missing
             .extend(missing.unwrap_or_else(|failure| vec![failure.to_string()]));
@@ -117,7 +117,7 @@ impl<'a> TraceReader<'a> {
             let reason = "traces in which a span has no start time were not compared";
             self.missing.push(reason.to_owned());
         }
-        // The search also finds traces that started earlier and were still running. Those are the slow ones.
+        // The search also finds traces that started before `range`. Drop them, because they would bias the sample toward slow traces.
         let started = hits.into_iter().filter(|hit| range.contains(&hit.start));
         let traces = started.map(|hit| TraceTimes {
             id: hit.trace,

@@ -29,7 +29,7 @@ impl PageCursor {
     /// Parses a page token.
     ///
     /// # Errors
-    /// When the token is none, or is one of another search.
+    /// When the token is malformed, or belongs to another search.
     pub(crate) fn parse(token: &str, fingerprint: u64) -> Result<Self, InvalidRequest> {
         let broken = || {
             InvalidRequest::parameter(
@@ -59,12 +59,12 @@ impl PageCursor {
 pub(crate) fn fingerprint(request: &request::TraceSearchRequest) -> u64 {
     let what = match &request.criteria {
         SearchCriteria::TraceQl(text) => text.as_str(),
-        // Tags have no pages.
+        // A legacy search by tags does not support pagination.
         SearchCriteria::Legacy(_) => "",
     };
     // FNV-1a, because a token must be valid in every process and version.
     let mut hasher = FnvHasher::default();
-    // With `since` the window has moved on by the next page.
+    // Hash only the window's length, because a window given as `since` moves between pages.
     let window = request.window.range();
     hasher.write(format!("{what}\0{:?}", window.end.since(window.start)).as_bytes());
     hasher.finish()

@@ -112,7 +112,7 @@ pub fn to_any_value(value: Value) -> AnyValue {
         Value::Int(number) => any_value::Value::IntValue(number),
         Value::Float(number) => any_value::Value::DoubleValue(number),
         Value::Bool(flag) => any_value::Value::BoolValue(flag),
-        // Bytes that no longer decode would be a defect of the block; the attribute then shows as empty.
+        // The bytes fail to decode only if the block is corrupt. The attribute is then empty.
         Value::Other(bytes) => return AnyValue::decode(bytes.as_slice()).unwrap_or_default(),
     };
     AnyValue { value: Some(value) }

@@ -23,7 +23,7 @@ use crate::hints::{REPORT_ENVIRONMENT, REPORT_NAMESPACE, REPORT_SERVICE, REPORT_
 /// Estimated peak memory for counting one span.
 const BYTES_PER_SPAN: usize = 192;
 
-/// The parameters with which every source is counted. Times are minutes since the Unix epoch.
+/// Counts the spans or the rollup of one source for a service report. Times are minutes since the Unix epoch.
 #[derive(Debug, Clone)]
 pub(crate) struct ServiceSpanCounter {
     filter: Filter,
@@ -52,7 +52,7 @@ impl ServiceSpanCounter {
         values.into_iter().filter_map(hint).collect()
     }
 
-    /// Returns the counter of a query that has the [hints](Self::hints).
+    /// Returns the counter for a query with the [hints](Self::hints) of a service report, or `None` for any other query.
     pub(crate) fn from_query(
         query: &Query,
         interval: SteppedTimeRange,
@@ -181,7 +181,7 @@ impl ServiceSpanCounter {
         node.environment.is_empty() || selected.is_none_or(|it| *it == node.environment)
     }
 
-    /// Whether a node's failures are also counted by environment, so that causes can be checked in each one.
+    /// Whether a node's failures are also counted per environment, so that the report can look for their causes in each environment.
     fn counts_by_environment(&self, node: &Node) -> bool {
         self.selection.environment.is_none() && !node.environment.is_empty()
     }
@@ -212,8 +212,8 @@ fn to_metrics_group(key: Vec<&str>, mut cells: Vec<(u32, f64)>) -> MetricsGroup 
 
 /// Accumulates the counts for each `ServiceReportKey`.
 ///
-/// Calls and requests are counted for all services, even if the report is about one. Only all sources together show which
-/// addresses belong to that service.
+/// Calls and requests are counted for all services, even if the report is about one service. The addresses that belong to
+/// that service are known only after the counts of all sources are merged.
 struct CountsByReportKey<'a> {
     counter: &'a ServiceSpanCounter,
     cells: HashMap<ServiceReportKey<'a>, HashMap<u32, f64>>,
@@ -291,7 +291,7 @@ impl<'a> CountsByReportKey<'a> {
         }
     }
 
-    /// Counts a rollup's calls, queue delays and errors. `operations` has its labels with IDs replaced, for a single-service report.
+    /// Counts a rollup's calls, queue delays and errors. `operations` maps labels to operations, in a single-service report only.
     fn add_activity(&mut self, rollup: &'a Rollup, operations: &'a [Cow<'_, str>]) {
         let (counter, activity) = (self.counter, &rollup.activity);
         let node = |code| activity.nodes.get(code);
@@ -303,7 +303,7 @@ impl<'a> CountsByReportKey<'a> {
             if let (ActivityKind::Calls { caller, callee, .. }, 1..) = (key.subject, slot) {
                 self.add_affected_requests(node(caller), id(callee), &measures.tallies);
             }
-            // The node whose environment applies.
+            // `owner` is the node whose environment decides whether the entry is counted.
             let (owner, subject) = match key.subject {
                 ActivityKind::Calls {
                     caller,
@@ -366,13 +366,13 @@ impl<'a> CountsByReportKey<'a> {
                 }
             };
             if counter.is_in_environment(node(owner)) {
-                // These subjects have no series, so all steps share one slot.
+                // The report shows no time series for these keys, so all steps share one slot.
                 self.add(subject, slot.min(1), &measures.durations, &measures.tallies);
             }
         }
     }
 
-    /// Counts the failed requests of `caller` that its calls to `callee` affected. `tallies` are the counters of those calls.
+    /// Counts the failed requests of `caller` that were affected by its calls to `callee`. `tallies` are the counters of the calls.
     fn add_affected_requests(
         &mut self,
         caller: &'a Node,

@@ -1,8 +1,8 @@
-//! The groups of a service report's counts, and the cells within a group.
+//! Defines how a service report's counts are encoded as the groups and cells of a metrics result.
 //!
 //! The counts are the [`PartialMetrics`](takt_engine::PartialMetrics) of a metrics query, so they can be merged, cached and sent
 //! between processes. Each [`ServiceReportKey`] is a group. The index of a cell is `slot * CELLS_PER_SLOT + offset`. Slot 0 is the
-//! period before, and the other slots are the steps. The offset is a fine bucket, or [`FIRST_TALLY`] plus the number of a tally.
+//! previous period, and the others are the steps. The offset is a duration bucket, or [`FIRST_TALLY`] plus a counter's index.
 
 use takt_engine::{MetricsGroup, Value};
 use takt_trace::rollup::{MAX_FINE, TALLIES};
@@ -12,7 +12,7 @@ pub const CELLS_PER_SLOT: u32 = 1024;
 pub const FIRST_TALLY: u32 = MAX_FINE as u32 + 1;
 const _: () = assert!(FIRST_TALLY as usize + TALLIES <= CELLS_PER_SLOT as usize);
 
-/// A node of the service map, in all of its environments and versions.
+/// Identifies a node of the service map, regardless of environment and version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ServiceMapNodeId<'a> {
     pub kind: NodeKind,
@@ -21,7 +21,7 @@ pub struct ServiceMapNodeId<'a> {
     pub server: &'a str,
 }
 
-/// The spans or calls that one group counts.
+/// The key of one group of a service report's counts. It says which spans or calls the group counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ServiceReportKey<'a> {
     /// Marks that the report lacks spans, because a rollup cannot represent them.
@@ -55,8 +55,8 @@ pub enum ServiceReportKey<'a> {
         service: ServiceMapNodeId<'a>,
         environment: &'a str,
     },
-    /// The caller's failed requests, in one environment and in the current period, that a failed call to the callee
-    /// affected. Counted only if the report covers all environments.
+    /// The failed requests of `caller` that were affected by a failed call to `callee`, in one environment and in the current
+    /// period. Counted only if the report covers all environments.
     AffectedRequests {
         caller: ServiceMapNodeId<'a>,
         callee: ServiceMapNodeId<'a>,

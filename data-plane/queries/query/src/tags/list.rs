@@ -137,7 +137,7 @@ fn is_always_true(expr: &Expr) -> bool {
     }
 }
 
-/// Returns the wanted scope, or all scopes.
+/// Returns the selected scope, or all scopes if `selected` is `None`.
 fn selected_scopes(selected: Option<TagScope>) -> impl Iterator<Item = TagScope> {
     let all = TagScope::ALL.into_iter();
     all.filter(move |scope| selected.is_none_or(|selected| selected == *scope))

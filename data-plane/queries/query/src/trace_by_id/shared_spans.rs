@@ -8,7 +8,7 @@ use takt_model::SpanId;
 use takt_trace::SpanKind;
 use takt_wire::tempopb::Trace;
 
-/// Whether a server span shares its id with a client span.
+/// Whether a server span shares its ID with a client span.
 pub(super) fn has_zipkin_shared_ids(spans: &HashSet<(SpanId, u8)>) -> bool {
     spans
         .iter()
