@@ -83,7 +83,7 @@ impl<'a> ByteReader<'a> {
 
     #[inline]
     pub(crate) fn read_varint(&mut self) -> Result<u64, Error> {
-        // Most numbers are small.
+        // Fast path: most numbers fit in one byte.
         match self.rest {
             [byte, rest @ ..] if *byte < 0x80 => {
                 self.rest = rest;
@@ -95,7 +95,7 @@ impl<'a> ByteReader<'a> {
         }
     }
 
-    /// Reads a varint of up to eight bytes without branching on each byte. Returns `None` if it is longer, or near the input's end.
+    /// Reads a varint without branching on each byte. Returns `None` if it exceeds eight bytes, or fewer than eight bytes remain.
     #[inline]
     fn read_varint_fast(&mut self) -> Option<u64> {
         let word = u64::from_le_bytes(*self.rest.first_chunk()?);
@@ -105,7 +105,7 @@ impl<'a> ByteReader<'a> {
         }
         let bits = last_bytes.trailing_zeros() + 1;
         self.rest = &self.rest[bits as usize / 8..];
-        // Closes the gaps between the groups of 7 bits, and then between those of 14 and 28 bits.
+        // Remove the continuation bits by joining adjacent groups of 7 bits, then of 14 bits, then of 28 bits.
         let word = word & u64::MAX >> (64 - bits);
         let word = word & 0x007f_007f_007f_007f | (word & 0x7f00_7f00_7f00_7f00) >> 1;
         let word = word & 0x0000_3fff_0000_3fff | (word & 0x3fff_0000_3fff_0000) >> 2;

@@ -1,4 +1,4 @@
-//! The decision index, which stores the sampling decision of each trace in a block's [`TraceFilter`] in one or two bytes.
+//! The decision index, which stores the sampling decision of each trace in a block's [`TraceFilter`], using one or two bytes per trace.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use takt_trace::SpanColumns;
 
 use crate::TraceFilter;
 
-/// The sampling decision that all spans of a trace record, and whether the trace is complete.
+/// A trace's sampling decision, as recorded in the trace state of all its spans, and whether the trace is complete.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct StoredSamplingDecision {
     #[serde(flatten)]
@@ -29,7 +29,7 @@ pub struct SamplingVerdict {
     /// The version of the policy set that made the decision.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<u64>,
-    /// The probability of keeping the trace. Rounded to three significant digits, because budgets change it every second.
+    /// The probability of keeping the trace. Rounded to three significant digits, because sampling budgets adjust it every second.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub share: Option<f64>,
     /// Whether the trace was dropped at first and restored later.
@@ -147,7 +147,7 @@ impl SamplingDecisionIndex {
         for (trace, id) in (0..).zip(&columns.traces.id) {
             let code = StoredSamplingDecision::for_trace(columns, trace).map_or(0, &mut code_of);
             let entry = &mut codes[filter.position(*id)?];
-            // Two traces can have one entry.
+            // Two traces can have the same fingerprint. If their decisions differ, the shared entry gets code 0 (unknown).
             let is_alone = entry.is_none_or(|other| other == code);
             *entry = Some(if is_alone { code } else { 0 });
         }
@@ -159,7 +159,7 @@ impl SamplingDecisionIndex {
         })
     }
 
-    /// Looks up a trace's decision. Returns `None` if the trace is not in `filter`, or if the caller must read its spans.
+    /// Looks up a trace's decision. Returns `None` if the trace is not in `filter`, or if the index does not know its decision.
     pub(crate) fn get(&self, filter: &TraceFilter, id: TraceId) -> Option<StoredSamplingDecision> {
         let (width, mut code) = (code_width(self.distinct.len()), [0; 2]);
         let bytes = self.codes.chunks_exact(width).nth(filter.position(id)?)?;

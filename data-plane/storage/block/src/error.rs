@@ -2,7 +2,7 @@
 
 use parquet::errors::ParquetError;
 
-/// Why a block could not be written or read.
+/// An error in writing or reading a block.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("a block needs at least one span")]

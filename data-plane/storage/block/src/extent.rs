@@ -1,4 +1,4 @@
-//! Parts of an object that are read by range, each with its own checksum.
+//! Extents: byte ranges of a stored object that are read separately, each with its own checksum.
 
 use std::ops::Range;
 
@@ -11,7 +11,7 @@ use crate::Error;
 const MAX_DECOMPRESSED: usize = 1 << 30;
 const ZSTD_LEVEL: i32 = 3;
 
-/// The position and the CRC-32 of a part of an object.
+/// The byte range and CRC-32 of one part of a stored object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Extent {
     pub offset: u64,
@@ -49,7 +49,7 @@ impl Extent {
 
 pub(crate) fn compress(raw: &[u8]) -> Vec<u8> {
     let compressed = zstd::bulk::Compressor::new(ZSTD_LEVEL).and_then(|mut zstd| {
-        // No extent has the checksum of a block's head.
+        // A striped block's list of stripes has no `Extent`, so only zstd's checksum protects it.
         zstd.include_checksum(true)?;
         zstd.compress(raw)
     });

@@ -42,8 +42,8 @@ impl TraceFilter {
 
     /// Returns the index of a trace's fingerprint in [`fingerprints`](Self::fingerprints), if it is present.
     pub(crate) fn position(&self, id: TraceId) -> Option<usize> {
-        // Hashes are spread evenly, so each guess is off by about the root of the one before. A trace is looked for in thousands
-        // of filters, and halving would miss the processor's cache with nearly every step.
+        // Interpolation search: hashes are uniform, so each guess is off by about the square root of the previous error.
+        // A lookup probes thousands of filters, and a binary search would miss the CPU cache at nearly every step.
         let (target, mut rest) = (Self::fingerprint(id), &self.0[..]);
         let (mut low, mut high, mut before) = (0, 1 << (8 * FINGERPRINT_BYTES), 0);
         for _ in 0..MAX_INTERPOLATION_STEPS {
@@ -65,7 +65,7 @@ impl TraceFilter {
         )
     }
 
-    /// Loads the entry that [`may_contain`](Self::may_contain) probes first into the CPU cache, so that cache misses can overlap.
+    /// Loads into the CPU cache the entry that a lookup of `id` probes first, so that the cache misses of several filters overlap.
     pub(crate) fn prefetch(&self, id: TraceId) {
         let guess =
             (u128::from(Self::fingerprint(id)) * self.0.len() as u128) >> (8 * FINGERPRINT_BYTES);

@@ -25,7 +25,7 @@ const SECTION_ENTRY_BYTES: usize = 4 + 8 + 8 + 4;
 const LEVEL: i32 = 6;
 /// The zstd level for the trace table, whose mostly random IDs and times do not shrink at higher levels.
 const TRACES_LEVEL: i32 = 1;
-/// A section may decompress to this many bytes, or to [`MAX_RATIO`] times its compressed size if that is more.
+/// Decompressed size in bytes that any section may have. A larger section may be up to [`MAX_RATIO`] times its compressed size.
 const MIN_DECOMPRESSED_LIMIT: usize = 1 << 20;
 const MAX_RATIO: usize = 64;
 
@@ -40,7 +40,7 @@ named! {
         Scopes = 4 => "scopes",
         Catalogue = 5 => "catalogue",
         Values = 6 => "values",
-        /// Corrections for spans that do not end at `start + duration`. Absent in the oldest blocks. The obsolete section 8 is ignored.
+        /// Corrections for spans that do not end at `start + duration`. Absent in the oldest blocks. Readers ignore the obsolete section 8.
         Ends = 7 => "ends",
     }
 }
@@ -83,7 +83,7 @@ pub(crate) fn encode_index(header: &IndexHeader, sections: [Vec<u8>; 7]) -> Resu
     Ok(out.0.into())
 }
 
-/// Compresses a section into one zstd frame. Pads it with a skippable frame if readers would reject its compression ratio.
+/// Compresses a section into one zstd frame. Appends a skippable frame as padding if the compression ratio exceeds the readers' limit.
 fn compress_section(section: IndexSection, raw: &[u8]) -> std::io::Result<Vec<u8>> {
     const SKIPPABLE: u32 = 0x184d_2a50;
     let level = match section {

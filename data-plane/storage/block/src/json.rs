@@ -98,7 +98,7 @@ pub(crate) fn attribute_to_json(value: ValueRef<'_>) -> String {
     json.to_string()
 }
 
-/// The inverse of [`attribute_to_json`].
+/// Decodes a value of the overflow column that [`attribute_to_json`] encoded. Returns `None` if the text is invalid.
 pub(crate) fn json_to_attribute(text: &RawValue) -> Option<Value> {
     let json: Json = serde_json::from_str(text.get()).ok()?;
     match &json {

@@ -18,7 +18,7 @@ use crate::meta::STRIPED_VERSION;
 #[derive(Debug)]
 pub(crate) struct FixedColumn {
     pub(crate) name: &'static str,
-    /// The projection columns that require this column. Empty if readers get the same data from the index.
+    /// The query columns for which a reader must decode this column. Empty if readers get the same data from the index.
     pub(crate) part_of: &'static [Column],
     pub(crate) source: ColumnSource,
 }
@@ -26,17 +26,17 @@ pub(crate) struct FixedColumn {
 /// Where `SpanColumns` stores the values of a fixed column. Determines the column's Parquet type, nullability and encoding.
 #[derive(Debug)]
 pub(crate) enum ColumnSource {
-    /// The trace ID column. Its values are in the trace table, and are repeated for each span.
+    /// The trace ID column. `SpanColumns` stores each ID once in its trace table; the file repeats it for each span.
     OfTrace,
     TraceIds(ColumnAccessor<Vec<TraceId>>),
     SpanIds(ColumnAccessor<Vec<SpanId>>),
     /// The parent span IDs. A zero ID is stored as null.
     ParentIds,
-    /// The row of each span's parent: relative to the block in memory, and relative to the trace in the file.
+    /// The row of each span's parent. In memory it counts from the start of the block, and in the file from the start of the trace.
     ParentRows,
     U8(ColumnAccessor<Vec<u8>>),
     U64(ColumnAccessor<Vec<u64>>),
-    /// Row numbers in the resource or scope table. The second accessor is a column of that table, which gives its length.
+    /// Row numbers in the resource or scope table. The second accessor returns any column of that table, to get the table's length.
     Rows(ColumnAccessor<Vec<u32>>, ColumnAccessor<Vec<u32>>),
     /// Optional integers, stored as null where absent.
     Numbers(ColumnAccessor<SparseColumn<u32>>),
@@ -172,7 +172,7 @@ impl LeafColumn {
         }
     }
 
-    /// Whether every span has an entry in memory, so that the column must be read even where it is null.
+    /// Whether the in-memory column has an entry for every span. A reader must then decode even the pages that have only nulls.
     pub(crate) fn is_dense(&self) -> bool {
         matches!(self.content, LeafContent::Fixed(AttributeScope::Span, fixed) if !fixed.source.is_sparse())
     }
@@ -213,7 +213,7 @@ pub(crate) struct ColumnLayout {
 
 impl ColumnLayout {
     pub(crate) fn new(catalogue: &ColumnDirectory, version: u32) -> Self {
-        // All stripes of a block have the same columns, whether or not they have rare keys.
+        // All stripes of a block must have the same columns, so a stripe has overflow columns even if it has no rare keys.
         let has_overflow = version >= STRIPED_VERSION;
         let mut leaves = Vec::new();
         let mut names = add_fixed_leaves(&mut leaves, AttributeScope::Span, SPAN);
@@ -293,7 +293,7 @@ fn attribute_leaves(
     mut has_overflow: bool,
 ) -> Vec<LeafColumn> {
     let mut leaves = Vec::new();
-    // The overflow's name is taken first, so that no key of the same name can move it.
+    // Reserve the overflow column's name first, so that an attribute called `overflow` cannot change that name.
     let overflow = unique_column_name(names, format!("{prefix}overflow"));
     for (at, key) in catalogue.scope_keys(scope).iter().enumerate() {
         for (rank, typed) in key.types.iter().enumerate() {

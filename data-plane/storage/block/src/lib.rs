@@ -1,4 +1,4 @@
-//! The block format: encodes span columns as the objects of a block, and decodes them. It has no I/O and no clock.
+//! The block format: encodes span columns as the objects of a block, and decodes them. The crate does no I/O and reads no clock.
 //!
 //! The block builder and compaction write blocks with this crate, and `takt-store-reader` reads them. Tempo's formats
 //! are in [`vparquet`].

@@ -23,7 +23,7 @@ pub(crate) const STRIPED_VERSION: u32 = 3;
 /// The version of new blocks without stripes.
 pub(crate) const UNSTRIPED_VERSION: u32 = 2;
 
-/// Target size in bytes of the groups in which a vParquet block is read. `GROUP_SPANS` also applies if the span count is known.
+/// Target size in bytes of a group of traces read from a vParquet block. `GROUP_SPANS` also limits it if the span count is known.
 const GROUP_BYTES: u64 = 16 << 20;
 const GROUP_SPANS: u64 = 128 << 10;
 
@@ -177,8 +177,8 @@ pub struct NativeMeta {
     pub memory: Option<u64>,
     /// Size of the `index` object in bytes.
     pub index_size: u64,
-    /// Size of the page index and footer at the end of `data.parquet`. For a striped block, the size of its
-    /// [stripe list](BlockMeta::stripe_list_range) instead: release e206c8d0 would drop a new key from the tenant's index.
+    /// Size in bytes of the page index and footer at the end of `data.parquet`. A striped block reuses this key for the size of its
+    /// [stripe list](BlockMeta::stripe_list_range), because release e206c8d0 would drop an unknown key from the tenant's index.
     pub tail_size: u64,
     /// CRC-32 of the whole `data.parquet`. Absent in blocks from early releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -191,7 +191,7 @@ pub struct NativeMeta {
     /// The earliest and latest span start times, including those from senders with wrong clocks.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "range")]
     pub starts: Option<TimeRange>,
-    /// The start times of the spans that start after `end`, because their sender's clock was ahead.
+    /// The range of start times of the spans that start after the block's end, because their sender's clock was ahead.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "range")]
     pub future_starts: Option<TimeRange>,
     /// The time range of *stray* traces, whose timestamps are more than a day before their arrival.
@@ -203,16 +203,16 @@ pub struct NativeMeta {
     /// Whether this block has only some of the spans of the blocks in `replaces`, and a later block has the rest.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_part: bool,
-    /// The blocks from which retention took this block's traces, even through several rewrites. Restoring them makes this block redundant.
+    /// The blocks from which retention copied this block's traces, across any rewrites. Restoring them makes this block redundant.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub origins: Vec<BlockId>,
     /// When retention must check the block again. Set only if the block is kept longer than the tenant's other blocks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<UnixNano>,
-    /// For a block from another program, the modification time of its `meta.json`. Detects a rewrite under the same block ID.
+    /// The modification time of `meta.json`, if another program wrote the block. Used to detect a rewrite under the same block ID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stored: Option<UnixNano>,
-    /// The filter of the block's trace IDs. Absent in early blocks and in Tempo's, which may therefore contain any trace.
+    /// The filter of the block's trace IDs. Absent in blocks from early releases or from Tempo, so lookups cannot use it to skip them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub filter: Option<TraceFilter>,
     /// The sampling decision of each trace. Absent if no span records a decision, and in blocks from early releases.
@@ -251,7 +251,7 @@ impl BlockMeta {
         (self.tenant.clone(), self.stripe_id())
     }
 
-    /// Whether this is a block that can only be opened stripe by stripe.
+    /// Whether this is the metadata of a whole striped block, which can only be opened one stripe at a time.
     #[must_use]
     pub fn is_striped(&self) -> bool {
         self.takt.version >= STRIPED_VERSION && self.takt.stripe.is_none()
@@ -298,7 +298,7 @@ impl BlockMeta {
         }
         let head: FormatFieldOnly = serde_json::from_slice(text).map_err(Error::Meta)?;
         let format = parse_format(&head.format).ok_or(Error::Format(head.format))?;
-        // Early ones have none.
+        // Blocks from early releases and from Tempo have no checksum.
         let check = text
             .windows(CHECKSUM_PREFIX.len())
             .rposition(|part| part == CHECKSUM_PREFIX);
@@ -311,7 +311,7 @@ impl BlockMeta {
         match meta.takt.version {
             1..=VERSION => Ok(meta),
             0 if format != BlockFormat::Native => {
-                // Tempo cuts times off at the second.
+                // Tempo truncates times to whole seconds, so extend the end to the last nanosecond of its second.
                 meta.end = UnixNano(
                     UnixNano::from_secs(meta.end.as_secs())
                         .0
@@ -369,12 +369,12 @@ impl BlockMeta {
         self.time_ranges().any(|it| time.overlaps(it.start, it.end))
     }
 
-    /// Returns the start times of the spans that start after the block's end.
+    /// Returns the range of start times of the spans that start after the block's end.
     ///
-    /// A trace that is far in the future is filed under its arrival time, but its spans keep their timestamps.
+    /// Takt stores a trace that is far in the future under its arrival time, but the trace's spans keep their timestamps.
     #[must_use]
     pub fn future_starts(&self) -> Option<TimeRange> {
-        // Earlier releases stored only the latest start.
+        // Blocks from earlier releases have no `future_starts`, so estimate the range from the latest span start.
         let latest = self
             .takt
             .starts
@@ -441,7 +441,7 @@ impl BlockMeta {
                 .map_or(0, SamplingDecisionIndex::memory)
     }
 
-    /// Returns a copy without the data that grows with the number of traces.
+    /// Returns a copy without the trace filter, sampling decisions and split hints, which grow with the number of traces.
     #[must_use]
     pub fn without_trace_filter(&self) -> Self {
         let mut meta = self.clone();

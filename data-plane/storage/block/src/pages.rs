@@ -17,7 +17,7 @@ pub(crate) struct PageLocation {
     pub(crate) dictionary: bool,
 }
 
-/// Reads footer and page index from the end of the file.
+/// Parses the footer and page index from `tail`, the last bytes of a Parquet file of `size` bytes.
 pub(crate) fn parse_footer(tail: &Bytes, size: u64) -> Result<ParquetMetaData, Error> {
     let mut reader = ParquetMetaDataReader::new()
         .with_column_index_policy(PageIndexPolicy::Skip)

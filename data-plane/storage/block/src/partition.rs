@@ -1,4 +1,4 @@
-//! A *partition* indexes some blocks of a tenant in one object that is read by range (ADR 87).
+//! An *index partition* is one stored object that indexes some of a tenant's blocks. Readers fetch byte ranges of it (ADR 87).
 //!
 //! The object contains two [sorted runs](SortedPostingRun), a rollup for each block, and the [split traces](SplitTrace) of its blocks. The
 //! catalogue stores an [`IndexPartition`], which says where those parts are. All of it can be rebuilt from the blocks.
@@ -18,11 +18,11 @@ use crate::Extent;
 
 pub type PartitionId = Uuid;
 
-/// The catalogue's entry for a partition.
+/// The entry for an index partition in the tenant's catalogue. It gives the location of each part of the partition's object.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct IndexPartition {
-    /// The format version. It is 0 in partitions of release 613eef3b, which have the layout of version 1.
+    /// The format version. Release 613eef3b stored none, so its partitions read as version 0. They have the layout of version 1.
     #[serde(default)]
     pub version: u32,
     /// The partition's ID. It is a version 7 UUID, so it contains the creation time.
@@ -37,10 +37,10 @@ pub struct IndexPartition {
     /// Maps the hash of an attribute value, or of a linked trace id, to the stripes that have it.
     pub values: SortedPostingRun,
     pub compared: ComparisonCoverage,
-    /// Whether this partition had too many [rootless traces](crate::SplitHints::rootless) to look them up in the others.
+    /// Whether this partition had too many [rootless traces](crate::SplitHints::rootless) to look them up in the other partitions.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_unchecked_traces: bool,
-    /// The lists of split traces per block, including blocks of other partitions that share traces with this one.
+    /// The locations of each block's lists of split traces. Includes blocks of other partitions that share traces with this one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub splits: Vec<SplitTraceLists>,
 }
@@ -53,13 +53,13 @@ pub struct IndexedBlock {
     pub traces: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollup: Option<Extent>,
-    /// The location of the rollup's detail, which contains the fine histograms and the service activity.
+    /// The location of the rollup's second part, the *detail*: high-resolution duration histograms and the activity of services.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollup_detail: Option<Extent>,
     /// The range of times and policy versions of the block's sampling decisions, if it has any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decisions: Option<SamplingDecisionBounds>,
-    /// Whether the block was removed from the catalogue. A restored block is indexed again, because later partitions ignored it.
+    /// Whether the block was removed from the catalogue. If it is restored, it is indexed again, because newer partitions ignored it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_removed: bool,
 }
@@ -69,13 +69,13 @@ pub struct IndexedBlock {
 #[serde(rename_all = "camelCase")]
 pub enum ComparisonCoverage {
     All,
-    /// Only the stripes that the [hints](crate::SplitHints) point to were compared. This still finds every duplicated span.
+    /// Only the stripes that the [split hints](crate::SplitHints) select were compared. That is enough to find every duplicated span.
     Overlapping,
     /// There were too many split traces to list, so queries compare the blocks themselves.
     Nothing,
 }
 
-/// Where the split traces of one block are listed.
+/// The locations of the lists of one block's split traces in an index partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SplitTraceLists {
     pub block: BlockId,
@@ -103,7 +103,7 @@ impl IndexPartition {
             && (self.has_unchecked_traces || self.version == 0)
     }
 
-    /// Returns the stripe that a posting refers to, unless its block was removed.
+    /// Converts the stripe number of a posting, which counts across all indexed blocks, to a stripe ID. Returns `None` for a removed block.
     #[must_use]
     pub fn stripe_for_posting(&self, mut number: u32) -> Option<StripeId> {
         for indexed in &self.blocks {

@@ -44,7 +44,7 @@ pub struct NativeBlock {
     traces: BlockTraceTable,
     resources: ResourceTable,
     scopes: ScopeTable,
-    /// `SpanColumns::ends_before` of the whole block.
+    /// End time corrections for the spans that do not end at `start + duration`, by row of the block. See `SpanColumns::ends_before`.
     ends_before: SparseColumn<u64>,
     catalogue: ColumnDirectory,
     layout: ColumnLayout,
@@ -58,7 +58,7 @@ pub struct NativeBlock {
 /// The position of a trace within a block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TraceLocation {
-    /// The trace's number in the block.
+    /// The trace's number, which is its zero-based position among the block's traces.
     pub trace: u32,
     pub group: usize,
     /// The trace's rows, relative to the start of the row group.
@@ -156,7 +156,7 @@ impl NativeBlock {
         self.groups.get(group).map_or(0, |group| group.rows)
     }
 
-    /// Returns the time range from the earliest span start to the latest span end in a row group.
+    /// Returns the time range that covers the spans and traces of a row group.
     #[must_use]
     pub fn group_time_range(&self, group: usize) -> TimeRange {
         self.groups

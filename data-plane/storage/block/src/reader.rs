@@ -1,4 +1,4 @@
-//! An open block of any format.
+//! A common interface for reading native and vParquet blocks.
 
 use std::ops::Range;
 
@@ -14,7 +14,7 @@ pub enum BlockReader {
     Vparquet(Box<vparquet::VparquetBlock>),
 }
 
-/// Which rows of a group are read.
+/// Selects the rows to read from a row group.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum RowSelector {
     All,
@@ -44,7 +44,7 @@ macro_rules! either {
 }
 
 impl BlockReader {
-    /// Returns the native block, whose index lists keys, values and traces. Returns `None` for a vParquet block.
+    /// Returns the reader of a native block, which has an index of keys, values and traces. Returns `None` for a vParquet block.
     #[must_use]
     pub fn as_native(&self) -> Option<&NativeBlock> {
         match self {
@@ -160,7 +160,7 @@ impl BlockReader {
         }
     }
 
-    /// Decodes the selected rows of a group. Only the projected columns and the IDs and times of traces are valid in the result.
+    /// Decodes the selected rows of a row group. In the result, only the columns in `projection` and the traces' IDs and times are valid.
     ///
     /// # Errors
     /// When the group does not exist, `rows` does not cover whole [traces](Self::find), or bytes are missing or damaged.

@@ -1,7 +1,7 @@
 //! Encodes and decodes [rollups](Rollup). `docs/developers/rollup-format.md` specifies the bytes.
 //!
-//! A rollup is stored in two parts. The *counts* have everything that TraceQL queries need. The *detail* has the fine histograms and
-//! the activity of services, and can be decoded only together with its counts.
+//! A rollup summarizes spans in *cells*, one per group of similar spans and minute. It is stored in two parts. The *counts* serve TraceQL
+//! queries. The *detail* adds high-resolution histograms and the activity of services, and can be decoded only with its counts.
 
 mod detail;
 mod frame;
@@ -35,13 +35,13 @@ pub fn encode(rollup: &Rollup) -> Vec<u8> {
     COUNTS.encode_frame(&encode_counts_payload(rollup))
 }
 
-/// Encodes a rollup's fine histograms and service activity. The rollup must have its [full detail](RollupDetailLevel::Full).
+/// Encodes a rollup's high-resolution histograms and service activity. The rollup must have its [full detail](RollupDetailLevel::Full).
 #[must_use]
 pub fn encode_detail(rollup: &Rollup) -> Vec<u8> {
     DETAIL.encode_frame(&encode_detail_payload(rollup))
 }
 
-/// Decodes the result of [`encode`]. The rollup has no detail.
+/// Decodes the counts part of a rollup, which [`encode`] wrote. The result has no high-resolution histograms or service activity.
 ///
 /// # Errors
 /// If the bytes are damaged or have an unsupported version.
@@ -49,7 +49,7 @@ pub fn decode(bytes: &[u8]) -> Result<Rollup, Error> {
     decode_counts_payload(&COUNTS.decode_frame(bytes)?.payload)
 }
 
-/// Decodes the results of [`encode`] and [`encode_detail`] for the same rollup.
+/// Decodes a rollup from both of its stored parts: `bytes` from [`encode`], and `detail` from [`encode_detail`].
 ///
 /// # Errors
 /// If either part is damaged or has an unsupported version, or if the parts belong to different rollups.

@@ -9,31 +9,31 @@ use takt_trace::{NO_ROW, SpanColumns, SpanKind};
 
 use crate::{TraceFilter, covering_range};
 
-/// Maximum number of outlier traces. Beyond it, reading the trace filters for their times is cheaper than a lookup for each.
+/// Maximum number of outlier traces. With more, reading the trace filters of their periods is cheaper than looking up each trace.
 const MAX_OUTLIERS: usize = 256;
 /// Traces count as outliers if fewer than this many start in the same interval of length [`SplitHints::MARGIN`].
 const MIN_TRACES_PER_INTERVAL: usize = 64;
 
-/// A summary of the traces in a block or live segment, which tells the search for split traces where to look for other parts.
+/// A summary of the traces in a block or live segment, used to narrow the search for their spans in other blocks and segments.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SplitHints {
-    /// The start and end of each period that has traces, apart from the outliers.
+    /// The start and end of each period in which traces ran, not counting the outliers.
     periods: Vec<(UnixNano, UnixNano)>,
-    /// The few traces that are very long or far from all others, such as late retries.
+    /// The few traces that are very long or far in time from the others, such as late retries. The search looks them up by ID.
     pub outliers: TraceFilter,
-    /// The start of the earliest outlier.
+    /// The start time of the earliest outlier trace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_outlier: Option<UnixNano>,
-    /// The traces whose missing parent may have run at any time: they have no root, and do not begin with a server span.
+    /// The traces that have no root span and do not begin with a server span. Their missing parent may have run at any time.
     pub rootless: TraceFilter,
 }
 
 impl SplitHints {
-    /// Traces are compared with all others that ran or arrived within this time. OpenTelemetry's exporters retry for this long.
+    /// Traces that ran or arrived within this time of each other are compared. OpenTelemetry's exporters retry for this long.
     pub const MARGIN: Duration = Duration::from_mins(5);
 
-    /// Computes the hints of spans that have all their columns.
+    /// Computes the hints for `spans`, in which all columns must be loaded.
     #[must_use]
     pub fn from_spans(spans: &SpanColumns) -> Self {
         let traces = &spans.traces;
@@ -41,7 +41,7 @@ impl SplitHints {
             start: UnixNano(traces.start[trace]),
             end: UnixNano(traces.end[trace]),
         };
-        // Long traces share the interval `None`.
+        // Group the traces by the interval in which they start. Traces longer than `MARGIN` go under the key `None`.
         let mut intervals = BTreeMap::<Option<u64>, Vec<usize>>::new();
         for trace in 0..traces.len() {
             let TimeRange { start, end } = times(trace);
@@ -88,7 +88,7 @@ impl SplitHints {
         }
     }
 
-    /// Returns the periods that have traces, apart from the outliers.
+    /// Returns the periods in which traces ran, not counting the outliers.
     pub fn periods(&self) -> impl Iterator<Item = TimeRange> {
         self.periods
             .iter()
@@ -112,7 +112,7 @@ fn is_rootless(spans: &SpanColumns, trace: u32) -> bool {
     first.is_some_and(|(_, is_not_server)| is_not_server)
 }
 
-/// Returns the start times of the spans that start after all traces have ended, which means that their clocks were ahead.
+/// Returns the range of start times of the spans that start after all traces have ended, because a sender's clock was ahead.
 pub(crate) fn future_starts(spans: &SpanColumns) -> Option<TimeRange> {
     let end = *spans.traces.end.iter().max()?;
     let future = spans.start.iter().filter(|start| **start > end);

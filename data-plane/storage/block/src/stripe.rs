@@ -1,7 +1,7 @@
 //! Large blocks are written and read in *stripes* (ADR 86).
 //!
-//! A stripe is one row group of `data.parquet` with an index of its own. The block's `index` object contains the indexes of all
-//! stripes, and ends with the *head*, which lists a [`BlockMeta`] for each. A reader treats a stripe like a small block.
+//! A stripe is one row group of `data.parquet` with its own index. The block's `index` object contains the indexes of all stripes,
+//! followed by the *head*: a list with the [`BlockMeta`] of each stripe. A reader treats a stripe like a small block.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -14,13 +14,13 @@ use crate::{BlockMeta, Error, Extent, SamplingDecisionIndex, TraceFilter};
 #[serde(rename_all = "camelCase")]
 pub struct StripeLocation {
     pub number: u32,
-    /// The stripe's base offset. The stripe's index describes a standalone Parquet file with one row group; adding `base` to an
-    /// offset in that file gives the offset in `data.parquet`.
+    /// The value to add to an offset in the stripe's index to get the offset in the block's `data.parquet`. The stripe's index
+    /// describes the stripe as a standalone Parquet file with one row group.
     pub base: u64,
     /// Size of the block's `data.parquet`.
     pub block_size: u64,
     pub index: Extent,
-    /// The page index and footer of the stripe's own Parquet file.
+    /// The location of the compressed page index and footer that describe the stripe as a standalone Parquet file.
     pub tail: Extent,
     /// The location of the stripe's trace filter and sampling decisions.
     pub filter: Extent,
@@ -38,14 +38,14 @@ impl StripeLocation {
     /// Decodes the bytes of [`StripeLocation::tail`] for [`NativeBlock::parse`](crate::NativeBlock::parse).
     ///
     /// # Errors
-    /// When they are damaged.
+    /// When the bytes are damaged.
     pub fn decompress_parquet_metadata(stored: &[u8]) -> Result<Bytes, Error> {
         decompress("tail", stored).map(Bytes::from)
     }
 }
 
 impl BlockMeta {
-    /// Decodes the head of a striped block into the metadata of its stripes.
+    /// Decodes the list of stripes (the *head*) at the end of a striped block's `index`. Returns the metadata of each stripe.
     ///
     /// # Errors
     /// When the head is damaged or belongs to another block.
@@ -68,7 +68,7 @@ impl BlockMeta {
         Ok(stripes)
     }
 
-    /// Returns a stripe's metadata with the filter that is stored at [`StripeLocation::filter`].
+    /// Returns a copy of this stripe's metadata with the trace filter and decisions in `stored`, the bytes at [`StripeLocation::filter`].
     ///
     /// # Errors
     /// When the filter is damaged.

@@ -4,10 +4,10 @@ use crate::TraceFilter;
 
 const SOURCE_BITS: u32 = u64::BITS - TraceFilter::BITS;
 
-/// The traces of some sources, such as blocks, in one sorted list. It takes eight bytes per trace.
+/// Finds the traces that occur in several sources, such as blocks, by merging their trace filters. Uses eight bytes per trace.
 #[derive(Debug)]
 pub struct TraceMatcher {
-    /// Each entry is a trace's fingerprint, followed by the position of its source.
+    /// Sorted entries, each with a trace's fingerprint in the high bits and the index of its source in the low bits.
     entries: Vec<u64>,
 }
 
@@ -51,7 +51,7 @@ impl TraceMatcher {
         other.fingerprints().filter(is_shared).collect()
     }
 
-    /// Returns the positions of the sources that have a trace, in ascending order.
+    /// Returns the indexes of the sources that contain `fingerprint`, in ascending order.
     pub fn sources(&self, fingerprint: u64) -> impl Iterator<Item = usize> {
         let first = self
             .entries

@@ -1,7 +1,7 @@
 //! Reads and writes Tempo's block formats, vParquet4 and vParquet5: one row per trace, sorted by ID, plus bloom filters (ADR 72).
 //!
 //! [`schema`] defines the columns of both versions. A [`table`] of nested lists converts to and from Parquet's repetition and
-//! definition levels. The writer fills it from span columns; the reader converts it to OTLP for the regular span decoder.
+//! definition levels. The writer fills the table from span columns. The reader converts it to OTLP for the regular span decoder.
 //!
 //! Start reading at [`schema`], then [`VparquetFooter`].
 

@@ -57,10 +57,10 @@ pub fn write(columns: &SpanColumns, spec: &BlockSpec) -> Result<EncodedBlock, Er
     write_with_group_size(columns, spec, GROUP_ROWS)
 }
 
-/// [`write()`] with row groups of about `group_rows` spans instead of 128 Ki.
+/// Writes a block like [`write()`], but with row groups of about `group_rows` spans instead of 131,072.
 ///
 /// # Errors
-/// As [`write()`].
+/// When there are no spans, or the data exceeds a limit of the format.
 pub fn write_with_group_size(
     columns: &SpanColumns,
     spec: &BlockSpec,
@@ -87,7 +87,7 @@ pub fn write_with_group_size(
     )
 }
 
-/// Encodes clustered spans as a native block, or as a stripe of one.
+/// Encodes spans as a native block, or as a stripe of one. The spans of each trace must be in consecutive rows.
 fn encode_native_block(
     columns: &SpanColumns,
     mut catalogue: ColumnDirectory,
@@ -206,7 +206,7 @@ fn encode_parquet(
     };
     let options = ArrowWriterOptions::new()
         .with_properties(encoding::writer_properties(layout, &catalogue.codings)?)
-        // Foreign readers shall see plain types; ours know them from the index.
+        // Other Parquet readers should see plain types. Takt's reader gets the Arrow types from the index.
         .with_skip_arrow_metadata(true);
     let buffer = Vec::with_capacity(USUAL_SPAN_BYTES * columns.len());
     let writer = ArrowWriter::try_new_with_options(buffer, source.schema.clone(), options);
@@ -263,7 +263,7 @@ fn build_row_group_metas(
         Ok(RowGroupMeta {
             rows: range.rows.end - range.rows.start,
             traces: range.traces.end - range.traces.start,
-            // A trace may stand elsewhere than its spans say, if a clock was wrong: it must be found by both.
+            // If a sender's clock was wrong, a trace's times can differ from those of its spans. The range must cover both.
             start: starts
                 .chain(&columns.traces.start[trace.clone()])
                 .copied()
@@ -314,7 +314,7 @@ impl BlockMeta {
         index: &Bytes,
         groups: usize,
     ) -> Result<Self, Error> {
-        // Tempo knows of no strays, and would not find them.
+        // Tempo ignores the separate time range of stray traces, so a vParquet block's main range must include them.
         let arrived = spec.arrived.filter(|_| spec.format == BlockFormat::Native);
         let (times, strays) = trace_time_ranges(columns, arrived);
         let filter = TraceFilter::from_ids(&columns.traces.id);
@@ -386,7 +386,7 @@ fn trace_time_ranges(
     let strays = ranges.filter(|range| range.start < oldest);
     match (covering_range(near), covering_range(strays)) {
         (Some(near), strays) => (near, strays),
-        // All of them: then that is when the block is.
+        // If all traces are strays, their range becomes the block's main range.
         (None, strays) => (strays.unwrap_or(TimeRange::ALL), None),
     }
 }

@@ -27,7 +27,7 @@ impl AttributeScope {
 }
 
 named! {
-    /// The type of an attribute value. If a key has several types, the type's name is a suffix of the additional column names.
+    /// The type of an attribute value. A key with several types has a column for each; all but the first are named `key:type`.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub enum AttributeType {
         String => "string",
@@ -182,11 +182,11 @@ fn read_key(input: &mut ByteReader<'_>) -> Result<AttributeKey, Error> {
     Ok(AttributeKey { name, types })
 }
 
-/// A key gets its own column if it occurs in one of this many rows, and in at least `RARE_KEY_ROWS` rows.
+/// A key gets its own column if it occurs in at least one row per `RARE_KEY_DIVISOR` rows, and in at least `RARE_KEY_ROWS` rows.
 /// For rarer keys, the fixed cost of a column (about 600 bytes per row group) exceeds the savings.
 const RARE_KEY_DIVISOR: u64 = 2_000;
 const RARE_KEY_ROWS: u64 = 48;
-/// A rare key gets a column if its values are longer than this on average. Queries for other rare keys then skip them.
+/// Average value size above which a rare key still gets its own column, so that queries for other rare keys need not read its values.
 const LONG_VALUE_BYTES: u64 = 1024;
 /// Maximum number of attribute columns per scope. The rarest keys beyond this limit go to the overflow column.
 const MAX_COLUMNS: usize = 512;
@@ -212,8 +212,8 @@ pub(crate) fn collect_keys(
     keys
 }
 
-/// Moves the rare keys of a scope with `total` rows to the overflow column.
-/// `bytes` returns the total length of a key's values, including repeated ones.
+/// Assigns the rare keys of a scope with `total` rows to the overflow column, which stores them together as JSON.
+/// `bytes` returns the total length of a key's values, counting every occurrence.
 pub(crate) fn demote_rare_keys(
     keys: &mut [AttributeKey],
     total: u64,

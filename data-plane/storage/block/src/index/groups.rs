@@ -9,7 +9,7 @@ use crate::codec::{ByteReader, ByteWriter};
 pub(crate) struct RowGroupMeta {
     pub(crate) rows: u32,
     pub(crate) traces: u32,
-    /// Earliest span start and latest span end.
+    /// The earliest start of the row group's spans and traces; `end` is the latest end. Both are in Unix nanoseconds.
     pub(crate) start: u64,
     pub(crate) end: u64,
     pub(crate) duration_max: u64,

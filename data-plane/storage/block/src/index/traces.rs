@@ -28,7 +28,7 @@ pub(crate) struct BlockTraceTable {
     pub(crate) bytes: Vec<u64>,
     /// Maps a trace ID to its position in this table. Built on the first lookup, since scans and merges do not need it.
     by_id: OnceLock<HashTable<u32>>,
-    /// Where the [`TraceSummaries`] begin in the section.
+    /// The byte offset of the [`TraceSummaries`] in the uncompressed section.
     summaries_offset: usize,
 }
 
@@ -47,7 +47,7 @@ pub(crate) struct TraceSummaries {
     counts: Vec<(u32, u32, u32)>,
 }
 
-/// Encodes the trace table. `columns` must be clustered: the rows of trace `t` directly follow those of trace `t - 1`.
+/// Encodes the trace table. In `columns`, the rows of trace `t` must directly follow those of trace `t - 1`.
 pub(crate) fn encode(columns: &SpanColumns) -> Vec<u8> {
     let traces = &columns.traces;
     let mut out = ByteWriter(Vec::with_capacity(USUAL_TRACE_BYTES * traces.len()));
@@ -211,7 +211,7 @@ impl BlockTraceTable {
         })
     }
 
-    /// Expands one value per trace with a root span into one value per trace, using the default for traces without a root.
+    /// Expands `of_roots`, which has values only for traces with a root span, to one value per trace. The other traces get the default.
     fn pad_for_rootless_traces<T: Default>(&self, of_roots: Vec<T>) -> Vec<T> {
         let mut of_roots = of_roots.into_iter();
         let each = self.root.iter().map(|root| match *root {

@@ -291,7 +291,7 @@ fn put_value_counts(out: &mut ByteWriter, used: &[(&[u8], &[u32])], prefixed: bo
 }
 
 /// The lists of distinct values that the index stores for attribute keys and intrinsics.
-/// Each list is decoded on first use, because it then takes many times its encoded size.
+/// Each list is decoded on first use, because a decoded list takes many times its encoded size.
 #[derive(Debug)]
 pub(crate) struct DistinctValues {
     bytes: Vec<u8>,
@@ -359,7 +359,7 @@ impl DistinctValues {
         lists.map(|list| self.get_or_decode(list))
     }
 
-    /// Returns the total length of a key's strings, including repeated ones, if they are listed. Does not cache the list.
+    /// Returns the total bytes of all occurrences of a key's strings, or `None` if they are unlisted. Does not cache the list.
     pub(crate) fn total_string_bytes(&self, scope: AttributeScope, key: usize) -> Option<u64> {
         let mut lists = self.attrs[scope as usize][key].iter();
         let list = lists.find(|list| list.kind == AttributeType::String)?;

@@ -1,4 +1,4 @@
-//! Summarizes the sampling decisions of a block, for the register of decision segments (ADR 89).
+//! Summarizes a block's sampling decisions. Compaction uses the summary to register decision segments in the control log (ADR 89).
 
 use serde::{Deserialize, Serialize};
 use takt_policy::trace_state::RecordedDecision;

@@ -1,8 +1,8 @@
 //! A sorted run maps hashes to stripes. A lookup reads one bucket of about a kilobyte.
 //!
-//! The first bits of a hash select its bucket. The buckets are stored in order, followed by the directory, which has the offset and
-//! the checksum of each. Filler postings pad the buckets to *slots* of equal size, so a lookup needs the directory only for the rare
-//! bucket that does not fit its slot.
+//! A *posting* is a hash with a stripe number. The leading bits of the hash select its bucket. The buckets are stored in order, followed
+//! by a directory with the offset and checksum of each. Filler postings pad the buckets to *slots* of equal size, so a lookup can
+//! compute a bucket's position. It needs the directory only for the rare bucket that is not in its slot.
 
 use std::ops::{Range, RangeInclusive};
 
@@ -16,14 +16,14 @@ const PART: &str = "sorted run";
 /// Maximum average number of postings in a bucket.
 const BUCKET_POSTINGS: u64 = 256;
 const MAX_BUCKET_BITS: u32 = 28;
-/// A directory entry is an offset and a CRC-32. The directory ends with one more offset.
+/// Size of an offset in the bucket directory. Each entry has an offset and a CRC-32, and one more offset ends the directory.
 const OFFSET_BYTES: u64 = 8;
 const ENTRY_BYTES: u64 = OFFSET_BYTES + 4;
-/// The lowest stripe number that marks a posting as filler (padding). Release 613eef3b ignores it as a nonexistent stripe.
+/// The lowest stripe number that marks a posting as filler (padding). Release 613eef3b ignores such postings as nonexistent stripes.
 const FILLER_STRIPE: u32 = 1 << 21;
 /// Size of the last filler posting of a slot, which contains the slot's checksum.
 const TRAILER_BYTES: usize = 6;
-/// Smallest gap in a slot that can always be padded: filler postings take five or six bytes, and the trailer follows them.
+/// Minimum free bytes in a slot that can always be padded exactly, using filler postings of five or six bytes and the trailer.
 const MIN_FILLER_BYTES: u64 = 25 + TRAILER_BYTES as u64;
 
 /// An index entry which records that a stripe contains a trace ID or value with this hash.
@@ -48,7 +48,7 @@ pub struct SortedPostingRun {
     slots: Option<Slots>,
 }
 
-/// The offset of a run's first slot, and the size of each.
+/// The offset of a sorted run's first slot, and the size of each slot in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Slots {
     start: u64,
@@ -98,7 +98,7 @@ impl SortedPostingRun {
             .ok_or_else(|| Error::corrupt_index(PART, "its directory has an invalid offset"))
     }
 
-    /// Returns the byte range of a bucket's slot, if the run has slots. An oversized bucket can displace the bucket from it.
+    /// Returns the byte range of a bucket's slot, if the run has slots. The bucket may be elsewhere if it or an earlier one is oversized.
     #[must_use]
     pub fn slot_range(&self, bucket: u64) -> Option<Range<u64>> {
         let range = self
@@ -107,7 +107,7 @@ impl SortedPostingRun {
         range.filter(|range| range.end <= self.directory)
     }
 
-    /// Extracts a bucket from the bytes of its [slot](Self::slot_range). Returns `None` if it must be read through the directory.
+    /// Extracts a bucket from the bytes of its [slot](Self::slot_range). Returns `None` if the caller must locate it through the directory.
     #[must_use]
     pub fn bucket_from_slot(&self, bucket: u64, data: Bytes) -> Option<FetchedPostingBuckets> {
         let (postings, stored) = data.split_last_chunk::<TRAILER_BYTES>()?;
@@ -127,7 +127,7 @@ impl SortedPostingRun {
         })
     }
 
-    /// Returns the number of the bucket that has a hash.
+    /// Returns the number of the bucket to which `hash` belongs.
     #[must_use]
     pub fn bucket_for_hash(&self, hash: u64) -> u64 {
         let bits = self.bucket_bits.min(MAX_BUCKET_BITS);
@@ -152,7 +152,7 @@ fn checksum(bucket: u64, bytes: &[u8]) -> u32 {
     crc.finalize()
 }
 
-/// Returns the filler posting that ends a slot. Its stripe number has 31 bits of the checksum of the preceding bytes.
+/// Returns the filler posting that ends a slot. Its stripe number field stores 31 bits of the checksum of the preceding bytes.
 fn trailer(bucket: u64, bytes: &[u8]) -> Vec<u8> {
     let mut out = ByteWriter::default();
     out.put_varint(0);
@@ -160,7 +160,7 @@ fn trailer(bucket: u64, bytes: &[u8]) -> Vec<u8> {
     out.0
 }
 
-/// Appends exactly `length` bytes of filler postings to a bucket, if that is possible.
+/// Appends exactly `length` bytes of filler postings to a bucket. Does nothing if `length` is less than `MIN_FILLER_BYTES`.
 fn fill_slot(bucket: u64, out: &mut ByteWriter, mut length: u64) {
     if length < MIN_FILLER_BYTES {
         return;
@@ -222,7 +222,7 @@ impl FetchedPostingBuckets {
     }
 
     /// Returns the postings whose first `bits` bits match one of `hashes`, in ascending order. `hashes` must be sorted and
-    /// [truncated](SortedPostingRun::truncate_hash) to `bits`, and so are the hashes of the result.
+    /// [truncated](SortedPostingRun::truncate_hash) to `bits`. The hashes in the result are truncated too.
     ///
     /// # Errors
     /// When a bucket is damaged.
@@ -243,7 +243,7 @@ impl FetchedPostingBuckets {
     }
 }
 
-/// Writes a run in slices, so that only a part of its postings is in memory at a time.
+/// Writes a sorted run one range of hashes (a *slice*) at a time, so that only some of its postings are in memory.
 #[derive(Debug)]
 pub struct PostingRunWriter {
     run: SortedPostingRun,
@@ -272,7 +272,7 @@ impl PostingRunWriter {
         }
     }
 
-    /// Divides all hashes into ranges that have at most about `postings` postings each. Pass them to [`write`](Self::write) in order.
+    /// Divides the hash space into ranges of up to about `postings` postings each. Pass the ranges to [`write`](Self::write) in order.
     #[must_use]
     pub fn hash_ranges(&self, postings: u64) -> Vec<RangeInclusive<u64>> {
         let buckets = 1 << self.run.bucket_bits;
@@ -284,7 +284,7 @@ impl PostingRunWriter {
         (0..buckets / step).map(slice).collect()
     }
 
-    /// Encodes the postings of a slice. They must be sorted, and their hashes [truncated](SortedPostingRun::truncate_hash).
+    /// Encodes the postings of one range of hashes. They must be sorted, and their hashes [truncated](SortedPostingRun::truncate_hash).
     pub fn write(&mut self, slice: &RangeInclusive<u64>, mut postings: &[Posting]) -> Vec<u8> {
         self.run.postings += postings.len() as u64;
         let (numbers, mut buckets) = (self.run.bucket_range(slice), Vec::new());
@@ -299,7 +299,7 @@ impl PostingRunWriter {
             postings = &postings[count..];
             buckets.push(out);
         }
-        // Hashes are spread evenly, so the first slice is a sample of all buckets.
+        // Hashes are spread evenly, so the buckets of the first slice are a fair sample for choosing the slot size.
         let slots = *self.run.slots.get_or_insert_with(|| Slots {
             start: self.offset,
             bytes: slot_size(&buckets),
@@ -321,7 +321,7 @@ impl PostingRunWriter {
         all
     }
 
-    /// Returns the directory, which is stored after the last slice, and the description of the run.
+    /// Returns the bucket directory, which the caller must store after the last slice, and the run's location and layout.
     #[must_use]
     pub fn finish(mut self) -> (Vec<u8>, SortedPostingRun) {
         self.directory.extend(self.offset.to_le_bytes());

@@ -8,7 +8,7 @@ use uuid::Uuid;
 use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
 
-/// A stripe of a tenant's block. A block without stripes counts as its stripe 0.
+/// Identifies a stripe within a tenant. A block without stripes counts as a single stripe with number 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StripeId {
     pub block: BlockId,

@@ -1,4 +1,4 @@
-//! Encodes the detail of a rollup: the fine histograms of its cells, and its [`ServiceActivity`].
+//! Encodes the *detail* part of a rollup: the high-resolution duration histograms of its span groups, and its [`ServiceActivity`].
 
 use takt_trace::rollup::{
     ActivityKey, ActivityKind, ActivityMeasures, MAX_FINE, NodeRoleDurations, Rollup,
@@ -12,7 +12,7 @@ use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
 use crate::index::tables::{put_dict, read_dict};
 
-/// Minimum encoded size of a node. Like the next two constants, it is used to validate a stored count before allocating.
+/// Minimum encoded size of a service graph node. The `MIN_*_BYTES` constants validate a stored count before memory is allocated.
 const MIN_NODE_BYTES: usize = 6;
 const MIN_PART_BYTES: usize = 2 + 3;
 const MIN_ENTRY_BYTES: usize = 5 + 3 + 1;
@@ -51,7 +51,7 @@ pub(super) fn put_detail(out: &mut ByteWriter, rollup: &Rollup) {
     }
 }
 
-/// Adds the detail to a rollup that has only its counts.
+/// Decodes the detail part from `input`, and adds it to a rollup that was decoded from its counts part.
 pub(super) fn read_detail(input: &mut ByteReader<'_>, rollup: &mut Rollup) -> Result<(), Error> {
     let (nodes, labels) = (read_nodes(input)?, read_dict(input)?);
     let node_count = nodes.as_slice().len();
@@ -77,7 +77,7 @@ pub(super) fn read_detail(input: &mut ByteReader<'_>, rollup: &mut Rollup) -> Re
     Ok(())
 }
 
-/// Reads the fine histograms of a version 1 detail. Ignores the service graph edges after them, which were counted differently.
+/// Reads the histograms of a detail part in format version 1. Ignores its service graph edges, which version 2 counts differently.
 pub(super) fn read_detail_v1(input: &mut ByteReader<'_>, rollup: &mut Rollup) -> Result<(), Error> {
     for (_, cell) in &mut rollup.cells {
         cell.parts = vec![NodeRoleDurations {
@@ -179,7 +179,7 @@ fn read_activity_kind(
         [4, service, model, 0] => ActivityKind::Model { service, model },
         _ => return Err(input.corruption_error("an entry has an unknown subject")),
     };
-    // This changes exactly the codes that are out of range.
+    // `check` changes a code only if it is out of range, so the mapped subject is equal only if all codes are valid.
     let check = |count: usize| move |code: u32| code ^ u32::from(code as usize >= count);
     match subject.map_codes(check(nodes), check(labels)) == subject {
         true => Ok(subject),
@@ -189,7 +189,7 @@ fn read_activity_kind(
     }
 }
 
-/// Writes the duration histogram and the tallies of an activity entry, omitting trailing zero tallies.
+/// Writes the duration histogram and the counters (`tallies`) of a service activity entry. Omits trailing counters that are zero.
 fn put_measures(out: &mut ByteWriter, measures: &ActivityMeasures) {
     put_histogram(out, &measures.durations);
     let last = measures.tallies.iter().rposition(|it| it.count > 0);

@@ -27,7 +27,7 @@ pub(super) struct RollupFrameFormat {
     /// The part's name in error messages.
     pub(super) name: &'static str,
     magic: [u8; 8],
-    /// The format version that is written. All earlier ones can be read.
+    /// The format version that this build writes. It also reads all earlier versions.
     version: u32,
 }
 
@@ -49,7 +49,7 @@ impl RollupFrameFormat {
         out.put_raw(&(compressed.len() as u64).to_le_bytes());
         out.put_raw(&compressed);
         if payload.len() > max_payload_bytes(out.0.len()) {
-            // Pad a payload that compresses better than readers allow.
+            // Readers reject a compression ratio above `MAX_RATIO`, so pad the frame.
             let padded = payload.len().div_ceil(MAX_RATIO).max(out.0.len());
             out.0.resize(padded, 0);
         }

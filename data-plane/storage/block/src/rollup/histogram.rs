@@ -5,11 +5,11 @@ use takt_trace::rollup::{DurationBucket, DurationHistogram};
 use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
 
-/// Writes a histogram. Weights are left out if each of them equals its count.
+/// Writes a duration histogram. Omits the sample weights if each bucket's weight equals its count.
 pub(super) fn put_histogram(out: &mut ByteWriter, histogram: &DurationHistogram) {
     let buckets = &histogram.buckets;
     let weighted = buckets.iter().find(|it| it.weight != f64::from(it.count));
-    // The spans of a cell often have the same weight, so one bucket predicts the others.
+    // The spans in a histogram often have the same weight, so one bucket's weight per span predicts the other buckets' weights.
     let unit = weighted.map(|it| it.weight / f64::from(it.count));
     out.put_usize(buckets.len() * 2 + usize::from(unit.is_some()));
     if let Some(unit) = unit {
@@ -31,7 +31,7 @@ pub(super) fn read_histogram(
     input: &mut ByteReader<'_>,
     max_index: u16,
 ) -> Result<DurationHistogram, Error> {
-    // Twice the number of buckets plus a flag. The buckets and the unit take at least that many bytes.
+    // The header is twice the number of buckets, plus 1 if weights follow. The histogram takes at least that many bytes.
     let header = input.read_list_length(1)?;
     let (length, is_weighted) = (header / 2, header % 2 == 1);
     if length == 0 || length > usize::from(max_index) + 1 {
@@ -59,7 +59,7 @@ pub(super) fn read_histogram(
     Ok(DurationHistogram { buckets })
 }
 
-/// Writes a weight exactly, in one byte if it equals `predicted`.
+/// Writes a sample weight without loss, as its XOR with `predicted`. Takes one byte if the two are equal.
 ///
 /// The low bits of a weight are zero. Reversing the bytes turns them into leading zeros, which a varint leaves out.
 pub(super) fn put_weight(out: &mut ByteWriter, weight: f64, predicted: f64) {
@@ -71,7 +71,7 @@ pub(super) fn read_weight(input: &mut ByteReader<'_>, predicted: f64) -> Result<
     non_negative_float(input, bits)
 }
 
-/// Returns the float with these bits, if it can be a sum of weights or variances.
+/// Converts `bits` to a weight or variance. Fails if the float is negative or not finite.
 pub(super) fn non_negative_float(input: &ByteReader<'_>, bits: u64) -> Result<f64, Error> {
     Some(f64::from_bits(bits))
         .filter(|sum| sum.is_finite() && sum.is_sign_positive())

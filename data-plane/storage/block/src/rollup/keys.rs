@@ -1,4 +1,4 @@
-//! Encodes the keys and the exemplars of a rollup's cells.
+//! Encodes the key and the exemplars (example spans) of each group of spans in a rollup.
 
 use takt_model::SpanId;
 use takt_trace::Dict;
@@ -47,7 +47,7 @@ pub(super) fn put_exemplar<T>(out: &mut ByteWriter, example: &SpanExemplar<T>, k
     out.put_varint(example.duration);
 }
 
-/// Reads what [`put_exemplar`] wrote. Returns `None` if the start time is not a valid timestamp.
+/// Reads an exemplar that [`put_exemplar`] wrote. Returns `None` if the start time is not a valid timestamp.
 pub(super) fn read_exemplar<T>(
     input: &mut ByteReader<'_>,
     trace: T,
