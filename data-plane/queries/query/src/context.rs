@@ -96,7 +96,7 @@ impl RequestContext {
         self
     }
 
-    /// Returns a context for the dropped traces of this cell. Returns `None` if they are not stored, or if this context reads them.
+    /// Returns a context that reads this cell's dropped traces. `None` if they are not stored, or if `self` already reads them.
     #[must_use]
     pub fn for_dropped_traces(&self) -> Option<Self> {
         let is_stored = self.executor.state().deps.dropped.is_some();
@@ -107,7 +107,7 @@ impl RequestContext {
         })
     }
 
-    /// Returns the context for the traces that `query` selects with its `dropped` hint.
+    /// Returns a context for dropped traces if `query` has the hint `dropped=true` and they are stored, or else a copy of `self`.
     pub(crate) fn apply_dropped_hint(&self, query: &Query) -> Self {
         let wants_dropped = query.hint(DROPPED) == Some(&Static::Bool(true));
         let dropped = self.for_dropped_traces().filter(|_| wants_dropped);
@@ -186,7 +186,7 @@ impl RequestContext {
         self.access_filter()?.to_span_filter(tenants)
     }
 
-    /// Counts a query of `tenant` as running until the result is dropped.
+    /// Admits a query of `tenant`. The query counts as running until the returned permit is dropped.
     ///
     /// # Errors
     /// When the tenant or the caller already runs too many queries.
@@ -195,7 +195,7 @@ impl RequestContext {
         admission.try_admit(tenant, self.credential)
     }
 
-    /// Starts to account for a query's memory and CPU time. The memory counts toward the first tenant.
+    /// Starts tracking a query's memory and CPU time. The memory counts toward the first tenant.
     #[must_use]
     pub fn begin_query(&self, tenants: &[TenantId]) -> RunningQuery {
         let tenant = tenants
@@ -208,7 +208,7 @@ impl RequestContext {
         )
     }
 
-    /// Like [`begin_query`](Self::begin_query), but for a part of a query that is billed elsewhere.
+    /// Like [`begin_query`](Self::begin_query), but without billing, for work that another query pays for.
     pub(crate) fn begin_subquery(&self, tenant: &TenantId) -> RunningQuery {
         RunningQuery::new(self.new_query_memory(tenant.clone()), None)
     }

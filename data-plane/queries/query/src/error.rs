@@ -31,7 +31,7 @@ impl InvalidRequest {
     }
 }
 
-/// The reason why a query has no result.
+/// The reason why a query failed.
 #[derive(Debug, thiserror::Error)]
 pub enum QueryError {
     #[error(transparent)]
@@ -80,7 +80,7 @@ pub enum QueryError {
     ReadLimitExceeded(u64),
     #[error("unable to process request in the configured timeout")]
     TimedOut,
-    /// The client went away, or the server is stopping.
+    /// The client disconnected, or the server is stopping.
     #[error("context canceled")]
     Cancelled,
     #[error("a block cannot be read: {0}")]

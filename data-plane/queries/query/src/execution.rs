@@ -4,10 +4,10 @@
 //! The result does not depend on where the parts of a trace are stored. The query [locates](locate) its split traces, leaves them out
 //! of each scan ([`split_traces`]), and evaluates each of them once as a whole ([`gather`]):
 //!
-//! - A query about whole traces does this for all split traces.
-//! - A search that tests each span separately does it for those with a matching part, because its order and time range refer to whole
-//!   traces.
-//! - A metrics query on single spans does it for those that may have a span twice.
+//! - A query about whole traces assembles all split traces.
+//! - A search that tests each span separately assembles the split traces that have a matching part, because its sort order and time
+//!   range refer to whole traces.
+//! - A metrics query on single spans assembles the split traces that may contain duplicate spans.
 
 mod candidates;
 mod dispatch;
@@ -87,7 +87,7 @@ struct SplitTraceQueue {
     waiting: VecDeque<Vec<SplitTraceSources>>,
     /// Number of batches that are waiting or running.
     unfinished: usize,
-    /// The running batches of a search. They are kept apart from the scans, because they go on when the search stops early.
+    /// The running batches of a search. They are queued apart from the scans, because they must finish even if the search stops early.
     in_flight: InFlightJobs,
     /// The summaries of the split traces that a search has found.
     summaries: BTreeMap<TraceId, TraceSummary>,
@@ -107,7 +107,7 @@ enum CompletedJobKind {
     Stored {
         /// The scanned stripe, or `None` if the job read a rollup.
         place: Option<SpanSourceId>,
-        /// The latest timestamp that a later job can find. Only set for the last job of a stripe.
+        /// The latest timestamp that a later job can find. Set only for the last job of a stripe.
         newest_left: Option<UnixNano>,
     },
     Gathered(Vec<TraceSummary>),
@@ -131,7 +131,7 @@ pub(crate) struct QueryProgress {
     pub(crate) total_block_bytes: u64,
     pub(crate) total_jobs: u32,
     pub(crate) completed_jobs: u32,
-    /// The result is complete for everything that starts at or after this time.
+    /// The result is complete for all traces or spans that start at or after this time.
     pub(crate) complete_from: Option<UnixNano>,
     /// Whether the search skipped the remaining sources because they could not change the result.
     pub(crate) ended_early: bool,
@@ -202,7 +202,7 @@ impl QueryExecution {
             can_stop_early: matches!(&merged_result, MergedResult::Search(best) if best.can_stop_early()),
         };
         Self {
-            // Whoever sees a part of what is read must not learn how much that is.
+            // No limit applies if the jobs also read hidden spans, because exceeding it would reveal how many there are.
             max_bytes: match &*plan {
                 QueryPlan::Metrics(metrics) if metrics.access_filter.is_some() => 0,
                 _ => executor.limits(tenants).max_bytes_per_query.0,
@@ -283,13 +283,13 @@ impl QueryExecution {
                     .summaries
                     .extend(heads.into_iter().map(|head| (head.id, head)));
             }
-            // What comes later is older: results come in the order of their sources.
+            // Jobs are merged newest source first, so all remaining stripes end at or before `newest_left`.
             CompletedJobKind::Stored { newest_left, .. } => {
                 self.newest_unread = newest_left.or(self.newest_unread)
             }
             CompletedJobKind::Live => {}
         }
-        // But a trace that is being put together may be of any age.
+        // A split trace can have any start time, so `complete_from` advances only while none is being assembled.
         if self.splits.unfinished == 0 {
             self.progress.complete_from = self.newest_unread;
         }
@@ -312,7 +312,7 @@ impl QueryExecution {
         }
     }
 
-    /// Counts the work of a job, and fails if the query has read more than it may.
+    /// Adds the cost of a finished job to the progress. Fails if the query has exceeded its limit on bytes read.
     fn add_cost(&mut self, cost: QueryCost) -> Result<(), QueryError> {
         self.progress.cost += cost;
         if self.max_bytes > 0 && self.progress.cost.bytes > self.max_bytes {
@@ -336,7 +336,7 @@ impl QueryExecution {
                     }));
                 }
                 best.add_hits(hits);
-                // The whole trace does not start later than a part of it.
+                // A trace starts no later than any of its parts, so if a part is too old for the result, the whole trace is too.
                 parts.retain(|(start, _)| !best.reject_if_too_old(UnixNano(*start)));
                 let bytes = best.memory();
                 self.queue_split_traces(parts.into_iter().map(|(_, split)| split).collect());
@@ -374,7 +374,7 @@ impl QueryExecution {
         &mut self,
         schedule: &ScanSchedule,
     ) -> Result<(), QueryError> {
-        // A block counts as one job until it is expanded.
+        // A block counts as one job until the schedule has listed its stripes.
         let (blocks, tasks) = schedule.remaining_blocks_and_tasks();
         let jobs: usize = tasks
             .iter()
@@ -389,7 +389,7 @@ impl QueryExecution {
 
     /// Starts jobs until the concurrency limit is reached.
     async fn start_jobs(&mut self, schedule: &mut ScanSchedule) -> Result<(), QueryError> {
-        // Every process works for itself, and none of them can be left out.
+        // In a cluster, all live jobs start regardless of the limit: each process evaluates its own segments, and none can be skipped.
         while self.input.context.executor().peers().is_some()
             && self.started_live < self.input.sources.recent.len()
         {
@@ -492,13 +492,13 @@ impl QueryExecution {
         split_row_groups(&task.meta, target)
     }
 
-    /// Queues newly reached split traces for evaluation, or defers them until one of their parts matches.
+    /// Queues the split traces that the schedule has just reached for evaluation, or defers them until one of their parts matches.
     fn handle_new_split_traces(&mut self, schedule: &mut ScanSchedule) {
         let splits = schedule.take_new_split_traces();
         if !self.input.plan.can_match_trace_fragments() {
             return self.queue_split_traces(splits);
         }
-        // A part that no job reads may be the one that matches.
+        // Defer a trace only if the scans cover all of its parts. Otherwise an unread part may be the one that matches.
         let (parts, whole): (Vec<_>, Vec<_>) = splits
             .into_iter()
             .partition(|(_, places)| places.iter().all(|it| schedule.scan_covers_source(*it)));
@@ -527,7 +527,7 @@ impl QueryExecution {
         };
         let queue = match &self.result {
             MergedResult::Search(_) => &mut self.splits.in_flight,
-            // Sums of floats depend on their order.
+            // The scans' queue merges results in a fixed order, which keeps floating-point sums reproducible.
             MergedResult::Merged(_) => &mut self.in_flight,
         };
         queue.push_back(gathered.boxed());
@@ -547,7 +547,7 @@ fn split_row_groups(meta: &BlockMeta, target: u64) -> Vec<Range<usize>> {
         .collect()
 }
 
-/// Runs a job on stored spans. If its block cannot be read, the job finds nothing and the query is partial.
+/// Runs a job on stored spans. If its block cannot be read, returns an empty output and marks the query as partial.
 async fn run_block_job(
     context: &RequestContext,
     job: BlockJob,

@@ -41,7 +41,7 @@ pub struct ExecutorDeps {
     pub metrics: Metrics,
 }
 
-/// The records of spans that were not kept.
+/// The stores of dropped traces and rejected spans.
 #[derive(Debug, Clone)]
 pub struct DroppedSpanStores {
     /// Lists the blocks of traces that sampling dropped.

@@ -1,4 +1,4 @@
-//! Normalizes the hints of a query (`with (…)`), so that the frontend, the queriers and other cells read them alike.
+//! Normalizes the hints of a query (`with (…)`), so that the frontend, the queriers and other cells interpret them identically.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ pub(crate) const DROPPED: &str = "dropped";
 pub(crate) const RANKING: &str = "takt_ranking";
 /// Marks the query of a service report. The value is the start of the current period, in minutes since the Unix epoch.
 pub(crate) const REPORT_START: &str = "takt_report_start";
-/// This hint and the next two carry the [`ServiceSelection`](crate::scan::ServiceSelection) of a service report.
+/// `REPORT_SERVICE`, `REPORT_NAMESPACE` and `REPORT_ENVIRONMENT` carry a report's [`ServiceSelection`](crate::scan::ServiceSelection).
 pub(crate) const REPORT_SERVICE: &str = "takt_report_service";
 pub(crate) const REPORT_NAMESPACE: &str = "takt_report_namespace";
 pub(crate) const REPORT_ENVIRONMENT: &str = "takt_report_environment";
@@ -31,7 +31,7 @@ const PRECISE: &str = "precise";
 /// Maximum number of warnings about hints. They must fit into a response header.
 const MAX_WARNINGS: usize = 3;
 
-/// Removes the query hints that Takt ignores, and returns a warning for each that a user would expect to work.
+/// Removes internal, repeated and invalid hints. Returns a warning for each invalid hint, and for each repeat with a different value.
 ///
 /// `sample=true`, which Grafana's Traces Drilldown adds by itself, is removed silently. Sampling does not help here: it reads
 /// the same columns as a full scan, cannot use rollups, and misses rare spans.
@@ -63,7 +63,7 @@ pub(crate) fn normalize(query: &mut Query) -> Vec<String> {
     warnings
 }
 
-/// Describes the valid values of a hint that changes the result, if its value is not one of them.
+/// Returns a description of the valid values if `hint` has an invalid one. Checks only the hints that change the result.
 fn invalid_hint_help(hint: &Hint) -> Option<&'static str> {
     match (hint.name.as_str(), &hint.value) {
         (DROPPED | EXTRAPOLATE | PRECISE | SAMPLE, Static::Bool(_)) | (SAMPLE, Static::Int(1)) => {

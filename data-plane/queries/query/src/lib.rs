@@ -1,8 +1,8 @@
 //! The query executor: search, metrics, trace lookup and tag lists over live segments and blocks. It never writes spans.
 //!
 //! - A query lists the live segments first and the blocks second, and reads every span once.
-//! - A result contains every span that was acknowledged before the query. Otherwise it is marked as partial.
-//! - A query uses a limited share of memory and CPU, and stops when its client goes away.
+//! - A result contains every span that was acknowledged before the query, or is marked as partial.
+//! - A query uses a limited share of memory and CPU, and stops when its client disconnects.
 //!
 //! [`Executor`] is the long-lived service, and [`RequestContext`] is the state of one request. Each operation is a function that
 //! takes the context. Start reading at [`plan_search`]. It compiles a request into a `QueryPlan`, for which `execution::schedule` chooses

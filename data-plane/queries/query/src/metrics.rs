@@ -1,4 +1,4 @@
-//! The metrics of the executor, under Tempo's names where its dashboards use them. [`PerTenantMetrics`] limits the values of `tenant`.
+//! The executor's metrics, under Tempo's names where its dashboards use them. [`PerTenantMetrics`] caps the number of `tenant` labels.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;

@@ -59,11 +59,11 @@ pub(crate) struct CompiledMetrics {
     pub(crate) expr: MetricsExpr,
     /// The caller's label policy as a span filter, if any. It is also prepended to every pipeline.
     pub(crate) access_filter: Option<Filter>,
-    /// One for each metrics query of the expression, from left to right.
+    /// One plan for each metrics query of the expression, from left to right.
     pub(crate) plans: Vec<MetricsPlan>,
     pub(crate) interval: SteppedTimeRange,
     pub(crate) options: MetricsOptions,
-    /// Set if the query is for a service report. This counter then evaluates the spans in place of the plans.
+    /// The span counter of a service report. If set, it evaluates the spans instead of `plans`.
     pub(crate) services: Option<Box<ServiceSpanCounter>>,
 }
 
@@ -98,7 +98,7 @@ impl CompiledSearch {
     }
 }
 
-/// Returns the options of a metrics query: these limits, and the effects of its hints.
+/// Returns the options of a metrics query: the given limits, adjusted by the query's hints.
 pub(crate) fn metrics_options(
     query: &Query,
     exemplars: usize,
@@ -178,11 +178,11 @@ impl CompiledMetrics {
 
     /// Whether the query can evaluate each span without the other spans of its trace.
     pub(crate) fn evaluates_spans_independently(&self) -> bool {
-        // A call consists of two spans.
+        // A service report counts calls between services, and each call needs two spans.
         if self.services.is_some() {
             return false;
         }
-        // Those know that a root is told by itself alone.
+        // Such plans use `nestedSetParent` only to test for root spans, which needs no other span of the trace.
         if self.access_filter.is_none()
             && self
                 .plans
@@ -193,7 +193,7 @@ impl CompiledMetrics {
         }
         self.queries().iter().all(|query| {
             let function = match &query.function {
-                // It tells of each span what its root is, and how many children it has.
+                // `compare()` also counts each span's root and number of children, which depend on other spans.
                 MetricsFunction::Compare(_) => false,
                 MetricsFunction::MinOverTime(field)
                 | MetricsFunction::MaxOverTime(field)
@@ -274,17 +274,17 @@ impl QueryPlan {
         (plans.iter().all(|plan| plan.can_use_rollups(starts))).then_some(plans)
     }
 
-    /// Whether the query counts in fine buckets. It then needs the detail of a rollup in addition to its counts.
+    /// Whether the query uses fine histogram buckets (the `precise` hint). It then needs a rollup's detail part as well as its counts.
     pub(crate) fn uses_fine_buckets(&self) -> bool {
         matches!(self, Self::Metrics(metrics) if metrics.plans.iter().any(MetricsPlan::uses_fine_buckets))
     }
 
-    /// Returns lists of hashes for the value index. Each trace of the result has a value with at least one hash of each list.
+    /// Returns the hashes to look up in the value index, as one list per condition. A matching trace has a hash from every list.
     pub(crate) fn required_value_hashes(&self) -> Vec<Vec<u64>> {
         let required = |pipeline| takt_engine::terms::required_hashes(pipeline).clauses;
         match self {
             Self::Search(search) => required(&search.pipeline),
-            // Under a label policy the query must not decide what is read: the index has values of hidden spans.
+            // Under a label policy, skip the index: it includes hidden spans, so the amount of data read would reveal their values.
             Self::Metrics(metrics) if metrics.access_filter.is_none() => {
                 match metrics.queries()[..] {
                     [query]
@@ -310,19 +310,19 @@ impl QueryPlan {
         }
     }
 
-    /// Whether the query needs the split traces whose parts all lie within `time`. A tag list of single spans does not, if `time` is
-    /// within its own time range: it lists the same tags for the parts as for the whole.
+    /// Whether the query must assemble the split traces whose parts all lie within `time`. False only for a tag list that tests spans
+    /// independently and whose time range contains `time`, because the parts then yield the same tags as the whole trace.
     pub(crate) fn needs_split_traces_within(&self, time: TimeRange) -> bool {
         let is_within = self.window().contains(time.start) && self.window().contains(time.end);
         !(is_within && matches!(self, Self::List(_)) && self.evaluates_spans_independently())
     }
 
-    /// Whether the time range applies to whole traces. A metrics query applies it to the start of each span.
+    /// Whether the time range selects whole traces. False for a metrics query, which selects spans by their start time.
     pub(crate) fn selects_traces_by_time(&self) -> bool {
         !matches!(self, Self::Metrics(_))
     }
 
-    /// Whether a block or stripe has anything in the query's time range.
+    /// Whether a block or stripe may have traces (for a metrics query, spans) in the query's time range.
     pub(crate) fn may_match_in(&self, meta: &BlockMeta) -> bool {
         match self.selects_traces_by_time() {
             true => meta.overlaps(self.window()),
@@ -339,7 +339,7 @@ impl QueryPlan {
     /// Whether each span can be evaluated without the rest of its trace. If not, split traces must be assembled first.
     pub(crate) fn evaluates_spans_independently(&self) -> bool {
         match self {
-            // Each tag may be on another span.
+            // Different spans of a trace may match different tags.
             Self::Tags(_) => false,
             Self::List(list) => {
                 let is_own_field = match &list.target {

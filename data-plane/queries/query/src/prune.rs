@@ -27,7 +27,7 @@ pub(crate) fn may_match_plan(
             let filter = list.filter.as_ref();
             filter.map_or(Ok(true), |filter| may_match_filter(opened, group, filter))
         }
-        // What is asked must not decide what is read: the index has values of spans that the caller must not know of.
+        // Prune by the label policy only. The index includes hidden spans, so pruning by the query would reveal their values.
         QueryPlan::Metrics(CompiledMetrics {
             access_filter: Some(seen),
             ..
@@ -80,7 +80,7 @@ fn may_match_spansets(
                 may_match_spansets(opened, group, left)?
                     || may_match_spansets(opened, group, right)?
             }
-            // Without any span on the left, the relation holds for none.
+            // A negated relation such as `!>` can match even if no span matches its left side.
             SpansetOp::Structural {
                 mode: StructuralOpMode::Unrelated,
                 ..
@@ -261,7 +261,7 @@ fn indexed_intrinsic(intrinsic: Intrinsic) -> Option<Stored> {
     }
 }
 
-/// Whether a stored value may equal the literal; numbers of different types are compared roughly.
+/// Whether a stored value may equal the literal. An integer is compared with a float by rounding it to `f64`.
 #[expect(
     clippy::cast_precision_loss,
     reason = "equal numbers stay equal when rounded"
@@ -270,7 +270,7 @@ fn may_equal(value: &Value, literal: &Static) -> bool {
     match (value, literal) {
         (Value::String(text), Static::String(expected)) => text == expected,
         (Value::Bool(flag), Static::Bool(expected)) => flag == expected,
-        // The index keeps OTLP's numbers for these two.
+        // The index stores status and kind as OTLP enum numbers.
         (Value::Int(code), Static::Status(expected)) => {
             u8::try_from(*code).is_ok_and(|code| Status::from_otlp(code) == *expected)
         }

@@ -86,7 +86,7 @@ impl QuerierClient {
         self.in_flight.load(Ordering::Relaxed) + self.missed.load(Ordering::Relaxed)
     }
 
-    /// Records a job that failed on this querier, or that a hedged duplicate finished first.
+    /// Records that a job failed on this querier, or that its hedged duplicate on another querier finished first.
     pub(crate) fn record_failed_or_slow_job(&self) {
         self.missed.fetch_add(1, Ordering::Relaxed);
     }
@@ -119,7 +119,7 @@ impl QuerierClient {
     }
 }
 
-/// Converts a querier's gRPC error to a query error. `Cancelled` counts as a querier failure, since this side is still waiting.
+/// Converts a querier's gRPC error to a query error. `Cancelled` counts as a querier failure, because the frontend did not cancel.
 pub(crate) fn error_from_status(status: Status) -> QueryError {
     match status.code() {
         tonic::Code::InvalidArgument => crate::InvalidRequest::message(status.message()).into(),

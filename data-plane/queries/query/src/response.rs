@@ -2,11 +2,11 @@
 
 use takt_wire::tempopb::TraceByIdMetrics;
 
-/// Lists why a result is partial, if the message has no field for that.
+/// Response header that lists why a result is partial, if the response message has no field for the reasons.
 pub const PARTIAL_HEADER: &str = "x-takt-partial";
-/// Lists warnings about the query.
+/// Response header that lists warnings about the query.
 pub const WARNING_HEADER: &str = "x-takt-warning";
-/// Contains the value of `page` that requests the next page.
+/// Response header with the token of the next page, which the client sends as the `page` parameter.
 pub const NEXT_PAGE_HEADER: &str = "x-takt-next-page";
 
 /// A response message with its metadata.
@@ -31,12 +31,12 @@ impl<T> QueryResponse<T> {
         }
     }
 
-    /// Appends the reasons for a partial result that the response does not have yet.
+    /// Appends `reasons` to `partial_reasons`, skipping duplicates.
     pub fn add_partial_reasons(&mut self, reasons: Vec<String>) {
         extend_unique(&mut self.partial_reasons, reasons);
     }
 
-    /// Appends the warnings that the response does not have yet.
+    /// Appends `warnings` to the response's warnings, skipping duplicates.
     pub fn add_warnings(&mut self, warnings: Vec<String>) {
         extend_unique(&mut self.warnings, warnings);
     }
@@ -50,7 +50,7 @@ pub struct EncodedTrace {
     pub partial_reasons: Vec<String>,
 }
 
-/// Appends the messages that `messages` does not contain yet.
+/// Appends `more` to `messages`, skipping duplicates.
 pub(crate) fn extend_unique(messages: &mut Vec<String>, more: Vec<String>) {
     for message in more {
         if !messages.contains(&message) {

@@ -51,7 +51,7 @@ pub struct Settings {
     pub memory_bytes: usize,
     /// Memory limit of one query, in bytes.
     pub query_memory_bytes: usize,
-    /// Addresses of the remote queriers that run jobs on stored spans. If empty, this process runs the jobs.
+    /// Addresses of the remote queriers that run jobs on stored spans. If empty, this process or its cluster peers run the jobs.
     pub queriers: Vec<String>,
     /// The bearer token that is sent to remote queriers.
     pub querier_token: Option<TokenSecret>,
@@ -69,7 +69,7 @@ pub struct TraceById {
     pub span_pruning_enabled: bool,
     /// Whether spans are pruned if the request does not specify it.
     pub span_pruning_enabled_by_default: bool,
-    /// Under a label policy, "not found" is delayed to a multiple of this time, so that timing does not reveal hidden traces.
+    /// Under a label policy, "not found" responses are delayed to a multiple of this time, so that timing does not reveal hidden traces.
     pub not_found_after: Duration,
 }
 

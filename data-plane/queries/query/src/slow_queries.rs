@@ -1,4 +1,4 @@
-//! The slowest queries of the last minutes, for `/status/queries` and `takt top`.
+//! Records the slowest queries of the last five minutes, for `/status/queries` and `takt top`.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -27,7 +27,7 @@ pub struct QuerySources {
     /// The blocks, latest end time first. For a lookup by trace ID, the stripes that may contain the trace.
     pub blocks: Vec<Arc<BlockMeta>>,
     pub(crate) partitions: IndexPartitionsByTenant,
-    /// The blocks whose rollups a service report has counted. It reads only their split traces.
+    /// The blocks that a service report has counted from their rollups. The report reads only the split traces of these blocks.
     pub(crate) rolled_up: HashSet<BlockKey>,
     pub trace: LiveTraceState,
     /// Warnings for the response that do not make it partial.
@@ -35,7 +35,7 @@ pub struct QuerySources {
 }
 
 impl QuerySources {
-    /// Returns the recent spans, and fetches those of other processes.
+    /// Returns the live segments, after fetching the spans of those that are in other processes.
     ///
     /// # Errors
     /// When the query runs out of memory.
@@ -65,11 +65,11 @@ impl QuerySources {
 
 /// Starts a query and lists its sources, after a limited wait for all acknowledged spans to become readable.
 ///
-/// The running query records what is missing from `window`. For a query about the trace `trace_id`, only the stripes that may contain the
-/// trace are listed.
+/// If data of `window` is unavailable, the returned query is marked as partial. If `trace_id` is set, lists only the stripes that may
+/// contain that trace.
 ///
 /// # Errors
-/// When the spans that a label policy shows do not fit in memory.
+/// When the spans that are visible under the caller's label policy do not fit in memory.
 pub async fn list_sources(
     context: &RequestContext,
     tenants: &[TenantId],
@@ -110,8 +110,8 @@ pub(crate) async fn list_sources_for_plan(
 
 /// Lists the sources of each tenant, without regard to the caller's label policy.
 ///
-/// Live segments are listed before blocks, so that spans flushed in between are never missed. A block whose segment is
-/// still listed is omitted.
+/// Live segments are listed before blocks, so that spans flushed in between are never missed. A block is omitted if the live
+/// segment from which it was written is still listed.
 pub(crate) async fn sources_by_tenant(
     context: &RequestContext,
     tenants: &[TenantId],
@@ -219,7 +219,7 @@ fn merge_sources(each: Vec<QuerySources>) -> QuerySources {
     for (at, mut sources) in each.into_iter().enumerate() {
         all.trace = sources.trace;
         all.warnings.append(&mut sources.warnings);
-        // A lane removes copies of a span within one tenant only.
+        // Give each tenant its own lane numbers, because a lane removes duplicate spans only within one tenant.
         for recent in &mut sources.recent {
             recent.lane = recent.lane * tenants + at;
         }

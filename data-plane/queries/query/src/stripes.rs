@@ -1,4 +1,4 @@
-//! Finds the stripes of blocks that a query has to read. A block without stripes counts as its only stripe.
+//! Finds the stripes of blocks that a query has to read. A block without stripes is treated as a single stripe.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -14,9 +14,9 @@ use takt_store_reader::{Error, IndexPartitions, StoreReader, TenantBlocks};
 use crate::error::QueryError;
 use crate::work::{QueryHandle, buffered_in_order};
 
-/// Number of concurrent requests for a few kilobytes each.
+/// Maximum number of concurrent small reads (a few kilobytes each) from the store.
 pub(crate) const SMALL_READS: usize = 256;
-/// Number of concurrent requests for trace filters, which have up to a few megabytes.
+/// Maximum number of concurrent reads of trace filters, which can be a few megabytes each.
 const FILTER_READS: usize = 8;
 /// Approximate size of a trace filter per trace, including the sampling decisions.
 const FILTER_PART_BYTES_PER_TRACE: u64 = 6;
@@ -29,7 +29,7 @@ pub(crate) fn lacks_trace_filter(meta: &BlockMeta) -> bool {
     !meta.has_trace_filter() && meta.block_format() == BlockFormat::Native
 }
 
-/// Returns the time range in which blocks without an index are searched for other parts of the traces of `time`.
+/// Returns `time` with a margin on both sides. Unindexed blocks in that range are searched for other parts of a trace.
 pub(crate) fn widen_by_one_hour(time: TimeRange) -> TimeRange {
     time.widen(TEMPO_MARGIN)
 }
@@ -57,7 +57,7 @@ impl IndexPartitionsByTenant {
     }
 }
 
-/// The stripes of some blocks, and the blocks whose stripes are unknown.
+/// The result of listing stripes: those that were found, and the blocks whose listing failed.
 #[derive(Debug, Default)]
 pub struct StripeListing {
     found: Vec<Arc<BlockMeta>>,
@@ -85,7 +85,7 @@ impl StripeListing {
     }
 }
 
-/// Returns the stripes for which `keep` is true, in the order of their blocks. `keep` must be true for their blocks too.
+/// Lists the stripes of `blocks` that `keep` accepts, in block order. A block that `keep` rejects is skipped with all of its stripes.
 pub async fn list_stripes(
     store: &StoreReader,
     blocks: &[Arc<BlockMeta>],
@@ -189,7 +189,7 @@ pub(crate) async fn locate_trace(
     let checks = std::mem::take(&mut stripes.found).into_iter().map(|meta| {
         let is_searched = is_searched(meta.block);
         let check = async move {
-            // Without its filter the stripe is opened, which reports the damage.
+            // If the filter cannot be read, keep the stripe. Opening the stripe later reports any damage.
             let may_hold = |it: Arc<BlockMeta>| it.may_contain(id);
             let is_kept = is_searched
                 || store

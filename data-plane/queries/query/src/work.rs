@@ -1,6 +1,6 @@
 //! The resources of queries: worker threads that tenants share fairly, memory, admission and deadlines.
 //!
-//! A query stops when its client goes away. CPU time is measured on the worker threads.
+//! A query stops when its client disconnects. CPU time is measured on the worker threads.
 
 mod fair_semaphore;
 mod memory;
@@ -53,7 +53,7 @@ impl WorkerPool {
         self.0.acquire(handle.query.memory.budget_handle()).await
     }
 
-    /// Runs `work` on a worker thread in this query's turn, and counts its CPU time. Dropping the future earlier cancels it.
+    /// Runs `work` on a worker thread once a permit is free, and counts its CPU time. Dropping the future before then cancels `work`.
     ///
     /// The work starts even if the future is not being polled. A streamed query does not poll its jobs while it builds a message;
     /// if they held permits meanwhile, the message would wait for a worker forever.
@@ -82,7 +82,7 @@ impl WorkerPool {
             .await
     }
 
-    /// Like [`spawn`](Self::spawn), but skips `work` if the query has ended. `work` should look at `handle` and give up early.
+    /// Like [`spawn`](Self::spawn), but skips `work` if the query has ended. `work` should check `should_continue` and stop early.
     pub async fn run<T: Send + 'static>(
         &self,
         handle: &QueryHandle,
@@ -156,7 +156,7 @@ struct QueryState {
     /// Bills the CPU time. `None` if usage is not metered, or is billed by the calling process.
     usage: Option<UsageRecorder>,
     ahead: Semaphore,
-    /// Jobs share this lock. A job that was short of memory takes it exclusively.
+    /// Every job holds this lock for reading. A job that ran out of memory holds it for writing, so that its retry runs alone.
     turns: RwLock<()>,
     cutoffs: Mutex<Arc<LargestKeptValues>>,
 }
@@ -258,10 +258,10 @@ impl QueryHandle {
         self.query.leases.lock().push(lease);
     }
 
-    /// Passes on the result of reading a block. If the block is unreadable, marks the query as partial and returns `None`.
+    /// Returns the value of a successful block read. If the block is unreadable, marks the query as partial and returns `None`.
     ///
     /// # Errors
-    /// When the query cannot go on for another reason.
+    /// When `result` is an error that does not concern the block, such as a cancellation.
     pub(crate) fn tolerate_block_error<T>(
         &self,
         block: BlockKey,
@@ -273,7 +273,7 @@ impl QueryHandle {
             .tolerate_block_error(block, result)
     }
 
-    /// Returns the cutoffs of the `compare()` result so far. They only fall, and never become empty again.
+    /// Returns each attribute's cutoff: the largest value that the `compare()` result can still keep. Cutoffs stay set, and only fall.
     pub(crate) fn largest_kept_values(&self) -> Arc<LargestKeptValues> {
         Arc::clone(&self.query.cutoffs.lock())
     }
@@ -282,7 +282,7 @@ impl QueryHandle {
         *self.query.cutoffs.lock() = Arc::new(cutoffs);
     }
 
-    /// Notes that a block cannot be read, so the result is partial.
+    /// Records that a block cannot be read, which marks the result as partial.
     pub(crate) fn record_skipped_block(&self, block: BlockKey, error: takt_store_reader::Error) {
         let _nothing = self.tolerate_block_error::<()>(block, Err(error.into()));
     }
@@ -302,7 +302,7 @@ impl QueryHandle {
     }
 }
 
-/// Owns a query. Dropping it cancels the query.
+/// The owner of a running query. Dropping it cancels the query.
 #[derive(Debug)]
 pub struct RunningQuery(QueryHandle);
 

@@ -17,7 +17,7 @@ use crate::work::buffered_in_order;
 #[derive(Debug, Default)]
 pub(super) struct CandidateStripes {
     covered: HashSet<BlockKey>,
-    /// Every matching trace has a span in one of these stripes, which are those of the most selective condition.
+    /// The stripes that satisfy the most selective condition. Every matching trace has a span in one of them.
     anchors: HashSet<StripeKey>,
     anchor_blocks: HashSet<BlockKey>,
     /// The stripes that satisfy all conditions.
@@ -25,7 +25,7 @@ pub(super) struct CandidateStripes {
 }
 
 impl CandidateStripes {
-    /// Looks up the values that the query requires, in the partitions of `blocks`. A partition that cannot be read is left out.
+    /// Looks up the values that the query requires, in the partitions of `blocks`. Blocks of unreadable partitions count as not covered.
     pub(super) async fn find(
         context: &RequestContext,
         plan: &QueryPlan,
@@ -104,7 +104,7 @@ impl CandidateStripes {
         }
     }
 
-    /// Whether the spans of a stripe can match without those of other stripes.
+    /// Whether a stripe may satisfy all of the query's conditions with its own spans alone.
     pub(super) fn may_match(&self, stripe: &BlockMeta) -> bool {
         !self.is_covered_by_index(stripe) || self.matches.contains(&stripe.stripe_key())
     }

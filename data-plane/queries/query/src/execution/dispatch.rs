@@ -22,7 +22,7 @@ use crate::remote::QuerierClient;
 use crate::settings::Settings;
 use crate::work::QueryHandle;
 
-/// Runs jobs on stored spans.
+/// Runs jobs on stored spans, locally or on other queriers, and caches their outputs.
 #[derive(Debug)]
 pub(crate) struct JobDispatcher {
     queriers: Vec<QuerierClient>,
@@ -81,7 +81,7 @@ impl JobDispatcher {
         handle: &QueryHandle,
     ) -> Result<JobOutput, QueryError> {
         let original = Arc::clone(&job.plan);
-        // Asked about its own steps, a block gives an answer that outlasts the window.
+        // Narrow the query to the steps that the block covers, so that the cached output stays usable when the time range moves.
         if let QueryPlan::Metrics(metrics) = &*original
             && let Some(narrow) = job.meta.takt.starts.and_then(|it| metrics.narrow_to(it))
         {
@@ -115,7 +115,7 @@ impl JobDispatcher {
         };
         if let Some(cached) = self.get_cached(context, &job, &key).await {
             self.metrics.job_cache_hits.inc();
-            // What was read once is not read again.
+            // A cache hit reads no data, so it reports no bytes, spans or traces.
             return Ok(JobOutput {
                 result: cached.result.clone(),
                 cost: QueryCost {
@@ -126,7 +126,7 @@ impl JobDispatcher {
         }
         let output = self.run_with_retries(context, &job, handle).await?;
         self.metrics.job_cache_misses.inc();
-        // The job may have skipped values that another query needs.
+        // Do not cache the output: the job may have skipped values above this query's `compare()` cutoffs, which another query needs.
         if !handle.largest_kept_values().is_empty() {
             return Ok(output);
         }
@@ -172,7 +172,7 @@ impl JobDispatcher {
         handle: &QueryHandle,
     ) -> Result<JobOutput, QueryError> {
         let mut left = context.settings().max_retries.max(1);
-        // What was dropped is where other queriers do not look.
+        // Run locally if the job reads dropped traces (queriers read only kept ones), or if its rollup is already in memory.
         let is_here = context.kept_or_dropped() == KeptOrDropped::Dropped || job.rollup.is_some();
         let mut at = self.least_loaded_querier(None).filter(|_| !is_here);
         if at.is_none()
@@ -209,7 +209,7 @@ impl JobDispatcher {
         job: &BlockJob,
         handle: &QueryHandle,
     ) -> Option<JobOutput> {
-        // The stripes of one block are spread over the processes.
+        // The key includes the stripe number, to spread the stripes of one block over the processes.
         let stripe = job.meta.stripe_id();
         let key = stripe.block.0.as_u128() ^ u128::from(stripe.number);
         let LocalOrPeer::Remote(peer, _) = context
@@ -318,7 +318,7 @@ fn job_cache_key(job: &BlockJob) -> Option<JobCacheKey> {
         QueryPlan::Search(search) => {
             is_within(search.window).then(|| format!("{:?} {}", search.options, search.text))
         }
-        // A native block has an index for most, and its columns are kept for the others.
+        // Tag lists of native blocks are not cached: the block's index serves most of them, and the column cache serves the rest.
         QueryPlan::List(list) if job.meta.block_format() != BlockFormat::Native => {
             is_within(list.window)
                 .then(|| format!("{:?} {:?} {}", list.target, list.limits, list.query))

@@ -25,7 +25,7 @@ use crate::work::{MemoryLease, QueryHandle, buffered_in_order};
 /// Number of split traces that one job assembles.
 pub(crate) const BATCH: usize = 512;
 
-/// Up to this many traces of a row group are read individually, so that each is cached separately for later queries.
+/// Maximum number of traces that are read one by one from a row group, so that each is cached separately for later queries.
 const MAX_SINGLE_READS: usize = 4;
 
 /// Number of sources read concurrently. Each may hold a row group in memory.
@@ -65,7 +65,7 @@ pub(super) async fn query_split_traces(
     context
         .workers()
         .run(handle, move |handle| {
-            // A rollup has counted each of these parts as if it were a whole trace.
+            // A rollup has counted each of its block's parts as a whole trace. Subtract those counts.
             let mut correction = PartialResult::empty(&plan);
             for (part, _) in parts.fragments.iter().zip(is_counted).filter(|it| it.1) {
                 correction.merge(negate_counts(job::evaluate_columns(
@@ -81,7 +81,7 @@ pub(super) async fn query_split_traces(
                 ..
             }) = &*plan
             {
-                // First: what must not be seen stands in for nothing that may.
+                // Remove hidden spans before duplicates. Otherwise a hidden copy could replace a visible span.
                 let rows = job::with_eval_context(TimeRange::ALL, None, handle, |scope| {
                     takt_engine::filter_spans(&whole, seen, scope)
                 })?;
@@ -156,7 +156,7 @@ pub(crate) async fn read_fragments(
         cost: QueryCost::default(),
         lease: handle.new_memory_lease(),
     };
-    // The oldest first: of copies, the one stays that was there before.
+    // Read the sources in order of arrival, because deduplication keeps the first copy of a span.
     let mut by_place: Vec<(SpanSourceId, Vec<TraceFingerprint>)> =
         by_place.into_iter().rev().collect();
     by_place.sort_by_key(|(place, _)| match &places[*place as usize] {

@@ -46,7 +46,7 @@ pub(crate) struct JobOutput {
     pub(crate) cost: QueryCost,
 }
 
-/// The work that a query or job did, for the metrics in the response.
+/// The amount of data that a query or job has read. Responses report it in their `metrics` field.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct QueryCost {
     pub(crate) bytes: u64,
@@ -70,7 +70,7 @@ impl std::ops::AddAssign for QueryCost {
 }
 
 impl JobOutput {
-    /// Returns the result of a job that counted the rollup of a block or stripe.
+    /// Returns the output of a job that computed `partials` from the rollup of a block or stripe.
     pub(crate) fn from_rollup(
         partials: Vec<PartialMetrics>,
         rollup: &EncodedRollup,
@@ -103,7 +103,7 @@ impl JobOutput {
 #[derive(Debug, Clone)]
 pub(crate) enum PartialResult {
     Search(Vec<TraceHit>),
-    /// One for each metrics query of the expression, from left to right.
+    /// One partial result for each metrics query of the expression, from left to right.
     Metrics(Vec<PartialMetrics>),
     List(TagListResult),
 }
@@ -213,7 +213,7 @@ pub(crate) fn evaluate_columns(
     Ok(found)
 }
 
-/// Returns a hit without spansets for each split trace in `parts` that matches here, regardless of the time range.
+/// Returns a hit without spansets for each split trace in `parts` that matches in `columns`, regardless of the time range.
 fn match_split_traces(
     plan: &QueryPlan,
     columns: &SpanColumns,
@@ -410,7 +410,7 @@ impl BlockJob {
             handle.new_memory_lease(),
         );
         let (mut rows, mut parts) = (RowSelector::All, Vec::new());
-        // Asking twice pays only where it may spare reading.
+        // Search the predicate columns first, unless that cannot save a read: the result columns are the same, or are cached.
         if let QueryPlan::Search(search) = &*self.plan
             && let decides = search.plan.predicate_columns()
             && decides != shows
@@ -461,7 +461,7 @@ impl BlockJob {
         Ok(JobOutput { result, cost })
     }
 
-    /// Runs a search on the predicate columns only. Returns the ordinals of the best traces, and hits for matching split traces.
+    /// Runs a search on the predicate columns only. Returns the ordinals of the top-ranked traces, and hits for matching split traces.
     fn select_traces(
         &self,
         columns: &SpanColumns,

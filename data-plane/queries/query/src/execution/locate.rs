@@ -1,4 +1,4 @@
-//! Locates the parts of a query's split traces (ADR 112). Partitions list them for indexed blocks; for other data, the query searches.
+//! Locates the parts of a query's split traces (ADR 112). Index partitions list them for indexed blocks; other data is searched.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::work::{QueryHandle, buffered_in_order};
 
 /// Memory needed per unindexed trace to find split traces: the trace's filter entry, and its entry in a sorted list.
 const BYTES_PER_NEW_TRACE: u64 = FILTER_BYTES_PER_TRACE + 8;
-/// New traces are compared with all indexed stripes if their filters fit in `trace_index_bytes` divided by this number.
+/// Unindexed traces are compared with all indexed stripes if the stripes' filters fit in `trace_index_bytes` divided by this number.
 const FULL_COMPARISON_DIVISOR: u64 = 4;
 
 const TOO_MANY_TRACES: &str = "some traces may be incomplete or have spans twice: the traces that are not indexed yet, or those around them, exceed `query.trace_index_bytes`";
@@ -39,7 +39,7 @@ pub(crate) struct SplitTraceLocator {
     window: TimeRange,
     live: Vec<RecentSegment>,
     blocks: HashMap<BlockKey, Arc<BlockMeta>>,
-    /// The tenant's index partitions. `None` for a query of several tenants, whose partitions are not compared.
+    /// The tenant's index partitions. `None` for a query of several tenants, which treats all blocks as unindexed.
     index: Option<(TenantId, Arc<IndexPartitions>)>,
     pub(crate) sources: SpanSourceTable,
     /// The partitions that could not be read. The caller must start again without them, or mark the result as partial.
@@ -137,7 +137,7 @@ impl SplitTraceLocator {
         Box::pin(self.add_sources(traces.collect())).await
     }
 
-    /// Returns the split traces with a part in live segments or in unindexed blocks. Marks the result as partial if it may miss some.
+    /// Finds the split traces with a part in live segments or unindexed blocks. Marks the result as partial if the search was incomplete.
     ///
     /// # Errors
     /// When the query is cancelled or runs out of memory.
@@ -217,7 +217,7 @@ impl SplitTraceLocator {
         let window = self.window;
         let mut blocks = Vec::from_iter(self.blocks.values().cloned());
         blocks.retain(|meta| match self.scope {
-            // A duplicate starts when its original does.
+            // A duplicate span has the same start time as the original, so both are in the time range or neither is.
             SplitScope::Duplicated => meta.may_have_spans_in(window),
             SplitScope::All => {
                 meta.has_trace_filter()
@@ -256,7 +256,7 @@ impl SplitTraceLocator {
                 .map_or(TOO_MANY_FEDERATED, |_| TOO_MANY_TRACES);
             handle.mark_partial(reason.to_owned());
         }
-        // Live spans arrived after the indexed ones.
+        // Treat the live spans as having arrived after all indexed spans.
         let newest = indexed
             .iter()
             .filter_map(|it| it.takt.arrived)
@@ -326,7 +326,7 @@ impl SplitTraceLocator {
         traces.into_iter().map(complete).collect()
     }
 
-    /// Whether all sources are chunks of one open segment, which never has a span twice.
+    /// Whether all sources are chunks of the same open (not yet flushed) live segment, which never contains duplicate spans.
     fn is_one_open_segment(&self, sources: &[SpanSourceId]) -> bool {
         let lane = |id: &SpanSourceId| match &self.sources.sources()[*id as usize] {
             SpanSource::Live(segment) if segment.block().is_none() => Some(segment.lane),
@@ -346,7 +346,7 @@ fn live_traces(
     let hints = match &segment.location {
         _ if !needs_hints => SplitHints::default(),
         SegmentLocation::Local(segment) => SplitHints::from_spans(segment.columns()),
-        // A process of an earlier release sends no hints.
+        // A process of an earlier release sends no hints. Assume that its traces can have parts at any time.
         SegmentLocation::Remote(remote) => (remote.split_hints.as_deref().cloned())
             .unwrap_or_else(|| SplitHints::new([TimeRange::ALL], filter.clone())),
     };

@@ -1,6 +1,6 @@
 //! Reads single row groups and live segments of a query, for callers that take a sample.
 //!
-//! Each is evaluated on its own, so split traces are not assembled.
+//! Each row group or segment is evaluated on its own, so split traces are not assembled.
 
 use std::sync::Arc;
 
@@ -45,13 +45,13 @@ impl RowGroup {
         match context.store().open_cached(&self.meta).await {
             Ok(opened) if number < opened.group_count() => opened.group_span_count(number).into(),
             Ok(_) => 0,
-            // The job reports an unreadable block.
+            // The job that reads this row group reports the error.
             Err(_) => self.estimated_spans(),
         }
     }
 }
 
-/// Yields the result of a source, and its number of stored spans.
+/// A read that yields the output of one source and its number of stored spans (0 for a live segment).
 type PendingRead = BoxFuture<'static, Result<(JobOutput, u64), QueryError>>;
 
 impl QueryExecution {
@@ -76,8 +76,8 @@ impl QueryExecution {
         groups
     }
 
-    /// Calls `visit` with the result of each row group, in order. An unreadable one is empty, and makes the query partial.
-    /// Returns the number of spans in the row groups.
+    /// Calls `visit` with the result of each row group, in order, and returns the number of spans in them. An unreadable row group
+    /// has an empty result, and marks the query as partial.
     pub(crate) async fn read_row_groups(
         &mut self,
         groups: &[RowGroup],

@@ -1,7 +1,7 @@
-//! Decides which stripes a query reads, and hands them out newest first.
+//! Decides which stripes a query reads, and schedules them newest first.
 //!
-//! A block is *expanded* when the query reaches it: its stripes, its split traces and its rollup are read then. A search that ends
-//! early therefore costs the same, however many older blocks there are.
+//! A block is *expanded* when the query reaches it: the schedule then reads its list of stripes, its split traces and its rollup. The
+//! cost of a search that ends early therefore does not depend on the number of older blocks.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
@@ -28,7 +28,7 @@ const MAX_BATCH: usize = 256;
 /// Approximate memory limit for the rollups and split traces of one batch of blocks.
 const MAX_BATCH_BYTES: u64 = 32 << 20;
 
-/// A query and its data sources, before planning.
+/// The query and the data sources from which a schedule is built.
 #[derive(Debug, Clone)]
 pub(super) struct ScheduleInput {
     pub(super) context: RequestContext,
@@ -147,14 +147,14 @@ impl ScanSchedule {
             plan.window(),
             self.splits.blocks_with_split_traces(self.sources()),
         );
-        // The time range can lie between the parts of a trace.
+        // A block outside the time range is still needed if the range may lie between the parts of one of its split traces.
         let reaches_window = move |meta: &BlockMeta| {
             let mut times = self.locator.listed_times(meta);
             plan.selects_traces_by_time()
                 && (with_splits.contains(&meta.key())
                     || times.any(|it| window.overlaps(it.start, it.end)))
         };
-        // A trace can match outside the time range and reach into it. Its blocks within the range must then be visited to find it.
+        // A split trace can match in a part outside the time range. To find it, also visit the non-matching blocks within the range.
         let may_match = |meta: &BlockMeta| self.candidates.may_match_rarest_clause(meta);
         let may_match_outside = plan.split_scope() == SplitScope::All
             && all.iter().any(|it| !it.is_within(window) && may_match(it));
@@ -191,7 +191,7 @@ impl ScanSchedule {
         block.is_some_and(|block| task.is_none_or(|task| block.end >= task.meta.end))
     }
 
-    /// Returns the latest end of the traces that no started task covers.
+    /// Returns the latest end time of the blocks and stripes whose tasks have not started.
     pub(super) fn newest_unread_time(&self) -> Option<UnixNano> {
         let block = self.unexpanded.front().map(|meta| meta.end);
         block.max(self.ready.last().map(|task| task.meta.end))
@@ -291,7 +291,7 @@ impl ScanSchedule {
         stripes.retain(|meta| plan.may_match_in(meta) || plan.selects_traces_by_time());
         let ids = Vec::from_iter(stripes.iter().map(|meta| self.locator.sources.add(meta)));
         let countable = stripes.iter().zip(&ids).filter(|(meta, id)| {
-            // The rollup of a stripe has no detail.
+            // Fine buckets need the detail part of a rollup, which only block-level rollups have.
             plan.plans_for_rollups(meta).is_some()
                 && !plan.uses_fine_buckets()
                 && !self.splits.has_split_traces_in(**id)
@@ -314,7 +314,7 @@ impl ScanSchedule {
         }
     }
 
-    /// Returns the next task with the traces that it must leave out, unless blocks [must be expanded](Self::needs_more_tasks) first.
+    /// Returns the next task and the traces to skip. `None` if none is left, or blocks [must be expanded](Self::needs_more_tasks) first.
     pub(super) fn next_task(&mut self) -> Option<(ScanTask, Vec<TraceFingerprint>)> {
         if self.needs_more_tasks() {
             return None;
@@ -332,7 +332,7 @@ impl ScanSchedule {
         self.splits.take(source, &mut self.new_splits)
     }
 
-    /// Returns the traces that have been left out of a scan since the last call. The query must evaluate them as a whole.
+    /// Returns the split traces that scans have started to skip since the last call. The query must evaluate each as a whole.
     pub(super) fn take_new_split_traces(&mut self) -> Vec<SplitTraceSources> {
         std::mem::take(&mut self.new_splits)
     }
@@ -345,7 +345,7 @@ impl ScanSchedule {
         })
     }
 
-    /// Returns the live segments, and the stripes of `found_in`.
+    /// Returns all live segments, and the stripes whose IDs are in `found_in`.
     pub(super) fn sources_for_hits(&self, found_in: &HashSet<SpanSourceId>) -> Vec<SpanSource> {
         let sources = (0..).zip(self.sources().sources());
         let sources = sources
@@ -353,7 +353,7 @@ impl ScanSchedule {
         sources.map(|(_, source)| source.clone()).collect()
     }
 
-    /// Returns the bytes of memory held, roughly.
+    /// Returns the approximate memory used, in bytes.
     pub(super) fn memory(&self) -> usize {
         let rollups = self.ready.iter().map(|task| match &task.work {
             ScanAction::Rollup(rollup) => rollup.size(),

@@ -10,10 +10,10 @@ use crate::stripes::TraceFingerprint;
 /// A trace and all sources that have a part of it.
 pub(crate) type SplitTraceSources = (TraceFingerprint, Vec<SpanSourceId>);
 
-/// The split traces that a query knows. All of a source's split traces must be added before that source is scanned.
+/// The split traces that a query has found so far. All of a source's split traces must be added before that source is scanned.
 #[derive(Debug, Default)]
 pub(super) struct SplitTraceTracker {
-    /// The sources of each split trace, until the query reaches the first of them.
+    /// The sources of each split trace. An entry is removed when the query reaches the first of its sources.
     pending: HashMap<TraceFingerprint, Vec<SpanSourceId>>,
     taken: HashSet<TraceFingerprint>,
     /// The split traces of each source that the query has not reached yet.
@@ -44,7 +44,7 @@ impl SplitTraceTracker {
         stripes.map(|meta| meta.key()).collect()
     }
 
-    /// Returns the sorted traces that the scan of `source` must skip. Appends the traces that are returned for the first time to `new`.
+    /// Returns the sorted traces that the scan of `source` must skip. Also appends those that no earlier call returned to `new`.
     pub(super) fn take(
         &mut self,
         source: SpanSourceId,
@@ -59,7 +59,7 @@ impl SplitTraceTracker {
         skip
     }
 
-    /// Returns the bytes of memory held, roughly.
+    /// Returns the approximate memory used, in bytes.
     pub(super) fn memory(&self) -> usize {
         100 * self.pending.len() + 40 * self.taken.len()
     }

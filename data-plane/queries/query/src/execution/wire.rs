@@ -167,7 +167,7 @@ fn decode_metrics_plan(metrics: &proto::MetricsQuestion) -> Result<QueryPlan, Qu
         step: metrics.step,
     };
     let exemplars = metrics.exemplars as usize;
-    // Who asks has applied the hint, and may want more for a job of a few steps.
+    // The frontend has already applied the `exemplars` hint, and may have raised the count for a job with a narrowed time range.
     let options = MetricsOptions {
         exemplars,
         ..plan::metrics_options(&query, exemplars, metrics.max_groups as usize)
@@ -225,7 +225,7 @@ fn decode_tag_list_plan(message: proto::ListQuestion) -> Result<QueryPlan, Query
     Ok(QueryPlan::List(list))
 }
 
-/// Returns the number of empty entries that follow the partials in a response.
+/// Returns the number of empty entries that follow the partial metrics in a response: 1 if the query uses fine buckets, otherwise 0.
 ///
 /// Earlier releases ignore the `precise` hint and number their buckets differently. The extra entry makes a frontend reject a response
 /// unless both processes know the hint, instead of misreading the buckets.

@@ -32,7 +32,7 @@ struct SemaphoreState {
 }
 
 type GrantCallback = Mutex<Option<Box<dyn FnOnce(WorkerPermit) + Send>>>;
-/// A request in a queue. It is void once its [`WaitGuard`] is dropped.
+/// A queued request for a permit. The request is withdrawn when its [`WaitGuard`] is dropped.
 type Waiter = Weak<GrantCallback>;
 
 /// Withdraws a queued request for a permit on drop.
@@ -71,7 +71,7 @@ impl FairSemaphore {
         }
     }
 
-    /// Waits for a permit. The caller must keep polling, because the permit is held from the moment that it is granted.
+    /// Waits for a permit. The caller must keep polling the future, because a granted permit stays in use even if it is not collected.
     pub(super) async fn acquire(&self, budget: &TenantBudgetHandle) -> WorkerPermit {
         let (grant, granted) = oneshot::channel();
         let _request = self.acquire_with_callback(budget, move |turn| drop(grant.send(turn)));

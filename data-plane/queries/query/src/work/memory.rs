@@ -32,7 +32,7 @@ const MAX_WAIT: Duration = Duration::from_secs(5);
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
 const MAX_PAUSE: Duration = Duration::from_millis(250);
 
-/// Spaces out the attempts to get memory.
+/// Exponential backoff, with a deadline, between attempts to reserve memory.
 pub(super) struct MemoryWait {
     deadline: Instant,
     pause: Duration,
@@ -133,10 +133,10 @@ impl MemoryLease {
             return Ok(());
         };
         let Some(own) = &mut self.own else {
-            // Without figures, which would tell how much there is.
+            // The error contains no sizes, because they would reveal the amount of hidden data.
             return self.share.grow(more).map_err(|_| QueryError::OutOfMemory);
         };
-        // Its own bound first: what no query may take does not pass by waiting.
+        // Check the per-query limit first: unlike a shortage of shared memory, waiting cannot fix that error.
         if let Err(BudgetExhausted { limit, .. }) = own.grow(more) {
             return Err(QueryError::QueryTooLarge(limit));
         }

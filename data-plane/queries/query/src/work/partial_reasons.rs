@@ -41,7 +41,7 @@ impl PartialResultReasons {
         self.unlisted.insert(block, reason);
     }
 
-    /// Passes on the result of reading a block. If the block is unreadable, records the error and returns `None`.
+    /// Returns the value of a successful block read. If the block is unreadable, records the error and returns `None`.
     pub(super) fn tolerate_block_error<T>(
         &mut self,
         block: BlockKey,
