@@ -123,8 +123,8 @@ impl ReadCaches {
             .max_capacity(bytes / 8)
             .weigher(|_, part: &CachedIndexPart| cache_weight(part.memory()))
             .build();
-        // What was asked last is asked again soonest: a dashboard, a search made narrower. Counting how
-        // often would keep yesterday's columns and turn today's away.
+        // Use LRU, because the latest queries are the most likely to be repeated, as by a dashboard or a refined search.
+        // The default frequency-based policy would keep yesterday's columns and reject today's.
         let columns = Cache::builder()
             .eviction_policy(EvictionPolicy::lru())
             .max_capacity(bytes - bytes / 4 - bytes / 8 - bytes / 64)

@@ -1,9 +1,9 @@
 //! Lists the blocks of each tenant. A list is loaded on first use, and then kept up to date.
 //!
-//! Besides its blocks, a tenant has an *index* and *changes*. The index is one object with the metadata of all blocks that existed
-//! when it was written. Each change is created once, and records which blocks replaced which. A reader therefore needs only the index,
-//! one listing of newer objects, and their metadata. A block from a journal is active as soon as its `meta.json` exists. A block that
-//! replaces others becomes active through a change, which removes the replaced blocks at the same moment.
+//! Besides its blocks, a tenant has a *catalogue index* and *change records*. The index is one object with the metadata of all blocks
+//! that existed when it was written. A change record is immutable, and states which blocks replaced which. A reader therefore needs
+//! only the index, a listing of newer objects, and their metadata. A block of new spans is active as soon as its `meta.json` exists.
+//! A block that replaces others becomes active through a change record, which removes the replaced blocks at the same moment.
 //!
 //! Start reading at [`CatalogueReader::blocks`].
 
@@ -160,7 +160,7 @@ impl CatalogueReader {
         let polled = entry.poll(&self.store, tenant).await;
         match &polled {
             Ok(()) => {
-                // Reinsert the entry to update its weight, unless it was evicted: it may then lack blocks that were added since.
+                // Reinsert the entry to update its cache weight. Skip an evicted entry, which may lack blocks that were added since.
                 let slot = self.tenants.entry_by_ref(tenant);
                 slot.and_compute_with(|cached| match cached {
                     Some(cached) if Arc::ptr_eq(cached.value(), entry) => {
@@ -176,7 +176,7 @@ impl CatalogueReader {
         polled
     }
 
-    /// Returns the recent updates to a tenant's blocks, which another process may lack if its list is up to [`Settings::poll`] old.
+    /// Returns the recent updates to a tenant's blocks, which other processes may lack for up to [`Settings::poll`].
     #[must_use]
     pub fn recent_delta(&self, tenant: &TenantId) -> CatalogueDelta {
         let changes = self
@@ -202,7 +202,7 @@ impl CatalogueReader {
         self.recent.lock().outdated += 1;
     }
 
-    /// Marks all lists as stale if a redaction has finished since the last call, so that no query reads its deleted blocks from a cache.
+    /// Marks all block lists as stale if `finished_at` is a new redaction, so that no query reads its deleted blocks from a cache.
     pub fn observe_redaction(&self, finished_at: UnixNano) {
         let mut recent = self.recent.lock();
         if finished_at > recent.redacted_at {

@@ -1,7 +1,7 @@
 //! Reads the columns of a row group through the column cache.
 //!
-//! A cache entry has exactly the columns that one query named, so a repeated query uses it without copying. A query that names other
-//! columns gets a new entry. It copies the columns that existing entries have, and fetches and decodes only the rest.
+//! A cache entry has exactly the columns that one query requested, so a repeated query uses it without copying. A query for other
+//! columns gets a new entry: the reader copies the columns that existing entries have, and fetches and decodes only the rest.
 
 use std::sync::Arc;
 
@@ -82,7 +82,7 @@ impl StoreReader {
         {
             let stripe = opened.meta().stripe_key();
             for earlier in self.caches.record_column_set((stripe.clone(), group), set) {
-                // Skip entries that cannot help, because a lookup delays their eviction.
+                // Skip entries without a reusable column, because a lookup would delay their eviction.
                 if plan.reusable_columns(&earlier).is_empty() {
                     continue;
                 }
@@ -95,7 +95,7 @@ impl StoreReader {
         plan
     }
 
-    /// Fetches and decodes the columns that `plan` lacks, and adds the columns that it reuses. Does not cache the result.
+    /// Fetches and decodes the missing columns of `plan`, and adds its reused columns from the cache. Does not cache the result.
     pub(crate) async fn read_planned<F>(
         &self,
         opened: &Arc<BlockReader>,

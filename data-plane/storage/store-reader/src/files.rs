@@ -23,7 +23,7 @@ impl LocalDirectory {
         Ok(Self { path, id })
     }
 
-    /// Fails if the path now refers to another directory, as after an unmount, when new blocks would go to the wrong disk.
+    /// Fails if the path now refers to another directory, as after an unmount. New blocks would otherwise go to the wrong disk.
     pub fn ensure_not_replaced(&self) -> Result<(), Error> {
         let source = match file_id(&self.path) {
             Ok(id) if id == self.id => return Ok(()),

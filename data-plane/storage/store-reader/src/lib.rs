@@ -7,7 +7,7 @@
 //!   complete. Tempo's blocks are read in place.
 //! - [`CatalogueReader`] loads a tenant's list of blocks on first use.
 //! - [`IndexPartitions`] index blocks, so that a query finds a trace or a value without opening them.
-//! - [`splits`] finds the traces that are stored in several places.
+//! - [`splits`] finds the traces whose spans are spread over several stripes or live segments.
 //! - A read fetches only the bytes that a query needs, and merges nearby ranges into one request.
 //! - Caches have a size limit, and can have [shared] caches behind them.
 //!
@@ -320,7 +320,7 @@ impl StoreReader {
         self.metrics.record_read(bytes.len());
         Ok(match BlockMeta::from_json(&bytes) {
             Err(_) if bytes == block_tombstone_json(tenant, block) => StoredMeta::Void,
-            // Reads would look for the block's objects in the directory that the metadata names.
+            // Reject a mismatch, because reads would look for the block's objects in the directory that the metadata names.
             Ok(meta) if meta.tenant != *tenant || meta.block != block => {
                 StoredMeta::Unreadable(format!(
                     "the block's metadata belongs to a different block, `{}/{}`",

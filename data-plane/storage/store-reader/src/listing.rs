@@ -30,7 +30,7 @@ pub struct ObjectListing {
     pub objects: BTreeMap<BlockId, UnixNano>,
     /// For each block, the names of its objects other than `meta.json`, `data.parquet` and `index`.
     pub others: BTreeMap<BlockId, Vec<String>>,
-    /// Blocks that Tempo treats as merged or deleted.
+    /// Blocks that Tempo treats as merged or deleted, because they have a `meta.compacted.json`.
     pub compacted: BTreeSet<BlockId>,
     /// Whether the listing found Tempo's tenant index, the file in which Tempo lists the tenant's blocks.
     pub has_tenant_index: bool,
@@ -103,8 +103,8 @@ impl StoreReader {
 
     /// Lists the blocks and change records that are newer than the catalogue `index`, and all partitions. May include older ones.
     ///
-    /// Change records are kept for a day, and a large tenant has thousands. They sort between the blocks and the partitions, so it
-    /// takes two requests to skip them.
+    /// Change records are kept for a day, and a large tenant has thousands. They sort between the blocks and the partitions, so
+    /// skipping the old records takes two listings: one of the blocks, and one that starts after those records.
     pub(crate) async fn list_objects_since(
         &self,
         tenant: &TenantId,
@@ -157,7 +157,7 @@ impl ObjectListing {
         both.is_some_and(|(read, listed)| listed.as_secs() > read.as_secs())
     }
 
-    /// Whether the listing shows that Tempo may also write to this tenant. Tempo's merges leave no change records.
+    /// Whether Tempo may also write to this tenant. Polls must then list all objects, because Tempo's merges leave no change records.
     pub(crate) fn is_shared_with_tempo(&self) -> bool {
         self.has_tenant_index
             || self

@@ -19,7 +19,7 @@ use crate::{Error, StoreReader, object_error};
 
 /// Maximum number of hash buckets of a partition that one request reads (about 3 MB).
 const SCAN_BUCKETS: u64 = 2048;
-/// A range of hash buckets is fetched in one request if a lookup needs more than one in this many of its buckets.
+/// A range of hash buckets is fetched as a whole if it has fewer than this many buckets for each one that a lookup needs.
 const MAX_SCAN_RATIO: u64 = 8;
 const CONCURRENT_LOOKUPS: usize = 32;
 const CONCURRENT_SCANS: usize = 4;
@@ -59,9 +59,9 @@ impl StoreReader {
 }
 
 impl PartitionReader<'_> {
-    /// Finds the stripes that `run` lists for `hashes`, comparing the first `bits` bits. Returns (truncated hash, stripe) pairs.
+    /// Looks up the first `bits` bits of each hash in the sorted run `run`. Returns pairs of a truncated hash and a matching stripe.
     ///
-    /// A hash usually takes one request. Many hashes share requests.
+    /// A single hash usually takes one request. If there are many hashes, those in nearby buckets share requests.
     ///
     /// # Errors
     /// When the run is unreadable or damaged.

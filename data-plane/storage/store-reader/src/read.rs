@@ -31,7 +31,7 @@ impl StoreReader {
     /// When the block is damaged ([`Error::Block`]), or cannot be read.
     pub async fn verify_block(&self, meta: &BlockMeta) -> Result<(), Error> {
         let store = self.uncached();
-        // Nothing reads the index of Tempo's formats.
+        // Only native blocks use their `index` object.
         let is_native = meta.block_format() == BlockFormat::Native;
         let index = is_native.then_some((INDEX, meta.takt.index_size));
         for (object, expected) in [(DATA, meta.size)].into_iter().chain(index) {
@@ -44,7 +44,7 @@ impl StoreReader {
         let is_intact = meta.takt.crc.is_some() && store.data_crc(meta).await? == meta.takt.crc;
         for stripe in &stripes {
             let opened = Box::pin(store.verify_index(stripe)).await?;
-            // The checksums of the pages locate the damage.
+            // Unless the whole object's checksum matched, decode each row group, whose page checksums locate any damage.
             for group in (0..opened.group_count()).filter(|_| !is_intact) {
                 store.read_row_group(&opened, group).await?;
             }
@@ -60,11 +60,11 @@ impl StoreReader {
         if meta.block_format() != BlockFormat::Native {
             self.verify_blooms(&opened).await?;
         }
-        // A damaged rollup is no reason to quarantine the block, because queries then read the spans.
+        // Verify the trace filter but not the rollup. Queries read the spans if a rollup is damaged, so it needs no quarantine.
         if let Some(stripe) = &meta.takt.stripe {
             self.read_extent(meta, stripe.filter).await?;
         }
-        // Opening a block does not read its trace summaries.
+        // Verify the trace summaries separately, because opening a block does not read them.
         let reader = Arc::clone(&opened);
         let heads = move || {
             let index = reader.as_native().filter(|it| it.trace_count() > 0);
@@ -161,7 +161,7 @@ impl StoreReader {
             let spans = self
                 .read_uncached(&opened, of_group[0].1.group, projection, rows)
                 .await?;
-            // Tempo's formats also return the traces between the requested ones.
+            // A read of Tempo's formats also returns the traces between the requested ones, so filter those out.
             let requested = of_group.iter().filter_map(|(id, _)| spans.traces.find(*id));
             parts.push(match spans.traces.len() > of_group.len() {
                 true => reorder::select_traces(&spans, &Vec::from_iter(requested)),
@@ -333,7 +333,7 @@ impl StoreReader {
             Ok(all) => !ranges.iter().zip(all).all(is_whole),
             Err(error) => matches!(error, object_store::Error::Generic { .. }),
         };
-        // Each store has its own error for a range beyond the end of an object, and some just return fewer bytes.
+        // Check the length to detect a truncated object: stores report a range past the end with different errors, or as a short read.
         let length = || timeout(LENGTH_CHECK_TIMEOUT, self.verify_length(meta, DATA, size));
         if is_in_doubt && let Ok(Err(damaged @ Error::Block { .. })) = length().await {
             return Err(damaged);

@@ -33,7 +33,7 @@ const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 const IO_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often the client reconnects, to resolve host names again and to get the current master from Sentinel.
 const RECONNECT_EVERY: Duration = Duration::from_secs(60);
-/// Number of random keys that a health check requests concurrently. One response in time passes the check.
+/// Number of random keys that a health check requests concurrently. The check passes if any response arrives in time.
 const PROBES: usize = 8;
 const ATTEMPTS: usize = 3;
 /// Maximum total size of the queued cache writes. Further writes are dropped.
@@ -239,7 +239,7 @@ impl RemoteCache {
             CacheServers::Redis(redis) => redis.connect().await?,
             CacheServers::Memcached(addresses) => memcached::connect(addresses).await?,
         };
-        // One that accepts connections may hang all the same.
+        // A server can accept connections and still not respond to requests.
         self.probe(&*client).await?;
         Ok(client)
     }

@@ -1,8 +1,8 @@
 //! Finds split traces: traces whose spans are spread over several stripes or live segments (ADR 112).
 //!
-//! One [search](StoreReader::find_split_traces) compares *new* traces with each other and with the indexed blocks. The index job
-//! stores its result in the partition that it writes. Queries, retention and redaction [read these lists](StoreReader::read_split_lists),
-//! and run the same search for the data that is not indexed yet.
+//! One [search](StoreReader::find_split_traces) compares *new* (not yet indexed) traces with each other and with the indexed blocks.
+//! The index job stores the result as lists in the partition that it writes. Queries, retention and redaction
+//! [read these lists](StoreReader::read_split_lists), and run the same search for the data that is not indexed yet.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -27,7 +27,7 @@ const LOOKUP_BYTES: u64 = 4 << 10;
 /// New traces are also compared with the stripes that arrived up to this long after them. Blocks are not indexed in order of
 /// arrival, so such a stripe may have been indexed without being compared with the new traces.
 const LATER_ARRIVALS: Duration = Duration::from_hours(1);
-/// Blocks without a trace filter or an index, such as Tempo's, are searched only for the parts of a trace within this time.
+/// How far before and after a trace Takt searches for its other parts in blocks without a trace filter or index, such as Tempo's.
 pub const TEMPO_MARGIN: Duration = Duration::from_hours(1);
 const CONCURRENT_READS: usize = 32;
 /// If a batch of lookups reads more bytes than this, it reads only two partitions at a time, to limit memory use.
@@ -146,7 +146,7 @@ impl StoreReader {
         let filter = self.read_trace_filter(&stripe).await?;
         let hints = stripe.takt.split_hints.clone().unwrap_or_else(|| {
             let times = stripe.time_ranges().chain(stripe.future_starts());
-            // Tempo's blocks are compared only with their own time.
+            // Treat all traces as rootless, except in Tempo's blocks, which are compared only with stripes that are close in time.
             let rootless = (!stripe.is_written_by_tempo()).then(|| filter.clone());
             SplitHints::new(times, rootless.unwrap_or_default())
         });
@@ -160,8 +160,8 @@ impl StoreReader {
 
     /// Finds the traces of `search.new` that occur in more than one of its entries, or also in an indexed block.
     ///
-    /// All new traces are compared with the stripes that are close in time. Only outliers and rootless traces are looked up in the
-    /// partitions, so the cost depends little on the size of the tenant.
+    /// All new traces are compared with the stripes that are close in time. Only very long or late traces (outliers) and rootless
+    /// traces are looked up in the partitions, so the cost depends little on the size of the tenant.
     pub async fn find_split_traces(&self, search: SplitSearch<'_>) -> FoundSplits {
         let filters = Vec::from_iter(search.new.iter().map(|it| it.filter.clone()));
         let matcher = Arc::new(takt_kit::blocking(move || TraceMatcher::new(&filters)).await);
@@ -300,7 +300,7 @@ impl<'a> SplitFinder<'a> {
                 .map(|it| &it.rootless)
                 .filter(|_| self.search.scope == SplitScope::All),
         );
-        // A late root can have children in any block since its start.
+        // A root span that arrives late can have children in any block that has spans since the root's start time.
         let start = hints().filter_map(|it| it.first_outlier).min();
         let since = start.map(|start| {
             TimeRange {

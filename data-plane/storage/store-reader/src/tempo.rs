@@ -34,7 +34,7 @@ impl StoreReader {
         let (object, missed) = self
             .read_through_shared_cache(&self.shared, key, self.read_bloom_filter(meta, &name))
             .await?;
-        // Without a usable bloom filter, the caller opens the block. `verify` reports the damage.
+        // Without a usable bloom filter, the caller opens the block. `verify_block` reports the damage.
         let Ok(may) = bloom::may_contain(&object, trace) else {
             return Ok(true);
         };

@@ -47,8 +47,8 @@ impl Store {
         Err(Error::BlockExists(meta.block))
     }
 
-    /// Prevents an unfinished block from ever being finished, by storing a marker (a *void*) in place of its metadata.
-    /// Returns false if the block already exists.
+    /// Prevents an unfinished block from ever being finished, by storing a tombstone in place of its metadata.
+    /// Returns false if the block is already finished.
     ///
     /// # Errors
     /// When the store is unreachable. The call is safe to retry.
@@ -74,7 +74,7 @@ impl Store {
             .await
     }
 
-    /// Deletes a block's metadata, which hides the block, and then its spans. [`clean_up`](crate::Catalogue::clean_up) deletes Tempo's bloom filters.
+    /// Deletes a block's metadata, which hides it, then its spans. [`clean_up`](crate::Catalogue::clean_up) deletes its Tempo bloom filters.
     ///
     /// # Errors
     /// When an object cannot be deleted. A retry continues the deletion.
@@ -99,13 +99,13 @@ impl Store {
         for object in self.deletable_objects(&dir, objects) {
             self.delete(&object).await?;
         }
-        // No write for this tenant is in progress any more.
+        // Temporary files of any age can be deleted, because all writes for this tenant have ended.
         self.delete_temp_files(tenant, Duration::ZERO).await?;
         Ok(())
     }
 
-    /// Deletes the temporary files of local writes that are unfinished and older than `age`. The client does not list these files.
-    /// Returns the partitions that still have a temporary file.
+    /// Deletes the temporary files, at least `age` old, that unfinished writes left in a local store. Object listings omit them.
+    /// Returns the index partitions that still have a temporary file.
     pub(crate) async fn delete_temp_files(
         &self,
         tenant: &TenantId,

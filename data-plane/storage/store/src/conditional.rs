@@ -1,4 +1,4 @@
-//! Finds out whether a store supports conditional writes ("create if absent"). Takt needs them to store a block.
+//! Tests whether a store supports conditional writes ("create if absent"). Takt needs them to store a block.
 
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutPayload};
@@ -35,7 +35,7 @@ impl ConditionalWriteSupport {
             })
         };
         match attempt().await? {
-            // An outage may have begun between the two writes.
+            // Try again, because the cause may be an outage that began between the two writes.
             Self::Rejected(_) => attempt().await,
             found => Ok(found),
         }
@@ -71,7 +71,7 @@ impl ConditionalWriteSupport {
 }
 
 impl Store {
-    /// Tests conditional writes on the object that [`Store::read_store_time`] also writes.
+    /// Tests whether the store supports conditional writes. Overwrites the clock object of [`Store::read_store_time`].
     ///
     /// # Errors
     /// When this process may not write, or a plain write fails too.

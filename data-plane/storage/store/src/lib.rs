@@ -50,7 +50,7 @@ pub struct Store {
     #[deref]
     reader: StoreReader,
     objects: Arc<dyn ObjectStore>,
-    /// The object attributes for the data of merged blocks, which set the storage class from [`Settings::merged_class`].
+    /// The attributes that set the storage class ([`Settings::merged_class`]) of the data objects of merged blocks.
     merged_attributes: Attributes,
     /// Whether Tempo's blocks may be replaced and deleted. See [`Settings::adopt`].
     adopts: bool,
@@ -113,7 +113,7 @@ impl Store {
         Self { reader, ..self }
     }
 
-    /// Limits what may be changed in the store. By default, everything may be changed.
+    /// Sets the access level, which limits what this process may change in the store. By default, it may change everything.
     #[must_use]
     pub fn with_access(self, access: StoreAccess) -> Self {
         let reader = self.reader.with_access(access);
@@ -128,7 +128,7 @@ impl Store {
         store
     }
 
-    /// Returns a store for a separate set of blocks under the prefix `@<kind>`. No tenant name contains `@`, so they cannot collide.
+    /// Returns a store for a separate set of blocks under the prefix `@<kind>`. Tenant names cannot contain `@`, so none collides.
     #[must_use]
     pub fn with_sub_prefix(&self, kind: &'static str) -> Self {
         let mut store = self.clone();

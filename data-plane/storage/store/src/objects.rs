@@ -20,7 +20,7 @@ impl Store {
         self.put(path, bytes, Attributes::default()).await
     }
 
-    /// Stores a change. Returns false if a different change already has this number.
+    /// Stores a catalogue change record. Returns false if a different record already has this number.
     pub(crate) async fn put_change(
         &self,
         tenant: &TenantId,
@@ -65,7 +65,7 @@ impl Store {
                 Ok(_) => Ok(true),
                 Err(conflict @ object_store::Error::AlreadyExists { .. }) => {
                     match self.objects.get(&path).await {
-                        // S3 also reports a conflict if nothing was stored.
+                        // S3 can report a conflict although it has not stored any object.
                         Err(object_store::Error::NotFound { .. }) => {
                             let reason = format!(
                                 "the store rejected the write although the object does not exist: {}",

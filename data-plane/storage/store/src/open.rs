@@ -98,7 +98,7 @@ pub enum Backend {
     Azure(Azure),
 }
 
-/// Amazon S3 or a compatible store. Without keys, the [`Environment`] selects the identity.
+/// Settings for Amazon S3 or a compatible store. Without keys, the [`Environment`] selects the identity.
 /// `Debug` omits the keys, because settings are logged.
 #[derive(Clone, Default, derive_more::Debug)]
 #[debug("S3 {{ bucket: {bucket:?}, endpoint: {endpoint:?}, .. }}")]
@@ -165,8 +165,8 @@ pub fn describe_identity(settings: &Settings) -> Result<String, Error> {
     Ok(BackendClient::new(settings)?.identity)
 }
 
-/// Returns the credentials of the AWS identity that `environment` selects, for a service in `region`, and a description of that
-/// identity. Makes no request. The provider does not retry failed requests.
+/// Returns a credential provider for the AWS identity that `environment` selects, and a description of that identity. `region`
+/// is the region of the service to call. Makes no request. The provider does not retry failed requests.
 ///
 /// # Errors
 /// When the identity is incomplete or unsupported.
@@ -174,7 +174,7 @@ pub fn aws_credentials(
     environment: &Environment,
     region: &str,
 ) -> Result<(AwsCredentialProvider, String), Error> {
-    // `object_store` creates its providers only as part of a bucket's client.
+    // `object_store` creates credential providers only as part of an S3 client, so build a client for a placeholder bucket.
     let s3 = S3 {
         bucket: "unused".to_owned(),
         region: Some(region.to_owned()),
@@ -287,14 +287,14 @@ pub(crate) fn delete_temp_files(
             continue;
         };
         let written = || path.metadata()?.modified();
-        // One that is gone by now was finished.
+        // The file may be gone by now, because its write has finished.
         if written().is_ok_and(|at| at.elapsed().is_ok_and(|past| past >= age)) {
             std::fs::remove_file(&path)?;
         } else {
             remaining.push(dir.join(object));
         }
     }
-    // Fails unless it is empty.
+    // Ignore the error, which is expected if the directory is not empty.
     let _kept = std::fs::remove_dir(dir);
     Ok(remaining)
 }

@@ -12,7 +12,7 @@ use crate::{Error, ObjectUpload, Store};
 const UNFINISHED: &str = "unfinished";
 
 impl Store {
-    /// Deletes a striped block that was begun and will not be committed.
+    /// Deletes the objects of a striped block whose upload has started but that will not be committed.
     ///
     /// # Errors
     /// When the store is unreachable.

@@ -1,4 +1,4 @@
-//! Writes the objects that a Tempo on the same bucket needs, and protects Tempo's own blocks (ADR 72).
+//! Writes the objects that Tempo needs if it uses the same bucket, and protects Tempo's own blocks (ADR 72).
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ impl Store {
         Self { adopts, ..self }
     }
 
-    /// Whether a block may be replaced and deleted.
+    /// Whether Takt may replace and delete a block. Blocks that Tempo wrote are protected unless they are adopted.
     #[must_use]
     pub fn may_modify(&self, meta: &BlockMeta) -> bool {
         self.adopts || !meta.is_written_by_tempo()
@@ -45,7 +45,7 @@ impl Store {
         foreign.map_or(Ok(()), |meta| Err(Error::Foreign(meta.block)))
     }
 
-    /// Stores a block's bloom filters and, if the block still has to be committed, the flag that stops Tempo from merging it.
+    /// Stores a block's Tempo bloom filters. If the block still needs a commit, also stores the flag that stops Tempo from merging it.
     pub(crate) async fn put_tempo_objects(&self, block: &EncodedBlock) -> Result<(), Error> {
         let meta = &block.meta;
         let flag = needs_no_compact_flag(meta).then(|| (NO_COMPACT.to_owned(), Bytes::new()));
@@ -78,7 +78,7 @@ impl Store {
         Ok(())
     }
 
-    /// Removes the metadata of an inactive block. Its spans stay, because queries may still be reading them.
+    /// Removes the `meta.json` of an inactive block. Its data stays, because queries may still be reading it.
     pub(crate) async fn remove_inactive_block_meta(&self, meta: &BlockMeta) -> Result<(), Error> {
         if meta.block_format() != BlockFormat::Native {
             self.copy_meta(meta, META, COMPACTED).await?;
@@ -102,7 +102,7 @@ impl Store {
         }
     }
 
-    /// Whether Takt may write Tempo's list of blocks. It may not while a block belongs to Tempo, or while Takt cannot list a block.
+    /// Whether Takt may write Tempo's list of blocks: only if no block belongs to Tempo, and none that Tempo wrote is unreadable.
     pub(crate) fn may_write_tenant_index(
         &self,
         index: &CatalogueIndex,
@@ -118,7 +118,7 @@ impl Store {
                 .any(|block| block.is_from_other_program())
     }
 
-    /// Writes the list of the blocks that Tempo can read.
+    /// Writes Tempo's tenant index, which lists the blocks in Tempo's formats, if Takt may write it. Deletes it if it would be empty.
     pub(crate) async fn put_tenant_index(
         &self,
         tenant: &TenantId,
@@ -149,7 +149,7 @@ impl Store {
         Ok(())
     }
 
-    /// Returns those of a tenant's `objects` that Takt may delete.
+    /// Returns the `objects` in the tenant directory `dir` that Takt may delete. If a block of Tempo stays, so does its tenant index.
     pub(crate) fn deletable_objects(&self, dir: &Path, mut objects: Vec<Path>) -> Vec<Path> {
         let first = |object: &Path| Some(object.prefix_match(dir)?.next()?.as_ref().to_owned());
         let all = objects.len();

@@ -18,7 +18,7 @@ const REPORT_AFTER: Duration = Duration::from_secs(10);
 #[derive(Debug, Clone, Default)]
 pub(crate) struct FailingWritesAlert {
     problems: Problems,
-    /// Number of writers that report the problem.
+    /// Number of writers that are currently reporting the problem.
     writers: Arc<Mutex<usize>>,
 }
 
@@ -63,14 +63,14 @@ impl Drop for WriteRetryTracker {
 }
 
 impl Store {
-    /// Sets the list to which [`WriteRetryTracker`] reports.
+    /// Sets the list of operator-visible problems to which a [`WriteRetryTracker`] reports failing writes.
     #[must_use]
     pub fn with_problems(mut self, problems: Problems) -> Self {
         self.write_problem.problems = problems;
         self
     }
 
-    /// Begins to track a retry loop. Call it before the first attempt.
+    /// Starts tracking the failures of a loop that retries a block write. Call it before the first attempt.
     pub fn track_write_attempts(&self) -> WriteRetryTracker {
         WriteRetryTracker {
             problem: self.write_problem.clone(),

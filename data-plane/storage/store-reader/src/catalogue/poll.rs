@@ -41,7 +41,7 @@ struct CatalogueFreshness {
 }
 
 impl PollState {
-    /// Returns the delay until a background poll should start, or `None` if it is due: two poll durations before the list is stale.
+    /// Returns the delay until a background poll should start, which is two poll durations before the list is stale. `None` means now.
     fn time_until_background_poll(&self, interval: Duration) -> Option<Duration> {
         let left = interval.saturating_sub(self.listed_at?.elapsed() + 2 * self.took);
         Some(left).filter(|it| !it.is_zero())
@@ -110,7 +110,7 @@ impl CatalogueReader {
             }
         }
         self.schedule_background_poll(tenant, entry);
-        // A concurrent poll can forget an announced block that is unreadable or gone.
+        // Loop, because a concurrent poll can erase the record that an announced block is unreadable or gone.
         loop {
             if let Some(listed) = entry.listing_if_blocks_known(&delta.blocks) {
                 return Ok(listed);

@@ -26,8 +26,8 @@ use crate::{Error, Metrics, StoreReader, StoredMeta};
 const REWRITE_THRESHOLD: usize = 10;
 /// Maximum number of concurrent reads.
 const MAX_READS: usize = 32;
-/// Maximum size of the trace filters in the catalogue index of a tenant that has partitions. The index is written in every cycle
-/// and read by every process, so it must stay small when indexing falls behind.
+/// Maximum size of the trace filters in the catalogue index of a tenant that has partitions. Each compaction cycle writes the
+/// catalogue index and every process reads it, so it must stay small even if many blocks are not in a partition yet.
 const BACKLOG_FILTER_BYTES: usize = 4 << 20;
 /// How far before the catalogue index's creation time a poll starts to list blocks. Allows for clock skew, and for the delay
 /// between creating a block's ID and storing the block. A block that takes longer is found when the index is rewritten.
@@ -87,7 +87,7 @@ struct CatalogueState {
     /// The change records that are newer than the catalogue index, by sequence number.
     changes: BTreeMap<u64, Arc<CatalogueChange>>,
     next_change: u64,
-    /// Blocks that this process stored, or that another announced, and that no poll has found yet. Each has the time it was added.
+    /// Blocks that this process stored or another process announced, but that no poll has found yet, with the time they were added.
     own: BTreeMap<BlockId, (Arc<BlockMeta>, Instant)>,
     voids: BTreeSet<BlockId>,
     /// Blocks that other processes announced, but that no longer exist.
@@ -152,7 +152,7 @@ impl TenantCatalogue {
 
     /// Returns the tenant's current list of blocks, or `None` if the catalogue has no record of one of `blocks`.
     pub(super) fn listing_if_blocks_known(&self, blocks: &[BlockId]) -> Option<BlockListing> {
-        // The list is published under this lock, so it matches the state.
+        // Snapshots are published under the state lock, so holding it keeps the returned list consistent with the check.
         let state = self.state.lock();
         state
             .unknown_blocks(blocks)
@@ -253,7 +253,7 @@ impl TenantCatalogue {
             .index
             .as_ref()
             .map_or(0, |(_, index)| index.blocks.len());
-        // A block was stored so late that the polls of other processes would miss it.
+        // Detects a block that was stored so late that its ID is below the listing cursor, so other processes' polls would miss it.
         let is_hidden = |(_, index): &(String, Arc<CatalogueIndex>)| {
             let first = state.own.keys().next();
             first.is_some_and(|first| *first < index.listed)
@@ -279,8 +279,8 @@ impl TenantCatalogue {
         self.publish_snapshot(&mut state);
     }
 
-    /// Returns the inactive, unexpired blocks that still have objects, each with whether it may be deleted now. That is so if its
-    /// removal time `is_past_grace`, if it is unfinished and unchanged since `begun`, or if it is a tombstone older than `voided`.
+    /// Returns the inactive, unexpired blocks that still have objects, each with whether it may be deleted now. A removed block may
+    /// be once it `is_past_grace`, an unfinished block if unchanged since `begun`, and a tombstone if unchanged since `voided`.
     pub fn leftover_blocks(
         &self,
         all: &ObjectListing,
@@ -317,7 +317,7 @@ impl TenantCatalogue {
     /// Builds the catalogue index to store from the current state. `polled_at` is the start time of the last poll.
     pub fn build_index(&self, polled_at: UnixNano) -> CatalogueIndex {
         let (listed, state) = (listing_cursor_at(polled_at), self.state.lock());
-        // Later polls must list the blocks whose read failed again.
+        // Keep the listing cursor at or below the blocks whose read failed, so that later polls retry them.
         let failed = state.failed_reads.first().copied();
         let unreadable = state.unreadable.iter();
         let unreadable = unreadable.filter(|(block, _)| !state.failed_reads.contains(*block));

@@ -23,7 +23,7 @@ pub(super) async fn connect(addresses: &[String]) -> Result<Box<dyn CacheClient>
             Err(error) => reason = format!("`{address}`: {error}"),
         }
     }
-    // A machine with both kinds of address is one server.
+    // Prefer IPv4, so that a machine with both an IPv4 and an IPv6 address does not count as two servers.
     if servers.iter().any(|it| it.is_ipv4()) {
         servers.retain(|it| it.is_ipv4());
     }

@@ -68,7 +68,7 @@ impl RedisSettings {
                 self.find_master(&endpoints, name, auth).await?
             }
             (RedisTopology::Cluster, trusted) => {
-                // A miss is cheaper than another try; one is for a slot that has moved.
+                // Retry only once, for a hash slot that has moved to another node. A cache miss is cheaper than further retries.
                 let cluster = ClusterClient::builder(endpoints).retries(1);
                 let cluster =
                     set_if_some(cluster, trusted, |it, trusted| it.certs(trusted)).build()?;
@@ -77,7 +77,7 @@ impl RedisSettings {
                 )));
             }
         };
-        // Callers have their own.
+        // Disable the client's timeouts, because the callers apply their own.
         let no_limits = AsyncConnectionConfig::new()
             .set_connection_timeout(None)
             .set_response_timeout(None);

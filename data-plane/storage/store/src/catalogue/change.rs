@@ -1,4 +1,4 @@
-//! Commits changes to a tenant's set of blocks. Creating the next numbered change object is the commit.
+//! Commits changes to a tenant's set of blocks. A change is committed by creating the change record with the next number.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -46,14 +46,14 @@ pub enum BlockDisposal {
     ReplaceExpired,
 }
 
-/// The part of a commit that changes partitions.
+/// The index partitions that a commit adds and removes.
 #[derive(Debug, Clone, Default)]
 pub struct PartitionChange {
     /// The partition to add. Its object must already be stored.
     pub adds: Option<IndexPartition>,
     pub removes: Vec<PartitionId>,
-    /// The partitions that the new one was compared with, if it indexes new blocks. The commit fails if other blocks have been
-    /// indexed since then, because no partition would list the traces that they share with the new one.
+    /// The partitions against which the new one was checked for split traces, if it indexes new blocks. The commit fails if other
+    /// blocks have been indexed since then, because no partition would list the traces that they share with the new blocks.
     pub compared_with: Option<Arc<IndexPartitions>>,
 }
 
@@ -62,7 +62,7 @@ pub struct PartitionChange {
 pub(super) struct CommitPrecondition {
     pub(super) active: Vec<BlockId>,
     pub(super) expired: Vec<BlockId>,
-    /// Blocks that must not have been committed, or removed as abandoned.
+    /// Staged blocks, which must be neither committed nor removed as abandoned.
     pub(super) staged: Vec<BlockId>,
     pub(super) compared_with: Option<Arc<IndexPartitions>>,
 }
@@ -84,8 +84,8 @@ impl CommitPrecondition {
 }
 
 impl Catalogue {
-    /// Announces a stored block that readers would miss. Readers list only the ids that are newer than the index, so they miss a
-    /// block that was stored long after its id was made, or whose id comes from a clock that is behind.
+    /// Adds a stored block through a change record if readers could miss it. Readers list only the IDs that are newer than the
+    /// catalogue index, so they miss a block that was stored long after its ID was created, or whose ID comes from a slow clock.
     ///
     /// # Errors
     /// When the store is unreachable.
@@ -218,7 +218,7 @@ impl Catalogue {
         Ok(metas.cloned().collect())
     }
 
-    /// Writes the tenant's index if it has none. Without an index, readers would use a staged block before it is committed.
+    /// Writes the tenant's catalogue index if it has none. Without one, readers would use a staged block before it is committed.
     async fn ensure_index(&self, tenant: &TenantId) -> Result<(), Error> {
         if !self.tenant_entry(tenant).has_index() {
             self.write_index(tenant).await?;
@@ -294,7 +294,7 @@ impl Catalogue {
                     tracing::warn!(%tenant, %error, "cannot mark replaced blocks as compacted for Tempo; a Tempo that uses this bucket still sees them until they are deleted");
                 }
             }
-            // Nobody will ever count them; what cannot be deleted now is swept up later.
+            // The staged blocks can never be committed. If a deletion fails here, `clean_up` repeats it later.
             Err(CommitError::Gone(_)) => {
                 let entry = self.tenant_entry(tenant);
                 for meta in Vec::from_iter(staged.iter().filter(|it| !entry.has_meta(it.block))) {
@@ -323,7 +323,7 @@ impl Catalogue {
     }
 
     /// Removes a block that was staged and never committed, so that a slow writer cannot commit it any more. Returns false if the
-    /// writer was faster.
+    /// writer has already committed it.
     pub(super) async fn abandon_staged_block(
         &self,
         tenant: &TenantId,
@@ -407,7 +407,7 @@ impl Catalogue {
                 entry.apply(number, change);
                 return Ok(true);
             }
-            // Somebody else was first; what they changed is known after another look.
+            // Another writer has used this change number. Poll again to read its change, and retry.
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Maintains a tenant's list of blocks: rewrites its index, deletes unused objects and lists repaired blocks again.
+//! Maintains a tenant's catalogue: rewrites its index, deletes unused objects and reactivates repaired blocks.
 
 use std::time::Duration;
 
@@ -14,10 +14,10 @@ use takt_store_reader::{META, StoredMeta};
 use super::Catalogue;
 use crate::Error;
 
-/// How long a change object is kept after the index includes it, because a reader may have started with the previous index.
-/// Unfinished blocks are kept equally long, because their writer may be slow.
+/// How long a change record is kept after it is written, even if the index includes it, because a reader may have started with
+/// the previous index. Unfinished blocks are kept equally long, because their writer may be slow.
 const CLEANUP_DELAY: Duration = Duration::from_secs(24 * 3600);
-/// How long the tombstone of an unfinished block is kept, to stop a paused writer from finishing it. Matches the journal's fences.
+/// How long an unfinished block's tombstone is kept, to stop a paused writer from finishing it. Journal fences last as long.
 const VOID_RETENTION: Duration = Duration::from_hours(30 * 24);
 /// Maximum number of damaged blocks that one call verifies again.
 const MAX_VERIFIED: usize = 3;
@@ -63,8 +63,8 @@ impl Catalogue {
         Ok(self.store.may_write_tenant_index(&index, &found))
     }
 
-    /// Lists unreadable blocks again if they have become readable: they were repaired, or this build supports a newer format than
-    /// the build that listed them. Each call checks only some of the blocks.
+    /// Reactivates unreadable blocks that have become readable: they were repaired, or this build supports a newer format than the
+    /// build that found them unreadable. Each call checks only some of the blocks.
     ///
     /// # Errors
     /// When the store is unreachable.
@@ -84,7 +84,7 @@ impl Catalogue {
             let StoredMeta::Block(meta) = meta else {
                 continue;
             };
-            // Its sources are still active, so it was never committed. Adding it would duplicate their spans.
+            // If the blocks that it replaces are still active, this block was never committed. Adding it would duplicate their spans.
             let (entry, sources) = (self.tenant_entry(tenant), &meta.takt.replaces);
             if unread.contains(&meta.block)
                 && !sources.is_empty()
@@ -134,7 +134,7 @@ impl Catalogue {
             if change.number >= index.next_change || !is_old(change.modified) {
                 continue;
             }
-            // The store's clock may be behind.
+            // Also check the time in the record, because the store's clock may have been behind when the record was written.
             let read = self.store.read_change(tenant, change.number).await;
             if read.ok().is_none_or(|change| is_old(change.at)) {
                 self.store.delete_change(tenant, change.number).await?;
@@ -150,7 +150,7 @@ impl Catalogue {
         let (begun, voided) = (now.minus(silent), now.minus(VOID_RETENTION));
         let (mut tidied, uncounted) = (CleanupReport::default(), entry.inactive_blocks(&found));
         for (block, is_over) in entry.leftover_blocks(&found, is_past_grace, begun, voided) {
-            // If one of Tempo's blocks was replaced, the process that replaced it had adopted it.
+            // Skip Tempo's blocks unless the catalogue has removed them, which only a process that adopted them can do.
             if !self.store.may_modify_by_id(block) && !entry.is_removed(block) {
                 continue;
             }
@@ -167,7 +167,7 @@ impl Catalogue {
                 }
                 tidied.deleted += 1;
             } else if !entry.is_removed(block) {
-                // Its id may come from a clock that was ahead.
+                // Use the earlier time, because the block's ID may come from a clock that was ahead.
                 let begun = block_creation_time(block).min(found.objects[&block]);
                 tidied.unfinished.push((block, begun));
             }

@@ -56,7 +56,7 @@ impl Catalogue {
         Ok(expired)
     }
 
-    /// Makes expired blocks visible again. Blocks that hold only a subset of their traces, because of `compaction.keep`, are removed.
+    /// Makes expired blocks visible again. Removes the blocks in which `compaction.keep` has preserved a subset of their traces.
     ///
     /// # Errors
     /// When one of the blocks was purged in the meantime, or the store is unreachable.
@@ -74,7 +74,7 @@ impl Catalogue {
             .filter(is_whole)
             .map(|it| BlockMeta::clone(it))
             .collect();
-        // Before the commit: afterwards retention may expire the block again, and the marker would be its only metadata.
+        // Clear the markers before the commit. After it, retention may expire a block again, and the marker is then its only metadata.
         self.clear_compacted_markers(&adds).await?;
         let expired: BTreeSet<BlockId> = metas.iter().map(|meta| meta.block).collect();
         let precondition = CommitPrecondition {
@@ -95,12 +95,12 @@ impl Catalogue {
             self.store.delete(&flag).await?;
         }
         self.store.publish_to_tempo(&[], &hidden).await?;
-        // Tempo's list of blocks is written with the index.
+        // Writing the catalogue index also updates Tempo's list of blocks.
         self.write_index(tenant).await?;
         Ok(())
     }
 
-    /// Moves each block's metadata back to `meta.json` from the name that marks it as compacted for Tempo.
+    /// Renames each block's `meta.compacted.json`, which marks it as compacted for Tempo, back to `meta.json`.
     async fn clear_compacted_markers(&self, metas: &[BlockMeta]) -> Result<(), Error> {
         let unmark = |at: usize| async move {
             let meta = &metas[at];
@@ -148,7 +148,7 @@ fn blocks_derived_from_restored(
     let mut subsets = BTreeSet::new();
     loop {
         let is_new_subset = |meta: &&Arc<BlockMeta>| {
-            // A redaction or a merge gives either block a new ID. The origins stay the same.
+            // Compare origins, because a redaction or a merge changes the ID of the subset or its source, but keeps their origins.
             let is_restored = |origin: &BlockId| {
                 let mut wider = restored
                     .iter()

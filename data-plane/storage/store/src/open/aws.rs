@@ -25,7 +25,7 @@ const TASK_PATH: &str = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI";
 const CONTAINER_URL: &str = "AWS_CONTAINER_CREDENTIALS_FULL_URI";
 const CONTAINER_TOKEN: &str = "AWS_CONTAINER_AUTHORIZATION_TOKEN";
 const CONTAINER_TOKEN_FILE: &str = "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE";
-/// The endpoints that the client uses for an ECS task and, by default, for an EC2 instance.
+/// The credential endpoints that the client uses for an ECS task and, by default, for an EC2 instance.
 const TASK_ENDPOINT: &str = "http://169.254.170.2";
 const INSTANCE_ENDPOINT: &str = "http://169.254.169.254";
 
@@ -36,7 +36,7 @@ pub(super) fn build_client(
     connector: impl HttpConnector + Clone,
 ) -> Result<(AmazonS3, String), Error> {
     let has_keys = s3.access_key.is_some() || s3.secret_key.is_some() || s3.session_token.is_some();
-    // With keys in the file, the variables may be meant for another account or another store.
+    // Ignore the environment if the configuration has keys, because its variables may be meant for another account or store.
     let empty = Environment::default();
     let environment = if has_keys {
         &empty
@@ -88,13 +88,13 @@ pub(super) fn build_client(
         let unchecked = builder.clone().build().map_err(Error::Open)?;
         builder = builder.with_credentials(with_validation(unchecked.credentials(), url));
     }
-    // The connector of a container endpoint must not be used for the bucket.
+    // Restore the plain connector: `use_container_role` may have set one that would send its token to the bucket.
     let client = builder.with_http_connector(connector).build();
     Ok((client.map_err(Error::Open)?, identity.description))
 }
 
-/// Returns whether the bucket goes in the URL's path. An IP address has no subdomains, and a wildcard certificate does not cover
-/// a bucket name with dots.
+/// Returns whether the bucket name goes in the URL's path instead of its host name. This is necessary for an IP address, which
+/// has no subdomains, and for a bucket name with dots, which a wildcard certificate does not cover.
 fn uses_path_style(s3: &S3) -> bool {
     let url = s3
         .endpoint
@@ -160,7 +160,7 @@ fn from_environment(
     ];
     environment.reject_if_set(&of_profiles, "an AWS profile")?;
     if let Some(path) = environment.get(TASK_PATH) {
-        // Anything else would change the host that the client puts before the path.
+        // The client appends the path to the endpoint, so a value without the leading slash could change the host.
         if !path.starts_with('/') || path.parse::<Uri>().is_err() {
             let reason = format!("`{TASK_PATH}` must be a URL path that starts with `/`");
             return Err(Error::Setup(reason));
@@ -227,7 +227,7 @@ fn use_container_role(
     token.read()?;
     let builder = builder
         .with_config(Key::ContainerCredentialsFullUri, url)
-        // The client uses the URL only together with a file. The connector replaces the empty token.
+        // The client uses the URL only if a token file is also set. `TokenInjector` replaces the file's empty token.
         .with_config(Key::ContainerAuthorizationTokenFile, "/dev/null")
         .with_http_connector(TokenInjector {
             inner: connector,

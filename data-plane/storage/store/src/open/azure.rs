@@ -14,7 +14,7 @@ use crate::Error;
 type AuthenticatedAzureBuilder = Result<(MicrosoftAzureBuilder, CloudIdentity), Error>;
 
 const CLIENT_ID: &str = "AZURE_CLIENT_ID";
-/// The names that the Azure CLI and other tools have for the account key and for a shared access signature (SAS).
+/// The environment variables in which the Azure CLI and other tools expect the account key or a shared access signature (SAS).
 const ACCOUNT_KEY: [&str; 4] = [
     "AZURE_STORAGE_KEY",
     "AZURE_STORAGE_ACCOUNT_KEY",
@@ -102,7 +102,7 @@ fn use_app_identity(
     let client = environment.require(CLIENT_ID, method)?;
     let tenant = environment.require("AZURE_TENANT_ID", method)?;
     let host = environment.get("AZURE_AUTHORITY_HOST");
-    // AKS sets it with a final slash, and the client adds another.
+    // Remove the trailing slash that AKS sets, because the client appends its own.
     let host = host.unwrap_or(authority_hosts::AZURE_PUBLIC_CLOUD);
     let host = network::endpoint_url(host.trim_end_matches('/'), false);
     let origin = "`AZURE_AUTHORITY_HOST` and `AZURE_TENANT_ID`";
@@ -125,7 +125,7 @@ fn use_managed_identity(
     let has_header = environment.get("IDENTITY_HEADER").is_some();
     let endpoint = environment.get("IDENTITY_ENDPOINT");
     match endpoint {
-        // App Service and Container Apps. The client reads the header's value itself.
+        // App Service and Container Apps set both variables. The client reads `IDENTITY_HEADER` itself.
         Some(url) if has_header => {
             check_url(url, "`IDENTITY_ENDPOINT`")?;
             builder = builder.with_msi_endpoint(url);

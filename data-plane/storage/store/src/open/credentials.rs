@@ -79,7 +79,7 @@ pub(super) fn with_validation<T: HeaderCredential>(
     provider: &SharedCredentialProvider<T>,
     token_url: &str,
 ) -> SharedCredentialProvider<T> {
-    // The rest of the URL can contain a secret.
+    // Errors name only the host and port, because the rest of the URL can contain a secret.
     let uri = token_url.parse::<Uri>().unwrap_or_default();
     let host = uri.host().unwrap_or_default();
     Arc::new(ValidatingProvider {

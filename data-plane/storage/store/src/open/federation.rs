@@ -228,7 +228,7 @@ pub(super) async fn send(
     body: String,
 ) -> Result<Bytes, CloudRequestError> {
     let request = request.body(HttpRequestBody::from(body))?;
-    // The rest of the URL can contain a secret.
+    // Errors name only the host, because the rest of the URL can contain a secret.
     let host = request.uri().host().unwrap_or_default().to_owned();
     let response = client.execute(request).await;
     let response = response

@@ -16,7 +16,7 @@ use crate::Error;
 
 /// Where `gcloud auth application-default login` saves credentials, relative to the home directory.
 const GCLOUD_FILE: &str = ".config/gcloud/application_default_credentials.json";
-/// The endpoints that the client uses for the machine's service account and for a user account.
+/// The token endpoints that the client uses for the machine's service account and for a user account.
 const METADATA_ENDPOINT: &str = "http://metadata.google.internal";
 const OAUTH_ENDPOINT: &str = "https://accounts.google.com";
 

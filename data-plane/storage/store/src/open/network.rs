@@ -65,7 +65,7 @@ impl HttpService for PerSchemeClient {
     }
 }
 
-/// Returns the options of a client. `ca_bundle` applies if the settings name no CA file.
+/// Returns the HTTP client options: timeouts and CA certificates. `ca_bundle` applies if the settings name no CA file.
 pub(super) fn client_options(
     settings: &Settings,
     allow_http: bool,
@@ -117,7 +117,7 @@ pub(super) fn is_plain_http(endpoint: Option<&str>) -> bool {
     endpoint.is_some_and(|endpoint| endpoint.starts_with("http://"))
 }
 
-/// Checks a URL that comes from `origin`. The client would panic on an invalid one at its first request.
+/// Validates a URL, because the client would panic on an invalid one. `origin` names the URL's setting in the error.
 pub(super) fn check_url(url: &str, origin: &str) -> Result<(), Error> {
     let has_valid_port = |uri: &Uri| {
         uri.authority().is_some_and(|it| {
@@ -138,7 +138,7 @@ pub(super) fn is_header_value(text: &str) -> bool {
     HeaderValue::from_str(text).is_ok()
 }
 
-/// Checks a value that comes from `origin` and is sent in a header. The client would panic on an invalid one.
+/// Validates an HTTP header value, because the client would panic on an invalid one. `origin` names its setting in the error.
 pub(super) fn check_header(value: &str, origin: &str) -> Result<(), Error> {
     match is_header_value(value) {
         true => Ok(()),

@@ -1,4 +1,4 @@
-//! Finds out whether a bucket keeps the objects that Takt deletes.
+//! Detects whether a bucket keeps the objects that Takt deletes.
 
 use http::Request;
 use http::header::AUTHORIZATION;
@@ -35,11 +35,11 @@ impl DeletedObjectRetention {
         connector: impl HttpConnector + Clone,
     ) -> Result<Self, CloudRequestError> {
         match &settings.backend {
-            // GCS returns a generation for every write, also without versioning.
+            // A test write would not help on GCS, which returns a generation for every write, even without versioning.
             Backend::Gcs(gcs) => Self::detect_gcs(gcs, settings, connector).await,
             _ => {
                 let client = BackendClient::connect(settings, connector)?;
-                // No tenant can have this name.
+                // The `=` keeps this name from colliding with a tenant's directory.
                 let name = format!("=doctor-{}", takt_kit::ids::random_uuid());
                 let path = client.prefix.join(name);
                 let stored = client.objects.put(&path, PutPayload::new()).await?;

@@ -1,7 +1,7 @@
 //! Clients for buckets that are given as URLs, such as `s3://bucket/prefix`.
 //!
-//! The identity is selected as for the configured store. The endpoint and the other options come from the variables of
-//! `object_store`, because a URL has no configuration section.
+//! The cloud identity is selected in the same way as for the configured store. The endpoint and the other options come from the
+//! environment variables that `object_store` defines, because a URL has no configuration section.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ use crate::Error;
 
 type EnvironmentVariables = BTreeMap<String, String>;
 
-/// Standard variables, each with the other name that `object_store` has for it.
+/// Pairs of a standard environment variable and the alias that `object_store` has for it.
 const ALIASES: [(&str, &str); 6] = [
     ("AWS_EC2_METADATA_SERVICE_ENDPOINT", "AWS_METADATA_ENDPOINT"),
     ("AWS_SESSION_TOKEN", "AWS_TOKEN"),

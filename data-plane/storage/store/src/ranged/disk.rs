@@ -46,7 +46,7 @@ const MAX_QUEUED_WRITES: usize = 1024;
 /// Memory per entry, including the unused capacity of the index's collections.
 const INDEX_BYTES_PER_ENTRY: u64 = 320;
 const TAG_BYTES: u64 = 16;
-/// Number of invalidation counters, which objects share by hash. A collision only causes a cache write to be skipped.
+/// Number of invalidation counters. Objects are assigned to counters by hash; a collision only causes a skipped cache write.
 const GENERATIONS: usize = 1024;
 
 /// A handle to the cache. The background task ends when the last clone is dropped.
@@ -71,7 +71,7 @@ struct RingBufferFile {
 
 struct RingBufferIndex {
     entries: BTreeMap<RangeKey, CachedRangeLocation>,
-    /// All written ranges, oldest first. Their entries may have been removed since.
+    /// All written ranges, oldest first. A range stays here even if it has been removed from `entries`.
     slots: VecDeque<EvictionQueueEntry>,
     /// The position of the next write. A position modulo the capacity is an offset in the file.
     head: u64,
@@ -256,7 +256,7 @@ impl RingBufferFile {
         Ok(buffer.into())
     }
 
-    /// Removes an entry that could not be read. If it was evicted during the read, the disk is not at fault.
+    /// Removes an entry that could not be read. Reports `error` unless the entry was evicted during the read, which explains it.
     fn discard(&self, key: RangeKey, entry: CachedRangeLocation, error: &io::Error) {
         let was_present = self.index.lock().remove_at(key, entry.position);
         if was_present {
@@ -292,7 +292,7 @@ impl RingBufferFile {
         self.file.write_all_at(&buffer, position % self.capacity)?;
 
         let mut index = self.index.lock();
-        // The slot has expired if the disk hung for that long.
+        // If the disk hung for about `MAX_AGE`, the expiry loop has evicted this write's slot.
         let has_slot = !index.slots.is_empty();
         if has_slot && index.generations[write.key.generation_index()] == write.generation {
             let entry = CachedRangeLocation {
@@ -306,7 +306,7 @@ impl RingBufferFile {
         Ok(())
     }
 
-    /// Evicts the oldest entries and returns the position for a new one, unless the range is already cached.
+    /// Evicts the oldest entries to make space for `key`, and returns its position. Returns `None` if the range is already cached.
     fn allocate(&self, key: RangeKey, now: Instant) -> Option<u64> {
         let mut index = self.index.lock();
         if index.entries.contains_key(&key) {
@@ -339,7 +339,7 @@ impl RingBufferFile {
             index.evict_while(|_| true);
             index.head = 0;
         }
-        // The failed write has already been reported.
+        // Ignore the error, because the caller has already reported the disk's failure.
         let _ = self.file.set_len(0);
     }
 

@@ -28,7 +28,7 @@ struct PollResult {
 /// A complete listing of a tenant's objects, used to detect deleted blocks.
 struct FullListing<'a> {
     names: &'a ObjectListing,
-    /// The blocks known before the listing began. Only these count as deleted if the listing lacks them; others may be newer.
+    /// The blocks known before the listing began. Any other block that the listing lacks may be newer, so it does not count as deleted.
     known: BTreeSet<BlockId>,
 }
 
@@ -72,7 +72,7 @@ impl TenantCatalogue {
                 it.listed >= skipped.listed && it.next_change >= skipped.next_change
             })
         };
-        // The index was damaged or replaced by an older one, so it lacks some of what the listing has skipped.
+        // If the index is now damaged or older, it lacks some of the objects that the partial listing skipped.
         if !skipped.is_none_or(covers) {
             return everywhere().await;
         }
@@ -94,7 +94,7 @@ impl TenantCatalogue {
             known.extend(index.removed.keys());
         }
         let mut names = store.list_objects(tenant, None).await?;
-        // A listing takes its time: it may pass the place of a merged block before that is there, and meet its sources when they are gone.
+        // List again if Tempo has merged blocks. A listing is not atomic, so it can miss both a merge's result and its sources.
         let before = self.state.lock().compacted.clone().unwrap_or_default();
         if !names.compacted.is_subset(&before) {
             names = store.list_objects(tenant, None).await?;
@@ -165,7 +165,7 @@ impl TenantCatalogue {
                     Some(known) => known,
                     None => match store.read_meta(tenant, block).await {
                         Ok(meta) => meta,
-                        // One that cannot be read keeps no other from being listed.
+                        // A failed read of one block's metadata must not keep the other blocks from being listed.
                         Err(error) => {
                             return (block, StoredMeta::Unreadable(error.to_string()), true);
                         }
@@ -238,7 +238,7 @@ impl TenantCatalogue {
         }
         for (block, meta) in newer {
             match meta {
-                // What replaces others counts when a change says so.
+                // If there is an index, a block that replaces others becomes active only through a change record.
                 StoredMeta::Block(meta) if meta.takt.replaces.is_empty() || index.is_none() => {
                     state.metas.insert(block, meta);
                 }
@@ -261,7 +261,7 @@ impl TenantCatalogue {
                 }
             }
         } else {
-            // Nobody can say what changed, so the metas have to.
+            // Without an index, change records may be missing too, so derive the replaced blocks from the blocks' metadata.
             let metas = state.metas.values().filter(|meta| !meta.takt.is_part);
             let replaced: BTreeMap<BlockId, UnixNano> = metas
                 .flat_map(|meta| {
@@ -270,7 +270,7 @@ impl TenantCatalogue {
                 })
                 .collect();
             state.metas.retain(|block, _| !replaced.contains_key(block));
-            // Remembered, for when the one that replaced them is replaced itself.
+            // Record them as removed, so that they stay inactive after their replacement is itself replaced.
             state.removed.extend(replaced);
         }
         state.index = index;
@@ -302,7 +302,7 @@ impl CatalogueState {
         let (names, retired) = (all.names, &mut self.partitions.retired);
         retired.retain(|id, _| names.partitions.contains_key(id));
         if names.is_shared_with_tempo() {
-            // Also those that a change has added.
+            // Tempo may have deleted any block, including one that a change record has just added back.
             self.metas.retain(|block, _| !all.is_meta_deleted(*block));
         }
         self.compacted = names
@@ -310,7 +310,7 @@ impl CatalogueState {
             .then(|| names.compacted.clone());
     }
 
-    /// Adds back the blocks of `own` that the listing could have missed. Any other block that it lacks was removed by a merge.
+    /// Adds back the locally known blocks (`own`) that the listing could have missed. If it lacks any other, a merge has removed it.
     fn retain_local_blocks(
         &mut self,
         own: BTreeMap<BlockId, (Arc<BlockMeta>, Instant)>,
