@@ -1,7 +1,6 @@
 //! Ranged reads from a bucket: first from the disk cache, then with a hedged request (ADR 88).
 
 mod disk;
-mod hedge;
 #[cfg(test)]
 mod tests;
 
@@ -16,11 +15,11 @@ use object_store::{
     CopyOptions, GetOptions, GetRange, GetResult, GetResultPayload, ListResult, MultipartUpload,
     ObjectMeta, ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
+use takt_kit::Hedger;
 use takt_model::BlockId;
 use takt_store_reader::StoreConnection;
 
 use self::disk::DiskCache;
-use self::hedge::Hedger;
 use crate::{Metrics, Settings};
 
 /// Adds hedged reads and the disk cache, if `settings` enable them.
@@ -114,7 +113,8 @@ impl ObjectStore for RangeCachingStore {
         let Some(range) = unconditional_range(&options) else {
             return self.inner.get_opts(path, options).await;
         };
-        let fetch = self.hedger.run(|| self.fetch(path, &options));
+        let request = || self.fetch(path, &options);
+        let fetch = self.hedger.run(request(), request());
         let RangeResponse { meta, range, bytes } = match &self.cache {
             Some(cache) if !self.bypass_cache && !is_tempo_object(path) => {
                 cache.get_or_fetch(path, range, fetch).await?

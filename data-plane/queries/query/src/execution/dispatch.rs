@@ -1,13 +1,14 @@
 //! Dispatches jobs: serves them from the job cache, or runs them locally or on another querier.
 //! Retries transient failures, and hedges slow jobs on a second querier.
 
+use std::future::ready;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use futures::future::{Either, select};
 use moka::future::Cache;
 use prost::Message as _;
 use takt_block::{BlockMeta, StripeKey};
+use takt_kit::Hedger;
 use takt_model::{BlockFormat, TimeRange};
 use takt_peers::LocalOrPeer;
 use takt_store_reader::shared::{self, CacheRole};
@@ -27,7 +28,7 @@ use crate::work::QueryHandle;
 pub(crate) struct JobDispatcher {
     queriers: Vec<QuerierClient>,
     next: AtomicUsize,
-    hedges: HedgeBudget,
+    hedger: Hedger,
     cache: Cache<JobCacheKey, Arc<JobOutput>>,
     metrics: Metrics,
 }
@@ -64,7 +65,7 @@ impl JobDispatcher {
         Self {
             queriers,
             next: AtomicUsize::new(0),
-            hedges: HedgeBudget(AtomicUsize::new(HedgeBudget::MAX_CREDITS)),
+            hedger: Hedger::new(settings.hedge_jobs_at, metrics.job_hedges.clone()),
             cache,
             metrics,
         }
@@ -118,10 +119,7 @@ impl JobDispatcher {
             // A cache hit reads no data, so it reports no bytes, spans or traces.
             return Ok(JobOutput {
                 result: cached.result.clone(),
-                cost: QueryCost {
-                    jobs: cached.cost.jobs,
-                    ..QueryCost::default()
-                },
+                cost: QueryCost::default(),
             });
         }
         let output = self.run_with_retries(context, &job, handle).await?;
@@ -185,7 +183,7 @@ impl JobDispatcher {
             left -= 1;
             let output = match at {
                 None => job.clone().run(context, handle).await,
-                Some(at) => self.run_hedged(context, job, at, handle).await,
+                Some(at) => self.run_on_querier(job, at, handle).await,
             };
             match output {
                 Err(failure) if left > 0 && failure.is_retryable() && handle.should_continue() => {
@@ -219,59 +217,40 @@ impl JobDispatcher {
         else {
             return None;
         };
-        let settings = context.settings();
-        let querier = QuerierClient::from_channel(peer.channel.clone(), settings.querier_timeout);
-        let there = peer.call(async { Ok(querier.run(job.clone(), handle).await.ok()) });
-        self.hedges.add_credit();
-        let late = async {
-            tokio::time::sleep(settings.hedge_jobs_at).await;
-            if settings.hedge_jobs_at.is_zero() || !self.hedges.try_spend() {
-                std::future::pending::<()>().await;
+        let timeout = context.settings().querier_timeout;
+        let querier = QuerierClient::from_channel(peer.channel.clone(), timeout);
+        let there = Box::pin(async {
+            let run = async { Ok(querier.run(job.clone(), handle).await) };
+            match peer.call(run).await {
+                Ok(Ok(output)) => Ok(Some(output)),
+                _ => Err(()),
             }
-        };
-        let (output, count) = tokio::select! {
-            output = there => (output.ok().flatten(), &self.metrics.job_retries),
-            () = late => (None, &self.metrics.job_hedges),
-        };
-        if output.is_none() {
-            count.inc();
+        });
+        // The hedge succeeds at once without an output, which cancels the peer's job.
+        let output = self.hedger.run(there, ready(Ok(None))).await;
+        if output.is_err() {
+            self.metrics.job_retries.inc();
         }
-        output
+        output.ok().flatten()
     }
 
     /// Runs a job on querier `at`, and also on a second querier if it is slow. The first success wins.
-    async fn run_hedged(
+    async fn run_on_querier(
         &self,
-        context: &RequestContext,
         job: &BlockJob,
         at: usize,
         handle: &QueryHandle,
     ) -> Result<JobOutput, QueryError> {
-        let after = context.settings().hedge_jobs_at;
-        self.hedges.add_credit();
         let first = Box::pin(self.queriers[at].run(job.clone(), handle));
-        if after.is_zero() {
+        if self.queriers.len() == 1 {
             return first.await;
         }
-        let first = match select(first, Box::pin(tokio::time::sleep(after))).await {
-            Either::Left((output, _)) => return output,
-            Either::Right(((), first)) => first,
-        };
-        let other = self.least_loaded_querier(Some(at));
-        let Some(other) = other.filter(|_| self.hedges.try_spend()) else {
-            return first.await;
-        };
-        self.metrics.job_hedges.inc();
-        let second = Box::pin(self.queriers[other].run(job.clone(), handle));
-        match select(first, second).await {
-            Either::Left((Ok(output), _)) => Ok(output),
-            Either::Right((Ok(output), _)) => {
-                self.queriers[at].record_failed_or_slow_job();
-                Ok(output)
-            }
-            Either::Left((Err(_), other)) => other.await,
-            Either::Right((Err(_), other)) => other.await,
-        }
+        let second = Box::pin(async {
+            let other = self.least_loaded_querier(Some(at)).unwrap_or(at);
+            let output = self.queriers[other].run(job.clone(), handle).await;
+            output.inspect(|_| self.queriers[at].record_failed_or_slow_job())
+        });
+        self.hedger.run(first, second).await
     }
 
     /// Returns the index of the least loaded querier other than `not`. Ties are broken round-robin.
@@ -282,31 +261,6 @@ impl JobDispatcher {
             .map(|step| first.wrapping_add(step) % count)
             .filter(|at| Some(*at) != not)
             .min_by_key(|at| self.queriers[*at].load_score())
-    }
-}
-
-/// Limits hedged (duplicate) jobs to a small fraction of all jobs, so that hedging does not overload slow queriers.
-#[derive(Debug)]
-struct HedgeBudget(AtomicUsize);
-
-impl HedgeBudget {
-    /// Number of jobs that earn one hedge.
-    const JOBS_PER_HEDGE: usize = 10;
-    /// Maximum number of saved credits. Each job earns one.
-    const MAX_CREDITS: usize = 10 * Self::JOBS_PER_HEDGE;
-
-    fn add_credit(&self) {
-        let more = |jobs: usize| (jobs < Self::MAX_CREDITS).then_some(jobs + 1);
-        let _ = self
-            .0
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, more);
-    }
-
-    fn try_spend(&self) -> bool {
-        let less = |jobs: usize| jobs.checked_sub(Self::JOBS_PER_HEDGE);
-        self.0
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, less)
-            .is_ok()
     }
 }
 
@@ -323,7 +277,7 @@ fn job_cache_key(job: &BlockJob) -> Option<JobCacheKey> {
             is_within(list.window)
                 .then(|| format!("{:?} {:?} {}", list.target, list.limits, list.query))
         }
-        QueryPlan::Tags(_) | QueryPlan::List(_) => None,
+        QueryPlan::List(_) => None,
         QueryPlan::Metrics(metrics) => Some(format!(
             "{:?} {:?} {}",
             metrics.interval, metrics.options, metrics.text
@@ -335,24 +289,4 @@ fn job_cache_key(job: &BlockJob) -> Option<JobCacheKey> {
         groups: (job.groups.start, job.groups.end),
         skip: Arc::clone(&job.skip),
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn one_job_in_ten_may_be_repeated() {
-        let hedges = HedgeBudget(AtomicUsize::new(0));
-        for _ in 0..9 {
-            hedges.add_credit();
-        }
-        assert!(!hedges.try_spend());
-        hedges.add_credit();
-        assert!(hedges.try_spend() && !hedges.try_spend());
-        for _ in 0..1000 {
-            hedges.add_credit();
-        }
-        assert_eq!((0..100).filter(|_| hedges.try_spend()).count(), 10);
-    }
 }
