@@ -127,9 +127,6 @@ fn remove(path: &Path) -> io::Result<()> {
 fn read(path: &Path) -> io::Result<SpanColumns> {
     let mut file = BufReader::new(File::open(path)?);
     let (mut columns, mut decoder) = (SpanColumns::default(), Decoder::default());
-    let unlimited = DecodeLimits {
-        max_attribute_bytes: 0,
-    };
     let mut request = Vec::new();
     while !file.fill_buf()?.is_empty() {
         let mut length = [0; 4];
@@ -139,7 +136,7 @@ fn read(path: &Path) -> io::Result<SpanColumns> {
         if file.by_ref().take(length).read_to_end(&mut request)? as u64 != length {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        let appended = decoder.append(&mut columns, &request, &unlimited);
+        let appended = decoder.append(&mut columns, &request, &DecodeLimits::UNLIMITED);
         appended.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
     }
     Ok(columns)

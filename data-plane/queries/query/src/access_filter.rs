@@ -481,11 +481,8 @@ fn merge_visible_spans(
 ) -> Result<SpanColumns, QueryError> {
     let mut columns = SpanColumns::default();
     let mut decoder = Decoder::with_deduplication(&columns);
-    let limits = DecodeLimits {
-        max_attribute_bytes: 0,
-    };
     let mut enter = |message: &[u8]| {
-        let entered = decoder.append(&mut columns, message, &limits);
+        let entered = decoder.append(&mut columns, message, &DecodeLimits::UNLIMITED);
         let entered = entered.map_err(|error| QueryError::Internal(error.to_string()));
         entered.map(drop)
     };

@@ -263,10 +263,7 @@ async fn fragments_from_cells(
         let decode = move |handle: &QueryHandle| {
             let (mut columns, mut lease) = (SpanColumns::default(), handle.new_memory_lease());
             lease.resize(spans.len().saturating_mul(EXPANSION))?;
-            let all = DecodeLimits {
-                max_attribute_bytes: 0,
-            };
-            let decoded = Decoder::default().append(&mut columns, &spans, &all);
+            let decoded = Decoder::default().append(&mut columns, &spans, &DecodeLimits::UNLIMITED);
             decoded.map_err(|error| {
                 QueryError::Unreadable(format!(
                     "cannot decode the spans from another cell: {error}"

@@ -54,11 +54,6 @@ pub enum SpanFilterError {
     Scope(String),
 }
 
-/// Decoding limits that truncate no attribute. Stored spans were already truncated at ingestion.
-const KEEP_ALL: DecodeLimits = DecodeLimits {
-    max_attribute_bytes: 0,
-};
-
 impl SpanFilter {
     /// Parses a single spanset filter that depends only on the fields of each span itself.
     ///
@@ -91,7 +86,7 @@ impl SpanFilter {
     ) -> Result<Option<Vec<u8>>, Error> {
         let mut columns = SpanColumns::default();
         Decoder::default()
-            .append(&mut columns, proto, &KEEP_ALL)
+            .append(&mut columns, proto, &DecodeLimits::UNLIMITED)
             .map_err(|error| Error::Encoding(error.to_string()))?;
         let matching = filter_spans(
             &columns,

@@ -24,6 +24,13 @@ pub struct DecodeLimits {
     pub max_attribute_bytes: usize,
 }
 
+impl DecodeLimits {
+    /// Limits that truncate nothing, for spans that have already passed the limits of ingestion.
+    pub const UNLIMITED: Self = Self {
+        max_attribute_bytes: 0,
+    };
+}
+
 /// Statistics of one decoded request.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct DecodeStats {

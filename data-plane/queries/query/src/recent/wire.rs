@@ -31,10 +31,7 @@ pub(super) fn encode_spans(columns: &SpanColumns, traces: &[u32]) -> proto::Span
 
 pub(super) fn decode_spans(spans: &proto::Spans) -> Result<SpanColumns, QueryError> {
     let mut columns = SpanColumns::default();
-    let all = DecodeLimits {
-        max_attribute_bytes: 0,
-    };
-    let decoded = Decoder::default().append(&mut columns, &spans.otlp, &all);
+    let decoded = Decoder::default().append(&mut columns, &spans.otlp, &DecodeLimits::UNLIMITED);
     decoded.map_err(|error| {
         QueryError::Querier(format!(
             "cannot decode the spans in the peer's response: {error}"
