@@ -215,8 +215,6 @@ impl RequestContext {
 
     fn new_query_memory(&self, tenant: TenantId) -> QueryMemory {
         let all = &self.executor.state().memory;
-        let used = i64::try_from(all.used()).unwrap_or(i64::MAX);
-        self.executor.metrics().memory.set(used);
         let max_bytes = self.settings().query_memory_bytes;
         QueryMemory::new(all, tenant, self.credential, max_bytes)
     }

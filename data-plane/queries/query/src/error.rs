@@ -6,28 +6,26 @@ use http::StatusCode;
 use takt_kit::budget::BudgetExhausted;
 use takt_kit::fair_budget::FairShareScope;
 use takt_kit::{ApiError, ErrorCode};
+use tonic::metadata::AsciiMetadataValue;
 
 use crate::trace_by_id::TraceDiffError;
 
+/// The gRPC metadata key for the limit of [`QueryError::QueryTooLarge`], which shares its status code with invalid requests.
+pub(crate) const MEMORY_LIMIT_KEY: &str = "takt-query-memory-limit";
+
 /// An invalid request. The API responds with status 400 and this text.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum InvalidRequest {
-    #[error("invalid {name}: {reason}")]
-    Parameter { name: &'static str, reason: String },
-    #[error("{0}")]
-    Rule(String),
-}
+#[error("{0}")]
+pub struct InvalidRequest(String);
 
 impl InvalidRequest {
     pub fn parameter(name: &'static str, reason: impl Into<String>) -> Self {
-        Self::Parameter {
-            name,
-            reason: reason.into(),
-        }
+        let reason: String = reason.into();
+        Self(format!("invalid {name}: {reason}"))
     }
 
     pub fn message(text: impl Into<String>) -> Self {
-        Self::Rule(text.into())
+        Self(text.into())
     }
 }
 
@@ -90,7 +88,7 @@ pub enum QueryError {
     /// Stored data is unreadable: a querier reported a bad block, or none of the query's blocks could be read.
     #[error("{0}")]
     Unreadable(String),
-    /// A querier rejected the job because it is overloaded.
+    /// Another process rejected the job because it is short of memory.
     #[error("{0}")]
     Busy(String),
     #[error("the request to a querier (`query.queriers`) failed: {0}")]
@@ -164,7 +162,7 @@ impl QueryError {
     pub(crate) fn is_memory_shortage(&self) -> bool {
         matches!(
             self,
-            Self::Memory(_) | Self::OverFairShare { .. } | Self::OutOfMemory
+            Self::Memory(_) | Self::OverFairShare { .. } | Self::OutOfMemory | Self::Busy(_)
         )
     }
 
@@ -180,14 +178,9 @@ impl QueryError {
     #[must_use]
     pub fn retry_after_seconds(&self) -> Option<u64> {
         match self {
-            Self::QueueFull
-            | Self::CallerQueueFull(_)
-            | Self::Memory(_)
-            | Self::OverFairShare { .. }
-            | Self::OutOfMemory
-            | Self::Busy(_) => Some(1),
+            Self::QueueFull | Self::CallerQueueFull(_) => Some(1),
             Self::Rejected(reject) => reject.retry_after.map(|wait| wait.as_secs().max(1)),
-            _ => None,
+            _ => self.is_memory_shortage().then_some(1),
         }
     }
 
@@ -210,6 +203,11 @@ impl QueryError {
             503 => tonic::Code::DeadlineExceeded,
             _ => tonic::Code::Internal,
         };
-        tonic::Status::new(code, self.to_string())
+        let mut status = tonic::Status::new(code, self.to_string());
+        if let Self::QueryTooLarge(limit) = self {
+            let limit = AsciiMetadataValue::from(*limit);
+            status.metadata_mut().insert(MEMORY_LIMIT_KEY, limit);
+        }
+        status
     }
 }

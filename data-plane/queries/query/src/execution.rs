@@ -181,14 +181,13 @@ impl QueryExecution {
             warnings: std::mem::take(&mut sources.warnings),
             ..QueryProgress::default()
         };
-        for meta in sources.blocks.iter().filter(|meta| plan.may_match_in(meta)) {
+        for meta in sources.blocks_that_may_match(&plan) {
             progress.total_blocks += 1;
             progress.total_block_bytes += meta.size;
         }
         let handle = plan.job_query_handle(running.handle());
         let merged_result = match &*plan {
             QueryPlan::Search(search) => MergedResult::Search(TopTraces::new(&search.options)),
-            QueryPlan::Tags(tags) => MergedResult::Search(TopTraces::newest_first(tags.limit)),
             QueryPlan::Metrics(_) | QueryPlan::List(_) => {
                 MergedResult::Merged(PartialResult::empty(&plan))
             }
@@ -571,22 +570,14 @@ async fn query_recent_segment(
     skip: Arc<Vec<TraceFingerprint>>,
     handle: &QueryHandle,
 ) -> Result<JobOutput, QueryError> {
-    match &recent.location {
+    let query = || match &recent.location {
         recent::SegmentLocation::Local(segment) => {
-            let query = || {
-                query_local_segment(
-                    context,
-                    segment,
-                    Arc::clone(&plan),
-                    Arc::clone(&skip),
-                    handle,
-                )
-                .boxed()
-            };
-            handle.retry_for_memory(query).await
+            let (plan, skip) = (Arc::clone(&plan), Arc::clone(&skip));
+            query_local_segment(context, segment, plan, skip, handle).boxed()
         }
-        recent::SegmentLocation::Remote(remote) => remote.run_query(&plan, &skip, handle).await,
-    }
+        recent::SegmentLocation::Remote(remote) => remote.run_query(&plan, &skip, handle).boxed(),
+    };
+    handle.retry_for_memory(query).await
 }
 
 /// Evaluates a query on a live segment of this process, except for the traces in `skip`.
@@ -606,8 +597,6 @@ pub(crate) async fn query_local_segment(
                     bytes: columns.memory() as u64,
                     spans: columns.len() as u64,
                     traces: columns.traces.len() as u64,
-                    jobs: 1,
-                    ..QueryCost::default()
                 },
             })
         })

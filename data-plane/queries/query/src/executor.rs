@@ -82,11 +82,13 @@ impl Executor {
             true => settings.memory_bytes / 4,
             false => 0,
         };
+        let memory = FairBudget::new(settings.memory_bytes, reserved_bytes);
+        metrics.memory.observe(&memory);
         Ok(Self(Arc::new(ExecutorState {
             workers: WorkerPool::new(settings.workers),
             lookups: WorkerPool::new(settings.workers * LOOKUPS_PER_WORKER),
             admission: AdmissionControl::new(settings.max_outstanding_per_tenant, metrics.clone()),
-            memory: FairBudget::new(settings.memory_bytes, reserved_bytes),
+            memory,
             dispatch: JobDispatcher::new(settings, queriers, metrics.clone()),
             visible_blocks: FilteredBlockCache::new(settings.visible_cache_bytes),
             restored_traces: RestoredTraceCache::default(),

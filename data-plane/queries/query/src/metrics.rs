@@ -1,11 +1,15 @@
 //! The executor's metrics, under Tempo's names where its dashboards use them. [`PerTenantMetrics`] caps the number of `tenant` labels.
 
-use prometheus_client::encoding::EncodeLabelSet;
+use std::fmt;
+use std::sync::{Arc, OnceLock};
+
+use prometheus_client::encoding::{EncodeLabelSet, EncodeMetric, MetricEncoder};
+use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
-use takt_kit::PerTenantMetrics;
+use takt_kit::{FairBudget, PerTenantMetrics};
 use takt_model::TenantId;
 
 use crate::slow_queries::SlowQueryLog;
@@ -20,6 +24,27 @@ pub(crate) struct QueryLabels {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub(crate) struct TenantLabel {
     pub(crate) tenant: String,
+}
+
+/// A gauge that reads the memory budget of all queries at each scrape.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct MemoryGauge(Arc<OnceLock<FairBudget>>);
+
+impl MemoryGauge {
+    /// Sets the budget to report. Only the first call has an effect.
+    pub(crate) fn observe(&self, budget: &FairBudget) {
+        self.0.get_or_init(|| budget.clone());
+    }
+}
+
+impl EncodeMetric for MemoryGauge {
+    fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
+        encoder.encode_gauge(&self.0.get().map_or(0, FairBudget::used))
+    }
+
+    fn metric_type(&self) -> MetricType {
+        MetricType::Gauge
+    }
 }
 
 takt_kit::metrics! {
@@ -39,7 +64,7 @@ takt_kit::metrics! {
         pub(crate) queue_length: Family<TenantLabel, Gauge>,
         #[metric("tempo_query_frontend_discarded_requests", "Queries rejected because too many were already in progress")]
         pub(crate) discarded: Family<TenantLabel, Counter>,
-        pub(crate) memory: Gauge,
+        pub(crate) memory: MemoryGauge,
         #[metric("takt_query_behind", "Queries that stopped waiting for the live store to catch up, and so may have missed the newest spans")]
         pub(crate) behind: Counter,
         #[metric("takt_query_job_cache_hits", "Query jobs served from the job cache")]

@@ -30,7 +30,7 @@ use self::remote::peer_snapshot;
 pub use self::service::RecentSpansService;
 use crate::context::{KeptOrDropped, RequestContext};
 use crate::stripes::TraceFingerprint;
-use crate::work::RunningQuery;
+use crate::work::QueryHandle;
 
 /// Maximum number of journals named in the reason for a partial result, which must fit into a header.
 const MAX_NAMED_JOURNALS: usize = 4;
@@ -133,14 +133,14 @@ impl RecentSnapshot {
     }
 }
 
-/// Returns the spans that any process acknowledged before this call and that are not in blocks. Gaps mark `running` as partial.
+/// Returns the spans that any process acknowledged before this call and that are not in blocks. Gaps mark the query as partial.
 ///
 /// The caller must list the blocks afterwards. Spans that move to a block in between are then seen twice, and never missed.
 pub(crate) async fn snapshot_recent(
     context: &RequestContext,
     tenants: &[TenantId],
     trace_id: Option<TraceId>,
-    running: &RunningQuery,
+    handle: &QueryHandle,
 ) -> RecentSnapshot {
     let here = local_snapshot(context, tenants, trace_id);
     let peers = context.executor().peers();
@@ -152,20 +152,19 @@ pub(crate) async fn snapshot_recent(
                 (peers, partitions),
                 tenants,
                 trace_id,
-                running,
+                handle,
             ))
             .await
         }
         Some((peers, JournalTracker::Bucket(census))) => {
             let others = peers.responsive_peers().into_iter();
-            let there = others
-                .map(|peer| peer_snapshot(context, peer, tenants, trace_id, running.handle()));
+            let there = others.map(|peer| peer_snapshot(context, peer, tenants, trace_id, handle));
             let (mut all, there) = futures::join!(here, join_all(there));
             there
                 .into_iter()
                 .flatten()
                 .for_each(|other| all.merge(other));
-            check_journal_coverage(census, context.kept_or_dropped().topic(), all, running).await
+            check_journal_coverage(census, context.kept_or_dropped().topic(), all, handle).await
         }
     };
     let is_read = |lane: &LaneProgress| {
@@ -191,7 +190,7 @@ pub(crate) async fn snapshot_recent(
             0 => "the newest spans".to_owned(),
             lag => format!("spans from the last {lag} s"),
         };
-        running.mark_partial(match logs.iter().any(|log| log.partition_role().is_some()) {
+        handle.mark_partial(match logs.iter().any(|log| log.partition_role().is_some()) {
             true => format!("the live store is lagging on {what} or Kafka is unreachable, so {which} may be missing"),
             false => format!("the live store is still reading {what}, so {which} may be missing"),
         });
@@ -308,7 +307,7 @@ async fn check_journal_coverage(
     journal_registry: &JournalRegistry,
     topic: Topic,
     mut all: RecentSnapshot,
-    running: &RunningQuery,
+    handle: &QueryHandle,
 ) -> RecentSnapshot {
     let lanes = all.lanes.iter();
     let answered = lanes.filter_map(|lane| Some((lane.epoch.clone()?, lane.is_caught_up)));
@@ -317,9 +316,9 @@ async fn check_journal_coverage(
         .check_query_coverage(topic, &answered)
         .await;
     if !account.missing.is_empty() {
-        running.mark_partial(unserved_journals_notice(&account.missing));
+        handle.mark_partial(unserved_journals_notice(&account.missing));
     } else if account.is_unsure {
-        running.mark_partial(
+        handle.mark_partial(
             "recent spans may be missing: they are stored in journals, and Takt could not check that its list of journals in the bucket is up to date"
                 .to_owned(),
         );

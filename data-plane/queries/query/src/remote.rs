@@ -13,7 +13,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Response, Status};
 
 use crate::context::RequestContext;
-use crate::error::QueryError;
+use crate::error::{MEMORY_LIMIT_KEY, QueryError};
 use crate::execution::job::{BlockJob, JobOutput};
 use crate::execution::wire;
 use crate::executor::Executor;
@@ -121,6 +121,10 @@ impl QuerierClient {
 
 /// Converts a querier's gRPC error to a query error. `Cancelled` counts as a querier failure, because the frontend did not cancel.
 pub(crate) fn error_from_status(status: Status) -> QueryError {
+    let limit = status.metadata().get(MEMORY_LIMIT_KEY);
+    if let Some(limit) = limit.and_then(|it| it.to_str().ok()?.parse::<usize>().ok()) {
+        return QueryError::QueryTooLarge(limit);
+    }
     match status.code() {
         tonic::Code::InvalidArgument => crate::InvalidRequest::message(status.message()).into(),
         tonic::Code::ResourceExhausted => QueryError::Busy(status.message().to_owned()),

@@ -215,13 +215,7 @@ async fn count_spans_in_rollups(
     let Some(counter) = counter.filter(|it| it.counts_all_spans()) else {
         return Ok(total);
     };
-    let blocks = Vec::from_iter(
-        sources
-            .blocks
-            .iter()
-            .filter(|it| plan.may_match_in(it))
-            .cloned(),
-    );
+    let blocks = sources.blocks_that_may_match(plan);
     let mut lease = handle.new_memory_lease();
     for batch in blocks.chunks(ROLLUP_BATCH) {
         let mut rollups = Box::pin(read_block_rollups(

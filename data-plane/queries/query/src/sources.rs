@@ -35,6 +35,12 @@ pub struct QuerySources {
 }
 
 impl QuerySources {
+    /// Returns the blocks whose metadata does not rule out a match of `plan`.
+    pub(crate) fn blocks_that_may_match(&self, plan: &QueryPlan) -> Vec<Arc<BlockMeta>> {
+        let blocks = self.blocks.iter().filter(|meta| plan.may_match_in(meta));
+        blocks.cloned().collect()
+    }
+
     /// Returns the live segments, after fetching the spans of those that are in other processes.
     ///
     /// # Errors
@@ -93,7 +99,7 @@ pub(crate) async fn list_sources_for_plan(
     if context.kept_or_dropped() == KeptOrDropped::Dropped
         && let Err(elsewhere) = context.executor().ensure_tenants_in_local_cell(tenants)
     {
-        running.mark_partial(elsewhere.to_string());
+        running.handle().mark_partial(elsewhere.to_string());
     }
     let within = match plan {
         QueryPlan::Metrics(_) if plan.evaluates_spans_independently() => window,
@@ -119,11 +125,12 @@ pub(crate) async fn sources_by_tenant(
     trace_id: Option<TraceId>,
     running: &RunningQuery,
 ) -> Vec<QuerySources> {
-    let snapshot = Box::pin(snapshot_recent(context, tenants, trace_id, running)).await;
+    let handle = running.handle();
+    let snapshot = Box::pin(snapshot_recent(context, tenants, trace_id, handle)).await;
     if let Some(JournalTracker::Kafka(partitions)) = context.executor().peers().map(Peers::journals)
         && let Some(reason) = Box::pin(partitions.lost_spans_warning(tenants, window.start)).await
     {
-        running.mark_partial(reason);
+        handle.mark_partial(reason);
     }
     context
         .catalogue()
@@ -145,7 +152,7 @@ pub(crate) async fn sources_by_tenant(
                 listed
                     .partial_reason
                     .into_iter()
-                    .for_each(|reason| running.mark_partial(reason));
+                    .for_each(|reason| handle.mark_partial(reason));
                 let unreadable = listed.blocks.unreadable.iter();
                 let near = unreadable.filter(|known| known.created_at >= window.start);
                 near.for_each(|known| running.record_unreadable_meta(tenant, known));
@@ -159,7 +166,7 @@ pub(crate) async fn sources_by_tenant(
                         let stripes =
                             Box::pin(locate_trace(context.store(), tenant, &listed.blocks, id))
                                 .await;
-                        stripes.skip_failed_blocks(running.handle())
+                        stripes.skip_failed_blocks(handle)
                     }
                     None => listed.blocks.metas.clone(),
                 };
@@ -167,7 +174,7 @@ pub(crate) async fn sources_by_tenant(
                 sources.partitions.0.insert(tenant.clone(), partitions);
                 sources.blocks.retain(|meta| !at_hand.contains(&meta.block));
             }
-            Err(error) => running.mark_partial(format!(
+            Err(error) => handle.mark_partial(format!(
                 "spans in object storage are missing from this result: {error}"
             )),
         }

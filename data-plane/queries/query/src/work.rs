@@ -2,11 +2,11 @@
 //!
 //! A query stops when its client disconnects. CPU time is measured on the worker threads.
 
+mod admission;
 mod fair_semaphore;
 mod memory;
 mod partial_reasons;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -17,22 +17,21 @@ use futures::stream::{self, Buffered, Iter, StreamExt as _};
 use parking_lot::Mutex;
 use takt_block::BlockKey;
 use takt_engine::metrics::LargestKeptValues;
-use takt_kit::CredentialKey;
 use takt_kit::clock::thread_cpu_time;
-use takt_kit::fair_budget::{FairBudget, FairBudgetError, FairReservation};
 use takt_model::TenantId;
 use takt_recent::ReadUsage;
 use takt_store_reader::UnreadableBlock;
 use takt_trace::Segment;
 use takt_trace::SpanColumns;
 use tokio::runtime::Handle;
-use tokio::sync::{RwLock, Semaphore, SemaphorePermit, oneshot};
+use tokio::sync::{RwLock, oneshot};
 use tokio::task::JoinError;
 use tokio::time::Instant;
 
 use crate::bill::UsageRecorder;
 use crate::error::QueryError;
-use crate::metrics::Metrics;
+pub(crate) use admission::AdmissionControl;
+pub use admission::QueryPermit;
 use fair_semaphore::{FairSemaphore, WorkerPermit};
 pub use memory::MemoryLease;
 use memory::MemoryWait;
@@ -155,14 +154,10 @@ struct QueryState {
     cpu: AtomicU64,
     /// Bills the CPU time. `None` if usage is not metered, or is billed by the calling process.
     usage: Option<UsageRecorder>,
-    ahead: Semaphore,
     /// Every job holds this lock for reading. A job that ran out of memory holds it for writing, so that its retry runs alone.
     turns: RwLock<()>,
     cutoffs: Mutex<Arc<LargestKeptValues>>,
 }
-
-/// Maximum number of row groups that a query reads ahead, in addition to one per job.
-const GROUPS_AHEAD: usize = 3;
 
 /// Bills the CPU time when the last job has ended, even if the query was cancelled.
 impl Drop for QueryState {
@@ -190,22 +185,8 @@ impl QueryHandle {
         self.query.cpu.load(Ordering::Relaxed)
     }
 
-    /// Returns up to `wanted` permits to read ahead row groups of `bytes` each. Grants them only while memory is plentiful, so
-    /// that optional read-ahead does not make a query fail.
-    pub(crate) fn read_ahead_permits(
-        &self,
-        wanted: usize,
-        bytes: usize,
-    ) -> Vec<SemaphorePermit<'_>> {
-        /// Required ratio of free memory to row group size. Evaluation may need more memory than the columns themselves.
-        const PLENTY: usize = 8;
-        let fit = self.query.memory.available_bytes() / PLENTY / bytes.max(1);
-        let free = std::iter::from_fn(|| self.query.ahead.try_acquire().ok());
-        free.take(wanted.min(fit)).collect()
-    }
-
-    /// Runs a job. If it is short of memory, runs it again without the query's other jobs, and waits briefly for other queries to
-    /// release memory. `job` must not call this function itself.
+    /// Runs a job. If it is short of memory, here or in another process, runs it again without the query's other jobs, and waits
+    /// briefly for other queries to release memory. `job` must not call this function itself.
     ///
     /// # Errors
     /// The error of the last attempt.
@@ -316,18 +297,12 @@ impl RunningQuery {
             partial_reasons: Mutex::default(),
             leases: Mutex::default(),
             cutoffs: Mutex::default(),
-            ahead: Semaphore::new(GROUPS_AHEAD),
             turns: RwLock::default(),
         };
         Self(QueryHandle {
             query: Arc::new(query),
             is_unattributed: false,
         })
-    }
-
-    /// Marks the result as partial, for the given reason.
-    pub(crate) fn mark_partial(&self, reason: String) {
-        self.0.mark_partial(reason);
     }
 
     /// Records that the query has recent spans, so that it does not fail even if every block is unreadable.
@@ -387,118 +362,11 @@ impl Deadline {
     }
 }
 
-/// Limits the number of concurrent queries of each tenant, and shares the slots fairly among its callers.
-#[derive(Debug, Clone)]
-pub(crate) struct AdmissionControl {
-    max_queries: usize,
-    running: Arc<Mutex<BTreeMap<TenantId, FairBudget>>>,
-    metrics: Metrics,
-}
-
-/// A permit for one running query, which is released on drop.
-#[derive(Debug)]
-pub struct QueryPermit {
-    tenant: TenantId,
-    slot: FairReservation,
-    admission: AdmissionControl,
-}
-
-impl AdmissionControl {
-    pub(crate) fn new(max_queries: usize, metrics: Metrics) -> Self {
-        Self {
-            max_queries,
-            running: Arc::default(),
-            metrics,
-        }
-    }
-
-    pub(crate) fn try_admit(
-        &self,
-        tenant: &TenantId,
-        credential: Option<CredentialKey>,
-    ) -> Result<QueryPermit, QueryError> {
-        let label = self.metrics.tenant_label(tenant);
-        let mut under_way = self.running.lock();
-        let slots = under_way.entry(tenant.clone());
-        let slots = slots.or_insert_with(|| FairBudget::new(self.max_queries, 0));
-        let mut slot = slots
-            .register_active_tenant(tenant.clone(), credential)
-            .new_reservation();
-        if let Err(error) = slot.grow(1) {
-            self.metrics.discarded.get_or_create(&label).inc();
-            return Err(match error {
-                FairBudgetError::Full(_) => QueryError::QueueFull,
-                FairBudgetError::OverShare { used, .. } => QueryError::CallerQueueFull(used),
-            });
-        }
-        self.metrics.queue_length.get_or_create(&label).inc();
-        Ok(QueryPermit {
-            tenant: tenant.clone(),
-            slot,
-            admission: self.clone(),
-        })
-    }
-}
-
-impl Drop for QueryPermit {
-    fn drop(&mut self) {
-        let label = self.admission.metrics.tenant_label(&self.tenant);
-        self.admission
-            .metrics
-            .queue_length
-            .get_or_create(&label)
-            .dec();
-        let mut under_way = self.admission.running.lock();
-        self.slot.shrink(1);
-        let slots = under_way.get(&self.tenant);
-        if slots.is_some_and(|slots| slots.used() == 0) {
-            under_way.remove(&self.tenant);
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use prometheus_client::registry::Registry;
+    use takt_kit::FairBudget;
 
     use super::*;
-
-    #[test]
-    fn one_tenant_too_many_is_refused_and_others_are_not() {
-        let admission = AdmissionControl::new(2, Metrics::register(&mut Registry::default()));
-        let (a, b) = (TenantId::new("a").unwrap(), TenantId::new("b").unwrap());
-        let enter = |tenant| admission.try_admit(tenant, None);
-        let first = enter(&a).unwrap();
-        let _second = enter(&a).unwrap();
-        let full = enter(&a).unwrap_err();
-        assert_eq!(
-            (full.status().as_u16(), full.to_string()),
-            (429, "job queue full".into())
-        );
-        assert!(enter(&b).is_ok());
-        drop(first);
-        assert!(enter(&a).is_ok());
-        assert_eq!(admission.running.lock().len(), 1, "nobody is kept");
-    }
-
-    #[test]
-    fn one_caller_leaves_places_to_the_others_of_the_tenant() {
-        let admission = AdmissionControl::new(16, Metrics::register(&mut Registry::default()));
-        let enter = |credential| {
-            admission.try_admit(
-                &TenantId::for_single_tenant_mode(),
-                Some(CredentialKey(credential)),
-            )
-        };
-        let _greedy: Vec<_> = (0..14).map(|_| enter(1).unwrap()).collect();
-        let error = enter(1).unwrap_err();
-        assert!(matches!(error, QueryError::CallerQueueFull(14)), "{error}");
-        assert_eq!(error.status().as_u16(), 429);
-        let status = error.to_grpc();
-        let details = String::from_utf8_lossy(status.details());
-        assert!(details.contains("RetryInfo"), "{details}");
-        assert!(enter(2).is_ok());
-    }
 
     fn running() -> RunningQuery {
         let memory = QueryMemory::new(

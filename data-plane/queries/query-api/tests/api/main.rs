@@ -566,8 +566,6 @@ async fn an_answer_holds_its_memory_until_the_client_has_it() {
     let fixture = Fixture::open(Settings::default());
     fixture.fill(&shop(), Where::Blocks).await;
     let held = async || {
-        // Run a query first, because the metric is updated when a query begins.
-        fixture.get("/api/search/tag/name/values").await;
         let metrics = fixture.get("/metrics").await.text();
         let line = metrics
             .lines()

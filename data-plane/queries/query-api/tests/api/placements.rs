@@ -448,6 +448,23 @@ async fn a_search_reads_what_it_shows_of_the_traces_that_it_shows() {
 }
 
 #[tokio::test]
+async fn split_traces_count_as_bytes_read() {
+    let requests = [
+        vec![span("1", 1).at(6_000, 5)],
+        vec![span("1", 2).under(1).at(6_000, 1)],
+    ];
+    let fixture = placed(&requests, &[Send(0), Store, Send(1), Store]).await;
+    let path = format!("/api/search?start=3000&end=9000&q={}", escaped("{ } > { }"));
+    // The second search takes its scans from the job cache, so it reads only the split trace.
+    for _ in 0..2 {
+        let found = fixture.get(&path).await.json();
+        assert_eq!(found["traces"].as_array().map(Vec::len), Some(1), "{found}");
+        assert!(found["metrics"]["inspectedBytes"].is_string(), "{found}");
+    }
+    fixture.close().await;
+}
+
+#[tokio::test]
 async fn a_query_with_room_for_one_row_group_is_answered() {
     let text = |n: u64| format!("{n:01000}");
     let one = |n: u64| {

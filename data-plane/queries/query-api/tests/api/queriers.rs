@@ -1,15 +1,17 @@
 //! Queriers elsewhere: they find the same, and may be gone.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use takt_block::TraceFilter;
 use takt_kit::Tasks;
-use takt_model::{TenantId, UnixNano};
-use takt_query::{Executor, QuerierService, RequestContext, Settings};
+use takt_model::{TenantId, TraceId, UnixNano};
+use takt_query::{Executor, QuerierService, QueryError, RequestContext, Settings};
 use takt_query_api::{Params, request};
 use takt_wire::takt::query::v1 as proto;
 use tonic::service::Routes;
 
-use crate::fixture::{self, Fixture, Where, serve};
+use crate::fixture::{self, Fixture, Journals, Where, serve};
 use crate::queries::escaped;
 use crate::shop;
 
@@ -128,6 +130,42 @@ async fn a_querier_elsewhere_finds_the_same() {
     fixture.close().await;
 }
 
+#[tokio::test]
+async fn a_querier_searches_by_tags_for_an_older_frontend() {
+    use proto::querier_service_server::QuerierService as _;
+
+    let fixture = Fixture::open(Settings::default());
+    fixture.fill(&shop(), Where::Blocks).await;
+    let split = TraceFilter::fingerprint(TraceId::parse("2").unwrap());
+    let tags = proto::TagQuestion {
+        tags: vec![proto::tag_question::Tag {
+            key: "db.system".to_owned(),
+            value: "redis".to_owned(),
+        }],
+        end: u64::MAX,
+        limit: 10,
+        ..proto::TagQuestion::default()
+    };
+    let request = proto::RunRequest {
+        part: Some(proto::Part {
+            meta: fixture.metas(TenantId::SINGLE).await[0].to_json(),
+            first_group: 0,
+            groups: 1,
+            skip_traces: split.to_be_bytes().to_vec(),
+        }),
+        question: Some(proto::run_request::Question::Tags(tags)),
+    };
+    let service = QuerierService::new(fixture.executor.clone());
+    let response = service.run(tonic::Request::new(request)).await.unwrap();
+    let Some(proto::run_response::Found::Search(found)) = response.into_inner().found else {
+        panic!("the response has no search result");
+    };
+    assert_eq!(found.traces.len(), 1, "the split trace is skipped");
+    assert_eq!(found.traces[0].trace_id, TraceId::parse("1").unwrap().0);
+    assert!(found.traces[0].sets.is_empty());
+    fixture.close().await;
+}
+
 /// Works for others, and says that each job took a minute.
 struct Slow(QuerierService);
 
@@ -163,6 +201,76 @@ async fn time_on_processors_elsewhere_is_paid_by_who_asks() {
     answers(&away).await;
     assert!(fixture.used("queried_cpu_nanoseconds") > MINUTE);
     stop(tasks).await;
+    fixture.close().await;
+}
+
+/// A querier that is short of memory for its first four requests.
+struct BrieflyBusy(QuerierService, AtomicUsize);
+
+#[tonic::async_trait]
+impl proto::querier_service_server::QuerierService for BrieflyBusy {
+    async fn run(
+        &self,
+        request: tonic::Request<proto::RunRequest>,
+    ) -> Result<tonic::Response<proto::RunResponse>, tonic::Status> {
+        if self.1.fetch_add(1, Ordering::Relaxed) < 4 {
+            return Err(QueryError::OutOfMemory.to_grpc());
+        }
+        self.0.run(request).await
+    }
+}
+
+/// Searches all traces through a frontend that sends its jobs to `querier`.
+async fn search_through(fixture: &Fixture, querier: Routes) -> fixture::Asked {
+    let frontend = fixture.another(Settings {
+        queriers: vec![fixture.serve(querier).await],
+        ..Settings::default()
+    });
+    fixture::ask_of(&fixture::pages_of(&frontend), "/api/search?q=%7B%7D").await
+}
+
+#[tokio::test]
+async fn a_job_waits_briefly_for_the_memory_of_a_querier() {
+    let fixture = Fixture::open(Settings::default());
+    fixture.fill(&shop(), Where::Blocks).await;
+    let querier = QuerierService::new(fixture.executor.clone());
+    let busy = BrieflyBusy(querier, AtomicUsize::new(0));
+    let service = proto::querier_service_server::QuerierServiceServer::new(busy);
+    let response = search_through(&fixture, Routes::new(service)).await;
+    assert_eq!(response.status, 200, "{}", response.text());
+    assert_eq!(response.json()["traces"].as_array().unwrap().len(), 3);
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn a_job_that_is_too_large_for_a_querier_is_not_an_invalid_request() {
+    let fixture = Fixture::open(Settings::default());
+    fixture.fill(&shop(), Where::Blocks).await;
+    let small = fixture.another(Settings {
+        query_memory_bytes: 16,
+        ..Settings::default()
+    });
+    let service = QuerierService::new(small).into_server();
+    let response = search_through(&fixture, Routes::new(service)).await;
+    let text = response.text();
+    assert_eq!(response.status, 422, "{text}");
+    assert!(text.contains("16 bytes of memory"), "{text}");
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn a_frontend_without_memory_for_the_spans_of_a_peer_does_not_blame_the_peer() {
+    let fixture = Fixture::open(Settings::default());
+    fixture.fill(&shop(), Where::Live).await;
+    let settings = Settings {
+        memory_bytes: 10,
+        ..Settings::default()
+    };
+    let stores = [&fixture];
+    let frontend = Box::pin(fixture.start_frontend(settings, Journals::Bucket, &stores)).await;
+    let response = frontend.get("/api/traces/1").await;
+    let reason = response.partial.expect("the result is partial");
+    assert!(reason.contains("not enough free memory"), "{reason}");
     fixture.close().await;
 }
 

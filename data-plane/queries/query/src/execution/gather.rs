@@ -88,10 +88,12 @@ pub(super) async fn query_split_traces(
                 whole = reorder::select_rows(&whole, &rows.iter().collect::<Vec<u32>>());
             }
             let whole = reorder::dedup_spans(whole);
-            let mut cost = parts.cost;
+            let cost = QueryCost {
+                bytes: parts.memory() as u64,
+                spans: whole.len() as u64,
+                traces: whole.traces.len() as u64,
+            };
             drop(parts.fragments);
-            cost.spans = whole.len() as u64;
-            cost.traces = whole.traces.len() as u64;
             let mut partial_result = job::evaluate_columns(&plan, &whole, &[], handle)?;
             partial_result.merge(correction);
             let summaries = match &partial_result {
@@ -120,7 +122,6 @@ pub(crate) struct TraceFragments {
     fragments: Vec<SpanColumns>,
     /// The source of each fragment.
     sources: Vec<SpanSourceId>,
-    cost: QueryCost,
     lease: MemoryLease,
 }
 
@@ -153,7 +154,6 @@ pub(crate) async fn read_fragments(
     let mut parts = TraceFragments {
         fragments: Vec::new(),
         sources: Vec::new(),
-        cost: QueryCost::default(),
         lease: handle.new_memory_lease(),
     };
     // Read the sources in order of arrival, because deduplication keeps the first copy of a span.
@@ -169,24 +169,23 @@ pub(crate) async fn read_fragments(
         read.map_ok(move |read| (place, read)).boxed()
     });
     let mut each = buffered_in_order(each.collect(), CONCURRENT_SOURCES);
-    while let Some((source, (fragments, groups))) = each.try_next().await? {
+    while let Some((source, fragments)) = each.try_next().await? {
         parts.fragments.extend(fragments);
         parts.sources.resize(parts.fragments.len(), source);
-        parts.cost.groups += groups;
         let bytes = parts.memory();
         parts.lease.resize(bytes)?;
     }
     Ok(parts)
 }
 
-/// Reads the spans of `traces` from one source. Also returns the number of row groups read.
+/// Reads the spans of `traces` from one source.
 async fn read_from_source(
     context: &RequestContext,
     place: &SpanSource,
     traces: Vec<TraceFingerprint>,
     projection: &Projection,
     handle: &QueryHandle,
-) -> Result<(Vec<SpanColumns>, u64), QueryError> {
+) -> Result<Vec<SpanColumns>, QueryError> {
     let live = match place {
         SpanSource::Live(recent) => &recent.location,
         SpanSource::Block(meta) => {
@@ -210,17 +209,17 @@ async fn read_from_source(
             selected.await?
         }
     };
-    Ok((vec![spans], 0))
+    Ok(vec![spans])
 }
 
-/// Reads the spans of `traces` from a block. Also returns the number of row groups read.
+/// Reads the spans of `traces` from a block.
 pub(crate) async fn read_from_block(
     context: &RequestContext,
     meta: &Arc<BlockMeta>,
     traces: &[TraceFingerprint],
     projection: &Projection,
     handle: &QueryHandle,
-) -> Result<(Vec<SpanColumns>, u64), QueryError> {
+) -> Result<Vec<SpanColumns>, QueryError> {
     let opened = context.store().open_cached(meta).await?;
     let mut by_group = BTreeMap::<usize, Vec<Range<u32>>>::new();
     for (_, located) in opened.find_by_fingerprints(traces) {
@@ -229,7 +228,7 @@ pub(crate) async fn read_from_block(
             .or_default()
             .push(located.rows);
     }
-    let (mut fragments, groups) = (Vec::new(), by_group.len() as u64);
+    let mut fragments = Vec::new();
     let read = |group, rows| {
         let worker = |decode| context.workers().spawn(handle, decode);
         context
@@ -262,5 +261,5 @@ pub(crate) async fn read_from_block(
             );
         }
     }
-    Ok((fragments, groups))
+    Ok(fragments)
 }

@@ -4,12 +4,11 @@ use std::cell::RefCell;
 use std::ops::Range;
 use std::sync::Arc;
 
-use futures::{FutureExt as _, TryStreamExt as _};
+use futures::FutureExt as _;
 use takt_block::{BlockMeta, BlockReader, RowSelector, TraceFilter};
 use takt_engine::metrics::{accumulate_rollup, compute_partial_with_cutoffs};
 use takt_engine::{
-    self as engine, Bitmap, EvalContext, MetricsPlan, NEWEST_FIRST, PartialMetrics, SearchOptions,
-    TraceHit,
+    self as engine, Bitmap, EvalContext, MetricsPlan, PartialMetrics, SearchOptions, TraceHit,
 };
 use takt_model::{TimeRange, TraceId};
 use takt_trace::{Projection, SpanColumns};
@@ -22,7 +21,7 @@ use crate::plan::{CompiledMetrics, QueryPlan};
 use crate::prune;
 use crate::stripes::TraceFingerprint;
 use crate::tags::TagListResult;
-use crate::work::{MemoryLease, QueryHandle, buffered_in_order};
+use crate::work::{MemoryLease, QueryHandle};
 
 /// Estimated bytes of memory per fetched byte of a row group, whose pages are compressed.
 pub(crate) const EXPANSION: usize = 6;
@@ -52,10 +51,6 @@ pub(crate) struct QueryCost {
     pub(crate) bytes: u64,
     pub(crate) spans: u64,
     pub(crate) traces: u64,
-    /// Number of jobs that ran on live segments and blocks.
-    pub(crate) jobs: u32,
-    pub(crate) groups: u64,
-    pub(crate) groups_skipped: u64,
 }
 
 impl std::ops::AddAssign for QueryCost {
@@ -63,9 +58,6 @@ impl std::ops::AddAssign for QueryCost {
         self.bytes += other.bytes;
         self.spans += other.spans;
         self.traces += other.traces;
-        self.jobs += other.jobs;
-        self.groups += other.groups;
-        self.groups_skipped += other.groups_skipped;
     }
 }
 
@@ -79,11 +71,9 @@ impl JobOutput {
         Self {
             result: PartialResult::Metrics(partials),
             cost: QueryCost {
-                jobs: 1,
                 bytes: rollup.size() as u64,
                 spans: meta.takt.spans,
                 traces: meta.traces,
-                ..QueryCost::default()
             },
         }
     }
@@ -92,10 +82,7 @@ impl JobOutput {
     pub(crate) fn empty(plan: &QueryPlan) -> Self {
         Self {
             result: PartialResult::empty(plan),
-            cost: QueryCost {
-                jobs: 1,
-                ..QueryCost::default()
-            },
+            cost: QueryCost::default(),
         }
     }
 }
@@ -112,7 +99,7 @@ impl PartialResult {
     /// Returns an empty result of the kind that `plan` produces.
     pub(crate) fn empty(plan: &QueryPlan) -> Self {
         match plan {
-            QueryPlan::Search(_) | QueryPlan::Tags(_) => Self::Search(Vec::new()),
+            QueryPlan::Search(_) => Self::Search(Vec::new()),
             QueryPlan::Metrics(metrics) => Self::Metrics(
                 metrics
                     .plans
@@ -172,15 +159,6 @@ pub(crate) fn evaluate_columns(
                 scope,
                 &search.options,
             )?),
-            QueryPlan::Tags(tags) => {
-                let found = engine::find_by_tags(columns, &tags.search, scope)?;
-                PartialResult::Search(engine::hits_without_spans(
-                    columns,
-                    &found,
-                    tags.limit,
-                    NEWEST_FIRST,
-                ))
-            }
             QueryPlan::Metrics(CompiledMetrics {
                 services: Some(counter),
                 ..
@@ -305,28 +283,14 @@ impl BlockJob {
         }
         let opened = context.store().open_cached(&self.meta).await?;
         let mut output = JobOutput::empty(&self.plan);
-        let groups = self.groups.start..self.groups.end.min(opened.group_count());
         let job = Arc::new(self);
         if let Some(listed) = job.tags_from_index(context, &opened, handle).await? {
             output.result = PartialResult::List(listed);
             return Ok(output);
         }
-        let may = {
-            let job = Arc::clone(&job);
-            move |opened: &BlockReader, group| job.group_may_match(opened, group)
-        };
-        let cost = &mut output.cost;
-        let groups = prune_row_groups(context, &opened, groups, handle, cost, may).await?;
-        let unpacked = || job.meta.size.saturating_mul(EXPANSION as u64);
-        let bytes =
-            job.meta.takt.memory.unwrap_or_else(unpacked) / opened.group_count().max(1) as u64;
-        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
-        let ahead = handle.read_ahead_permits(groups.len().saturating_sub(1), bytes);
-        let each = groups
-            .iter()
-            .map(|group| job.scan_row_group(context, &opened, *group, handle).boxed());
-        let mut each = buffered_in_order(each.collect(), 1 + ahead.len());
-        while let Some(of_group) = each.try_next().await? {
+        for group in job.prune_row_groups(context, &opened, handle).await? {
+            let scan = job.scan_row_group(context, &opened, group, handle);
+            let of_group = scan.boxed().await?;
             output.result.merge(of_group.result);
             output.cost += of_group.cost;
         }
@@ -369,6 +333,29 @@ impl BlockJob {
         context.workers().run(handle, look).await
     }
 
+    /// Returns the job's row groups that may match. Runs on a worker thread, because testing many indexed values is slow.
+    async fn prune_row_groups(
+        self: &Arc<Self>,
+        context: &RequestContext,
+        opened: &Arc<BlockReader>,
+        handle: &QueryHandle,
+    ) -> Result<Vec<usize>, QueryError> {
+        let (job, opened) = (Arc::clone(self), Arc::clone(opened));
+        let look = move |handle: &QueryHandle| {
+            let mut found = Vec::new();
+            for group in job.groups.start..job.groups.end.min(opened.group_count()) {
+                if !handle.should_continue() {
+                    return Err(QueryError::Cancelled);
+                }
+                if job.group_may_match(&opened, group)? {
+                    found.push(group);
+                }
+            }
+            Ok(found)
+        };
+        context.workers().run(handle, look).await
+    }
+
     fn group_may_match(&self, opened: &BlockReader, group: usize) -> Result<bool, QueryError> {
         let Some(index) = opened.as_native() else {
             return Ok(true);
@@ -400,10 +387,10 @@ impl BlockJob {
         handle: &QueryHandle,
     ) -> Result<JobOutput, QueryError> {
         let mut cost = QueryCost {
-            groups: 1,
-            ..QueryCost::default()
+            bytes: 0,
+            spans: opened.group_span_count(group).into(),
+            traces: opened.row_group_trace_range(group).len() as u64,
         };
-        cost.add_row_group(opened, group);
         let is_native = opened.as_native().is_some();
         let (shows, mut lease) = (
             self.plan.columns_for_source(is_native),
@@ -502,40 +489,6 @@ fn sparse_row_selector(
     (rows <= opened.group_span_count(group) as usize / PART).then_some(RowSelector::Ranges(each))
 }
 
-impl QueryCost {
-    fn add_row_group(&mut self, opened: &BlockReader, group: usize) {
-        self.spans += u64::from(opened.group_span_count(group));
-        self.traces += opened.row_group_trace_range(group).len() as u64;
-    }
-}
-
-/// Returns the row groups for which `may` is true. Runs on a worker thread, because testing many indexed values is slow.
-async fn prune_row_groups(
-    context: &RequestContext,
-    opened: &Arc<BlockReader>,
-    groups: Range<usize>,
-    handle: &QueryHandle,
-    cost: &mut QueryCost,
-    may: impl Fn(&BlockReader, usize) -> Result<bool, QueryError> + Send + 'static,
-) -> Result<Vec<usize>, QueryError> {
-    let (opened, all) = (Arc::clone(opened), groups.len());
-    let look = move |handle: &QueryHandle| {
-        let mut found = Vec::new();
-        for group in groups {
-            if !handle.should_continue() {
-                return Err(QueryError::Cancelled);
-            }
-            if may(&opened, group)? {
-                found.push(group);
-            }
-        }
-        Ok(found)
-    };
-    let found = context.workers().run(handle, look).await?;
-    cost.groups_skipped += (all - found.len()) as u64;
-    Ok(found)
-}
-
 /// Reserves memory in `lease`, then reads the projected columns of the selected rows of a row group.
 pub(crate) async fn load_columns(
     context: &RequestContext,
@@ -546,6 +499,7 @@ pub(crate) async fn load_columns(
     lease: &mut MemoryLease,
     cost: &mut QueryCost,
 ) -> Result<Arc<SpanColumns>, QueryError> {
+    // Cached columns need no decoding, so the larger estimate below must not make their query fail.
     if rows == RowSelector::All
         && let Some(columns) = context
             .store()

@@ -59,8 +59,7 @@ impl QueryExecution {
     pub(crate) async fn row_groups(&mut self) -> Vec<RowGroup> {
         let input = Arc::clone(&self.input);
         let (context, plan) = (&input.context, &input.plan);
-        let mut blocks = input.sources.blocks.clone();
-        blocks.retain(|meta| plan.may_match_in(meta));
+        let blocks = input.sources.blocks_that_may_match(plan);
         let candidates = CandidateStripes::find(context, plan, &blocks, &input.sources.partitions);
         let candidates = Box::pin(candidates).await;
         let may_match =

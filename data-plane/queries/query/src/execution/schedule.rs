@@ -107,13 +107,7 @@ impl ScanSchedule {
             plan.split_scope(),
             window,
         );
-        let blocks = Vec::from_iter(
-            sources
-                .blocks
-                .iter()
-                .filter(|it| plan.may_match_in(it))
-                .cloned(),
-        );
+        let blocks = sources.blocks_that_may_match(plan);
         let find_unlisted = async {
             match plan.needs_split_traces_within(TimeRange::ALL) {
                 true => locator.find_unlisted().await,

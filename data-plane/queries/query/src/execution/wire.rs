@@ -8,13 +8,11 @@ use takt_block::BlockMeta;
 use takt_engine::{
     CompensatedSum, ExemplarCandidate, GroupStepValues, MetricsGroup, MetricsOptions, NEWEST_FIRST,
     PartialMetrics, SamplingStats, SearchOptions, SpanHit, SpansetHit, SteppedTimeRange, TagLimits,
-    TagScope, TagSearch, TagValue, TagValueType, TraceHit, Value, WeightedSum,
+    TagScope, TagValue, TagValueType, TraceHit, Value, WeightedSum,
 };
 use takt_model::{SpanId, TimeRange, TraceId, UnixNano};
 use takt_traceql::Filter;
-use takt_wire::takt::query::v1::{
-    self as proto, list_question, run_request, run_response, tag_question, value,
-};
+use takt_wire::takt::query::v1::{self as proto, list_question, run_request, run_response, value};
 
 use super::job::{BlockJob, JobOutput, PartialResult, QueryCost};
 use crate::error::{InvalidRequest, QueryError};
@@ -59,14 +57,6 @@ pub(crate) fn encode_plan(plan: &QueryPlan, skip: &[TraceFingerprint]) -> proto:
                 .access_filter
                 .as_ref()
                 .map_or_else(String::new, Filter::to_string),
-        }),
-        QueryPlan::Tags(tags) => run_request::Question::Tags(proto::TagQuestion {
-            tags: tags.search.tags.iter().cloned().map(encode_tag).collect(),
-            min_duration: tags.search.min_duration.map(saturating_nanos),
-            max_duration: tags.search.max_duration.map(saturating_nanos),
-            start: tags.window.start.0,
-            end: tags.window.end.0,
-            limit: saturating_u32(tags.limit),
         }),
         QueryPlan::List(list) => run_request::Question::List(proto::ListQuestion {
             of: Some(match &list.target {
@@ -121,9 +111,9 @@ pub(crate) fn decode_plan(
         .question
         .ok_or_else(|| missing_field_error("question"))?
     {
-        run_request::Question::Search(search) => decode_search_plan(&search)?,
+        run_request::Question::Search(search) => QueryPlan::Search(decode_search(&search)?),
         run_request::Question::Metrics(metrics) => decode_metrics_plan(&metrics)?,
-        run_request::Question::Tags(tags) => decode_tag_search_plan(tags),
+        run_request::Question::Tags(tags) => QueryPlan::Search(decode_tag_search(tags)?),
         run_request::Question::List(list) => decode_tag_list_plan(list)?,
     };
     let skip = request.part.unwrap_or_default().skip_traces;
@@ -139,7 +129,7 @@ fn missing_field_error(what: &str) -> InvalidRequest {
     InvalidRequest::message(format!("the query job is missing its {what}"))
 }
 
-fn decode_search_plan(search: &proto::SearchQuestion) -> Result<QueryPlan, QueryError> {
+fn decode_search(search: &proto::SearchQuestion) -> Result<plan::CompiledSearch, QueryError> {
     let (query, _) = plan::parse_query(&search.query)?;
     let options = SearchOptions {
         limit: search.limit as usize,
@@ -154,9 +144,7 @@ fn decode_search_plan(search: &proto::SearchQuestion) -> Result<QueryPlan, Query
         start: UnixNano(search.start),
         end: UnixNano(search.end),
     };
-    Ok(QueryPlan::Search(plan::CompiledSearch::new(
-        &query, window, options,
-    )?))
+    plan::CompiledSearch::new(&query, window, options)
 }
 
 fn decode_metrics_plan(metrics: &proto::MetricsQuestion) -> Result<QueryPlan, QueryError> {
@@ -181,24 +169,22 @@ fn decode_metrics_plan(metrics: &proto::MetricsQuestion) -> Result<QueryPlan, Qu
     Ok(QueryPlan::Metrics(plan))
 }
 
-fn encode_tag((key, value): (String, String)) -> tag_question::Tag {
-    tag_question::Tag { key, value }
-}
-
-fn decode_tag_search_plan(message: proto::TagQuestion) -> QueryPlan {
-    let tags = message.tags.into_iter();
-    QueryPlan::Tags(plan::TagSearchQuery {
-        search: TagSearch {
-            tags: tags.map(|tag| (tag.key, tag.value)).collect(),
-            min_duration: message.min_duration.map(Duration::from_nanos),
-            max_duration: message.max_duration.map(Duration::from_nanos),
-        },
-        window: TimeRange {
-            start: UnixNano(message.start),
-            end: UnixNano(message.end),
-        },
-        limit: message.limit as usize,
-    })
+/// Decodes a search by tags, which only the frontends of earlier releases send.
+fn decode_tag_search(message: proto::TagQuestion) -> Result<plan::CompiledSearch, QueryError> {
+    let tags = message.tags.into_iter().map(|tag| (tag.key, tag.value));
+    // A condition on the whole trace keeps parts of split traces out of the hits. Such a frontend would take them for results.
+    let min = Duration::from_nanos(message.min_duration.unwrap_or(0));
+    let max = message.max_duration.map(Duration::from_nanos);
+    let mut search = decode_search(&proto::SearchQuestion {
+        query: takt_engine::tag_search_query(&tags.collect(), Some(min), max),
+        start: message.start,
+        end: message.end,
+        limit: message.limit,
+        spans_per_set: 1,
+        after: None,
+    })?;
+    search.omits_spansets = true;
+    Ok(search)
 }
 
 fn decode_tag_list_plan(message: proto::ListQuestion) -> Result<QueryPlan, QueryError> {
@@ -240,9 +226,14 @@ pub(crate) fn encode_output(
     cpu_nanoseconds: u64,
 ) -> proto::RunResponse {
     let partial_result = match output.result {
-        PartialResult::Search(hits) => run_response::Found::Search(proto::SearchFound {
-            traces: hits.into_iter().map(encode_trace_hit).collect(),
-        }),
+        PartialResult::Search(mut hits) => {
+            if matches!(plan, QueryPlan::Search(search) if search.omits_spansets) {
+                hits.iter_mut().for_each(|hit| hit.sets.clear());
+            }
+            run_response::Found::Search(proto::SearchFound {
+                traces: hits.into_iter().map(encode_trace_hit).collect(),
+            })
+        }
         PartialResult::Metrics(partials) => {
             let marker = vec![proto::Accumulated::default(); compatibility_marker_count(plan)];
             run_response::Found::Metrics(proto::MetricsFound {
@@ -263,9 +254,8 @@ pub(crate) fn encode_output(
             bytes: output.cost.bytes,
             spans: output.cost.spans,
             traces: output.cost.traces,
-            groups: output.cost.groups,
-            groups_skipped: output.cost.groups_skipped,
             cpu_nanoseconds,
+            ..proto::Cost::default()
         }),
         found: Some(partial_result),
     }
@@ -278,7 +268,7 @@ pub(crate) fn decode_output(
 ) -> Result<JobOutput, QueryError> {
     let cost = response.cost.unwrap_or_default();
     let result = match (response.found, question) {
-        (Some(run_response::Found::Search(result)), QueryPlan::Search(_) | QueryPlan::Tags(_)) => {
+        (Some(run_response::Found::Search(result)), QueryPlan::Search(_)) => {
             PartialResult::Search(result.traces.into_iter().map(decode_trace_hit).collect())
         }
         (Some(run_response::Found::Metrics(result)), QueryPlan::Metrics(metrics))
@@ -319,9 +309,6 @@ pub(crate) fn decode_output(
             bytes: cost.bytes,
             spans: cost.spans,
             traces: cost.traces,
-            jobs: 1,
-            groups: cost.groups,
-            groups_skipped: cost.groups_skipped,
         },
     })
 }
@@ -587,10 +574,6 @@ pub(crate) fn decode_trace_id(bytes: &[u8]) -> TraceId {
 
 fn decode_span_id(bytes: &[u8]) -> SpanId {
     SpanId(bytes.try_into().unwrap_or_default())
-}
-
-fn saturating_nanos(duration: Duration) -> u64 {
-    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
 pub(crate) fn saturating_u32(number: usize) -> u32 {

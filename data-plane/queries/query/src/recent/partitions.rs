@@ -17,7 +17,7 @@ use tokio::time::{Instant, timeout_at};
 use super::remote::peer_snapshot;
 use super::{LaneProgress, RecentSnapshot, UNREAD_JOURNAL_LAG, describe_journals, local_snapshot};
 use crate::context::{KeptOrDropped, RequestContext};
-use crate::work::RunningQuery;
+use crate::work::QueryHandle;
 
 /// Extra time to wait for peers that only report catalogue changes. The next catalogue refresh finds missed changes anyway.
 const UPDATE_WAIT: Duration = Duration::from_millis(50);
@@ -25,13 +25,13 @@ const UPDATE_WAIT: Duration = Duration::from_millis(50);
 /// A pending snapshot request. The flag is true if the peer serves no spans for this query, and only reports catalogue changes.
 type PendingSnapshot<'a> = BoxFuture<'a, (bool, Option<RecentSnapshot>)>;
 
-/// Collects the recent spans from the live stores and samplers. Records the partitions without a response in `running`.
+/// Collects the recent spans from the live stores and samplers. A partition without a response marks the query as partial.
 pub(super) async fn kafka_snapshot(
     context: &RequestContext,
     (peers, partitions): (&Peers, &KafkaPartitionTracker),
     tenants: &[TenantId],
     trace_id: Option<TraceId>,
-    running: &RunningQuery,
+    handle: &QueryHandle,
 ) -> RecentSnapshot {
     let (view, is_of_kept) = (
         context.executor().view(),
@@ -45,7 +45,7 @@ pub(super) async fn kafka_snapshot(
     if is_of_kept {
         needed.extend(partitions.readable_partition_journals(&view, PartitionRole::Build));
         if view.partitions.is_empty() {
-            running.mark_partial(
+            handle.mark_partial(
                 "no live store is reading a Kafka partition yet, so recent spans are missing"
                     .to_owned(),
             );
@@ -82,7 +82,7 @@ pub(super) async fn kafka_snapshot(
             !has_spans && (peer.has_role(Role::Worker) || peer.has_role(Role::QueryFrontend));
         if has_spans || is_update_only {
             update_peers += usize::from(is_update_only);
-            let opened = peer_snapshot(context, peer, tenants, trace_id, running.handle());
+            let opened = peer_snapshot(context, peer, tenants, trace_id, handle);
             requests.push(opened.map(move |it| (is_update_only, it)).boxed());
         }
     }
@@ -106,7 +106,7 @@ pub(super) async fn kafka_snapshot(
     read.filter_map(|lane| lane.epoch.as_ref())
         .for_each(|it| partitions.record_caught_up_reader(it));
     partitions.refresh();
-    mark_unserved_journals(&all, &needed, running);
+    mark_unserved_journals(&all, &needed, handle);
     all
 }
 
@@ -198,12 +198,12 @@ impl RecentSnapshot {
 fn mark_unserved_journals(
     all: &RecentSnapshot,
     needed: &BTreeSet<JournalName>,
-    running: &RunningQuery,
+    handle: &QueryHandle,
 ) {
     let answered = BTreeSet::from_iter(all.lanes.iter().filter_map(LaneProgress::journal_name));
     let missing: Vec<&JournalName> = needed.iter().filter(|it| !answered.contains(it)).collect();
     if !missing.is_empty() {
-        running.mark_partial(format!(
+        handle.mark_partial(format!(
             "no reachable process serves {}, so recent spans are missing",
             describe_journals(&missing)
         ));

@@ -76,10 +76,8 @@ pub(super) async fn peer_snapshot(
         let missing = || Status::internal("the peer returned no snapshot of its recent spans");
         Ok((opened.ok_or_else(missing)?, open))
     };
-    let (opened, open) = match timeout(wait.saturating_add(OPEN_TIMEOUT), peer.call(open))
-        .await
-        .ok()?
-    {
+    let reply = timeout(wait.saturating_add(OPEN_TIMEOUT), peer.call(open)).await;
+    let (opened, open) = match reply.ok()? {
         Ok(opened) => opened,
         Err(status) => {
             tracing::debug!(address = &*peer.address, %status, "cannot get recent spans from a peer");
@@ -104,10 +102,13 @@ pub(super) async fn peer_snapshot(
         let (tenant, lane) = (message.tenant as usize, message.lane as usize);
         let block = wire::decode_block_id(&message.block);
         let location = match message.spans {
-            Some(spans) => SegmentLocation::Local(
-                Segment::new(decode_peer_spans(context, spans, handle).await.ok()?)
-                    .with_target_block(block),
-            ),
+            Some(spans) => match decode_peer_spans(context, spans, handle).await {
+                Err(error) if error.is_memory_shortage() => {
+                    handle.mark_partial(format!("recent spans are missing: {error}"));
+                    continue;
+                }
+                spans => SegmentLocation::Local(Segment::new(spans.ok()?).with_target_block(block)),
+            },
             None => SegmentLocation::Remote(RemoteSegment {
                 session: Arc::clone(&session),
                 segment,
@@ -258,7 +259,8 @@ async fn decode_peer_spans(
 ) -> Result<SpanColumns, QueryError> {
     // The spans may include some that a label policy hides, so they must not count toward the query's own memory limit.
     let mut lease = handle.without_query_memory_limit().new_memory_lease();
-    lease.resize(spans.otlp.len().saturating_mul(EXPANSION / 2))?;
+    let bytes = spans.otlp.len().saturating_mul(EXPANSION / 2);
+    lease.resize_waiting(bytes).await?;
     context
         .workers()
         .run(handle, move |_| wire::decode_spans(&spans))

@@ -190,9 +190,6 @@ mod tests {
             traces: 1,
             bytes: 2,
             spans: 3,
-            groups: 4,
-            groups_skipped: 5,
-            jobs: 0,
         };
         let progress = QueryProgress {
             cost,

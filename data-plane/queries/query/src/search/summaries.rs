@@ -118,7 +118,7 @@ async fn summaries_from_spans(
         Column::Name,
         Column::Start,
     ]);
-    let (parts, _) = gather::read_from_block(context, meta, &numbers, &shown, handle).await?;
+    let parts = gather::read_from_block(context, meta, &numbers, &shown, handle).await?;
     let summary = |id: &TraceId| {
         parts
             .iter()

@@ -52,8 +52,11 @@ impl MemoryWait {
         error: QueryError,
         memory: &QueryMemory,
     ) -> Result<(), QueryError> {
-        // The first pause is unconditional, because another query may have released its memory just now.
-        let can_help = self.pause == FIRST_PAUSE || memory.all.used() > memory.own.used();
+        // The first pause is unconditional, because another query may have released its memory just now. The queries of another
+        // process are unknown here.
+        let can_help = self.pause == FIRST_PAUSE
+            || matches!(error, QueryError::Busy(_))
+            || memory.all.used() > memory.own.used();
         if !error.is_memory_shortage() || !can_help || Instant::now() >= self.deadline {
             return Err(error);
         }
@@ -80,12 +83,6 @@ impl QueryMemory {
 
     pub(crate) fn budget_handle(&self) -> &TenantBudgetHandle {
         &self.budget_handle
-    }
-
-    /// Returns the bytes that are free in both the query's budget and the global budget.
-    pub(crate) fn available_bytes(&self) -> usize {
-        let own = self.own.limit().saturating_sub(self.own.used());
-        own.min(self.all.limit().saturating_sub(self.all.used()))
     }
 
     pub(crate) fn new_lease(&self) -> MemoryLease {
