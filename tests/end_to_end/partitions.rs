@@ -317,7 +317,7 @@ fn is_indexed(blocks: &TenantBlocks) -> bool {
 }
 
 fn is_merged_and_indexed(blocks: &TenantBlocks) -> bool {
-    blocks.metas.iter().any(|meta| meta.is_striped()) && is_indexed(blocks)
+    blocks.metas.iter().any(|meta| meta.is_streamed()) && is_indexed(blocks)
 }
 
 /// Starts a server, and stores each batch as one block without compaction.
@@ -383,7 +383,7 @@ async fn results_stay_the_same_through_merging_indexing_crashes_and_conversion()
 
 /// Runs the `takt block` commands on a striped block. The last of them converts it.
 fn block_commands_work(store: &Path, blocks: &TenantBlocks) {
-    let meta = blocks.metas.iter().find(|meta| meta.is_striped());
+    let meta = blocks.metas.iter().find(|meta| meta.is_streamed());
     let meta = meta.expect("a block is striped");
     let run = |command: &str| {
         let (is_ok, output) = try_block(store, &format!("{command} {}", meta.block));

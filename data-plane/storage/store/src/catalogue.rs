@@ -1,6 +1,6 @@
 //! Changes a tenant's list of blocks. [`takt_store_reader::catalogue`] describes how the list is stored.
 //!
-//! Start reading at [`Catalogue::replace_blocks`].
+//! Start reading at [`Catalogue::commit`].
 
 mod change;
 mod cleanup;

@@ -5,7 +5,7 @@
 //! Tempo's blocks are not changed unless they are [adopted](Settings::adopt). Every request has a deadline, within
 //! which it is retried with jitter.
 //!
-//! Start reading at [`Store::put_block`], then [`Catalogue::replace_blocks`].
+//! Start reading at [`Store::put_block`], then [`Catalogue::commit`].
 
 mod blocks;
 pub mod catalogue;

@@ -15,7 +15,7 @@ use takt_journal::{JournalEngine as _, LogId, Offset, Topic};
 use takt_kit::Clock as _;
 use takt_model::{BlockId, TenantId};
 use takt_peers::{JournalEpoch, JournalRegistry, JournalTracker, KafkaPartitionTracker};
-use takt_store::{Catalogue, CatalogueDelta};
+use takt_store::{BlockDisposal, Catalogue, CatalogueDelta};
 use takt_trace::reorder;
 use tokio::runtime::{Builder, RngSeed};
 use tokio::time::{Instant, sleep};
@@ -397,9 +397,12 @@ impl Simulation {
             ..BlockSpec::new(takt_kit::ids::new_block_id(&*self.world), tenant.clone())
         };
         let merged = takt_block::write(&reorder::join(&parts), &spec).expect("they were blocks");
+        let staged = self.catalogue.stage_block(&merged).await;
+        staged.expect("this way to the bucket never fails");
+        let (adds, removes) = (vec![merged.meta], replaces.clone());
         let replaced = self
             .catalogue
-            .replace_blocks(&tenant, Some(&merged), replaces.clone())
+            .commit(&tenant, adds, removes, BlockDisposal::Delete)
             .await;
         replaced.expect("nobody else merges");
         if self.is_verbose {

@@ -564,7 +564,7 @@ impl Fixture {
         let blocks = self.catalogue.refresh(&tenant).await.unwrap();
         let ids = blocks.metas.iter().map(|it| it.block).collect();
         self.catalogue
-            .replace_blocks(&tenant, None, ids)
+            .commit(&tenant, Vec::new(), ids, takt_store::BlockDisposal::Delete)
             .await
             .unwrap();
         self.view.publish(View {

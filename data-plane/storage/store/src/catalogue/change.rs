@@ -131,26 +131,6 @@ impl Catalogue {
         committed.or_else(CommitError::ignore_if_already_removed)
     }
 
-    /// Atomically replaces the blocks `removes` with `block`, or just removes them if `block` is `None`.
-    ///
-    /// # Errors
-    /// When one of `removes` is no longer active, or the store is unreachable. In the second case the change may still have
-    /// been committed; refresh the list of blocks to find out.
-    pub async fn replace_blocks(
-        &self,
-        tenant: &TenantId,
-        block: Option<&EncodedBlock>,
-        removes: Vec<BlockId>,
-    ) -> Result<(), CommitError> {
-        self.check_removable(tenant, &removes)?;
-        if let Some(block) = block {
-            self.stage_block(block).await?;
-        }
-        let adds = block.iter().map(|block| block.meta.clone()).collect();
-        self.commit(tenant, adds, removes, BlockDisposal::Delete)
-            .await
-    }
-
     /// Removes a block that this process has just written. Unlike other removals, this does not require owning the store.
     ///
     /// # Errors
@@ -226,10 +206,11 @@ impl Catalogue {
         Ok(())
     }
 
-    /// Atomically replaces the blocks `removes` with blocks that were [staged](Self::stage_block).
+    /// Atomically replaces the blocks `removes` with blocks that were [staged](Self::stage_block), if there are any.
     ///
     /// # Errors
-    /// As [`replace_blocks`](Self::replace_blocks).
+    /// When one of `removes` is no longer active, or the store is unreachable. In the second case the change may still have
+    /// been committed; refresh the list of blocks to find out.
     pub async fn commit(
         &self,
         tenant: &TenantId,
@@ -251,7 +232,7 @@ impl Catalogue {
     /// is out of date: a partition that it removes or a block that it indexes is gone, or other blocks have been indexed.
     ///
     /// # Errors
-    /// As [`replace_blocks`](Self::replace_blocks).
+    /// As [`commit`](Self::commit).
     pub async fn commit_with_partitions(
         &self,
         tenant: &TenantId,
@@ -308,7 +289,7 @@ impl Catalogue {
 
     /// Checks that the objects of slowly written blocks still exist, because a redaction may have deleted them as abandoned.
     async fn ensure_still_staged(&self, staged: &[BlockMeta]) -> Result<(), CommitError> {
-        let slow = |meta: &&BlockMeta| meta.is_striped() || meta.takt.is_part;
+        let slow = |meta: &&BlockMeta| meta.is_streamed() || meta.takt.is_part;
         for meta in Vec::from_iter(staged.iter().filter(slow)) {
             for object in [DATA, INDEX, META] {
                 let path = self

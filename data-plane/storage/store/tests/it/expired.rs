@@ -213,12 +213,7 @@ async fn only_the_owner_deletes_or_rewrites() {
         StoreAccessLevel::AppendOnly(why()),
     ] {
         let catalogue = bucket.catalogue(level.clone());
-        assert!(
-            catalogue
-                .replace_blocks(&tenant, None, vec![old])
-                .await
-                .is_err()
-        );
+        assert!(fixture::remove(&catalogue, &tenant, old).await.is_err());
         assert!(catalogue.quarantine(&tenant, old, why()).await.is_err());
         assert!(catalogue.clean_up(&tenant, Duration::ZERO).await.is_err());
         assert!(catalogue.store().delete_tenant(&tenant).await.is_err());

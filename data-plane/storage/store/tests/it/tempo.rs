@@ -140,7 +140,7 @@ async fn nothing_of_tempos_is_touched_until_it_is_adopted() {
         .unwrap();
     let (before, catalogue) = (bucket.names("").await, bucket.catalogue(false));
     assert_eq!(counted(&catalogue).await, [live]);
-    let refused = catalogue.replace_blocks(&tenant(), None, vec![live]).await;
+    let refused = fixture::remove(&catalogue, &tenant(), live).await;
     assert!(
         matches!(refused, Err(CommitError::Store(Error::Foreign(_)))),
         "{refused:?}"
@@ -162,10 +162,7 @@ async fn nothing_of_tempos_is_touched_until_it_is_adopted() {
     assert_eq!(index.unwrap().bytes().await.unwrap(), "Tempo's");
 
     let catalogue = bucket.catalogue(true);
-    catalogue
-        .replace_blocks(&tenant(), None, vec![live])
-        .await
-        .unwrap();
+    fixture::remove(&catalogue, &tenant(), live).await.unwrap();
     catalogue.clean_up(&tenant(), Duration::ZERO).await.unwrap();
     assert_eq!(bucket.names("").await, [""; 0]);
 }
@@ -201,10 +198,7 @@ async fn a_tempo_sees_each_span_once_after_a_conversion_that_was_killed_and_repe
         "a part replaces nothing"
     );
 
-    catalogue
-        .replace_blocks(&tenant(), Some(&repeated), vec![source])
-        .await
-        .unwrap();
+    fixture::replace(&catalogue, &repeated).await.unwrap();
     catalogue.hand_over_to_tempo(&tenant()).await.unwrap();
     let names = bucket.names("").await;
     assert_eq!(
@@ -219,8 +213,7 @@ async fn a_tempo_sees_each_span_once_after_a_conversion_that_was_killed_and_repe
         ["bloom-0", "data.parquet", "index", "meta.json"]
     );
 
-    catalogue
-        .replace_blocks(&tenant(), None, vec![repeated])
+    fixture::remove(&catalogue, &tenant(), repeated)
         .await
         .unwrap();
     assert_eq!(
@@ -314,12 +307,7 @@ async fn a_block_that_tempo_writes_anew_is_read_anew_and_is_tempos_whatever_its_
         "the list is Tempo's"
     );
     assert_eq!(traces(&catalogue).await, 3);
-    assert!(
-        catalogue
-            .replace_blocks(&tenant(), None, vec![id])
-            .await
-            .is_err()
-    );
+    assert!(fixture::remove(&catalogue, &tenant(), id).await.is_err());
 
     // The catalogue compares modification times in whole seconds.
     let first_write = bucket.0.head(&path(id, "meta.json")).await.unwrap();
