@@ -242,8 +242,7 @@ impl CatalogueReader {
 
     /// Returns the tenant's in-memory catalogue, and creates an empty one if none is cached. Writers use it to commit changes.
     pub fn tenant_entry(&self, tenant: &TenantId) -> Arc<TenantCatalogue> {
-        let filter_bytes = usize::try_from(self.settings.cache_bytes / 2).unwrap_or(usize::MAX);
-        let new = || Arc::new(TenantCatalogue::new(&self.metrics, filter_bytes));
+        let new = || Arc::new(TenantCatalogue::new(&self.metrics));
         self.tenants.get_with_by_ref(tenant, new)
     }
 }

@@ -90,6 +90,12 @@ impl CatalogueIndex {
         self
     }
 
+    /// Returns why `block` cannot be read, if the index lists it as unreadable or damaged.
+    pub(super) fn unreadable_reason(&self, block: BlockId) -> Option<String> {
+        let reason = self.unreadable.get(&block).cloned();
+        reason.or_else(|| self.damaged.contains(&block).then(String::new))
+    }
+
     pub fn to_bytes(&self) -> Vec<u8> {
         // The frame has a checksum, so a flipped bit cannot change which blocks are active.
         takt_block::to_compressed_json(&with_version(self))

@@ -26,8 +26,8 @@ use crate::{Error, Metrics, StoreReader, StoredMeta};
 const REWRITE_THRESHOLD: usize = 10;
 /// Maximum number of concurrent reads.
 const MAX_READS: usize = 32;
-/// Maximum size of the trace filters in the catalogue index of a tenant that has partitions. Each compaction cycle writes the
-/// catalogue index and every process reads it, so it must stay small even if many blocks are not in a partition yet.
+/// Maximum size of the trace filters of a tenant's unindexed blocks. The others are read from the store on demand. Each compaction
+/// cycle writes the filters to the catalogue index, which every process reads, so they must stay small if indexing falls behind.
 const BACKLOG_FILTER_BYTES: usize = 4 << 20;
 /// How far before the catalogue index's creation time a poll starts to list blocks. Allows for clock skew, and for the delay
 /// between creating a block's ID and storing the block. A block that takes longer is found when the index is rewritten.
@@ -64,8 +64,6 @@ pub struct TenantCatalogue {
     fetching: tokio::sync::Mutex<()>,
     state: Mutex<CatalogueState>,
     blocks: ArcSwap<TenantBlocks>,
-    /// Maximum memory for the trace filters of unindexed blocks. Filters that do not fit are read from the store on demand.
-    filter_bytes: usize,
     metrics: Metrics,
 }
 
@@ -100,14 +98,13 @@ struct CatalogueState {
 }
 
 impl TenantCatalogue {
-    pub(super) fn new(metrics: &Metrics, filter_bytes: usize) -> Self {
+    pub(super) fn new(metrics: &Metrics) -> Self {
         Self {
             listing: Arc::default(),
             polls: Mutex::default(),
             fetching: tokio::sync::Mutex::default(),
             state: Mutex::default(),
             blocks: ArcSwap::default(),
-            filter_bytes,
             metrics: metrics.clone(),
         }
     }
@@ -339,17 +336,9 @@ impl TenantCatalogue {
         }
     }
 
-    fn trace_filter_memory_budget(&self, is_indexed: bool) -> usize {
-        if is_indexed {
-            self.filter_bytes.min(BACKLOG_FILTER_BYTES)
-        } else {
-            self.filter_bytes
-        }
-    }
-
     fn publish_snapshot(&self, state: &mut CatalogueState) {
         let partitions = Arc::new(IndexPartitions::new(&state.partitions, &state.metas));
-        let mut budget = self.trace_filter_memory_budget(!state.partitions.is_empty());
+        let mut budget = BACKLOG_FILTER_BYTES;
         for meta in state.metas.values_mut().rev() {
             match partitions.find_for_block(meta.block) {
                 Some(_) => enforce_filter_budget(meta, &mut 0),
@@ -407,11 +396,11 @@ impl CatalogueState {
         blocks.iter().copied().filter(|it| !is_known(it)).collect()
     }
 
-    /// Returns a block's metadata for the catalogue index. Omits a striped block's `replaces` list once those blocks are deleted.
+    /// Returns a block's metadata for the catalogue index. Omits a streamed block's `replaces` list once those blocks are deleted.
     fn meta_for_index(&self, meta: &BlockMeta) -> BlockMeta {
         let mut meta = meta.clone();
         let is_stored = |block: &BlockId| self.removed.contains_key(block);
-        if meta.is_striped() && !meta.takt.replaces.iter().any(is_stored) {
+        if meta.is_streamed() && !meta.takt.replaces.iter().any(is_stored) {
             meta.takt.replaces.clear();
         }
         meta

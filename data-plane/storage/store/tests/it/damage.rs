@@ -12,11 +12,13 @@ use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use prost::Message as _;
 use takt_block::{BlockSpec, EncodedBlock};
-use takt_kit::SystemClock;
+use takt_kit::{Clock as _, SystemClock};
 use takt_model::{BlockId, TenantId};
 use takt_store::{Catalogue, Metrics, Store, catalogue};
 use takt_trace::SpanColumns;
 use takt_trace::decode::{DecodeLimits, Decoder};
+
+use crate::fixture;
 
 const DAMAGED: usize = 1000;
 /// Every so many blocks one is whole.
@@ -179,6 +181,54 @@ async fn a_block_that_was_mended_is_in_answers_again() {
 }
 
 #[tokio::test]
+async fn a_full_poll_of_a_new_process_keeps_an_unreadable_merged_block() {
+    for is_quarantined in [true, false] {
+        let (objects, store) = in_memory();
+        let new = || {
+            let (settings, metrics) = (catalogue::Settings::default(), Metrics::default());
+            Catalogue::new(store.clone(), settings, Arc::new(SystemClock), metrics)
+        };
+        let (tenant, source, writer) = (TenantId::for_single_tenant_mode(), block(1), new());
+        let id = takt_kit::ids::new_block_id(&SystemClock);
+        let spec = BlockSpec {
+            replaces: vec![source.meta.block],
+            ..BlockSpec::new(id, tenant.clone())
+        };
+        let merged = fixture::block_of(&spec, 3);
+        store.put_block(&source).await.unwrap();
+        fixture::replace(&writer, &merged).await.unwrap();
+        // The state that a release leaves if it cannot read the block's format.
+        let mut index = writer.tenant_entry(&tenant).build_index(SystemClock.now());
+        index.blocks.clear();
+        index.unreadable.insert(id, "unreadable".to_owned());
+        index.damaged.extend(is_quarantined.then_some(id));
+        let path = store.index_path(&tenant);
+        objects.put(&path, index.to_bytes().into()).await.unwrap();
+
+        let report = new().clean_up(&tenant, Duration::ZERO).await.unwrap();
+        assert_eq!(report.unfinished, []);
+        let reader = new();
+        let listed = reader.refresh(&tenant).await.unwrap();
+        assert_eq!((listed.metas.len(), listed.unreadable.len()), (0, 1));
+        reader.reactivate_repaired_blocks(&tenant).await.unwrap();
+        let listed = reader.refresh(&tenant).await.unwrap();
+        assert_eq!((listed.metas.len(), listed.unreadable.len()), (1, 0));
+    }
+}
+
+#[tokio::test]
+async fn reading_a_block_with_a_truncated_index_reports_damage() {
+    let (objects, store) = in_memory();
+    let whole @ EncodedBlock { meta, .. } = &block(1);
+    store.put_block(whole).await.unwrap();
+    let stripes = store.read_stripes(&Arc::new(meta.clone())).await.unwrap();
+    let path = Path::from(format!("{}/{}/index", meta.tenant, meta.block));
+    objects.put(&path, Bytes::new().into()).await.unwrap();
+    let error = store.open_cached(&stripes[0]).await.unwrap_err();
+    assert_eq!(error.damaged_block(), Some(meta.block), "{error}");
+}
+
+#[tokio::test]
 async fn who_reads_a_block_that_is_cut_short_is_told_so() {
     let (objects, store) = in_memory();
     let whole @ EncodedBlock { meta, data, .. } = &block(1);
@@ -189,7 +239,11 @@ async fn who_reads_a_block_that_is_cut_short_is_told_so() {
             .put(&path, data.slice(..length).into())
             .await
             .unwrap();
-        let error = store.read_all_spans(meta).await.unwrap_err();
+        // A stripe's footer is in the `index` object, so only verification needs the end of the file.
+        let error = match length == data.len() - 1 {
+            true => Box::pin(store.verify_block(meta)).await.unwrap_err(),
+            false => Box::pin(store.read_all_spans(meta)).await.unwrap_err(),
+        };
         let said = format!("has {length} bytes instead of {}", data.len());
         assert!(error.to_string().contains(&said), "{error}");
         assert_eq!(error.damaged_block(), Some(meta.block));

@@ -9,7 +9,10 @@ use takt_block::partition::PartitionId;
 use takt_model::{BlockId, TenantId, UnixNano};
 use tokio::time::Instant;
 
-use super::{CatalogueState, LISTING_MARGIN, MAX_READS, TenantCatalogue, enforce_filter_budget};
+use super::{
+    BACKLOG_FILTER_BYTES, CatalogueState, LISTING_MARGIN, MAX_READS, TenantCatalogue,
+    enforce_filter_budget,
+};
 use crate::catalogue::{CatalogueChange, CatalogueIndex, block_creation_time};
 use crate::listing::{ListedObject, ObjectListing};
 use crate::{Error, StoreReader, StoredMeta};
@@ -188,8 +191,7 @@ impl TenantCatalogue {
         let reads: Vec<_> = newer.into_iter().rev().map(read).collect();
         let mut reads = stream::iter(reads).buffer_unordered(MAX_READS);
         let (mut newer, mut failed_reads) = (BTreeMap::new(), BTreeSet::new());
-        let is_indexed = (index.as_ref()).is_some_and(|(_, index)| !index.partitions.is_empty());
-        let mut budget = self.trace_filter_memory_budget(is_indexed);
+        let mut budget = BACKLOG_FILTER_BYTES;
         while let Some((block, mut meta, has_failed)) = reads.next().await {
             if let StoredMeta::Block(meta) = &mut meta {
                 enforce_filter_budget(meta, &mut budget);
@@ -214,7 +216,7 @@ impl TenantCatalogue {
             began,
             index,
             newer,
-            failed_reads,
+            mut failed_reads,
             changes,
             partitions,
         } = poll_result;
@@ -237,12 +239,20 @@ impl TenantCatalogue {
             }
         }
         for (block, meta) in newer {
+            let recorded = index
+                .as_ref()
+                .and_then(|(_, it)| it.unreadable_reason(block));
+            // The next index must list the block too, because nothing else may record that it was active.
+            if recorded.is_some() {
+                failed_reads.remove(&block);
+            }
             match meta {
                 // If there is an index, a block that replaces others becomes active only through a change record.
                 StoredMeta::Block(meta) if meta.takt.replaces.is_empty() || index.is_none() => {
                     state.metas.insert(block, meta);
                 }
-                StoredMeta::Block(_) | StoredMeta::Absent => {}
+                StoredMeta::Block(_) => state.unreadable.extend(recorded.map(|it| (block, it))),
+                StoredMeta::Absent => {}
                 StoredMeta::Void => _ = state.voids.insert(block),
                 StoredMeta::Unreadable(reason) => {
                     if !before.unreadable.contains_key(&block) {
@@ -261,17 +271,7 @@ impl TenantCatalogue {
                 }
             }
         } else {
-            // Without an index, change records may be missing too, so derive the replaced blocks from the blocks' metadata.
-            let metas = state.metas.values().filter(|meta| !meta.takt.is_part);
-            let replaced: BTreeMap<BlockId, UnixNano> = metas
-                .flat_map(|meta| {
-                    let replaced = meta.takt.replaces.iter();
-                    replaced.map(|block| (*block, block_creation_time(meta.block)))
-                })
-                .collect();
-            state.metas.retain(|block, _| !replaced.contains_key(block));
-            // Record them as removed, so that they stay inactive after their replacement is itself replaced.
-            state.removed.extend(replaced);
+            state.remove_replaced_blocks();
         }
         state.index = index;
         state.failed_reads = failed_reads;
@@ -292,6 +292,20 @@ impl CatalogueState {
     fn known_blocks(&self) -> BTreeSet<BlockId> {
         let removed = self.removed.keys();
         self.metas.keys().chain(removed).copied().collect()
+    }
+
+    /// Removes the blocks that other blocks name as replaced. For a tenant without an index, whose change records may be missing too.
+    fn remove_replaced_blocks(&mut self) {
+        let metas = self.metas.values().filter(|meta| !meta.takt.is_part);
+        let replaced: BTreeMap<BlockId, UnixNano> = metas
+            .flat_map(|meta| {
+                let replaced = meta.takt.replaces.iter();
+                replaced.map(|block| (*block, block_creation_time(meta.block)))
+            })
+            .collect();
+        self.metas.retain(|block, _| !replaced.contains_key(block));
+        // Record them as removed, so that they stay inactive after their replacement is itself replaced.
+        self.removed.extend(replaced);
     }
 
     /// Forgets the blocks and retired partitions that a complete listing shows to be deleted from the store.
