@@ -19,6 +19,9 @@ use crate::objects::{
 use crate::tempo::COMPACTED;
 use crate::{DATA, Error, META, StoreReader};
 
+/// Number of traces from which a tenant counts as large. The change records of a smaller tenant usually fit one page of a listing.
+const LARGE_TENANT_TRACES: u64 = 128 << 10;
+
 /// The result of listing a tenant's objects in the store. A partial listing omits the blocks below a given ID.
 #[derive(Debug, Default)]
 pub struct ObjectListing {
@@ -110,7 +113,8 @@ impl StoreReader {
         tenant: &TenantId,
         index: &CatalogueIndex,
     ) -> Result<ObjectListing, Error> {
-        let is_large = !index.partitions.is_empty();
+        let traces = index.blocks.iter().map(|meta| meta.traces);
+        let is_large = traces.fold(0, u64::saturating_add) >= LARGE_TENANT_TRACES;
         let lister = self.lister.as_ref().filter(|_| is_large);
         let Some((lister, last_change)) = lister.zip(index.next_change.checked_sub(1)) else {
             return self.list_objects(tenant, Some(index.listed)).await;

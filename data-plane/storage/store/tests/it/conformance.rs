@@ -24,7 +24,16 @@ use takt_store::{
 use takt_testkit::{Bucket, StoreProxy, emulator_url, eventually};
 use takt_trace::{Column, Projection};
 
-use crate::fixture::{block, block_of, spans};
+use crate::fixture::{block, block_of, remove, replace, spans};
+
+const LARGE_TENANT_TRACES: u64 = 1 << 20;
+
+/// Returns a small block whose metadata states `traces` as its number of traces.
+fn block_claiming(id: u128, tenant: &str, traces: u64) -> EncodedBlock {
+    let mut block = block(id, tenant, 3);
+    block.meta.traces = traces;
+    block
+}
 
 /// What every store must do. Ids and tenants are fixed, so a store is given once.
 async fn suite(store: Store) {
@@ -54,7 +63,8 @@ async fn suite(store: Store) {
     let catalogue = catalogue(&store);
     let listed = catalogue.blocks(&tenant).await.unwrap().blocks;
     assert_eq!(*listed.metas[0], first.meta);
-    let opened = store.open_cached(&listed.metas[0]).await.unwrap();
+    let stripes = store.read_stripes(&listed.metas[0]).await.unwrap();
+    let opened = store.open_cached(&stripes[0]).await.unwrap();
     let found = opened.find(TraceId([2; 16])).unwrap();
     let columns = store
         .read_columns(
@@ -91,10 +101,10 @@ async fn suite(store: Store) {
     Box::pin(indexed(&store)).await;
 }
 
-/// A tenant with a partition is listed in another way. Readers still find what is newer than its index.
+/// A large tenant is listed in another way. Readers still find what is newer than its index.
 async fn indexed(store: &Store) {
     let (tenant, writer) = (TenantId::new("c").unwrap(), catalogue(store));
-    let old = block(40, "c", 3);
+    let old = block_claiming(40, "c", LARGE_TENANT_TRACES);
     store.put_block(&old).await.unwrap();
     let mut upload = store.upload_partition(&tenant, uuid::Uuid::from_u128(41));
     upload.write(b"postings").await.unwrap();
@@ -120,8 +130,7 @@ async fn indexed(store: &Store) {
             .await
             .unwrap(),
     );
-    let removal = writer.replace_blocks(&tenant, None, vec![old.meta.block]);
-    Box::pin(removal).await.unwrap();
+    remove(&writer, &tenant, old.meta.block).await.unwrap();
 
     let reader = catalogue(store);
     let found = reader.refresh(&tenant).await.unwrap();
@@ -267,16 +276,10 @@ async fn replaced(store: &Store, old: &EncodedBlock) {
     let removes = || vec![old.meta.block];
     assert_eq!(ids(&reader.blocks(tenant).await.unwrap().blocks), removes());
     assert_eq!(ids(&theirs.refresh(tenant).await.unwrap()), removes());
-    mine.replace_blocks(tenant, Some(&first), removes())
-        .await
-        .unwrap();
+    replace(&mine, &first).await.unwrap();
     // As if the answer had been lost.
-    mine.replace_blocks(tenant, Some(&first), removes())
-        .await
-        .unwrap();
-    let late = theirs
-        .replace_blocks(tenant, Some(&second), removes())
-        .await;
+    replace(&mine, &first).await.unwrap();
+    let late = replace(&theirs, &second).await;
     assert!(matches!(late.unwrap_err(), CommitError::Gone(gone) if gone == old.meta.block));
     assert_eq!(
         ids(&reader.refresh(tenant).await.unwrap()),
@@ -512,14 +515,15 @@ async fn a_strict_bucket_and_one_that_fails() {
     }
 }
 
-#[tokio::test]
-async fn a_poll_does_not_list_the_change_records_that_the_index_includes() {
+/// Returns the number of requests in the first poll of a tenant whose index includes `changes` changes that each add a partition.
+async fn requests_of_first_poll(traces: u64, changes: u8) -> usize {
     let bucket = Bucket::start(0).await.unwrap();
     let settings = settings(s3_at(bucket.address(), "s3"));
     let store = Store::open(&settings, Metrics::default()).unwrap();
-    let (tenant, writer) = (TenantId::for_single_tenant_mode(), catalogue(&store));
-    // More changes than two pages of this bucket's listing.
-    for id in 1..=210 {
+    let (tenant, writer) = (TenantId::new("a").unwrap(), catalogue(&store));
+    let stored = block_claiming(1, "a", traces);
+    store.put_block(&stored).await.unwrap();
+    for id in 1..=u128::from(changes) {
         let indexing = PartitionChange {
             adds: Some(partition(id, Extent::from_bytes(0, b""))),
             ..PartitionChange::default()
@@ -537,12 +541,21 @@ async fn a_poll_does_not_list_the_change_records_that_the_index_includes() {
 
     let before = bucket.request_count();
     let found = catalogue(&store).refresh(&tenant).await.unwrap();
-    assert_eq!(found.partitions.all().len(), 210);
-    assert_eq!(
-        bucket.request_count() - before,
-        3,
-        "the index and two listings"
-    );
+    assert_eq!(found.partitions.all().len(), usize::from(changes));
+    bucket.request_count() - before
+}
+
+#[tokio::test]
+async fn a_poll_does_not_list_the_change_records_that_the_index_includes() {
+    // More changes than two pages of this bucket's listing.
+    let requests = Box::pin(requests_of_first_poll(LARGE_TENANT_TRACES, 210)).await;
+    assert_eq!(requests, 3, "the index and two listings");
+}
+
+#[tokio::test]
+async fn a_small_tenant_with_a_partition_is_polled_with_one_listing() {
+    let requests = Box::pin(requests_of_first_poll(1000, 1)).await;
+    assert_eq!(requests, 2, "the index and a listing");
 }
 
 #[tokio::test]
@@ -642,7 +655,7 @@ async fn a_block_that_goes_while_others_look_stays_gone() {
             store.put_block(block).await.unwrap();
         }
         let id = gone.meta.block;
-        let removed = catalogue.replace_blocks(&tenant, None, vec![id]);
+        let removed = remove(&catalogue, &tenant, id);
         let (removed, looked) = tokio::join!(removed, catalogue.refresh(&tenant));
         removed.unwrap();
         looked.unwrap();
@@ -677,8 +690,7 @@ async fn who_writes_the_index_slowly_loses_no_block_that_was_merged_meanwhile() 
         second.clean_up(&tenant, grace).await.unwrap();
         let merge = async {
             tokio::time::sleep(Duration::from_secs(after)).await;
-            let replace = second.replace_blocks(&tenant, Some(&merged), vec![old.meta.block]);
-            replace.await.unwrap();
+            replace(&second, &merged).await.unwrap();
             second.clean_up(&tenant, grace).await
         };
         tokio::try_join!(first.clean_up(&tenant, grace), merge).unwrap();
