@@ -121,11 +121,12 @@ pub(crate) fn column_chunk_range(
     Ok(start..end)
 }
 
-/// Sorts byte ranges and merges those that overlap or are adjacent.
-pub(crate) fn coalesce_ranges(mut ranges: Vec<Range<u64>>) -> Vec<Range<u64>> {
+/// Sorts byte ranges and merges those that overlap or are at most `max_gap` bytes apart.
+#[must_use]
+pub fn coalesce_ranges(mut ranges: Vec<Range<u64>>, max_gap: u64) -> Vec<Range<u64>> {
     ranges.sort_unstable_by_key(|range| range.start);
     ranges.dedup_by(|next, range| {
-        let joins = range.end >= next.start;
+        let joins = range.end.saturating_add(max_gap) >= next.start;
         if joins {
             range.end = range.end.max(next.end);
         }

@@ -51,7 +51,7 @@ pub use partitions::PartitionReader;
 pub use read::{DecodeResult, DecodeTask};
 
 use cache::ReadCaches;
-use objects::retry_request;
+use objects::{modified_time, none_if_missing, retry_request};
 use shared::SharedCaches;
 
 pub const DATA: &str = "data.parquet";
@@ -272,11 +272,8 @@ impl StoreReader {
 
     /// Returns when an object was written, by the store's clock, or `None` if it does not exist.
     pub async fn last_modified(&self, path: &Path) -> Result<Option<UnixNano>, Error> {
-        match self.objects.head(path).await {
-            Ok(found) => Ok(Some(objects::modified_time(&found))),
-            Err(object_store::Error::NotFound { .. }) => Ok(None),
-            Err(source) => Err(object_error(path, source)),
-        }
+        let found = none_if_missing(path, self.objects.head(path).await)?;
+        Ok(found.as_ref().map(modified_time))
     }
 
     /// Returns the tenants that have objects. Skips names that are not valid tenant ids.
@@ -307,17 +304,9 @@ impl StoreReader {
         object: &str,
     ) -> Result<StoredMeta, Error> {
         let path = self.block_object_path(tenant, block, object);
-        let found = match self.objects.get(&path).await {
-            Ok(found) => found,
-            Err(object_store::Error::NotFound { .. }) => return Ok(StoredMeta::Absent),
-            Err(source) => return Err(object_error(&path, source)),
+        let Some((found, bytes)) = none_if_missing(&path, self.get_object(&path).await)? else {
+            return Ok(StoredMeta::Absent);
         };
-        let stored = objects::modified_time(&found.meta);
-        let bytes = found
-            .bytes()
-            .await
-            .map_err(|source| object_error(&path, source))?;
-        self.metrics.record_read(bytes.len());
         Ok(match BlockMeta::from_json(&bytes) {
             Err(_) if bytes == block_tombstone_json(tenant, block) => StoredMeta::Void,
             // Reject a mismatch, because reads would look for the block's objects in the directory that the metadata names.
@@ -328,7 +317,7 @@ impl StoreReader {
                 ))
             }
             Ok(mut meta) => {
-                meta.takt.stored = meta.is_written_by_tempo().then_some(stored);
+                meta.takt.stored = meta.is_written_by_tempo().then(|| modified_time(&found));
                 StoredMeta::Block(Arc::new(meta))
             }
             Err(error) => StoredMeta::Unreadable(error.to_string()),

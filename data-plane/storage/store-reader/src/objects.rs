@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStoreExt as _};
 use takt_model::{TenantId, UnixNano};
@@ -34,25 +35,31 @@ impl StoreReader {
             .join(name)
     }
 
+    /// Reads a whole object, and returns its metadata and contents.
+    pub(crate) async fn get_object(
+        &self,
+        path: &Path,
+    ) -> Result<(ObjectMeta, Bytes), object_store::Error> {
+        let found = self.objects.get(path).await?;
+        let object = found.meta.clone();
+        let bytes = found.bytes().await?;
+        self.metrics.record_read(bytes.len());
+        Ok((object, bytes))
+    }
+
     /// Reads a tenant's catalogue index and its object version. Returns `None` if the index is missing or damaged.
     pub(crate) async fn read_catalogue_index(
         &self,
         tenant: &TenantId,
     ) -> Result<Option<(String, Arc<CatalogueIndex>)>, Error> {
         let path = self.index_path(tenant);
-        let found = match self.objects.get(&path).await {
-            Ok(found) => found,
-            Err(object_store::Error::NotFound { .. }) => return Ok(None),
-            Err(source) => return Err(object_error(&path, source)),
+        let Some((object, bytes)) = none_if_missing(&path, self.get_object(&path).await)? else {
+            return Ok(None);
         };
-        let (version, stored_at) = (object_version(&found.meta), modified_time(&found.meta));
-        let bytes = found.bytes().await;
-        let bytes = bytes.map_err(|source| object_error(&path, source))?;
-        self.metrics.record_read(bytes.len());
         match CatalogueIndex::from_bytes(&bytes) {
             Ok(index) => Ok(Some((
-                version,
-                Arc::new(index.clamp_listing_cursor(stored_at)),
+                object_version(&object),
+                Arc::new(index.clamp_listing_cursor(modified_time(&object))),
             ))),
             Err(CatalogueIndexDecodeError::Damaged(reason)) => {
                 tracing::error!(%path, reason, "the tenant's block index is damaged; listing all of its blocks instead");
@@ -71,13 +78,24 @@ impl StoreReader {
         number: u64,
     ) -> Result<CatalogueChange, Error> {
         let path = self.change_path(tenant, number);
-        let error = |source| object_error(&path, source);
-        let found = self.objects.get(&path).await.map_err(error)?;
-        let bytes = found.bytes().await.map_err(error)?;
+        let read = self.get_object(&path).await;
+        let (_, bytes) = read.map_err(|source| object_error(&path, source))?;
         CatalogueChange::from_json(&bytes).map_err(|reason| Error::Catalogue {
             path: path.to_string(),
             reason,
         })
+    }
+}
+
+/// Converts the response to a request for the object at `path`. Returns `None` if the object does not exist.
+pub(crate) fn none_if_missing<T>(
+    path: &Path,
+    response: Result<T, object_store::Error>,
+) -> Result<Option<T>, Error> {
+    match response {
+        Ok(found) => Ok(Some(found)),
+        Err(object_store::Error::NotFound { .. }) => Ok(None),
+        Err(source) => Err(object_error(path, source)),
     }
 }
 

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
-use object_store::ObjectStoreExt as _;
 use object_store::path::Path;
 use takt_block::Extent;
 use takt_block::partition::{
@@ -246,20 +245,11 @@ impl PartitionReader<'_> {
 
     /// Converts a read failure to an `Error`. Reports the partition as damaged if its object is missing or has the wrong size.
     async fn classify_error(&self, source: object_store::Error) -> Error {
-        let (path, object, expected) = (self.path(), "the object", self.partition.size);
-        let head = self.store.objects.head(&path);
-        match tokio::time::timeout(crate::stripes::LENGTH_CHECK_TIMEOUT, head).await {
-            Ok(Err(object_store::Error::NotFound { .. })) => {
-                self.report_damage(takt_block::Error::Missing(object))
-            }
-            Ok(Ok(found)) if found.size != expected => {
-                self.report_damage(takt_block::Error::Length {
-                    object,
-                    found: found.size,
-                    expected,
-                })
-            }
-            _ => object_error(&path, source),
+        let (path, size) = (self.path(), self.partition.size);
+        let damage = self.store.diagnose_failed_read(&path, "the object", size);
+        match damage.await {
+            Some(damage) => self.report_damage(damage),
+            None => object_error(&path, source),
         }
     }
 

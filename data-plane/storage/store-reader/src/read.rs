@@ -4,17 +4,16 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use object_store::GetOptions;
 use object_store::path::Path;
-use object_store::{GetOptions, ObjectStoreExt as _};
 use takt_block::{
     BlockMeta, BlockReader, ColumnReusePlan, NativeBlock, RowSelector, StripeLocation,
 };
 use takt_model::BlockFormat;
 use takt_trace::{Projection, SpanColumns, reorder};
-use tokio::time::timeout;
 
 use crate::shared::{CacheRole, SharedCacheKey, SharedCaches};
-use crate::stripes::{LENGTH_CHECK_TIMEOUT, to_block_error};
+use crate::stripes::to_block_error;
 use crate::{DATA, Error, INDEX, StoreReader, object_error};
 
 /// Maximum size of one request when computing an object's checksum. A request for a whole large object would time out.
@@ -35,7 +34,10 @@ impl StoreReader {
         let is_native = meta.block_format() == BlockFormat::Native;
         let index = is_native.then_some((INDEX, meta.takt.index_size));
         for (object, expected) in [(DATA, meta.size)].into_iter().chain(index) {
-            store.verify_length(meta, object, expected).await?;
+            let path = store.block_object_path(&meta.tenant, meta.block, object);
+            if let Some(damage) = store.check_length(&path, object, expected).await? {
+                return Err(to_block_error(meta)(damage));
+            }
         }
         let stripes = match meta.is_striped() {
             true => store.read_stripe_list(meta).await?,
@@ -67,34 +69,11 @@ impl StoreReader {
         // Verify the trace summaries separately, because opening a block does not read them.
         let reader = Arc::clone(&opened);
         let heads = move || {
-            let index = reader.as_native().filter(|it| it.trace_count() > 0);
+            let index = reader.as_native().filter(|it| !it.trace_ids().is_empty());
             index.map(|it| it.trace_summary(0)).transpose()
         };
         let heads = takt_kit::spawn_blocking(heads).await?;
         heads.map_err(to_block_error(meta)).map(|_| opened)
-    }
-
-    pub(crate) async fn verify_length(
-        &self,
-        meta: &BlockMeta,
-        object: &'static str,
-        expected: u64,
-    ) -> Result<(), Error> {
-        let (block, path) = (
-            meta.block,
-            self.block_object_path(&meta.tenant, meta.block, object),
-        );
-        let source = match self.objects.head(&path).await {
-            Ok(found) if found.size == expected => return Ok(()),
-            Ok(found) => takt_block::Error::Length {
-                object,
-                found: found.size,
-                expected,
-            },
-            Err(object_store::Error::NotFound { .. }) => takt_block::Error::Missing(object),
-            Err(source) => return Err(object_error(&path, source)),
-        };
-        Err(Error::Block { block, source })
     }
 
     /// Reads all spans of a block into memory, without the caches.
@@ -283,20 +262,13 @@ impl StoreReader {
         Ok((read.await?, Some(key)))
     }
 
-    pub(crate) async fn read_object(&self, meta: &BlockMeta, name: &str) -> Result<Bytes, Error> {
-        let path = self.block_object_path(&meta.tenant, meta.block, name);
-        let error = |source| object_error(&path, source);
-        let found = self.objects.get(&path).await.map_err(error)?;
-        let bytes = found.bytes().await.map_err(error)?;
-        self.metrics.record_read(bytes.len());
-        Ok(bytes)
-    }
-
     async fn read_block_index(&self, meta: &BlockMeta) -> Result<Bytes, Error> {
-        match &meta.takt.stripe {
-            Some(stripe) => self.read_extent(meta, stripe.index).await,
-            None => self.read_object(meta, INDEX).await,
+        if let Some(stripe) = &meta.takt.stripe {
+            return self.read_extent(meta, stripe.index).await;
         }
+        let path = self.block_object_path(&meta.tenant, meta.block, INDEX);
+        let read = self.get_object(&path).await;
+        Ok(read.map_err(|source| object_error(&path, source))?.1)
     }
 
     async fn read_footer(&self, meta: &BlockMeta) -> Result<Bytes, Error> {
@@ -306,7 +278,7 @@ impl StoreReader {
                 .map_err(to_block_error(meta));
         }
         let mut ranges = self
-            .read_data_ranges(meta, vec![NativeBlock::footer_range(meta)])
+            .read_data_ranges(meta, vec![meta.parquet_metadata_range()])
             .await?;
         Ok(ranges.pop().unwrap_or_default())
     }
@@ -333,10 +305,8 @@ impl StoreReader {
             Ok(all) => !ranges.iter().zip(all).all(is_whole),
             Err(error) => matches!(error, object_store::Error::Generic { .. }),
         };
-        // Check the length to detect a truncated object: stores report a range past the end with different errors, or as a short read.
-        let length = || timeout(LENGTH_CHECK_TIMEOUT, self.verify_length(meta, DATA, size));
-        if is_in_doubt && let Ok(Err(damaged @ Error::Block { .. })) = length().await {
-            return Err(damaged);
+        if is_in_doubt && let Some(damage) = self.diagnose_failed_read(&path, DATA, size).await {
+            return Err(to_block_error(meta)(damage));
         }
         read.map_err(|source| object_error(&path, source))
     }

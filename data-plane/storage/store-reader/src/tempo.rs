@@ -7,6 +7,7 @@ use takt_block::vparquet::{VparquetFooter, bloom};
 use takt_block::{BlockMeta, BlockReader, FetchedRanges};
 use takt_model::{BlockFormat, TraceId};
 
+use crate::objects::none_if_missing;
 use crate::shared::{CacheRole, SharedCacheKey};
 use crate::stripes::to_block_error;
 use crate::{Error, StoreReader};
@@ -46,13 +47,9 @@ impl StoreReader {
 
     /// Reads a bloom filter. Returns no bytes if it is missing.
     async fn read_bloom_filter(&self, meta: &BlockMeta, name: &str) -> Result<Bytes, Error> {
-        match self.read_object(meta, name).await {
-            Err(Error::Object {
-                source: object_store::Error::NotFound { .. },
-                ..
-            }) => Ok(Bytes::new()),
-            object => object,
-        }
+        let path = self.block_object_path(&meta.tenant, meta.block, name);
+        let found = none_if_missing(&path, self.get_object(&path).await)?;
+        Ok(found.map(|(_, bytes)| bytes).unwrap_or_default())
     }
 
     /// Returns whether Tempo's block builder may still rewrite a block.
