@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use takt_trace::{Column, Projection};
 use takt_traceql::{Field, FieldKind, Filter, Intrinsic, Scope, SpanRelation};
 
-use crate::TagSearch;
 use crate::pipeline::{PipelineStep, SpansetOperand, aggregate_argument, for_each_aggregate};
 use crate::plan::{FilterNode, compile_filter};
 use crate::result_fields::ResultFields;
@@ -55,13 +54,6 @@ pub fn tag_columns(field: &Field, filter: Option<&Filter>) -> Projection {
         Some(filter) => own.union(predicate_columns(filter)),
         None => own,
     }
-}
-
-/// What [`crate::find_by_tags`] and then [`crate::hits_without_spans`] read.
-#[must_use]
-pub fn tag_search_columns(search: &TagSearch) -> Projection {
-    let keys = search.tags.iter().map(|(key, _)| Column::Attr(key.clone()));
-    summary_columns().union(Projection::only(keys))
 }
 
 fn add_steps(steps: &[PipelineStep], columns: &mut BTreeSet<Column>) {

@@ -1,116 +1,83 @@
-//! The search by tags that was there before TraceQL: `tags=k=v …`.
+//! Translates a search by tags (`tags=k=v …`), which predates TraceQL, into a TraceQL query.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use takt_trace::SpanColumns;
-use takt_traceql::{BinaryOp, Field, Intrinsic, Pattern, Scope, Static, Status};
+use takt_traceql::{Field, Scope, Static};
 
-use crate::bitmap::Bitmap;
-use crate::evaluator::ColumnEvaluator;
-use crate::guard::{self, EvalAborted};
-use crate::plan::{FilterNode, LeafCondition};
-use crate::value::Predicate;
-
-/// All tags must be found somewhere in the trace, not all on one span.
+/// Returns a TraceQL query for the traces that have all `tags`, on any of their spans, and a duration within the limits.
 ///
-/// - `name`, `root.name`, `service.name`, `root.service.name` are found within the text (case counts).
+/// - `name`, `root.name`, `service.name` and `root.service.name` match a case-sensitive substring.
 /// - `status.code` is `unset`, `ok` or `error`; any other text means `unset`. `error=true` means `status.code=error`.
 /// - Any other tag equals an attribute of a resource or span: a string exactly, or a number if the value is an integer.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct TagSearch {
-    pub tags: Vec<(String, String)>,
-    /// Of the trace.
-    pub min_duration: Option<Duration>,
-    pub max_duration: Option<Duration>,
-}
-
-/// The ordinals of the traces that match, ascending. `columns` must have what
-/// [`crate::tag_search_columns`] names.
-///
-/// # Errors
-/// When the scope says no.
-pub fn find_by_tags(
-    columns: &SpanColumns,
-    tags: &TagSearch,
-    scope: &guard::EvalContext<'_>,
-) -> Result<Vec<u32>, EvalAborted> {
-    let search = ColumnEvaluator::new(columns, scope);
-    let mut traces = search.traces_in_scope(scope)?;
-    traces = search.filter(&traces, |trace| {
-        let at = trace as usize;
-        let nanos = columns.traces.end[at].saturating_sub(columns.traces.start[at]);
-        let duration = Duration::from_nanos(nanos);
-        tags.min_duration.is_none_or(|min| duration >= min)
-            && tags.max_duration.is_none_or(|max| duration <= max)
-    })?;
-    let all = Bitmap::ones(columns.len());
-    for (tag, value) in &tags.tags {
-        let rows = search.eval_filter(&tag_condition(tag, value), &all)?;
-        let mut having = Bitmap::zeros(traces.len());
-        search.guard.for_each(rows.iter(), |row| {
-            having.insert(columns.trace[row as usize]);
-        })?;
-        traces.and(&having);
+#[must_use]
+pub fn tag_search_query(
+    tags: &BTreeMap<String, String>,
+    min_duration: Option<Duration>,
+    max_duration: Option<Duration>,
+) -> String {
+    let mut conditions = Vec::from_iter(tags.iter().map(|(tag, value)| tag_condition(tag, value)));
+    for (sign, limit) in [(">=", min_duration), ("<=", max_duration)] {
+        if let Some(limit) = limit {
+            let nanos = i64::try_from(limit.as_nanos()).unwrap_or(i64::MAX);
+            conditions.push(format!("traceDuration {sign} {nanos}ns"));
+        }
     }
-    Ok(traces.iter().collect())
+    // Each condition gets its own spanset filter, because different spans may satisfy different tags.
+    format!("{{ {} }}", conditions.join(" } && { "))
 }
 
-fn tag_condition(tag: &str, value: &str) -> FilterNode {
-    let within = |field| {
-        let pattern = Pattern::new(&format!(".*{}.*", regex::escape(value)))
-            .expect("an escaped text is a regular expression");
-        leaf_node(
-            field,
-            Predicate::Match {
-                negated: false,
-                pattern,
-            },
-        )
+fn tag_condition(tag: &str, value: &str) -> String {
+    let contains = |field: &str| {
+        let pattern = Static::String(format!(".*{}.*", regex::escape(value)));
+        format!("{field} =~ {pattern}")
     };
-    let equals = |scope| {
-        let number = value.parse().ok().map(Static::Int);
-        let literals = std::iter::once(Static::String(value.to_owned())).chain(number);
-        literals.map(move |literal| {
-            let test = Predicate::Compare(BinaryOp::Eq, literal);
-            leaf_node(Field::attribute(scope, tag), test)
-        })
-    };
-    let status = |status| {
-        leaf_node(
-            Field::intrinsic(Intrinsic::Status),
-            Predicate::Compare(BinaryOp::Eq, Static::Status(status)),
-        )
+    let equals = |scope: Scope| {
+        let field = Field::attribute(scope, tag);
+        let text = format!("{field} = {}", Static::String(value.to_owned()));
+        match value.parse::<i64>() {
+            Ok(number) => format!("{text} || {field} = {}", Static::Int(number)),
+            Err(_) => text,
+        }
     };
     match (tag, value) {
-        ("name", _) => within(Field::intrinsic(Intrinsic::Name)),
-        ("root.name", _) => within(Field::intrinsic(Intrinsic::TraceRootName)),
-        ("root.service.name", _) => within(Field::intrinsic(Intrinsic::TraceRootService)),
-        ("service.name", _) => within(Field::attribute(Scope::Resource, tag)),
-        ("status.code", "error") | ("error", "true") => status(Status::Error),
-        ("status.code", "ok") => status(Status::Ok),
-        ("status.code", _) => status(Status::Unset),
-        _ => FilterNode::Or(equals(Scope::Resource).chain(equals(Scope::Span)).collect()),
+        ("name", _) => contains("name"),
+        ("root.name", _) => contains("rootName"),
+        ("root.service.name", _) => contains("rootServiceName"),
+        ("service.name", _) => contains("resource.service.name"),
+        ("status.code", "error") | ("error", "true") => "status = error".to_owned(),
+        ("status.code", "ok") => "status = ok".to_owned(),
+        ("status.code", _) => "status = unset".to_owned(),
+        _ => format!("{} || {}", equals(Scope::Resource), equals(Scope::Span)),
     }
-}
-
-fn leaf_node(field: Field, test: Predicate) -> FilterNode {
-    FilterNode::Leaf(LeafCondition { field, test })
 }
 
 #[cfg(test)]
 mod tests {
+    use takt_traceql::{Expr, parse_filter, parse_search};
+
     use super::*;
 
     #[test]
     fn a_value_is_taken_literally() {
-        let FilterNode::Leaf(LeafCondition {
-            test: Predicate::Match { pattern, .. },
-            ..
-        }) = tag_condition("name", "a.b(c")
-        else {
-            panic!("`name` is matched within")
+        let filter = parse_filter(&format!("{{ {} }}", tag_condition("name", "a.b(`c\n"))).unwrap();
+        let Some(Expr::Match { pattern, .. }) = filter.expr else {
+            panic!("`name` matches a substring")
         };
-        assert!(pattern.is_match("x a.b(c y"));
-        assert!(!pattern.is_match("axb(c"));
+        assert!(pattern.is_match("x a.b(`c\n y"));
+        assert!(!pattern.is_match("axb(`c\n"));
+    }
+
+    #[test]
+    fn the_largest_search_is_a_valid_query() {
+        let tag = |number: i64| {
+            (
+                format!("}} \"\\\n{number}"),
+                (i64::MIN + number).to_string(),
+            )
+        };
+        let tags: BTreeMap<String, String> = (0..100).map(tag).collect();
+        let query = tag_search_query(&tags, Some(Duration::ZERO), Some(Duration::MAX));
+        parse_search(&query).unwrap();
     }
 }

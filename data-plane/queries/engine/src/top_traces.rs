@@ -37,17 +37,6 @@ impl TopTraces {
         }
     }
 
-    /// For a search that shows no spans.
-    #[must_use]
-    pub fn newest_first(limit: usize) -> Self {
-        Self::new(&SearchOptions {
-            limit,
-            spans_per_set: 0,
-            order: NEWEST_FIRST,
-            after: None,
-        })
-    }
-
     pub fn add_hits(&mut self, hits: Vec<TraceHit>) {
         for hit in hits {
             self.changed.insert(hit.trace);

@@ -1,9 +1,7 @@
 //! Query plans: a query is compiled once, and then evaluated on every source.
 
 use takt_block::BlockMeta;
-use takt_engine::{
-    MetricsOptions, MetricsPlan, SearchOptions, SearchPlan, SteppedTimeRange, TagSearch,
-};
+use takt_engine::{MetricsOptions, MetricsPlan, SearchOptions, SearchPlan, SteppedTimeRange};
 use takt_model::{TimeRange, UnixNano};
 use takt_store_reader::splits::SplitScope;
 use takt_trace::Projection;
@@ -12,6 +10,7 @@ use takt_traceql::{
     Query, QueryBody, SpansetExpr, Stage, Static,
 };
 
+use crate::context::RequestContext;
 use crate::error::{InvalidRequest, QueryError};
 use crate::hints::{EXTRAPOLATE, RANKING};
 use crate::services::ServiceSpanCounter;
@@ -27,19 +26,9 @@ pub(crate) fn parse_query(text: &str) -> Result<(Query, Vec<String>), QueryError
 #[derive(Debug)]
 pub(crate) enum QueryPlan {
     Search(CompiledSearch),
-    /// A legacy search by tags, without TraceQL.
-    Tags(TagSearchQuery),
     Metrics(CompiledMetrics),
     /// A list of tag names, or of the values of one tag.
     List(TagListQuery),
-}
-
-/// A legacy search by tags and duration. Its results contain no spans.
-#[derive(Debug)]
-pub(crate) struct TagSearchQuery {
-    pub(crate) search: TagSearch,
-    pub(crate) window: TimeRange,
-    pub(crate) limit: usize,
 }
 
 #[derive(Debug)]
@@ -50,6 +39,8 @@ pub(crate) struct CompiledSearch {
     pub(crate) plan: SearchPlan,
     pub(crate) options: SearchOptions,
     pub(crate) window: TimeRange,
+    /// Whether the job came as a `TagQuestion`. Its frontend expects hits without spansets.
+    pub(crate) omits_spansets: bool,
 }
 
 #[derive(Debug)]
@@ -94,6 +85,7 @@ impl CompiledSearch {
             plan,
             options,
             window,
+            omits_spansets: false,
         })
     }
 }
@@ -113,6 +105,16 @@ pub(crate) fn metrics_options(
         precise: false,
     };
     options.with_hints(&query.hints)
+}
+
+/// Compiles a metrics query that needs no exemplars.
+pub(crate) fn compile_without_exemplars(
+    context: &RequestContext,
+    query: &Query,
+    interval: SteppedTimeRange,
+) -> Result<QueryPlan, QueryError> {
+    let options = metrics_options(query, 0, context.settings().metrics.max_groups);
+    CompiledMetrics::new(query, interval, options).map(QueryPlan::Metrics)
 }
 
 fn compile_metrics_plans(
@@ -233,7 +235,6 @@ impl QueryPlan {
     pub(crate) fn window(&self) -> TimeRange {
         match self {
             Self::Search(search) => search.window,
-            Self::Tags(tags) => tags.window,
             Self::List(list) => list.window,
             Self::Metrics(metrics) => TimeRange {
                 start: UnixNano(metrics.interval.start),
@@ -245,7 +246,7 @@ impl QueryPlan {
     /// Returns the time range that the evaluated traces must overlap. A metrics plan applies its own range to each span.
     pub(crate) fn eval_window(&self) -> TimeRange {
         match self {
-            Self::Search(_) | Self::Tags(_) | Self::List(_) => self.window(),
+            Self::Search(_) | Self::List(_) => self.window(),
             Self::Metrics(_) => TimeRange::ALL,
         }
     }
@@ -253,7 +254,7 @@ impl QueryPlan {
     pub(crate) fn never_matches(&self) -> bool {
         match self {
             Self::Search(search) => search.plan.never_matches(),
-            Self::Tags(_) | Self::List(_) => false,
+            Self::List(_) => false,
             Self::Metrics(metrics) => metrics.plans.iter().all(MetricsPlan::never_matches),
         }
     }
@@ -298,7 +299,7 @@ impl QueryPlan {
                     _ => Vec::new(),
                 }
             }
-            Self::Metrics(_) | Self::Tags(_) | Self::List(_) => Vec::new(),
+            Self::Metrics(_) | Self::List(_) => Vec::new(),
         }
     }
 
@@ -339,8 +340,6 @@ impl QueryPlan {
     /// Whether each span can be evaluated without the rest of its trace. If not, split traces must be assembled first.
     pub(crate) fn evaluates_spans_independently(&self) -> bool {
         match self {
-            // Different spans of a trace may match different tags.
-            Self::Tags(_) => false,
             Self::List(list) => {
                 let is_own_field = match &list.target {
                     TagListTarget::Names(_) => true,
@@ -360,7 +359,7 @@ impl QueryPlan {
                 access_filter: Some(_),
                 ..
             }) => own.without_query_memory_limit(),
-            Self::Metrics(_) | Self::Search(_) | Self::Tags(_) | Self::List(_) => own.clone(),
+            Self::Metrics(_) | Self::Search(_) | Self::List(_) => own.clone(),
         }
     }
 
@@ -373,7 +372,6 @@ impl QueryPlan {
     pub(crate) fn columns_for_source(&self, has_parent_rows: bool) -> Projection {
         match self {
             Self::Search(search) => search.plan.result_columns(),
-            Self::Tags(tags) => takt_engine::tag_search_columns(&tags.search),
             Self::List(list) => list.columns(),
             Self::Metrics(metrics) => metrics
                 .plans

@@ -22,7 +22,6 @@ pub(crate) fn may_match_plan(
 ) -> Result<bool, Error> {
     match plan {
         QueryPlan::Search(search) => may_match_pipeline(opened, group, &search.pipeline),
-        QueryPlan::Tags(_) => Ok(true),
         QueryPlan::List(list) => {
             let filter = list.filter.as_ref();
             filter.map_or(Ok(true), |filter| may_match_filter(opened, group, filter))

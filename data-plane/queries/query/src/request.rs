@@ -44,6 +44,18 @@ pub enum SearchCriteria {
     Legacy(LegacyTagSearch),
 }
 
+impl SearchCriteria {
+    /// Returns the criteria as a TraceQL query.
+    pub(crate) fn to_traceql(&self) -> String {
+        match self {
+            Self::TraceQl(text) => text.clone(),
+            Self::Legacy(it) => {
+                takt_engine::tag_search_query(&it.tags, it.min_duration, it.max_duration)
+            }
+        }
+    }
+}
+
 /// A search by tags and trace duration, as older clients send it. The result has no spans.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LegacyTagSearch {

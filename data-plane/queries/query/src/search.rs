@@ -4,9 +4,9 @@ pub(crate) mod page;
 pub(crate) mod respond;
 mod summaries;
 
-use takt_engine::{NEWEST_FIRST, SearchOptions, TagSearch, TraceHit};
+use takt_engine::{NEWEST_FIRST, SearchOptions, TraceHit};
 use takt_model::{RequestCategory, TenantId};
-use takt_traceql::{Order, Query};
+use takt_traceql::Order;
 use takt_wire::tempopb::SearchResponse;
 
 use crate::cells::{PendingCellRequests, merge, query_other_cells, route_to_cells};
@@ -14,7 +14,7 @@ use crate::context::RequestContext;
 use crate::error::{InvalidRequest, QueryError};
 use crate::execution::{MergedResult, QueryExecution};
 use crate::plan::{self, QueryPlan};
-use crate::request::{LegacyTagSearch, SearchCriteria};
+use crate::request::SearchCriteria;
 use crate::response::QueryResponse;
 use crate::series::enable_extrapolation;
 use crate::{hints, request};
@@ -22,15 +22,6 @@ use page::PageCursor;
 
 /// The warning for a query that needs whole traces but runs in several cells.
 pub(crate) const CROSS_CELL_WARNING: &str = "the query ran in several cells (Takt installations), and each cell sees only its own spans. A condition on several spans of a trace matches only if those spans are in the same cell";
-
-/// The parsed form of [`SearchCriteria`].
-enum ParsedCriteria<'a> {
-    TraceQl {
-        query: Box<Query>,
-        warnings: Vec<String>,
-    },
-    Tags(&'a LegacyTagSearch),
-}
 
 /// A running search.
 #[derive(Debug)]
@@ -44,6 +35,8 @@ pub struct SearchRun {
     order: Order,
     limit: usize,
     left_pad: bool,
+    /// Whether this is a search by tags, whose response has no spans.
+    is_by_tags: bool,
     warnings: Vec<String>,
     /// A hash of the request, which ties page tokens to this search.
     fingerprint: u64,
@@ -73,18 +66,8 @@ pub async fn plan_search(
     tenants: &[TenantId],
     request: &request::TraceSearchRequest,
 ) -> Result<SearchRun, QueryError> {
-    let criteria = match &request.criteria {
-        SearchCriteria::TraceQl(text) => {
-            let (query, warnings) = plan::parse_query(text)?;
-            let query = Box::new(query);
-            ParsedCriteria::TraceQl { query, warnings }
-        }
-        SearchCriteria::Legacy(legacy) => ParsedCriteria::Tags(legacy),
-    };
-    let context = &match &criteria {
-        ParsedCriteria::TraceQl { query, .. } => context.apply_dropped_hint(query),
-        ParsedCriteria::Tags(_) => context.clone(),
-    };
+    let (mut query, mut warnings) = plan::parse_query(&request.criteria.to_traceql())?;
+    let context = &context.apply_dropped_hint(&query);
     let places = route_to_cells(context, tenants, RequestCategory::Search)?;
     let is_multi_cell = places.cell_count() > 1;
     if request.page.is_some() && is_multi_cell {
@@ -98,40 +81,25 @@ pub async fn plan_search(
     let page = page
         .map(|token| PageCursor::parse(token, fingerprint))
         .transpose()?;
-    // One more than the limit, to find out whether there are more results.
-    let max_hits = limit.saturating_add(1);
-    let (plan, order, mut warnings) = match criteria {
-        ParsedCriteria::TraceQl {
-            mut query,
-            mut warnings,
-        } => {
-            warnings.extend(hints::normalize(&mut query));
-            enable_extrapolation(context.executor(), tenants, &mut query);
-            let order = query.order.unwrap_or(NEWEST_FIRST);
-            let options = SearchOptions {
-                limit: max_hits,
-                spans_per_set: request.spans_per_set as usize,
-                order,
-                after: page.map(|page| (page.key, page.trace)),
-            };
-            let search =
-                plan::CompiledSearch::new(&takt_traceql::optimise(*query), window, options)?;
-            (QueryPlan::Search(search), order, warnings)
-        }
-        ParsedCriteria::Tags(legacy) => {
-            let search = TagSearch {
-                tags: legacy.tags.clone().into_iter().collect(),
-                min_duration: legacy.min_duration,
-                max_duration: legacy.max_duration,
-            };
-            let tags = plan::TagSearchQuery {
-                search,
-                window,
-                limit: max_hits,
-            };
-            (QueryPlan::Tags(tags), NEWEST_FIRST, Vec::new())
-        }
+    let order = query.order.unwrap_or(NEWEST_FIRST);
+    let mut options = SearchOptions {
+        // One more than the limit, to find out whether there are more results.
+        limit: limit.saturating_add(1),
+        spans_per_set: request.spans_per_set as usize,
+        order,
+        after: page.map(|page| (page.key, page.trace)),
     };
+    let is_by_tags = matches!(request.criteria, SearchCriteria::Legacy(_));
+    if is_by_tags {
+        // The client did not write the query, and receives none of its spans.
+        warnings.clear();
+        options.spans_per_set = 1;
+    } else {
+        warnings.extend(hints::normalize(&mut query));
+        enable_extrapolation(context.executor(), tenants, &mut query);
+    }
+    let search = plan::CompiledSearch::new(&takt_traceql::optimise(query), window, options)?;
+    let plan = QueryPlan::Search(search);
     if is_multi_cell && !plan.evaluates_spans_independently() {
         warnings.push(CROSS_CELL_WARNING.to_owned());
     }
@@ -144,6 +112,7 @@ pub async fn plan_search(
         order,
         limit,
         left_pad: context.executor().limits(tenants).left_pad_trace_ids,
+        is_by_tags,
         warnings,
         fingerprint,
     })
@@ -218,8 +187,11 @@ impl SearchRun {
     /// Loads the summaries of `hits` and builds the response. The future does not borrow `self`, which is not `Sync`.
     fn build_response(
         &self,
-        hits: Vec<TraceHit>,
+        mut hits: Vec<TraceHit>,
     ) -> impl Future<Output = Result<SearchResponse, QueryError>> + Send + use<> {
+        if self.is_by_tags {
+            hits.iter_mut().for_each(|hit| hit.sets.clear());
+        }
         let (context, left_pad) = (self.context.clone(), self.left_pad);
         let (places, handle) = (self.run.sources_of_hits(), self.run.handle().clone());
         let progress = self.run.progress.clone();

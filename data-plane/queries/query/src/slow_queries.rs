@@ -78,7 +78,7 @@ impl Drop for QueryTimer {
         let text = match &*self.plan {
             QueryPlan::Search(search) => &search.text,
             QueryPlan::Metrics(metrics) => &metrics.text,
-            QueryPlan::Tags(_) | QueryPlan::List(_) => return,
+            QueryPlan::List(_) => return,
         };
         self.slowest
             .record(&self.tenants, text, self.began.elapsed());

@@ -10,12 +10,12 @@ use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status, span::Event};
 use prost::Message as _;
 use takt_engine::{
-    EvalContext, NEWEST_FIRST, SearchOptions, SearchPlan, SpanHit, TagSearch, TraceHit, Value,
-    find_by_tags, hits_without_spans, search, top_traces,
+    EvalContext, NEWEST_FIRST, SearchOptions, SearchPlan, SpanHit, TraceHit, Value, search,
+    tag_search_query, top_traces,
 };
 use takt_model::{TimeRange, UnixNano};
 use takt_trace::SpanColumns;
-use takt_traceql::{Pipeline, parse_filter as parse};
+use takt_traceql::parse_search;
 
 fn text(text: &str) -> any_value::Value {
     any_value::Value::StringValue(text.to_owned())
@@ -114,7 +114,7 @@ fn answer(query: &str) -> Vec<SpanHit> {
 }
 
 fn hits(columns: &SpanColumns, query: &str, window: TimeRange) -> Vec<TraceHit> {
-    let plan = SearchPlan::new(&Pipeline::from_filter(parse(query).unwrap()));
+    let plan = SearchPlan::new(&parse_search(query).unwrap());
     let options = SearchOptions {
         limit: 20,
         spans_per_set: 0,
@@ -305,21 +305,9 @@ fn ids_may_be_asked_for_without_their_leading_zeros() {
 fn tags_are_searched_over_the_whole_trace() {
     let columns = shop();
     let found = |tags: &[(&str, &str)], min: u64| {
-        let search = TagSearch {
-            tags: tags
-                .iter()
-                .map(|(k, v)| ((*k).to_owned(), (*v).to_owned()))
-                .collect(),
-            min_duration: Some(Duration::from_millis(min)),
-            max_duration: None,
-        };
-        let traces = find_by_tags(
-            &columns,
-            &search,
-            &EvalContext::new(TimeRange::ALL, &|| true),
-        )
-        .unwrap();
-        let hits = hits_without_spans(&columns, &traces, 20, NEWEST_FIRST);
+        let tags = tags.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned()));
+        let query = tag_search_query(&tags.collect(), Some(Duration::from_millis(min)), None);
+        let hits = hits(&columns, &query, TimeRange::ALL);
         hits.iter().map(|hit| hit.trace.0[0]).collect::<Vec<u8>>()
     };
     assert_eq!(found(&[], 0), [2, 1], "newest first");

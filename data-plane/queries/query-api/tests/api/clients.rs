@@ -35,6 +35,21 @@ async fn zero_durations_and_a_zero_start_set_no_limit() {
 }
 
 #[tokio::test]
+async fn a_search_by_tags_has_pages_and_no_spans() {
+    let fixture = Fixture::open(Settings::default());
+    fixture.fill(&shop(), Where::HalfAndHalf).await;
+    let path = "/api/search?tags=service.name%3Dcart&limit=2";
+    let first = fixture.get(path).await;
+    assert_eq!(trace_ids(&first), ["3", "2"]);
+    assert!(!first.text().contains("spanID"), "{}", first.text());
+    let next = format!("{path}&page={}", first.next_page.unwrap());
+    let second = fixture.get(&next).await;
+    assert_eq!(trace_ids(&second), ["1"]);
+    assert_eq!(second.next_page, None);
+    fixture.close().await;
+}
+
+#[tokio::test]
 async fn a_tag_value_over_grpc_may_have_any_characters() {
     // A combining accent, a zero-width space, an escape character, a quote and a backslash.
     let value = "cafe\u{301} \u{200b}\u{1b}\"\\";

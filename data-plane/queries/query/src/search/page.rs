@@ -8,7 +8,6 @@ use takt_model::TraceId;
 
 use crate::error::InvalidRequest;
 use crate::request;
-use crate::request::SearchCriteria;
 
 /// The position after which the next page starts: the last trace of the current page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,16 +56,12 @@ impl PageCursor {
 
 /// Hashes the parts of a search that must be the same on every page: the query text and the length of the time range.
 pub(crate) fn fingerprint(request: &request::TraceSearchRequest) -> u64 {
-    let what = match &request.criteria {
-        SearchCriteria::TraceQl(text) => text.as_str(),
-        // A legacy search by tags does not support pagination.
-        SearchCriteria::Legacy(_) => "",
-    };
+    let query = request.criteria.to_traceql();
     // FNV-1a, because a token must be valid in every process and version.
     let mut hasher = FnvHasher::default();
     // Hash only the window's length, because a window given as `since` moves between pages.
     let window = request.window.range();
-    hasher.write(format!("{what}\0{:?}", window.end.since(window.start)).as_bytes());
+    hasher.write(format!("{query}\0{:?}", window.end.since(window.start)).as_bytes());
     hasher.finish()
 }
 
@@ -102,7 +97,7 @@ mod tests {
             end: UnixNano::from_secs(160),
         };
         let request = request::TraceSearchRequest {
-            criteria: SearchCriteria::TraceQl("{}".to_owned()),
+            criteria: request::SearchCriteria::TraceQl("{}".to_owned()),
             window: request::RequestWindow::Between(window),
             limit: 20,
             spans_per_set: 3,
