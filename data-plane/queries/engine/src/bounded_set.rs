@@ -6,8 +6,8 @@ use crate::tags::TagLimits;
 
 /// Keeps the smallest: what an answer has does not depend on how spans are stored, which may follow from spans that the
 /// caller must not see.
-#[derive(Debug)]
-pub(crate) struct BoundedSet<T> {
+#[derive(Debug, Clone)]
+pub struct BoundedSet<T> {
     items: BTreeSet<T>,
     /// Of all that is kept, and of what came before.
     bytes: usize,
@@ -18,7 +18,9 @@ pub(crate) struct BoundedSet<T> {
 }
 
 impl<T: Ord> BoundedSet<T> {
-    pub(crate) fn new(limits: TagLimits, bytes: usize, size_of: fn(&T) -> usize) -> Self {
+    /// Creates an empty set. `bytes` is the part of the byte limit that is already used.
+    #[must_use]
+    pub fn new(limits: TagLimits, bytes: usize, size_of: fn(&T) -> usize) -> Self {
         Self {
             items: BTreeSet::new(),
             bytes,
@@ -28,7 +30,8 @@ impl<T: Ord> BoundedSet<T> {
         }
     }
 
-    pub(crate) fn add(&mut self, value: T) {
+    /// Inserts a value, and evicts the largest values while a limit is exceeded.
+    pub fn add(&mut self, value: T) {
         if self.cutoff.as_ref().is_some_and(|least| *least <= value) {
             return;
         }
@@ -47,8 +50,21 @@ impl<T: Ord> BoundedSet<T> {
         }
     }
 
-    /// What is kept, the bytes of all, and whether something was left out.
-    pub(crate) fn finish(self) -> (BTreeSet<T>, usize, bool) {
+    /// Whether a value was omitted because of the limits.
+    #[must_use]
+    pub fn is_truncated(&self) -> bool {
+        self.cutoff.is_some()
+    }
+
+    /// Returns the approximate memory used, in bytes.
+    #[must_use]
+    pub fn memory(&self) -> usize {
+        self.bytes + 2 * size_of::<T>() * self.items.len()
+    }
+
+    /// Returns the values, the used part of the byte limit, and whether a value was omitted.
+    #[must_use]
+    pub fn finish(self) -> (BTreeSet<T>, usize, bool) {
         (self.items, self.bytes, self.cutoff.is_some())
     }
 }

@@ -39,6 +39,7 @@ mod top_traces;
 mod value;
 
 pub use bitmap::Bitmap;
+pub use bounded_set::BoundedSet;
 pub use guard::{EvalAborted, EvalContext};
 pub use hit::{NEWEST_FIRST, SearchOptions, SpanHit, SpansetHit, TraceHit};
 pub use metrics::{
@@ -46,11 +47,11 @@ pub use metrics::{
     MetricsOptions, MetricsPlan, PartialMetrics, SamplingStats, Series, SteppedTimeRange,
     WeightedSum, compute_partial_metrics, evaluate,
 };
-pub use projection::{predicate_columns, tag_columns, tag_search_columns};
+pub use projection::{predicate_columns, tag_columns};
 pub use search::{
     SearchPlan, SearchPlanError, filter_spans, hits_without_spans, search, top_traces,
 };
-pub use tag_search::{TagSearch, find_by_tags};
+pub use tag_search::tag_search_query;
 pub use tags::{
     TagLimits, TagNames, TagScope, TagValue, TagValueType, TagValues, tag_names, tag_values,
 };

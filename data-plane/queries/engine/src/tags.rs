@@ -33,6 +33,18 @@ impl TagScope {
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|scope| scope.name() == name)
     }
+
+    /// Returns the same scope as a part of a TraceQL field.
+    #[must_use]
+    pub fn field_scope(self) -> Scope {
+        match self {
+            Self::Resource => Scope::Resource,
+            Self::Span => Scope::Span,
+            Self::Event => Scope::Event,
+            Self::Link => Scope::Link,
+            Self::Instrumentation => Scope::Instrumentation,
+        }
+    }
 }
 
 /// How large an answer may become.
@@ -162,7 +174,7 @@ pub fn tag_values(
         FieldKind::Attribute(scope, key) => {
             for at in TagScope::ALL
                 .into_iter()
-                .filter(|at| scope_includes(*scope, *at))
+                .filter(|at| *scope == Scope::Any || *scope == at.field_scope())
             {
                 let (table, present) = search.scope_attributes(at, &rows)?;
                 if let Some(column) = table.column(key) {
@@ -176,17 +188,6 @@ pub fn tag_values(
     }
     let (values, _, truncated) = listing.0.finish();
     Ok(TagValues { values, truncated })
-}
-
-fn scope_includes(scope: Scope, at: TagScope) -> bool {
-    match scope {
-        Scope::Any => true,
-        Scope::Span => at == TagScope::Span,
-        Scope::Resource => at == TagScope::Resource,
-        Scope::Event => at == TagScope::Event,
-        Scope::Link => at == TagScope::Link,
-        Scope::Instrumentation => at == TagScope::Instrumentation,
-    }
 }
 
 /// The values so far.

@@ -31,6 +31,16 @@ impl<T> QueryResponse<T> {
         }
     }
 
+    /// Converts the message, and keeps the metadata.
+    pub(crate) fn map<U>(self, convert: impl FnOnce(T) -> U) -> QueryResponse<U> {
+        QueryResponse {
+            message: convert(self.message),
+            partial_reasons: self.partial_reasons,
+            warnings: self.warnings,
+            next_page: self.next_page,
+        }
+    }
+
     /// Appends `reasons` to `partial_reasons`, skipping duplicates.
     pub fn add_partial_reasons(&mut self, reasons: Vec<String>) {
         extend_unique(&mut self.partial_reasons, reasons);

@@ -29,46 +29,58 @@ pub(crate) use result::TagListResult;
 /// The tag names that a query found, convertible to a v1 or v2 API response.
 #[derive(Debug)]
 pub struct TagNamesResult {
-    names: BTreeMap<TagScope, BTreeSet<String>>,
-    with_intrinsics: bool,
-    only_intrinsics: bool,
+    found: QueryResponse<TagList>,
+    scope: TagScopeParam,
+}
+
+/// The merged result of a list query in all cells, and its cost in this cell.
+#[derive(Debug, Default)]
+struct TagList {
+    /// Tag names by scope, or tag values under the scope `None`.
+    entries: BTreeMap<Option<TagScope>, BTreeSet<TagValue>>,
     metrics: tempopb::MetadataMetrics,
-    missing: Vec<String>,
+}
+
+impl TagList {
+    /// Returns the distinct texts of all scopes and types, sorted.
+    fn texts(&self) -> Vec<String> {
+        let texts: BTreeSet<&String> = self.entries.values().flatten().map(|it| &it.text).collect();
+        texts.into_iter().cloned().collect()
+    }
 }
 
 impl TagNamesResult {
     /// Returns the v1 response: one list for all scopes. It has intrinsics only if that scope was requested.
     pub fn into_v1_response(self) -> QueryResponse<tempopb::SearchTagsResponse> {
-        let names: BTreeSet<String> = if self.only_intrinsics {
-            intrinsic_names().into_iter().collect()
-        } else {
-            self.names.into_values().flatten().collect()
-        };
-        let message = tempopb::SearchTagsResponse {
-            tag_names: names.into_iter().collect(),
-            metrics: Some(self.metrics),
-        };
-        QueryResponse::new(message, self.missing)
+        let Self { found, scope } = self;
+        found.map(|list| tempopb::SearchTagsResponse {
+            tag_names: match scope {
+                TagScopeParam::Intrinsic => intrinsic_names(),
+                _ => list.texts(),
+            },
+            metrics: Some(list.metrics),
+        })
     }
 
     /// Returns the v2 response, which groups the names by scope.
     pub fn into_v2_response(self) -> QueryResponse<tempopb::SearchTagsV2Response> {
-        let scope = |(scope, names): (TagScope, BTreeSet<String>)| tempopb::SearchTagsV2Scope {
-            name: scope.name().to_owned(),
-            tags: names.into_iter().collect(),
-        };
-        let mut scopes: Vec<_> = self.names.into_iter().map(scope).collect();
-        if self.with_intrinsics {
-            scopes.push(tempopb::SearchTagsV2Scope {
-                name: "intrinsic".to_owned(),
-                tags: intrinsic_names(),
+        let has_intrinsics = matches!(self.scope, TagScopeParam::None | TagScopeParam::Intrinsic);
+        let intrinsics = has_intrinsics.then(|| tempopb::SearchTagsV2Scope {
+            name: "intrinsic".to_owned(),
+            tags: intrinsic_names(),
+        });
+        self.found.map(|TagList { entries, metrics }| {
+            let scopes = entries.into_iter().filter_map(|(scope, names)| {
+                Some(tempopb::SearchTagsV2Scope {
+                    name: scope?.name().to_owned(),
+                    tags: names.into_iter().map(|name| name.text).collect(),
+                })
             });
-        }
-        let message = tempopb::SearchTagsV2Response {
-            scopes,
-            metrics: Some(self.metrics),
-        };
-        QueryResponse::new(message, self.missing)
+            tempopb::SearchTagsV2Response {
+                scopes: scopes.chain(intrinsics).collect(),
+                metrics: Some(metrics),
+            }
+        })
     }
 }
 
@@ -89,24 +101,17 @@ pub async fn tag_names(
     tenants: &[TenantId],
     request: &request::TagNamesRequest,
 ) -> Result<TagNamesResult, QueryError> {
-    let mut found = TagNamesResult {
-        names: BTreeMap::new(),
-        with_intrinsics: matches!(
-            request.scope,
-            TagScopeParam::None | TagScopeParam::Intrinsic
-        ),
-        only_intrinsics: request.scope == TagScopeParam::Intrinsic,
-        metrics: tempopb::MetadataMetrics::default(),
-        missing: Vec::new(),
-    };
     let places = route_to_cells(context, tenants, RequestCategory::Tags)?;
     let window = request.window.range();
     let bounds = tag_list_limits(context, tenants, request.query.as_deref(), request.limit)?;
-    let Some(scope) = to_tag_scope(request.scope) else {
-        return Ok(found);
-    };
+    let (scope, stored_scope) = (request.scope, TagScope::from_name(request.scope.name()));
+    // The scopes `intrinsic` and `trace` have no attributes.
+    if stored_scope.is_none() && scope != TagScopeParam::None {
+        let found = QueryResponse::new(TagList::default(), Vec::new());
+        return Ok(TagNamesResult { found, scope });
+    }
     let query = request.query.clone().unwrap_or_default();
-    let list = TagListQuery::new(TagListTarget::Names(scope), query, window, bounds);
+    let list = TagListQuery::new(TagListTarget::Names(stored_scope), query, window, bounds);
     let path = "/api/v2/search/tags";
     let others = query_other_cells(context, &places, path, request.parameters());
     let add = |listed: &mut TagListResult, answer: tempopb::SearchTagsV2Response| {
@@ -121,14 +126,8 @@ pub async fn tag_names(
             }
         }
     };
-    let (listed, metrics, missing) = run_tag_list(context, &places, list, others, add).await?;
-    let names = listed.into_entries().filter_map(|(scope, names)| {
-        let names = names.into_iter().map(|name| name.text);
-        Some((scope?, names.collect()))
-    });
-    found.names = names.collect();
-    (found.metrics, found.missing) = (metrics, missing);
-    Ok(found)
+    let found = run_tag_list(context, &places, list, others, add).await?;
+    Ok(TagNamesResult { found, scope })
 }
 
 /// Lists the values of a tag, with their types.
@@ -144,16 +143,18 @@ pub async fn tag_values_v2(
     let field = takt_traceql::parse_tag(&request.tag).ok_or_else(|| {
         InvalidRequest::message(format!("please provide a valid tagName: `{}` is neither an intrinsic nor an attribute like `span.name` or `.name`", request.tag))
     })?;
-    let (values, metrics, missing) = field_values(context, tenants, field, request).await?;
-    let values = values.map(|value| tempopb::TagValue {
-        r#type: value.kind.name().to_owned(),
-        value: value.text,
-    });
-    let message = tempopb::SearchTagValuesV2Response {
-        tag_values: values.collect(),
-        metrics: Some(metrics),
-    };
-    Ok(QueryResponse::new(message, missing))
+    let found = field_values(context, tenants, field, request).await?;
+    Ok(found.map(|TagList { entries, metrics }| {
+        let values = entries.into_values().flatten();
+        let values = values.map(|value| tempopb::TagValue {
+            r#type: value.kind.name().to_owned(),
+            value: value.text,
+        });
+        tempopb::SearchTagValuesV2Response {
+            tag_values: values.collect(),
+            metrics: Some(metrics),
+        }
+    }))
 }
 
 /// Lists the values of a tag as strings.
@@ -180,13 +181,11 @@ pub async fn tag_values_v1(
         return Ok(QueryResponse::new(message, Vec::new()));
     }
     let field = parse_v1_field(&request.tag);
-    let (values, metrics, missing) = field_values(context, tenants, field, request).await?;
-    let texts: BTreeSet<String> = values.map(|value| value.text).collect();
-    let message = tempopb::SearchTagValuesResponse {
-        tag_values: texts.into_iter().collect(),
-        metrics: Some(metrics),
-    };
-    Ok(QueryResponse::new(message, missing))
+    let found = field_values(context, tenants, field, request).await?;
+    Ok(found.map(|list| tempopb::SearchTagValuesResponse {
+        tag_values: list.texts(),
+        metrics: Some(list.metrics),
+    }))
 }
 
 async fn field_values(
@@ -194,14 +193,7 @@ async fn field_values(
     tenants: &[TenantId],
     field: Field,
     request: &request::TagValuesRequest,
-) -> Result<
-    (
-        impl Iterator<Item = TagValue> + use<>,
-        tempopb::MetadataMetrics,
-        Vec<String>,
-    ),
-    QueryError,
-> {
+) -> Result<QueryResponse<TagList>, QueryError> {
     let routes = route_to_cells(context, tenants, RequestCategory::Tags)?;
     let bounds = tag_list_limits(context, tenants, request.query.as_deref(), request.limit)?;
     let query = request.query.clone().unwrap_or_default();
@@ -224,19 +216,17 @@ async fn field_values(
         request.window.range(),
         bounds,
     );
-    let (listed, metrics, missing) = run_tag_list(context, &routes, list, others, add).await?;
-    let values = listed.into_entries().flat_map(|(_, values)| values);
-    Ok((values, metrics, missing))
+    run_tag_list(context, &routes, list, others, add).await
 }
 
-/// Runs a list query in all cells. Also returns its cost and the reasons why it is partial.
+/// Runs a list query in all cells. `add` adds the response of another cell to the result.
 async fn run_tag_list<T: CellResponse>(
     context: &RequestContext,
     routes: &TenantsByCell,
     list: TagListQuery,
     mut others: PendingCellRequests<T>,
     add: impl Fn(&mut TagListResult, T),
-) -> Result<(TagListResult, tempopb::MetadataMetrics, Vec<String>), QueryError> {
+) -> Result<QueryResponse<TagList>, QueryError> {
     let (nothing, what) = (list.empty_result(), list.target.name());
     let mut run = QueryExecution::start(context, &routes.local, QueryPlan::List(list)).await?;
     while others.poll_while_running(run.advance()).await? {}
@@ -251,16 +241,22 @@ async fn run_tag_list<T: CellResponse>(
         ..tempopb::MetadataMetrics::default()
     };
     let mut missing = run.partial_reasons()?;
+    let mut warnings = std::mem::take(&mut run.progress.warnings);
     let mut listed = match run.result {
         MergedResult::Merged(PartialResult::List(listed)) => listed,
         MergedResult::Merged(_) | MergedResult::Search(_) => nothing,
     };
     for reply in others.collect_responses(&mut missing).await? {
         add(&mut listed, reply.message);
+        warnings.extend(reply.warnings);
     }
     let cut = format!("the limit of {what} was reached, and there are more results");
     missing.extend(listed.truncated.then_some(cut));
-    Ok((listed, metrics, missing))
+    let entries = listed.into_entries().collect();
+    Ok(QueryResponse {
+        warnings,
+        ..QueryResponse::new(TagList { entries, metrics }, missing)
+    })
 }
 
 /// Returns the size limits of the result.
@@ -280,19 +276,6 @@ fn tag_list_limits(
     Ok(TagLimits {
         entries: limit as usize,
         bytes: limits.max_bytes_per_tag_values_query.as_usize(),
-    })
-}
-
-/// Converts the `scope` parameter. Returns `Some(None)` for all scopes, and `None` for a scope without attributes.
-fn to_tag_scope(scope: TagScopeParam) -> Option<Option<TagScope>> {
-    Some(match scope {
-        TagScopeParam::None => None,
-        TagScopeParam::Intrinsic | TagScopeParam::Trace => return None,
-        TagScopeParam::Span => Some(TagScope::Span),
-        TagScopeParam::Resource => Some(TagScope::Resource),
-        TagScopeParam::Event => Some(TagScope::Event),
-        TagScopeParam::Link => Some(TagScope::Link),
-        TagScopeParam::Instrumentation => Some(TagScope::Instrumentation),
     })
 }
 

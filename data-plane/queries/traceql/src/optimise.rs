@@ -15,13 +15,15 @@ mod join;
 mod one_of;
 mod walk;
 
+pub use fold::fold_filter;
+
 /// Runs all optimisation passes on `query`.
 #[must_use]
 pub fn optimise(mut query: Query) -> Query {
-    walk::for_each_filter(&mut query, &fold::fold_filter);
+    walk::for_each_filter(&mut query, &fold_filter);
     walk::for_each_pipeline(&mut query, &join::merge_filters);
     // Joining filters can put literals next to each other, so fold again.
-    walk::for_each_filter(&mut query, &fold::fold_filter);
+    walk::for_each_filter(&mut query, &fold_filter);
     walk::for_each_filter(&mut query, &one_of::merge_comparisons);
     query
 }

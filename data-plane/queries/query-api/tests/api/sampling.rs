@@ -220,6 +220,10 @@ async fn dropped_traces_that_cannot_be_listed_cause_only_a_warning() {
     let search = fixture.get(&search_path("{ }")).await;
     assert_eq!(search.partial, None);
     assert!(search.warning.unwrap().contains("not all dropped traces"));
+    for path in ["/api/search/tags", "/api/v2/search/tag/name/values"] {
+        let warning = fixture.get(path).await.warning.unwrap();
+        assert!(warning.contains("not all dropped traces"), "{path}");
+    }
     fixture.close().await;
 }
 

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use takt_block::{AttributeScope as Place, BlockMeta, NativeBlock};
+use takt_block::{BlockMeta, NativeBlock};
 use takt_engine::{
     EvalAborted, EvalContext, TagLimits, TagNames, TagScope, TagValue, TagValueType, TagValues,
     tag_columns, tag_names, tag_values,
 };
 use takt_model::{TimeRange, format_float};
 use takt_trace::{Column, Projection, SpanColumns, Value};
-use takt_traceql::{BinaryOp, Expr, Field, FieldKind, Filter, Static};
+use takt_traceql::{Field, FieldKind, Filter};
 
 use super::TagListResult;
 use crate::error::QueryError;
@@ -50,14 +50,12 @@ impl TagListQuery {
         window: TimeRange,
         limits: TagLimits,
     ) -> Self {
-        let filter = takt_traceql::parse_lenient(&query).filter;
-        let is_selective = filter
-            .expr
-            .as_ref()
-            .is_some_and(|expr| !is_always_true(expr));
+        let mut filter = takt_traceql::parse_lenient(&query).filter;
+        // Grafana Traces Drilldown sends `true && true` instead of an empty filter.
+        takt_traceql::fold_filter(&mut filter);
         Self {
             target,
-            filter: is_selective.then_some(filter),
+            filter: filter.expr.is_some().then_some(filter),
             query,
             window,
             limits,
@@ -125,18 +123,6 @@ impl TagListQuery {
     }
 }
 
-/// Recognizes `true` and `true && true`, which Grafana Traces Drilldown sends instead of an empty filter.
-fn is_always_true(expr: &Expr) -> bool {
-    match expr {
-        Expr::Binary {
-            op: BinaryOp::And,
-            left,
-            right,
-        } => is_always_true(left) && is_always_true(right),
-        _ => matches!(expr, Expr::Static(Static::Bool(true))),
-    }
-}
-
 /// Returns the selected scope, or all scopes if `selected` is `None`.
 fn selected_scopes(selected: Option<TagScope>) -> impl Iterator<Item = TagScope> {
     let all = TagScope::ALL.into_iter();
@@ -154,23 +140,12 @@ fn attribute_columns(scope: TagScope) -> Vec<Column> {
     }
 }
 
-fn index_scope(scope: TagScope) -> Place {
-    match scope {
-        TagScope::Resource => Place::Resource,
-        TagScope::Span => Place::Span,
-        TagScope::Event => Place::Event,
-        TagScope::Link => Place::Link,
-        TagScope::Instrumentation => Place::Instrumentation,
-    }
-}
-
 /// Returns the attribute names in a block's index, for one scope or for all.
 fn indexed_names(opened: &NativeBlock, selected: Option<TagScope>) -> TagNames {
     let named = selected_scopes(selected).map(|scope| {
-        let keys = opened
-            .keys(index_scope(scope))
-            .iter()
-            .filter(|key| key.has_values());
+        let stored = prune::index_scopes(scope.field_scope()).iter();
+        let keys = stored.flat_map(|stored| opened.keys(*stored));
+        let keys = keys.filter(|key| key.has_values());
         (scope, keys.map(|key| key.name.clone()).collect())
     });
     TagNames {

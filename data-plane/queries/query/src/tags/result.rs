@@ -2,24 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use takt_engine::{TagLimits, TagNames, TagScope, TagValue, TagValueType, TagValues};
+use takt_engine::{BoundedSet, TagLimits, TagNames, TagScope, TagValue, TagValueType, TagValues};
 
 /// Tag names by scope, or tag values under the scope `None`. If a limit is exceeded, the entries that sort first are kept,
 /// so the result does not depend on the order in which jobs finish.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub(crate) struct TagListResult {
-    by_scope: BTreeMap<Option<TagScope>, BoundedTagSet>,
+    by_scope: BTreeMap<Option<TagScope>, BoundedSet<TagValue>>,
     /// The size limits, which apply to each scope separately.
     limits: TagLimits,
     /// Whether entries were omitted because of the limits.
     pub(crate) truncated: bool,
-}
-
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct BoundedTagSet {
-    items: BTreeSet<TagValue>,
-    /// Total length of the items' texts.
-    bytes: usize,
 }
 
 impl TagListResult {
@@ -52,17 +45,20 @@ impl TagListResult {
         scope: Option<TagScope>,
         items: impl IntoIterator<Item = TagValue>,
     ) {
-        let entries = self.by_scope.entry(scope).or_default();
+        let limits = self.limits;
+        let empty = || BoundedSet::<TagValue>::new(limits, 0, |item| item.text.len());
+        let entries = self.by_scope.entry(scope).or_insert_with(empty);
         for item in items {
-            self.truncated |= entries.add(item, self.limits);
+            entries.add(item);
         }
+        self.truncated |= entries.is_truncated();
     }
 
     /// Merges the result of another job into this one.
     pub(crate) fn merge(&mut self, other: Self) {
         self.truncated |= other.truncated;
         for (scope, entries) in other.by_scope {
-            self.add(scope, entries.items);
+            self.add(scope, entries.finish().0);
         }
     }
 
@@ -71,36 +67,13 @@ impl TagListResult {
         self,
     ) -> impl Iterator<Item = (Option<TagScope>, BTreeSet<TagValue>)> {
         let entries = self.by_scope.into_iter();
-        let entries = entries.map(|(scope, entries)| (scope, entries.items));
+        let entries = entries.map(|(scope, entries)| (scope, entries.finish().0));
         entries.filter(|(_, items)| !items.is_empty())
     }
 
     /// Returns the memory used, in bytes.
     pub(crate) fn memory(&self) -> usize {
-        let each = self.by_scope.values();
-        each.map(|entries| entries.bytes + 2 * size_of::<TagValue>() * entries.items.len())
-            .sum()
-    }
-}
-
-impl BoundedTagSet {
-    /// Inserts an item, and evicts the last items while a limit is exceeded. Returns whether any was evicted.
-    fn add(&mut self, item: TagValue, bounds: TagLimits) -> bool {
-        let size = item.text.len();
-        if !self.items.insert(item) {
-            return false;
-        }
-        self.bytes += size;
-        let over = |bound: usize, size: usize| bound != 0 && size > bound;
-        let mut cut = false;
-        while over(bounds.entries, self.items.len()) || over(bounds.bytes, self.bytes) {
-            let Some(last) = self.items.pop_last() else {
-                break;
-            };
-            self.bytes -= last.text.len();
-            cut = true;
-        }
-        cut
+        self.by_scope.values().map(BoundedSet::memory).sum()
     }
 }
 
@@ -108,12 +81,29 @@ impl BoundedTagSet {
 mod tests {
     use super::*;
 
-    #[test]
-    fn the_first_stay_whatever_order_they_come_in_and_a_cut_is_known() {
-        let value = |text: &str| TagValue {
+    fn value(text: &str) -> TagValue {
+        TagValue {
             kind: TagValueType::String,
             text: text.to_owned(),
+        }
+    }
+
+    #[test]
+    fn a_short_value_does_not_replace_an_omitted_value_that_sorts_before_it() {
+        let limits = TagLimits {
+            entries: 0,
+            bytes: 4,
         };
+        for order in [["aa", "bbb", "c"], ["c", "aa", "bbb"]] {
+            let mut all = TagListResult::empty(limits);
+            all.add(None, order.map(value));
+            let found: Vec<_> = all.into_entries().collect();
+            assert_eq!(found, [(None, BTreeSet::from([value("aa")]))]);
+        }
+    }
+
+    #[test]
+    fn the_first_stay_whatever_order_they_come_in_and_a_cut_is_known() {
         for (entries, bytes, kept, cut) in [
             (0, 0, 3, false),
             (3, 6, 3, false),

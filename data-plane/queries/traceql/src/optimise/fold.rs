@@ -8,7 +8,7 @@ use crate::static_math;
 use crate::tree::{BinaryOp, Expr, Filter, Static, UnaryOp};
 
 /// Folds the constants of a filter. A filter that folds to `true` becomes `{ }`.
-pub(super) fn fold_filter(filter: &mut Filter) {
+pub fn fold_filter(filter: &mut Filter) {
     if references_events_or_links(filter) {
         return;
     }
