@@ -16,7 +16,7 @@ use crate::context::RequestContext;
 use crate::error::QueryError;
 use crate::request::{RequestWindow, TraceLookupRequest};
 use crate::sources::list_sources;
-use crate::trace_by_id::read_fragments;
+use crate::trace_by_id::{oldest_first, read_fragments};
 
 /// The message for a trace that is partial because sampling kept one part and dropped another.
 pub const PARTLY_DROPPED_NOTICE: &str = "this trace was sampled in two parts and one part was dropped. Takt will restore the dropped part if it retains dropped traces and no drop policy matched that part";
@@ -111,9 +111,9 @@ pub async fn read_trace(
     let tenants = std::slice::from_ref(tenant);
     let window = request.window.range();
     let (sources, running) = list_sources(context, tenants, window, Some(id)).await?;
-    let (fragments, _) =
+    let (mut fragments, _) =
         read_fragments(context, &request, &sources, projection, running.handle()).await?;
-    let parts = fragments.iter().filter_map(|part| {
+    let parts = oldest_first(&mut fragments).into_iter().filter_map(|part| {
         let trace = part.columns.traces.find(id)?;
         Some(reorder::select_traces(&part.columns, &[trace]))
     });

@@ -64,6 +64,44 @@ pub(crate) struct TraceFragment {
     _lease: MemoryLease,
 }
 
+impl TraceFragment {
+    /// Returns the fragment of trace `id`, or `None` if `columns` do not have that trace.
+    fn new(
+        columns: Arc<SpanColumns>,
+        id: TraceId,
+        bytes_read: u64,
+        block: Option<&BlockMeta>,
+        mut lease: MemoryLease,
+    ) -> Result<Option<Self>, QueryError> {
+        let Some(trace) = columns.traces.find(id) else {
+            return Ok(None);
+        };
+        lease.resize(2 * columns.memory())?;
+        let mut rows: Vec<u32> = columns.trace_rows(trace).collect();
+        rows.sort_by_key(|row| (columns.start[*row as usize], *row));
+        let times = TimeRange {
+            start: UnixNano(columns.traces.start[trace as usize]),
+            end: UnixNano(columns.traces.end[trace as usize]),
+        };
+        Ok(Some(Self {
+            columns,
+            rows,
+            times,
+            bytes_read,
+            arrival: block.map(BlockMeta::arrival_sort_key),
+            _lease: lease,
+        }))
+    }
+}
+
+/// Returns the fragments in the order in which their spans arrived. Of several copies of a span, callers keep the first, so
+/// that a client cannot replace a stored span by sending another with the same key.
+pub(crate) fn oldest_first(fragments: &mut [TraceFragment]) -> Vec<&mut TraceFragment> {
+    let mut sorted: Vec<&mut TraceFragment> = fragments.iter_mut().rev().collect();
+    sorted.sort_by_key(|fragment| (fragment.arrival.is_none(), fragment.arrival));
+    sorted
+}
+
 /// Returns all readable spans of a trace.
 ///
 /// # Errors
@@ -305,21 +343,14 @@ pub(crate) async fn read_block_fragment(
         .store()
         .read_columns(&opened, place.group, projection, part, worker)
         .await?;
-    let Some(trace) = columns.traces.find(id) else {
+    let fragment = TraceFragment::new(columns, id, bytes_read, Some(meta.as_ref()), lease)?;
+    if fragment.is_none() {
         return Err(QueryError::Unreadable(format!(
             "block `{}` has trace {id} in its index but not in its rows",
             meta.block
         )));
-    };
-    lease.resize(2 * columns.memory())?;
-    Ok(Some(TraceFragment {
-        rows: rows_by_start(&columns, trace),
-        times: trace_time_range(&columns, trace),
-        columns,
-        bytes_read,
-        arrival: Some(meta.arrival_sort_key()),
-        _lease: lease,
-    }))
+    }
+    Ok(fragment)
 }
 
 fn to_lookup_metrics(fragments: &[TraceFragment]) -> TraceByIdMetrics {
@@ -347,33 +378,7 @@ fn copy_live_fragment(
     };
     let bytes_read = columns.traces.bytes[trace as usize];
     let columns = Arc::new(takt_trace::reorder::select_traces(columns, &[trace]));
-    let mut lease = handle.new_memory_lease();
-    lease.resize(2 * columns.memory())?;
-    let Some(trace) = columns.traces.find(id) else {
-        return Ok(None);
-    };
-    Ok(Some(TraceFragment {
-        rows: rows_by_start(&columns, trace),
-        times: trace_time_range(&columns, trace),
-        columns,
-        bytes_read,
-        arrival: None,
-        _lease: lease,
-    }))
-}
-
-fn rows_by_start(columns: &SpanColumns, trace: u32) -> Vec<u32> {
-    let mut rows: Vec<u32> = columns.trace_rows(trace).collect();
-    rows.sort_by_key(|row| (columns.start[*row as usize], *row));
-    rows
-}
-
-fn trace_time_range(columns: &SpanColumns, trace: u32) -> TimeRange {
-    let at = trace as usize;
-    TimeRange {
-        start: UnixNano(columns.traces.start[at]),
-        end: UnixNano(columns.traces.end[at]),
-    }
+    TraceFragment::new(columns, id, bytes_read, None, handle.new_memory_lease())
 }
 
 /// Sorts all attributes of an encoded trace by key. The stored order depends on other spans in the same columns, so it
@@ -411,10 +416,7 @@ fn assemble_trace(
 ) -> Result<(Vec<u8>, Option<u64>), QueryError> {
     // The key includes the times: a retried span has identical times, but Zipkin sends different spans with one ID and kind.
     let mut seen = HashSet::<(SpanId, u8, u64, u64)>::new();
-    // Keep the oldest copy, so that a client cannot replace a stored span by sending another with the same key.
-    let mut oldest_first: Vec<&mut TraceFragment> = fragments.iter_mut().rev().collect();
-    oldest_first.sort_by_key(|fragment| (fragment.arrival.is_none(), fragment.arrival));
-    for fragment in oldest_first {
+    for fragment in oldest_first(&mut fragments) {
         let columns = Arc::clone(&fragment.columns);
         fragment.rows.retain(|row| {
             let at = *row as usize;

@@ -1,7 +1,9 @@
 //! Traces in part, pruned, compared, and in the form for language models.
 
 use serde_json::{Value, json};
-use takt_query::{Settings, TraceByIdSettings};
+use takt_model::{TenantId, TraceId};
+use takt_query::{RequestContext, Settings, TraceByIdSettings};
+use takt_trace::Projection;
 
 use crate::fixture::{self, Fixture, Where, span};
 use crate::shop;
@@ -85,6 +87,22 @@ async fn a_filter_keeps_what_matches_wherever_the_spans_are() {
         assert_eq!(whole.get("status"), None, "nothing was dropped");
         fixture.close().await;
     }
+}
+
+#[tokio::test]
+async fn reading_a_trace_keeps_the_oldest_copy_of_a_span() {
+    let fixture = Fixture::open(Settings::default());
+    let copy = |name: &str| vec![span("1", 1).named(name).at(100, 5)];
+    let copies = [copy("stored"), copy("sent again")];
+    fixture.fill(&copies, Where::HalfAndHalf).await;
+    let context = RequestContext::new(&fixture.executor);
+    let tenant = TenantId::for_single_tenant_mode();
+    let id = TraceId::parse("1").unwrap();
+    let read = takt_query::scan::read_trace(&context, &tenant, id, &Projection::All).await;
+    let spans = read.unwrap().spans.unwrap();
+    assert_eq!(spans.len(), 1);
+    assert_eq!(spans.names.text(spans.name[0]), "stored");
+    fixture.close().await;
 }
 
 #[tokio::test]
