@@ -24,7 +24,7 @@ use takt_policy::selector::{Comparison, FieldScope, Matcher, Selector, Value, co
 use takt_trace::Segment;
 use takt_trace::decode::{DecodeLimits, Decoder};
 use takt_trace::{Projection, SpanColumns, encode, reorder};
-use takt_traceql::{BinaryOp, Expr, Filter, Static, UnaryOp};
+use takt_traceql::{BinaryOp, Expr, Field, Filter, Scope, Static, UnaryOp};
 
 use self::sampling_decisions::ReadPurpose;
 pub(crate) use self::scope::VisibleScope;
@@ -52,11 +52,11 @@ struct TenantAccessRules {
     text: Arc<str>,
 }
 
-/// The filters of one rule. `None` is a selector that failed to compile: in `allow` it shows no span, in `deny` it hides all.
+/// The filters of one rule. It shows the spans that match any filter in `allow` and none in `deny`.
 #[derive(Debug, PartialEq)]
 struct CompiledAccessRule {
-    allow: Vec<Option<Filter>>,
-    deny: Vec<Option<Filter>>,
+    allow: Vec<Filter>,
+    deny: Vec<Filter>,
 }
 
 /// The spans of one source after the label policy is applied, encoded as OTLP.
@@ -69,17 +69,9 @@ struct AccessFilteredSpans {
 
 impl CompiledAccessFilter {
     pub(crate) fn new(access_filter: &AccessFilter) -> Self {
-        let compiled = |rule: &VisibilityRule| CompiledAccessRule {
-            allow: rule
-                .allow
-                .iter()
-                .map(|selector| selector_to_filter(selector, false))
-                .collect(),
-            deny: rule.deny.iter().flat_map(compile_deny_filters).collect(),
-        };
         let rules = access_filter.rules.iter().map(|(tenant, rules)| {
             let text = format!("{rules:?}").into();
-            let compiled = Arc::new(rules.iter().map(compiled).collect());
+            let compiled = Arc::new(rules.iter().map(CompiledAccessRule::new).collect());
             (tenant.clone(), TenantAccessRules { compiled, text })
         });
         Self {
@@ -402,48 +394,47 @@ fn filter_columns(
 
 /// Combines conditions with `||`. An empty list yields `false`.
 fn or_all(conditions: Vec<Expr>) -> Expr {
-    let or = |left, right| binary_expr(BinaryOp::Or, left, right);
+    let or = |left, right| Expr::binary(BinaryOp::Or, left, right);
     let any = conditions.into_iter().reduce(or);
     any.unwrap_or(Expr::Static(Static::Bool(false)))
 }
 
-fn binary_expr(op: BinaryOp, left: Expr, right: Expr) -> Expr {
-    Expr::Binary {
-        op,
-        left: Box::new(left),
-        right: Box::new(right),
-    }
-}
-
 impl CompiledAccessRule {
+    /// Compiles a rule. A selector that fails to compile shows no span in `allow`, and hides all spans in `deny`.
+    fn new(rule: &VisibilityRule) -> Self {
+        let allow = match rule.allow.is_empty() {
+            true => vec![Filter::default()],
+            false => Vec::from_iter(
+                rule.allow
+                    .iter()
+                    .filter_map(|it| selector_to_filter(it, false)),
+            ),
+        };
+        let deny = rule.deny.iter().flat_map(compile_deny_filters);
+        // The default filter, `{ }`, matches every span.
+        let deny = deny.map(Option::unwrap_or_default).collect();
+        Self { allow, deny }
+    }
+
     /// Converts the rule to one expression. Returns `None` if it tests events or links, whose conditions cannot be combined.
     fn to_expr(&self) -> Option<Expr> {
-        let mut all = self.allow.iter().chain(&self.deny).flatten();
+        let mut all = self.allow.iter().chain(&self.deny);
         if all.any(takt_traceql::references_events_or_links) {
             return None;
         }
-        let of = |filters: &[Option<Filter>], unknown: Option<bool>| {
-            let expr = |filter: &Option<Filter>| match filter {
-                Some(filter) => filter
-                    .expr
-                    .clone()
-                    .or(Some(Expr::Static(Static::Bool(true)))),
-                None => unknown.map(|holds| Expr::Static(Static::Bool(holds))),
-            };
-            or_all(filters.iter().filter_map(expr).collect())
+        let any_of = |filters: &[Filter]| {
+            let expr = |it: &Filter| it.expr.clone().unwrap_or(Expr::Static(Static::Bool(true)));
+            or_all(filters.iter().map(expr).collect())
         };
-        let allowed = match self.allow.is_empty() {
-            true => Expr::Static(Static::Bool(true)),
-            false => of(&self.allow, None),
-        };
+        let allowed = any_of(&self.allow);
         if self.deny.is_empty() {
             return Some(allowed);
         }
         let denied = Expr::Unary {
             op: UnaryOp::Not,
-            operand: Box::new(of(&self.deny, Some(true))),
+            operand: Box::new(any_of(&self.deny)),
         };
-        Some(binary_expr(BinaryOp::And, allowed, denied))
+        Some(Expr::binary(BinaryOp::And, allowed, denied))
     }
 
     fn visible_rows(
@@ -457,17 +448,11 @@ impl CompiledAccessRule {
             })
         };
         let mut shown = Bitmap::zeros(columns.len());
-        for filter in self.allow.iter().flatten() {
+        for filter in &self.allow {
             shown.or(&find(filter)?);
         }
-        if self.allow.is_empty() {
-            shown = Bitmap::ones(columns.len());
-        }
         for filter in &self.deny {
-            match filter {
-                Some(filter) => shown.subtract(&find(filter)?),
-                None => shown = Bitmap::zeros(columns.len()),
-            }
+            shown.subtract(&find(filter)?);
         }
         Ok(shown)
     }
@@ -602,7 +587,7 @@ fn write_condition(text: &mut String, matcher: &Matcher, hides: bool) -> Option<
         return write_keyword_condition(text, &field, words, matcher);
     }
     let value = match &matcher.value {
-        Value::Text(value) => quote_string(value),
+        Value::Text(value) => Static::String(value.clone()).to_string(),
         Value::Int(nanoseconds) if matcher.scope == FieldScope::Intrinsic => {
             format!("{nanoseconds}ns")
         }
@@ -637,14 +622,14 @@ fn write_condition(text: &mut String, matcher: &Matcher, hides: bool) -> Option<
 
 fn field_name(matcher: &Matcher) -> String {
     let scope = match matcher.scope {
-        FieldScope::Resource => "resource",
-        FieldScope::Span => "span",
-        FieldScope::Instrumentation => "instrumentation",
-        FieldScope::Event => "event",
-        FieldScope::Link => "link",
+        FieldScope::Resource => Scope::Resource,
+        FieldScope::Span => Scope::Span,
+        FieldScope::Instrumentation => Scope::Instrumentation,
+        FieldScope::Event => Scope::Event,
+        FieldScope::Link => Scope::Link,
         FieldScope::Intrinsic => return matcher.key.clone(),
     };
-    format!("{scope}.{}", quote_string(&matcher.key))
+    Field::attribute(scope, matcher.key.as_str()).to_string()
 }
 
 /// Writes a condition on an enum field such as `status`, by listing the keywords in `words` that satisfy `matcher`.
@@ -677,8 +662,4 @@ fn write_keyword_condition(
         false => fitting.join(" || "),
     };
     write!(text, "({any})").ok()
-}
-
-fn quote_string(text: &str) -> String {
-    format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
 }

@@ -164,23 +164,25 @@ pub(crate) fn query_other_cells<T: CellResponse>(
     })
 }
 
-/// Like [`query_other_cells`], but with several requests. A cell contributes either all of its responses or none.
-pub(crate) fn query_other_cells_batch<T: CellResponse>(
+/// Like [`query_other_cells`], but with several requests, whose responses pass through `convert`. A cell contributes either
+/// all of its responses or none.
+pub(crate) fn query_other_cells_batch<T: CellResponse, U: Send + 'static>(
     context: &RequestContext,
     routes: &TenantsByCell,
     path: &'static str,
     questions: Vec<Parameters>,
-) -> PendingCellRequests<Vec<T>> {
+    convert: impl Fn(T) -> U + Copy + Send + 'static,
+) -> PendingCellRequests<Vec<U>> {
     let questions = Arc::new(questions);
     fan_out(context, routes, |request| {
         let questions = Arc::clone(&questions);
         async move {
             let answers = questions
                 .iter()
-                .map(|question| request.send(path, question));
+                .map(|question| request.send::<T>(path, question));
             let mut all = QueryResponse::new(Vec::new(), Vec::new());
             for response in try_join_all(answers).await? {
-                all.message.push(response.message);
+                all.message.push(convert(response.message));
                 all.partial_reasons.extend(response.partial_reasons);
             }
             all.partial_reasons.dedup();

@@ -1,10 +1,10 @@
 //! Metrics queries: computes time series, or one value per series, from the matching spans.
 
 use std::collections::BTreeSet;
+use std::convert::identity;
 use std::ops::Range;
 use std::sync::Arc;
 
-use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
 use takt_cells::TenantsByCell;
 use takt_engine::{
     ConfidenceBound, MetricsOptions, MetricsPlan, PartialMetrics, Series, SteppedTimeRange, Value,
@@ -26,7 +26,7 @@ use crate::execution::job::{PartialResult, with_eval_context};
 use crate::execution::{MergedResult, QueryExecution};
 use crate::executor::Executor;
 use crate::hints::{self, EXTRAPOLATE};
-use crate::plan::{self, QueryPlan};
+use crate::plan::{self, CompiledMetrics, QueryPlan};
 use crate::request;
 use crate::search::{CROSS_CELL_WARNING, respond};
 use crate::work::{MemoryLease, QueryHandle};
@@ -48,7 +48,8 @@ const TRACE_ID: &str = "trace:id";
 pub struct MetricsRun {
     context: RequestContext,
     run: QueryExecution,
-    remote: RemoteMetricsRequests,
+    /// The requests to other cells, for series that can be merged into the local result.
+    remote: PendingCellRequests<Vec<QueryRangeResponse>>,
     /// Reasons for a partial result that were already known when the query was planned.
     missing: Vec<String>,
     /// The exemplar labels that the caller may see. Only set if the caller's label policy was added to the query as a filter.
@@ -61,14 +62,6 @@ pub struct MetricsRun {
     response_lease: Option<MemoryLease>,
     /// Reserves the memory of the results from other cells.
     remote_lease: Option<MemoryLease>,
-}
-
-/// The requests to other cells, for series that can be merged into the local result.
-#[derive(Debug)]
-enum RemoteMetricsRequests {
-    LocalOnly,
-    Range(PendingCellRequests<Vec<QueryRangeResponse>>),
-    Instant(PendingCellRequests<Vec<QueryInstantResponse>>),
 }
 
 /// Evaluates a metrics query as time series.
@@ -136,16 +129,19 @@ pub async fn plan_metrics(
     if routes.cell_count() > 1 && !plan.evaluates_spans_independently() {
         warnings.push(CROSS_CELL_WARNING.to_owned());
     }
-    let remote = match (routes.remote.is_empty(), request.instant) {
-        (true, _) => RemoteMetricsRequests::LocalOnly,
-        (false, false) => {
-            let path = "/api/metrics/query_range";
-            RemoteMetricsRequests::Range(query_other_cells_batch(context, &routes, path, parts))
-        }
-        (false, true) => {
-            let path = "/api/metrics/query";
-            RemoteMetricsRequests::Instant(query_other_cells_batch(context, &routes, path, parts))
-        }
+    let remote = if request.instant {
+        let end = nanos_to_millis(window.end.0);
+        let to_range = move |part: QueryInstantResponse| merge::instant_to_range(end, part);
+        query_other_cells_batch(context, &routes, "/api/metrics/query", parts, to_range)
+    } else {
+        let path = "/api/metrics/query_range";
+        query_other_cells_batch(
+            context,
+            &routes,
+            path,
+            parts,
+            identity::<QueryRangeResponse>,
+        )
     };
     let mut run = QueryExecution::start(&run_context, &routes.local, plan).await?;
     // With the label policy as a filter, the query also scans hidden spans, and its cost would reveal them.
@@ -258,7 +254,7 @@ fn compile_with_access_filter(
 ) -> Result<(RequestContext, QueryPlan, Option<BTreeSet<String>>), QueryError> {
     let ask = |query: Query| {
         let query = takt_traceql::optimise(query);
-        plan::CompiledMetrics::new(&query, interval, options)
+        CompiledMetrics::new(&query, interval, options)
     };
     let metrics = ask(query.clone())?;
     let condition = context.access_condition(tenants);
@@ -284,35 +280,16 @@ fn compile_with_access_filter(
 impl MetricsRun {
     /// Executes one step. Returns false when the query is complete.
     pub async fn advance(&mut self) -> Result<bool, QueryError> {
-        let step = self.run.advance();
-        match &mut self.remote {
-            RemoteMetricsRequests::LocalOnly => step.await,
-            RemoteMetricsRequests::Range(others) => others.poll_while_running(step).await,
-            RemoteMetricsRequests::Instant(others) => others.poll_while_running(step).await,
-        }
+        self.remote.poll_while_running(self.run.advance()).await
     }
 
     /// Waits for the other cells, and merges their series into the local result.
     async fn merge_remote_results(&mut self, missing: &mut Vec<String>) -> Result<(), QueryError> {
-        let end = nanos_to_millis(self.request.aligned_window().end.0);
-        let answers: Vec<Vec<QueryRangeResponse>> = match &mut self.remote {
-            RemoteMetricsRequests::LocalOnly => return Ok(()),
-            RemoteMetricsRequests::Range(others) => {
-                let answers = others.collect_responses(missing).await?.into_iter();
-                answers.map(|reply| reply.message).collect()
-            }
-            RemoteMetricsRequests::Instant(others) => {
-                let answers = others.collect_responses(missing).await?.into_iter();
-                let answers = answers.map(|reply| reply.message.into_iter());
-                answers
-                    .map(|parts| {
-                        parts
-                            .map(|part| merge::instant_to_range(end, part))
-                            .collect()
-                    })
-                    .collect()
-            }
-        };
+        let replies = self.remote.collect_responses(missing).await?;
+        let answers = Vec::from_iter(replies.into_iter().map(|reply| reply.message));
+        if answers.is_empty() {
+            return Ok(());
+        }
         for QueryRangeResponse {
             status, message, ..
         } in answers.iter().flatten()
@@ -324,11 +301,7 @@ impl MetricsRun {
         }
         let question = Arc::clone(self.run.query_plan());
         let read = move |handle: &QueryHandle| {
-            let QueryPlan::Metrics(metrics) = &*question else {
-                return Err(QueryError::Internal(
-                    "internal error: time series were requested from a search query".to_owned(),
-                ));
-            };
+            let metrics = require_metrics(&question)?;
             let (mut partial_result, mut lease) =
                 (PartialResult::empty(&question), handle.new_memory_lease());
             let (mut bytes, mut is_cut) = (0, false);
@@ -443,11 +416,7 @@ impl MetricsRun {
         );
         let (start, step) = (self.request.aligned_window().start.0, self.request.step);
         let make = move |handle: &QueryHandle| {
-            let QueryPlan::Metrics(metrics) = &*plan else {
-                return Err(QueryError::Internal(
-                    "internal error: time series were requested from a search query".to_owned(),
-                ));
-            };
+            let metrics = require_metrics(&plan)?;
             partials.iter_mut().for_each(PartialMetrics::normalize);
             let mut series = with_eval_context(TimeRange::ALL, None, handle, |scope| {
                 evaluate(&metrics.expr, &metrics.plans, &partials, scope)
@@ -476,6 +445,15 @@ impl MetricsRun {
         self.run.result = MergedResult::Merged(PartialResult::Metrics(partials));
         self.response_lease = Some(lease);
         Ok(made)
+    }
+}
+
+fn require_metrics(plan: &QueryPlan) -> Result<&CompiledMetrics, QueryError> {
+    match plan {
+        QueryPlan::Metrics(metrics) => Ok(metrics),
+        QueryPlan::Search(_) | QueryPlan::List(_) => Err(QueryError::Internal(
+            "internal error: time series were requested from a search query".to_owned(),
+        )),
     }
 }
 
@@ -509,8 +487,12 @@ fn to_time_series(series: Series, start: u64, step: u64, within: &Range<u64>) ->
         .map(|(at, value)| (start + at * step, value))
         .filter(|(moment, value)| !value.is_nan() && within.contains(moment));
     let exemplars = series.exemplars.into_iter();
+    let labels = series
+        .labels
+        .into_iter()
+        .map(|(key, value)| (key, value.unwrap_or_else(|| Value::String(NIL.to_owned()))));
     TimeSeries {
-        labels: to_key_values(series.labels),
+        labels: respond::to_key_values(labels.collect()),
         samples: samples
             .map(|(moment, value)| Sample {
                 timestamp_ms: nanos_to_millis(moment),
@@ -605,19 +587,6 @@ pub fn to_instant(range: QueryRangeResponse) -> QueryInstantResponse {
 
 /// The text that represents a label without a value.
 pub(crate) const NIL: &str = "nil";
-
-fn to_key_values(labels: Vec<(String, Option<Value>)>) -> Vec<KeyValue> {
-    let label = |(key, value): (String, Option<Value>)| KeyValue {
-        key,
-        value: Some(value.map_or_else(nil_value, respond::to_any_value)),
-        ..KeyValue::default()
-    };
-    labels.into_iter().map(label).collect()
-}
-
-fn nil_value() -> AnyValue {
-    respond::to_any_value(Value::String(NIL.to_owned()))
-}
 
 fn nanos_to_millis(nanos: u64) -> i64 {
     i64::try_from(nanos / 1_000_000).unwrap_or(i64::MAX)

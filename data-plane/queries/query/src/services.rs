@@ -81,6 +81,16 @@ impl ServiceReportQuery<'_> {
     pub fn validate(self) -> Result<(), QueryError> {
         build_count_query(self).map(drop)
     }
+
+    /// Returns the steps of both periods.
+    fn interval(self) -> SteppedTimeRange {
+        let nanos = |minutes: u32| u64::from(minutes) * MINUTE;
+        SteppedTimeRange {
+            start: nanos(self.previous_start),
+            end: nanos(self.end),
+            step: nanos(self.step),
+        }
+    }
 }
 
 /// The merged counts of all sources, with one group for each [`ServiceReportKey`](report_key::ServiceReportKey).
@@ -145,7 +155,8 @@ pub async fn count_spans_by_service(
             .iter()
             .flat_map(|it| takt_traceql::warnings(it)),
     );
-    let plan = compile(context, &query, request)?;
+    let plan = plan::compile_without_exemplars(context, &query, request.interval())?;
+    let plan = Arc::new(plan);
 
     let timer = executor.metrics().slowest.start_timer(tenants, &plan);
     let (mut sources, running) = Box::pin(list_sources_for_plan(context, tenants, &plan)).await?;
@@ -180,22 +191,6 @@ fn build_count_query(request: ServiceReportQuery<'_>) -> Result<Query, QueryErro
     let (mut query, _) = plan::parse_query(&format!("{filter} | count_over_time()"))?;
     query.hints = ServiceSpanCounter::hints(request.start, request.selection);
     Ok(query)
-}
-
-fn compile(
-    context: &RequestContext,
-    query: &Query,
-    request: ServiceReportQuery<'_>,
-) -> Result<Arc<QueryPlan>, QueryError> {
-    let nanos = |minutes: u32| u64::from(minutes) * MINUTE;
-    let interval = SteppedTimeRange {
-        start: nanos(request.previous_start),
-        end: nanos(request.end),
-        step: nanos(request.step),
-    };
-    let options = plan::metrics_options(query, 0, context.settings().metrics.max_groups);
-    let metrics = plan::CompiledMetrics::new(query, interval, options)?;
-    Ok(Arc::new(QueryPlan::Metrics(metrics)))
 }
 
 /// Counts the blocks that have a readable rollup, and adds them to [`QuerySources::rolled_up`].

@@ -305,7 +305,8 @@ impl Expr {
         }
     }
 
-    pub(crate) fn binary(op: BinaryOp, left: Self, right: Self) -> Self {
+    #[must_use]
+    pub fn binary(op: BinaryOp, left: Self, right: Self) -> Self {
         Self::Binary {
             op,
             left: Box::new(left),

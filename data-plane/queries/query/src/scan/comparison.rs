@@ -12,7 +12,7 @@ use crate::error::{InvalidRequest, QueryError};
 use crate::execution::job::PartialResult;
 use crate::execution::{MergedResult, QueryExecution, RowGroup};
 use crate::hints::{self, DROPPED, EXTRAPOLATE, RANKING};
-use crate::plan::{self, QueryPlan};
+use crate::plan;
 use crate::response::QueryResponse;
 use crate::series::{enable_extrapolation, extrapolation_warnings};
 use crate::work::QueryHandle;
@@ -54,7 +54,11 @@ impl SpanComparisonRun {
         let routes = route_to_cells(context, tenants, RequestCategory::Metrics)?;
         enable_extrapolation(executor, tenants, &mut query);
         warnings.extend(extrapolation_warnings(executor, tenants, &query, &routes)?);
-        let plan = compile(context, query, request.window)?;
+        let (start, end) = (request.window.start.0, request.window.end.0);
+        let step = end - start;
+        let interval = SteppedTimeRange { start, end, step };
+        let query = takt_traceql::optimise(query);
+        let plan = plan::compile_without_exemplars(context, &query, interval)?;
         Ok(Self {
             run: QueryExecution::start(context, &routes.local, plan).await?,
             skips_other_cells: !routes.remote.is_empty(),
@@ -166,19 +170,4 @@ fn build_compare_query(
     // Queriers receive the query as text, so it must pass the same validation here.
     let (query, _) = plan::parse_query(&query.to_string())?;
     Ok((query, warnings))
-}
-
-fn compile(
-    context: &RequestContext,
-    query: Query,
-    window: TimeRange,
-) -> Result<QueryPlan, QueryError> {
-    let interval = SteppedTimeRange {
-        start: window.start.0,
-        end: window.end.0,
-        step: window.end.0 - window.start.0,
-    };
-    let options = plan::metrics_options(&query, 0, context.settings().metrics.max_groups);
-    let metrics = plan::CompiledMetrics::new(&takt_traceql::optimise(query), interval, options)?;
-    Ok(QueryPlan::Metrics(metrics))
 }
