@@ -9,7 +9,7 @@ mod tree;
 
 use crate::columns::{NO_ROW, SpanColumns};
 
-pub use dedup::{dedup_resources_and_scopes, dedup_spans, duplicate_rows};
+pub use dedup::{IDENTITY_COLUMNS, dedup_resources_and_scopes, dedup_spans, duplicate_rows};
 use gather::gather_rows;
 pub use join::{append, extend, join};
 use tree::CallTreeWalker;

@@ -31,14 +31,6 @@ const MAX_SINGLE_READS: usize = 4;
 /// Number of sources read concurrently. Each may hold a row group in memory.
 const CONCURRENT_SOURCES: usize = 4;
 
-/// The columns that identify a span when duplicates are removed.
-const IDENTITY: [Column; 4] = [
-    Column::SpanId,
-    Column::Kind,
-    Column::Start,
-    Column::Duration,
-];
-
 /// The output of a job on split traces, with the summaries of the traces that a search matched.
 pub(super) struct SplitTraceOutput {
     pub(super) output: JobOutput,
@@ -52,7 +44,9 @@ pub(super) async fn query_split_traces(
     traces: &[SplitTraceSources],
 ) -> Result<SplitTraceOutput, QueryError> {
     let (context, plan, handle) = (&input.context, Arc::clone(&input.plan), &input.handle);
-    let mut columns = plan.columns().union(Projection::only(IDENTITY));
+    let mut columns = plan
+        .columns()
+        .union(Projection::only(reorder::IDENTITY_COLUMNS));
     if !plan.evaluates_spans_independently() {
         columns = columns.union(Projection::only([Column::ParentId]));
     }

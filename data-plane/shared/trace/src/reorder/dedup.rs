@@ -7,7 +7,15 @@ use hashbrown::hash_table::Entry;
 
 use crate::attrs::{AttrTable, SparseColumn};
 use crate::columns::SpanColumns;
-use crate::dict;
+use crate::{Column, dict};
+
+/// The columns that [`duplicate_rows`] compares, besides the trace.
+pub const IDENTITY_COLUMNS: [Column; 4] = [
+    Column::SpanId,
+    Column::Kind,
+    Column::Start,
+    Column::Duration,
+];
 
 /// Removes duplicate spans, such as those of a client's retry.
 #[must_use]
