@@ -6,7 +6,7 @@ use anyhow::{Result, bail, ensure};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use indicatif::{BinaryBytes, ProgressBar};
 use takt_block::BlockMeta;
-use takt_compact::{RewriteError, RewriteOptions, rewrite_in_parts};
+use takt_compact::{RewriteError, RewriteOptions, RewriteStats, SizeLimits, TenantCompactor};
 use takt_kit::{Clock as _, SystemClock};
 use takt_model::{BlockFormat, ByteSize, Limits};
 use takt_store::Catalogue;
@@ -62,6 +62,41 @@ fn ensure_within_retention(metas: &[Arc<BlockMeta>]) -> Result<()> {
     Ok(())
 }
 
+async fn convert_block(
+    catalogue: &Catalogue,
+    meta: &Arc<BlockMeta>,
+    args: &Args,
+    bar: &ProgressBar,
+) -> Result<RewriteStats> {
+    if catalogue.store().may_be_rewritten_by_tempo(meta).await? {
+        bail!(
+            "the block has a `nocompact.flg` marker, so Tempo may still rewrite it; if Tempo is not running, delete that object"
+        );
+    }
+    let options = RewriteOptions {
+        format: args.to,
+        expires: meta.takt.expires,
+        ..RewriteOptions::default()
+    };
+    let job = TenantCompactor {
+        catalogue,
+        clock: &SystemClock,
+        tenant: &meta.tenant,
+        sizes: SizeLimits {
+            memory_bytes: args.memory.as_usize(),
+            ..takt_compact::Settings::default().size_limits()
+        },
+    };
+    let (source, progress) = (std::slice::from_ref(meta), |bytes: u64| bar.inc(bytes));
+    let rewritten = Box::pin(job.rewrite_in_memory(source, options, None, progress)).await;
+    match rewritten {
+        Err(RewriteError::Gone(_)) => {
+            bail!("a server replaced the block during the conversion: run this command again")
+        }
+        done => Ok(done?),
+    }
+}
+
 pub(super) async fn run(catalogue: &Catalogue, args: Args) -> Result<()> {
     let (store, to) = (catalogue.store(), args.to.name());
     let mut selected = args.selection.find_blocks(catalogue).await?;
@@ -88,36 +123,10 @@ pub(super) async fn run(catalogue: &Catalogue, args: Args) -> Result<()> {
     }
     let (mut read, mut written, mut blocks) = (0, 0, 0);
     let convert = async |meta: &Arc<BlockMeta>, bar: &ProgressBar| {
-        if store.may_be_rewritten_by_tempo(meta).await? {
-            bail!(
-                "the block has a `nocompact.flg` marker, so Tempo may still rewrite it; if Tempo is not running, delete that object"
-            );
-        }
-        let rewrite_options = RewriteOptions {
-            format: args.to,
-            expires: meta.takt.expires,
-            ..RewriteOptions::default()
-        };
-        let within = (rewrite_options, args.memory.as_usize());
-        match rewrite_in_parts(
-            (catalogue, &SystemClock),
-            meta,
-            within,
-            |all| all,
-            |bytes| bar.inc(bytes),
-        )
-        .await
-        {
-            Err(RewriteError::Gone(_)) => {
-                bail!("a server replaced the block during the conversion: run this command again")
-            }
-            done => {
-                let done = done?;
-                (read, written) = (read + done.bytes_read, written + done.bytes_written);
-                blocks += done.blocks.len();
-                Ok(())
-            }
-        }
+        let done = convert_block(catalogue, meta, &args, bar).await?;
+        (read, written) = (read + done.bytes_read, written + done.bytes_written);
+        blocks += done.blocks.len();
+        Ok::<_, anyhow::Error>(())
     };
     let outcome = selected.for_each_block(convert).await;
     for tenant in &selected.tenants {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::ensure;
 use object_store::memory::InMemory;
 use takt_block::{BlockMeta, BlockSpec};
+use takt_compact::{RewriteOptions, TenantCompactor};
 use takt_kit::{Clock as _, SystemClock};
 use takt_model::{TenantId, UnixNano};
 use takt_policy::access_filter::{AccessFilter, VisibilityRule};
@@ -161,16 +162,13 @@ async fn measure_merge(
     blocks: &[Arc<BlockMeta>],
 ) -> anyhow::Result<()> {
     let (begin, busy) = (Instant::now(), cpu_time()?);
-    let tenant = &blocks[0].tenant;
-    let merged = takt_compact::rewrite_blocks(
-        world.catalogue(),
-        &SystemClock,
-        tenant,
-        blocks,
-        takt_compact::RewriteOptions::default(),
-        |all| all,
-    );
-    let merged = merged.await?;
+    let job = TenantCompactor {
+        catalogue: world.catalogue(),
+        clock: &SystemClock,
+        tenant: &blocks[0].tenant,
+        sizes: takt_compact::Settings::default().size_limits(),
+    };
+    let merged = Box::pin(job.rewrite_striped(blocks, RewriteOptions::default(), None)).await?;
     let (time, busy) = (begin.elapsed(), cpu_time()? - busy);
     ensure!(merged.spans == spans as u64, "{merged:?}");
     println!(

@@ -1,18 +1,16 @@
 //! Retention for the traces that sampling dropped. Their blocks are indexed but never merged, and last `sampling.dropped_retention`.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use takt_follower::TenantState;
-use takt_kit::Tasks;
 use takt_lane::quarantine::QuarantineDir;
 use takt_model::{BlockId, TenantId, UnixNano};
 use takt_store::catalogue::CommitError;
-use takt_store::{Catalogue, TenantBlocks};
+use takt_store::{BlockDisposal, Catalogue, TenantBlocks};
 
-use crate::index::{IndexStep, next_step};
+use crate::index::{IndexStep, next_step, remove_partitions};
 use crate::plan::{MergePolicy, retention_start};
-use crate::{CompactorContext, RewriteError, Settings, TenantCompactor};
+use crate::{CompactorContext, Settings};
 
 /// How often the blocks of dropped traces are checked for expiry.
 const SWEEP_EVERY: Duration = Duration::from_secs(300);
@@ -53,21 +51,10 @@ impl CompactorContext {
 }
 
 impl DroppedTraceStore {
-    /// Periodically deletes the expired blocks of dropped traces, until shutdown.
-    ///
-    /// # Errors
-    /// Never. A failed deletion is logged and retried in the next cycle.
-    pub(crate) async fn run_retention(
-        self,
-        settings: Settings,
-        parts: CompactorContext,
-        tasks: Tasks,
-    ) -> Result<(), Infallible> {
+    /// Periodically deletes the expired blocks of dropped traces. A failed deletion is logged and retried in the next cycle.
+    pub(crate) async fn run_retention(self, settings: Settings, parts: CompactorContext) {
         loop {
-            tokio::select! {
-                () = tasks.stopped() => return Ok(()),
-                () = tokio::time::sleep(SWEEP_EVERY) => {}
-            }
+            tokio::time::sleep(SWEEP_EVERY).await;
             if self.catalogue.store().ensure_may_delete_blocks().is_err() {
                 continue;
             }
@@ -87,13 +74,13 @@ impl DroppedTraceStore {
         tenant: &TenantId,
         parts: &CompactorContext,
         settings: &Settings,
-    ) -> Result<(), RewriteError> {
+    ) -> Result<(), takt_store::Error> {
         let catalogue = &self.catalogue;
         let state = parts.view.load().tenants.get(tenant).map(|it| it.state);
         if state == Some(TenantState::Deleted) {
             // An index job or a block builder may have written objects after the purge.
             catalogue.evict_tenant(tenant);
-            return Ok(catalogue.store().delete_tenant(tenant).await?);
+            return catalogue.store().delete_tenant(tenant).await;
         }
         let blocks = catalogue.refresh(tenant).await?;
         let policy = parts.dropped_trace_merge_policy(settings, tenant);
@@ -105,12 +92,8 @@ impl DroppedTraceStore {
             catalogue.clean_up(tenant, settings.grace).await?;
         }
         // Remove empty partitions last, so that a failure here does not keep expired traces in the store.
-        if let Some(step @ IndexStep::Remove(_)) = next_step(&blocks, &[], &policy) {
-            let job = TenantCompactor {
-                catalogue,
-                ..parts.tenant_compactor(settings, tenant)
-            };
-            Box::pin(job.run_index_step(&step)).await?;
+        if let Some(IndexStep::Remove(empty)) = next_step(&blocks, &[], &policy) {
+            remove_partitions(catalogue, tenant, empty).await?;
         }
         Ok(())
     }
@@ -143,7 +126,10 @@ impl DroppedTraceStore {
         {
             return Ok(false);
         }
-        let removed = self.catalogue.replace_blocks(tenant, None, gone).await;
+        let removed = self
+            .catalogue
+            .commit(tenant, Vec::new(), gone, BlockDisposal::Delete)
+            .await;
         removed
             .or_else(CommitError::ignore_if_already_removed)
             .map(|()| true)

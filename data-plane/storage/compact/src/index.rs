@@ -8,73 +8,64 @@ use std::sync::Arc;
 
 use takt_block::BlockMeta;
 use takt_block::partition::{IndexPartition, PartitionId};
-use takt_store::{BlockDisposal, PartitionChange, RowGroupSpans};
+use takt_model::TenantId;
+use takt_store::catalogue::CommitError;
+use takt_store::{BlockDisposal, Catalogue, Error, PartitionChange, RowGroupSpans};
 
 pub(crate) use self::builder::{BlockReplacement, IndexPartitionBuilder, SpanIndexData};
 pub use self::plan::{IndexStep, next_step};
 use crate::TenantCompactor;
 use crate::rewrite::RewriteError;
 
+/// Removes partitions from a tenant's catalogue. Later index steps index their blocks again.
+pub(crate) async fn remove_partitions(
+    catalogue: &Catalogue,
+    tenant: &TenantId,
+    removes: Vec<PartitionId>,
+) -> Result<(), Error> {
+    let indexing = PartitionChange {
+        removes,
+        ..PartitionChange::default()
+    };
+    let disposal = BlockDisposal::Delete;
+    let commit =
+        catalogue.commit_with_partitions(tenant, Vec::new(), Vec::new(), disposal, indexing);
+    let committed = Box::pin(commit).await.map(drop);
+    committed.or_else(CommitError::ignore_if_already_removed)
+}
+
 impl TenantCompactor<'_> {
-    /// Runs one index step. Removes a partition that turns out to be damaged, so that later steps index its blocks again.
+    /// Runs one index step.
     ///
     /// # Errors
-    /// When the store is unreachable, a block is damaged, or other jobs keep changing the tenant's blocks.
+    /// When the store is unreachable, a block or partition is damaged, or other jobs keep changing the tenant's blocks.
     pub async fn run_index_step(&self, step: &IndexStep) -> Result<(), RewriteError> {
-        let done = match step {
+        match step {
             IndexStep::Remove(partitions) => {
-                return self.remove_partitions(partitions.clone()).await;
+                Ok(remove_partitions(self.catalogue, self.tenant, partitions.clone()).await?)
             }
             IndexStep::Index(blocks) => Box::pin(self.index_blocks(blocks)).await,
             IndexStep::Merge(partitions) => Box::pin(self.merge_partitions(partitions)).await,
-        };
-        self.remove_partition_if_damaged(done).await
+        }
     }
 
     /// Reads a whole partition, and removes it if it is damaged.
     ///
     /// # Errors
     /// When the store is unreachable.
-    pub async fn verify_partition(&self, partition: &IndexPartition) -> Result<(), RewriteError> {
+    pub async fn verify_partition(&self, partition: &IndexPartition) -> Result<(), Error> {
         // The partition may have been replaced in the meantime, or its tenant deleted.
         let listed = self.catalogue.blocks(self.tenant).await?;
         if !(listed.blocks.partitions.all().iter()).any(|it| it.id == partition.id) {
             return Ok(());
         }
         let store = self.catalogue.store().uncached();
-        let verified = store
-            .partition_reader(self.tenant, partition)
-            .verify()
-            .await;
-        self.remove_partition_if_damaged(verified.map_err(Into::into))
-            .await
-    }
-
-    async fn remove_partition_if_damaged(
-        &self,
-        done: Result<(), RewriteError>,
-    ) -> Result<(), RewriteError> {
-        match done {
-            Err(RewriteError::Store(takt_store::Error::Partition { partition, .. })) => {
-                self.remove_partitions(vec![partition]).await
-            }
-            done => done,
+        let reader = store.partition_reader(self.tenant, partition);
+        let verified = reader.verify().await;
+        if matches!(verified, Err(Error::Partition { .. })) {
+            return remove_partitions(self.catalogue, self.tenant, vec![partition.id]).await;
         }
-    }
-
-    pub(crate) async fn remove_partitions(
-        &self,
-        removes: Vec<PartitionId>,
-    ) -> Result<(), RewriteError> {
-        let indexing = PartitionChange {
-            removes,
-            ..PartitionChange::default()
-        };
-        let (tenant, disposal) = (self.tenant, BlockDisposal::Delete);
-        let catalogue = self.catalogue;
-        let committed =
-            catalogue.commit_with_partitions(tenant, Vec::new(), Vec::new(), disposal, indexing);
-        Ok(committed.await.map(drop)?)
+        verified
     }
 
     async fn index_blocks(&self, blocks: &[Arc<BlockMeta>]) -> Result<(), RewriteError> {
@@ -90,7 +81,7 @@ impl TenantCompactor<'_> {
         &self,
         blocks: &[Arc<BlockMeta>],
         builder: &mut IndexPartitionBuilder<'_>,
-    ) -> Result<(), takt_store::Error> {
+    ) -> Result<(), Error> {
         let store = self.catalogue.store().uncached();
         for meta in blocks {
             let mut groups = store.stream_row_groups(meta).await?;

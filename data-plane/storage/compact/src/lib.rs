@@ -14,6 +14,7 @@
 
 mod clock;
 mod control;
+mod damage;
 mod decision_segments;
 mod dropped;
 #[cfg(test)]
@@ -38,10 +39,9 @@ use std::time::Duration;
 use takt_follower::{ControlChannel, ViewHandle};
 use takt_kit::{Clock, Problems, Tasks};
 use takt_lane::quarantine::QuarantineDir;
-use takt_model::{BlockFormat, BlockId, TenantId};
+use takt_model::{BlockFormat, TenantId};
 use takt_placement::Placement;
 use takt_store::Catalogue;
-use takt_store::catalogue::CommitError;
 
 use planner::CompactionPlanner;
 use worker::CompactionWorker;
@@ -49,7 +49,7 @@ use worker::CompactionWorker;
 pub use control::JobClient;
 pub use dropped::DroppedTraceStore;
 pub use metrics::Metrics;
-pub use rewrite::{RewriteError, RewriteOptions, RewriteStats, rewrite_blocks, rewrite_in_parts};
+pub use rewrite::{RewriteError, RewriteOptions, RewriteStats};
 pub use sizes::SizeLimits;
 pub use striped::SpanFilterFn;
 
@@ -149,31 +149,6 @@ impl CompactorContext {
             is_native: view.block_format(tenant) == BlockFormat::Native,
         }
     }
-
-    /// Quarantines the block that `error` reports as damaged, so that queries and jobs skip it. Returns the block's ID.
-    ///
-    /// # Errors
-    /// When `error` is not about a damaged block, or the quarantine cannot be committed.
-    async fn quarantine_if_damaged(
-        &self,
-        tenant: &TenantId,
-        error: takt_store::Error,
-    ) -> Result<BlockId, takt_store::Error> {
-        let Some(block) = error.damaged_block() else {
-            return Err(error);
-        };
-        self.metrics.damaged.inc();
-        tracing::error!(%tenant, %block, %error, "a block is damaged; query results omit it and are marked as partial");
-        let reason = error.to_string();
-        let removed = match self.catalogue.quarantine(tenant, block, reason).await {
-            // An expired block cannot be quarantined, and a redaction must not leave it behind.
-            Err(CommitError::Gone(_)) => self.catalogue.purge_expired(tenant, vec![block]).await,
-            quarantined => quarantined,
-        };
-        removed
-            .or_else(CommitError::ignore_if_already_removed)
-            .map(|()| block)
-    }
 }
 
 /// Spawns the compaction planner, and the retention task for dropped traces if they are stored.
@@ -184,11 +159,11 @@ pub fn spawn_planner<S: ControlChannel>(
     tasks: &Tasks,
 ) {
     if let Some(dropped) = parts.dropped.clone() {
-        let sweep = dropped.run_retention(settings, parts.clone(), tasks.clone());
-        tasks.spawn("dropped_traces", sweep);
+        let sweep = dropped.run_retention(settings, parts.clone());
+        tasks.spawn_until_stopped("dropped_traces", sweep);
     }
     let planner = CompactionPlanner::new(settings, parts, control);
-    tasks.spawn("maintenance_planner", planner.run(tasks.clone()));
+    tasks.spawn_until_stopped("maintenance_planner", planner.run());
 }
 
 /// Spawns a worker that leases and runs maintenance jobs.

@@ -45,8 +45,8 @@ impl MergePolicy {
 
     fn is_small(&self, meta: &BlockMeta) -> bool {
         let (load, limit) = self.merge_cost_and_limit(meta);
-        // Tempo has already merged its own blocks. A striped part comes from a merge that ran out of memory, and would do so again.
-        let is_final = meta.is_written_by_tempo() || meta.takt.is_part && meta.is_striped();
+        // Tempo has already merged its own blocks. A streamed part comes from a merge that ran out of memory, and would do so again.
+        let is_final = meta.is_written_by_tempo() || meta.takt.is_part && meta.is_streamed();
         !is_final
             && meta.takt.spans < self.target_spans() / 2
             && 2 * load <= limit
@@ -232,20 +232,8 @@ fn exclude_outsized_blocks(batch: &mut Vec<&Arc<BlockMeta>>) {
     }
 }
 
-/// Returns the blocks that became due for verification after `since` and up to `now`. Each block is due once per `within`, at an
-/// offset derived from its ID, so the schedule survives restarts and spreads the reads evenly.
-#[must_use]
-pub fn due_for_verification(
-    blocks: &[Arc<BlockMeta>],
-    since: UnixNano,
-    now: UnixNano,
-    within: Duration,
-) -> Vec<Arc<BlockMeta>> {
-    let is_due = |meta: &&Arc<BlockMeta>| is_verification_due(meta.block.0, since, now, within);
-    blocks.iter().filter(is_due).cloned().collect()
-}
-
-/// Whether the block or partition `id` became [due for verification](due_for_verification) after `since` and up to `now`.
+/// Whether the block or partition `id` became due for verification after `since` and up to `now`. Each is due once per `within`,
+/// at an offset derived from its ID, so the schedule survives restarts and spreads the reads evenly.
 pub(crate) fn is_verification_due(
     id: Uuid,
     since: UnixNano,
@@ -312,6 +300,19 @@ pub fn expiry_time(meta: &BlockMeta, limits: &Limits) -> UnixNano {
     let rules = limits.keeps.iter().map(|rule| from.plus(rule.keep));
     let next = rules.filter(|end| *end > written).min();
     usual.max(recorded.min(next.unwrap_or(written)))
+}
+
+/// Returns the blocks that have reached their [expiry time](expiry_time), and that Takt may remove.
+#[must_use]
+pub fn due_for_retention(
+    blocks: &TenantBlocks,
+    store: &Store,
+    limits: &Limits,
+    now: UnixNano,
+) -> Vec<Arc<BlockMeta>> {
+    let is_due =
+        |meta: &&Arc<BlockMeta>| store.may_modify(meta) && expiry_time(meta, limits) <= now;
+    blocks.metas.iter().filter(is_due).cloned().collect()
 }
 
 /// Returns the unreadable blocks that are older than the tenant's longest retention period, including `compaction.keep` rules.
@@ -507,29 +508,42 @@ mod tests {
     fn each_block_is_read_once_in_its_time_whoever_looks_when() {
         let (hour, day) = (Duration::from_secs(HOUR), Duration::from_secs(24 * HOUR));
         let clock = takt_kit::SystemClock;
-        let blocks = (0..1000).map(|spans| {
-            block(
-                takt_kit::ids::new_block_id(&clock).0.as_u128(),
-                30,
-                spans,
-                0,
-            )
-        });
-        let blocks: Vec<Arc<BlockMeta>> = blocks.collect();
+        let blocks = Vec::from_iter((0..1000).map(|_| takt_kit::ids::new_block_id(&clock)));
         let mut at = UnixNano::from_secs(1_000_000);
         let mut read = BTreeMap::<BlockId, usize>::new();
         for step in 0..24 {
             let next = at.plus(hour);
-            let due = due_for_verification(&blocks, at, next, day);
+            let mut due = blocks.clone();
+            due.retain(|block| is_verification_due(block.0, at, next, day));
             assert!(due.len() < 100, "{} in hour {step}", due.len());
-            for meta in due {
-                *read.entry(meta.block).or_default() += 1;
+            for block in due {
+                *read.entry(block).or_default() += 1;
             }
             at = next;
         }
         assert_eq!(read.len(), blocks.len());
         assert!(read.values().all(|times| *times == 1));
-        let never = due_for_verification(&blocks, UnixNano::MIN, at, Duration::ZERO);
-        assert!(never.is_empty());
+        assert!(!is_verification_due(
+            blocks[0].0,
+            UnixNano::MIN,
+            at,
+            Duration::ZERO
+        ));
+    }
+
+    #[test]
+    fn only_the_parts_of_a_streaming_merge_are_not_merged_again() {
+        let policy = MergePolicy {
+            now: UnixNano::from_secs(10 * HOUR),
+            window: Some(Duration::from_secs(HOUR)),
+            quiet_period: Duration::ZERO,
+            sizes: crate::Settings::default().size_limits(),
+            is_native: true,
+        };
+        let mut part = BlockMeta::clone(&block(1, HOUR, 100, 0));
+        (part.takt.version, part.takt.is_part) = (3, true);
+        assert!(!policy.is_small(&part));
+        part.takt.is_filter_omitted = true;
+        assert!(policy.is_small(&part));
     }
 }

@@ -3,7 +3,6 @@
 mod index;
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +10,6 @@ use takt_block::BlockMeta;
 use takt_block::partition::IndexPartition;
 use takt_follower::{ControlChannel, Role, TenantState};
 use takt_journal::{LogId, Offset};
-use takt_kit::Tasks;
 use takt_model::{BlockId, TenantId, UnixNano};
 use takt_peers::{JournalTracker, LocalOrPeer, Peers};
 use takt_recent::RecentSpanLocator as _;
@@ -32,10 +30,10 @@ const BETWEEN_TENANTS: Duration = Duration::from_secs(1);
 /// Tenants that store fewer bytes than this get a higher priority for their merges.
 const SMALL_TENANT_BYTES: u64 = 1 << 30;
 /// How often an unchanged tenant is checked for objects that crashed processes have left behind.
-const SWEEP_INTERVAL: Duration = Duration::from_secs(12 * 3600);
+const SWEEP_INTERVAL: Duration = Duration::from_hours(24);
 /// Number of hours for which a storage usage report is retried if the control plane does not know the tenant.
 const UNKNOWN_HOURS: u64 = 90 * 24;
-/// Delay before a retry after a request to the store or the control plane has failed.
+/// Maximum delay before a retry after a request to the store or the control plane has failed.
 const RETRY: Duration = Duration::from_secs(30);
 
 /// Maximum read rate for the background verification of blocks and partitions, in bytes per second.
@@ -48,8 +46,6 @@ const MAX_VERIFY_QUEUE: usize = 10_000;
 enum PlanningError {
     #[error(transparent)]
     Store(#[from] takt_store::Error),
-    #[error(transparent)]
-    Index(#[from] crate::RewriteError),
     #[error(transparent)]
     Journal(#[from] takt_journal::OpenError),
     #[error("cannot submit jobs to the control plane: {0}")]
@@ -117,12 +113,8 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         }
     }
 
-    /// Plans jobs for all tenants until shutdown. Failures are logged and retried.
-    ///
-    /// # Errors
-    /// Never.
-    pub(crate) async fn run(mut self, tasks: Tasks) -> Result<(), Infallible> {
-        let mut stopped = std::pin::pin!(tasks.stopped());
+    /// Plans jobs for all tenants, and never returns. Failures are logged and retried.
+    pub(crate) async fn run(mut self) {
         let mut listed = Instant::now();
         let mut reads = Instant::now();
         loop {
@@ -132,17 +124,13 @@ impl<S: ControlChannel> CompactionPlanner<S> {
             if !self.verify_queue.is_empty() {
                 next = next.min(reads);
             }
-            let next = next.max(now);
-            tokio::select! {
-                () = &mut stopped => return Ok(()),
-                () = sleep_until(next) => {}
-            }
-            let work = self.run_next_task(&mut listed, &mut reads);
-            tokio::select! {
-                () = &mut stopped => return Ok(()),
-                () = work => {}
-            }
+            sleep_until(next.max(now)).await;
+            Box::pin(self.run_next_task(&mut listed, &mut reads)).await;
         }
+    }
+
+    fn retry_delay(&self) -> Duration {
+        RETRY.min(self.settings.busy_interval)
     }
 
     /// Runs the next task that is due: listing the tenants, verifying one object, or planning for one tenant.
@@ -155,7 +143,6 @@ impl<S: ControlChannel> CompactionPlanner<S> {
             .await;
         let now = Instant::now();
         if *listed <= now {
-            *listed = now + self.settings.busy_interval;
             // If the store is unreachable, the listing reports it.
             self.is_clock_confirmed =
                 matches!(self.parts.now_unless_clock_skewed().await, Ok(Some(_)));
@@ -163,6 +150,8 @@ impl<S: ControlChannel> CompactionPlanner<S> {
                 Ok(found) => self.schedule_tenants(found, now),
                 Err(error) => tracing::warn!(%error, "cannot list the tenants in the object store"),
             }
+            // Count from the end of the listing, so that a slow listing leaves time for planning.
+            *listed = Instant::now() + self.settings.busy_interval;
             return;
         }
         if *reads <= now
@@ -173,7 +162,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
                 .unwrap_or_else(|| {
                     // An object that keeps failing must not hold up the others.
                     self.verify_queue.push_back(next);
-                    RETRY
+                    self.retry_delay()
                 });
             // Pause at least as long as the verification took, so that planning gets at least half of the time.
             *reads = Instant::now() + pause.max(now.elapsed());
@@ -185,18 +174,19 @@ impl<S: ControlChannel> CompactionPlanner<S> {
             let swept = self.tenants.get(&tenant).map(|known| known.swept);
             let is_sweeping = swept.is_some_and(|swept| swept + SWEEP_INTERVAL <= now);
             let planned = self.plan_tenant(&tenant, is_sweeping).await;
+            let is_swept = is_sweeping && planned.is_ok();
             if planned.is_ok() {
                 self.queue_verifications(&tenant).await;
             }
             let (again, backlog) = planned.unwrap_or_else(|error| {
                 tracing::warn!(%tenant, %error, "cannot plan compaction and retention for a tenant");
-                (RETRY, CompactionBacklog::default())
+                (self.retry_delay(), CompactionBacklog::default())
             });
             let again = again.min(self.report_storage_usage(&tenant, backlog.stored).await);
             if let Some(tenant) = self.tenants.get_mut(&tenant) {
                 tenant.due = Instant::now() + again.max(BETWEEN_TENANTS);
                 tenant.backlog = backlog;
-                if is_sweeping {
+                if is_swept {
                     tenant.swept = now;
                 }
             }
@@ -336,7 +326,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
             let sampled = Box::pin(self.plan_decision_index(tenant, &view, &blocks)).await;
             again = again.min(sampled.unwrap_or_else(|error| {
                 tracing::warn!(%tenant, %error, "cannot plan the indexing of sampling decisions; retrying");
-                RETRY
+                self.retry_delay()
             }));
         }
         Ok((again, backlog))
@@ -393,10 +383,8 @@ impl<S: ControlChannel> CompactionPlanner<S> {
     ) -> Result<(), PlanningError> {
         let (catalogue, view) = (&self.parts.catalogue, self.parts.view.load());
         let limits = view.limits(tenant);
-        let is_due = |meta: &BlockMeta| {
-            catalogue.store().may_modify(meta) && plan::expiry_time(meta, limits) <= now
-        };
-        let is_any_due = blocks.metas.iter().any(|meta| is_due(meta))
+        let is_any_due = !plan::due_for_retention(blocks, catalogue.store(), limits, now)
+            .is_empty()
             || !plan::expired_unreadable_blocks(&blocks.unreadable, limits, now).is_empty();
         if is_any_due {
             let retention = Kind::Retention(log::RetentionJob {});
@@ -433,13 +421,18 @@ impl<S: ControlChannel> CompactionPlanner<S> {
             let now = self.parts.clock.now();
             let since = std::mem::replace(&mut tenant.verified_until, now);
             let within = self.settings.verify_within;
-            let mut turns = plan::due_for_verification(&listed.blocks.metas, since, now, within);
-            turns.retain(|meta| self.parts.catalogue.store().may_modify(meta));
+            let is_due = |id| plan::is_verification_due(id, since, now, within);
+            let store = self.parts.catalogue.store();
+            let metas = listed.blocks.metas.iter();
+            let metas = metas.filter(|meta| is_due(meta.block.0) && store.may_modify(meta));
             self.verify_queue
-                .extend(turns.into_iter().map(VerifyTarget::Block));
-            let partitions = listed.blocks.partitions.all().iter();
-            let partitions =
-                partitions.filter(|it| plan::is_verification_due(it.id, since, now, within));
+                .extend(metas.cloned().map(VerifyTarget::Block));
+            let partitions = listed
+                .blocks
+                .partitions
+                .all()
+                .iter()
+                .filter(|it| is_due(it.id));
             let partitions =
                 partitions.map(|it| VerifyTarget::Partition(id.clone(), Arc::clone(it)));
             self.verify_queue.extend(partitions);
@@ -524,10 +517,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
             return Ok(());
         }
         if let Err(error) = catalogue.store().verify_block(meta).await {
-            self.parts
-                .quarantine_if_damaged(&meta.tenant, error)
-                .await?;
-            return Ok(());
+            return self.parts.remove_damaged_object(&meta.tenant, error).await;
         }
         metrics.verified.inc();
         Ok(())
@@ -574,5 +564,25 @@ mod tests {
         }
         let unreported = &planner.tenants[&fixture.tenant].unreported_usage;
         assert_eq!(*unreported, BTreeMap::from([(now.as_secs() / HOUR, 100)]));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn failed_planning_is_retried_soon_and_does_not_count_as_a_sweep() {
+        // The block needs jobs, which the control plane rejects.
+        let fixture = Fixture::new(YEAR).await;
+        let settings = Settings {
+            busy_interval: Duration::from_secs(2),
+            ..Settings::default()
+        };
+        let mut planner = CompactionPlanner::new(settings, fixture.parts.clone(), control());
+        let begun = Instant::now();
+        planner.schedule_tenants(vec![fixture.tenant.clone()], begun);
+        planner.is_clock_confirmed = true;
+        tokio::time::advance(SWEEP_INTERVAL).await;
+        let (mut listed, mut reads) = (Instant::now() + SWEEP_INTERVAL, Instant::now());
+        Box::pin(planner.run_next_task(&mut listed, &mut reads)).await;
+        let schedule = &planner.tenants[&fixture.tenant];
+        assert_eq!(schedule.swept, begun);
+        assert!(schedule.due <= Instant::now() + settings.busy_interval);
     }
 }

@@ -1,15 +1,13 @@
 //! Shows how much a retention setting would delete, for dry runs.
 
 use std::fmt;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use takt_block::BlockMeta;
 use takt_model::{Limits, TenantId, UnixNano};
 use takt_store::Catalogue;
 
-use crate::plan::expiry_time;
+use crate::plan::due_for_retention;
 use crate::rewrite::stored_bytes;
 
 /// Number of tenants whose blocks are listed concurrently.
@@ -39,10 +37,7 @@ pub async fn retention_impact(
 ) -> Result<Vec<RetentionImpact>, takt_store::Error> {
     let of_tenant = |(tenant, limits): (TenantId, Limits)| async move {
         let listed = catalogue.refresh(&tenant).await?;
-        let is_due = |meta: &&Arc<BlockMeta>| {
-            catalogue.store().may_modify(meta) && expiry_time(meta, &limits) <= now
-        };
-        let due: Vec<&Arc<BlockMeta>> = listed.metas.iter().filter(is_due).collect();
+        let due = due_for_retention(&listed, catalogue.store(), &limits, now);
         Ok::<_, takt_store::Error>(RetentionImpact {
             retention: limits.block_retention,
             keeps_some: !limits.keeps.is_empty(),

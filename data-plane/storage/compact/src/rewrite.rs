@@ -1,20 +1,17 @@
-//! Rewrites blocks into the formats that have no stripes: reads the spans, joins them, writes the result and commits it.
+//! Rewrites blocks in memory, into any format: reads the spans, joins them, writes the result and commits it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use futures::{StreamExt as _, TryStreamExt as _, stream};
 use takt_block::{BlockMeta, BlockSpec};
 use takt_kit::Clock;
 use takt_model::{BlockFormat, BlockId, TenantId, TimeRange, UnixNano};
 use takt_store::catalogue::CommitError;
-use takt_store::{BlockDisposal, Catalogue};
+use takt_store::{BlockDisposal, RowGroupSpans};
 use takt_trace::{SpanColumns, reorder};
 
 use crate::plan::MEMORY_FACTOR;
-
-/// Maximum number of source blocks that are read concurrently.
-const CONCURRENT_READS: usize = 8;
+use crate::{SpanFilterFn, TenantCompactor};
 
 /// The reason why a rewrite of blocks failed.
 #[derive(Debug, thiserror::Error)]
@@ -25,8 +22,9 @@ pub enum RewriteError {
     Encode(#[from] takt_block::Error),
     #[error("block `{0}` was replaced or deleted by another operation")]
     Gone(BlockId),
-    #[error("{0}; query results omit this block")]
-    Quarantined(String),
+    /// A source block was damaged and is now quarantined, or another operation has deleted it.
+    #[error("{0}; the next attempt skips this block")]
+    Unreadable(String),
     #[error("other jobs keep changing the tenant's blocks")]
     Contended,
 }
@@ -60,128 +58,114 @@ pub struct RewriteOptions {
     pub disposal: BlockDisposal,
 }
 
-/// Merges `blocks` in memory into one new block that replaces them, keeping the spans that `filter` returns. Removes duplicate
-/// spans, joins the parts of each trace, and recomputes parent links and the column layout.
-///
-/// # Errors
-/// When reading, writing or committing fails.
-pub async fn rewrite_blocks(
-    catalogue: &Catalogue,
-    clock: &dyn Clock,
-    tenant: &TenantId,
-    blocks: &[Arc<BlockMeta>],
-    options: RewriteOptions,
-    filter: impl Fn(SpanColumns) -> SpanColumns + Clone + Send + 'static,
-) -> Result<RewriteStats, RewriteError> {
-    let read = |meta: Arc<BlockMeta>| {
-        let (store, filter) = (catalogue.store().uncached(), filter.clone());
-        async move {
-            let spans = store.read_all_spans(&meta).await?;
-            Ok::<_, RewriteError>(takt_kit::blocking(move || filter(spans)).await)
-        }
-    };
-    let mut in_order = blocks.to_vec();
-    // Sort by arrival, so that deduplication keeps the copy of a span that arrived first.
-    in_order.sort_by_key(|meta| meta.arrival_sort_key());
-    let parts = stream::iter(in_order).map(read);
-    let parts: Vec<SpanColumns> = parts.buffered(CONCURRENT_READS).try_collect().await?;
-    let removes: Vec<BlockId> = blocks.iter().map(|meta| meta.block).collect();
-    let mut done = RewriteStats::for_sources(blocks);
-    if parts.iter().all(SpanColumns::is_empty) {
-        catalogue
-            .commit(tenant, Vec::new(), removes, options.disposal)
-            .await?;
-        return Ok(done);
-    }
-    let spec = output_spec(clock, tenant, blocks, options);
-    let encode = move || {
-        let all = reorder::join(&parts);
-        drop(parts);
-        let mut all = reorder::dedup_spans(all);
-        reorder::dedup_resources_and_scopes(&mut all);
-        takt_block::write(&all, &spec)
-    };
-    let mut encoded = takt_kit::blocking(encode).await?;
-    // Keep the lowest factor: Tempo's metrics queries use it to skip blocks whose spans may have copies elsewhere.
-    encoded.meta.replication_factor = blocks
-        .iter()
-        .map(|meta| meta.replication_factor)
-        .min()
-        .unwrap_or(1);
-    done.add_block(&encoded.meta);
-    catalogue.stage_block(&encoded).await?;
-    catalogue
-        .commit(tenant, vec![encoded.meta], removes, options.disposal)
-        .await?;
-    Ok(done)
-}
-
-/// Rewrites one block, which may be far larger than memory, as several blocks if needed to stay within `memory_bytes`. Commits them
-/// atomically. Keeps the spans that `filter` returns. Calls `progress` with the stored size of each row group that it has read.
-///
-/// # Errors
-/// When reading, writing or committing fails.
-pub async fn rewrite_in_parts(
-    (catalogue, clock): (&Catalogue, &dyn Clock),
-    meta: &Arc<BlockMeta>,
-    (options, memory_bytes): (RewriteOptions, usize),
-    filter: impl Fn(SpanColumns) -> SpanColumns + Clone + Send + 'static,
-    progress: impl Fn(u64),
-) -> Result<RewriteStats, RewriteError> {
-    let store = catalogue.store().uncached();
-    store.ensure_modifiable([meta])?;
-    let mut done = RewriteStats::for_sources(std::slice::from_ref(meta));
-    let (mut parts, mut adds) = (Vec::new(), Vec::new());
-    let mut groups = store.stream_row_groups(meta).await?;
-    while let Some(group) = groups.next().await? {
-        let (spans, filter) = (group.spans, filter.clone());
-        let spans = takt_kit::blocking(move || filter(spans)).await;
-        parts.extend((!spans.is_empty()).then_some(spans));
-        let buffered: usize = parts.iter().map(SpanColumns::memory).sum();
-        let is_last = groups.is_done();
-        if !parts.is_empty()
-            && (is_last || buffered as u64 * MEMORY_FACTOR >= memory_bytes as u64 / 2)
-        {
-            let spec = output_spec(clock, &meta.tenant, std::slice::from_ref(meta), options);
-            let parts = std::mem::take(&mut parts);
-            let encode = move || {
-                let all = reorder::join(&parts);
-                drop(parts);
-                takt_block::write(&all, &spec)
-            };
-            let mut encoded = takt_kit::blocking(encode).await?;
-            encoded.meta.takt.is_part = !is_last;
-            if !is_last || !adds.is_empty() {
-                // The output has several blocks, and `origins` is valid only for a block that alone replaces the source.
-                encoded.meta.takt.origins.clear();
+impl TenantCompactor<'_> {
+    /// Replaces `sources` by blocks that are encoded in memory, and commits them atomically. Without `filter`, all spans are kept.
+    /// Calls `progress` with the stored size of each row group that it has read.
+    ///
+    /// Several sources must fit into memory, and become one block without duplicate spans. A single source may be far larger than
+    /// memory, and then becomes several blocks.
+    ///
+    /// # Errors
+    /// When reading, writing or committing fails.
+    pub async fn rewrite_in_memory(
+        &self,
+        sources: &[Arc<BlockMeta>],
+        options: RewriteOptions,
+        filter: Option<SpanFilterFn>,
+        progress: impl Fn(u64),
+    ) -> Result<RewriteStats, RewriteError> {
+        let store = self.catalogue.store().uncached();
+        store.ensure_modifiable(sources)?;
+        let mut in_order = sources.to_vec();
+        // Sort by arrival, so that deduplication keeps the copy of a span that arrived first.
+        in_order.sort_by_key(|meta| meta.arrival_sort_key());
+        let max_buffered = self.sizes.memory_bytes as u64 / 2 / MEMORY_FACTOR;
+        let (mut buffer, mut staged) = (Vec::<SpanColumns>::new(), Vec::new());
+        for source in &in_order {
+            let mut groups = store.stream_row_groups(source).await?;
+            while let Some(RowGroupSpans { spans, bytes, .. }) = groups.next().await? {
+                progress(bytes);
+                let spans = match filter.clone() {
+                    Some(filter) => takt_kit::blocking(move || filter(spans)).await,
+                    None => spans,
+                };
+                if spans.is_empty() {
+                    continue;
+                }
+                // Write a full buffer only when more spans follow, because the last block must not be marked as a part.
+                let buffered: usize = buffer.iter().map(SpanColumns::memory).sum();
+                if sources.len() == 1 && buffered as u64 > max_buffered {
+                    let full = std::mem::take(&mut buffer);
+                    Box::pin(self.stage_spans(full, sources, options, true, &mut staged)).await?;
+                }
+                buffer.push(spans);
             }
-            encoded.meta.replication_factor = meta.replication_factor;
-            catalogue.stage_block(&encoded).await?;
-            done.add_block(&encoded.meta);
-            adds.push(encoded.meta);
         }
-        progress(group.bytes);
+        if !buffer.is_empty() {
+            Box::pin(self.stage_spans(buffer, sources, options, false, &mut staged)).await?;
+        }
+        let done = RewriteStats::new(sources, &staged);
+        let removes: Vec<BlockId> = sources.iter().map(|meta| meta.block).collect();
+        self.catalogue
+            .commit(self.tenant, staged, removes, options.disposal)
+            .await?;
+        Ok(done)
     }
-    catalogue
-        .commit(&meta.tenant, adds, vec![meta.block], options.disposal)
-        .await?;
-    Ok(done)
+
+    /// Writes `buffer` as one block, stages it, and adds its metadata to `staged`.
+    async fn stage_spans(
+        &self,
+        buffer: Vec<SpanColumns>,
+        sources: &[Arc<BlockMeta>],
+        options: RewriteOptions,
+        is_part: bool,
+        staged: &mut Vec<BlockMeta>,
+    ) -> Result<(), RewriteError> {
+        let spec = output_spec(self.clock, self.tenant, sources, options);
+        let is_merge = sources.len() > 1;
+        let encode = move || {
+            let mut all = reorder::join(&buffer);
+            drop(buffer);
+            if is_merge {
+                all = reorder::dedup_spans(all);
+                reorder::dedup_resources_and_scopes(&mut all);
+            }
+            takt_block::write(&all, &spec)
+        };
+        let mut encoded = takt_kit::blocking(encode).await?;
+        complete_output_meta(&mut encoded.meta, sources, staged, is_part);
+        self.catalogue.stage_block(&encoded).await?;
+        staged.push(encoded.meta);
+        Ok(())
+    }
 }
 
 impl RewriteStats {
-    /// Returns the initial statistics of a rewrite, with `bytes_read` set to the stored size of `sources`.
-    pub(crate) fn for_sources(sources: &[Arc<BlockMeta>]) -> Self {
+    pub(crate) fn new(sources: &[Arc<BlockMeta>], written: &[BlockMeta]) -> Self {
         Self {
+            blocks: written.iter().map(|meta| meta.block).collect(),
+            spans: written.iter().map(|meta| meta.takt.spans).sum(),
             bytes_read: sources.iter().map(|meta| stored_bytes(meta)).sum(),
-            ..Self::default()
+            bytes_written: written.iter().map(stored_bytes).sum(),
         }
     }
+}
 
-    pub(crate) fn add_block(&mut self, written: &BlockMeta) {
-        self.blocks.push(written.block);
-        self.spans += written.takt.spans;
-        self.bytes_written += stored_bytes(written);
+/// Completes the metadata of a block that a rewrite has written after the blocks `earlier`. `is_part` says that another follows.
+pub(crate) fn complete_output_meta(
+    meta: &mut BlockMeta,
+    sources: &[Arc<BlockMeta>],
+    earlier: &[BlockMeta],
+    is_part: bool,
+) {
+    meta.takt.is_part = is_part;
+    if is_part || !earlier.is_empty() {
+        // `origins` is valid only for a block that alone replaces the sources.
+        meta.takt.origins.clear();
     }
+    // Keep the lowest factor: Tempo's metrics queries use it to skip blocks whose spans may have copies elsewhere.
+    let factors = sources.iter().map(|source| source.replication_factor);
+    meta.replication_factor = factors.min().unwrap_or(1);
 }
 
 pub(crate) fn output_spec(
@@ -227,12 +211,15 @@ pub(crate) fn time_range_union(
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
     use takt_kit::SystemClock;
-    use takt_store::{Metrics, Settings, Store, catalogue};
+    use takt_store::{Catalogue, Metrics, Settings, Store, catalogue};
     use takt_trace::decode::{DecodeLimits, Decoder};
     use takt_trace::wire::{put_bytes, put_message};
 
     use super::*;
+    use crate::SizeLimits;
 
     /// With a group for each of five traces.
     async fn stored_bytes(dir: &std::path::Path) -> (Catalogue, Arc<BlockMeta>) {
@@ -268,22 +255,47 @@ mod tests {
         catalogue: &Catalogue,
         meta: &Arc<BlockMeta>,
         format: BlockFormat,
+        filter: Option<SpanFilterFn>,
     ) -> Result<RewriteStats, RewriteError> {
-        let within = (
-            RewriteOptions {
-                format,
-                ..RewriteOptions::default()
+        let job = TenantCompactor {
+            catalogue,
+            clock: &SystemClock,
+            tenant: &meta.tenant,
+            sizes: SizeLimits {
+                block_spans: 1,
+                memory_bytes: 1,
             },
-            1,
-        );
-        rewrite_in_parts((catalogue, &SystemClock), meta, within, |all| all, drop).await
+        };
+        let options = RewriteOptions {
+            format,
+            ..RewriteOptions::default()
+        };
+        Box::pin(job.rewrite_in_memory(std::slice::from_ref(meta), options, filter, drop)).await
+    }
+
+    #[tokio::test]
+    async fn the_last_block_is_no_part_even_if_the_filter_empties_the_last_row_groups() {
+        let dir = tempfile::tempdir().unwrap();
+        let (catalogue, source) = stored_bytes(dir.path()).await;
+        let groups = AtomicUsize::new(0);
+        let first_two: SpanFilterFn =
+            Arc::new(move |spans| match groups.fetch_add(1, Ordering::Relaxed) {
+                0 | 1 => spans,
+                _ => SpanColumns::default(),
+            });
+        convert(&catalogue, &source, BlockFormat::Native, Some(first_two))
+            .await
+            .unwrap();
+        let blocks = catalogue.refresh(&source.tenant).await.unwrap();
+        let parts = blocks.metas.iter().filter(|meta| meta.takt.is_part);
+        assert_eq!((blocks.metas.len(), parts.count()), (2, 1));
     }
 
     #[tokio::test]
     async fn a_block_beyond_memory_becomes_several_and_damage_is_not_copied() {
         let dir = tempfile::tempdir().unwrap();
         let (catalogue, source) = stored_bytes(dir.path()).await;
-        convert(&catalogue, &source, BlockFormat::Vparquet4)
+        convert(&catalogue, &source, BlockFormat::Vparquet4, None)
             .await
             .unwrap();
         let mut parts = catalogue
@@ -308,7 +320,7 @@ mod tests {
         // Nothing but the checksum of the whole covers the first magic number.
         bytes[0] ^= 1;
         std::fs::write(data, bytes).unwrap();
-        let refused = convert(&catalogue, &parts[0], BlockFormat::Native)
+        let refused = convert(&catalogue, &parts[0], BlockFormat::Native, None)
             .await
             .unwrap_err();
         assert!(

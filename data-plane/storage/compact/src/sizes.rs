@@ -38,7 +38,7 @@ impl SizeLimits {
         self.memory_bytes / 4
     }
 
-    /// Maximum number of traces in a merge. The merge first sorts an array with eight bytes per trace.
+    /// Maximum number of traces in a merge. The merge first compares their IDs, which takes up to 16 bytes per trace.
     pub(crate) fn max_traces_per_merge(&self) -> u64 {
         self.memory_bytes as u64 / 24
     }

@@ -11,7 +11,7 @@ use takt_store::splits::{NewTraces, SplitScope, SplitSearch, TEMPO_MARGIN};
 use takt_store::{Error, IndexPartitions, Store, TenantBlocks};
 use takt_trace::{Projection, SpanColumns, reorder};
 
-use crate::SizeLimits;
+use crate::TenantCompactor;
 use crate::select::TraceSelector;
 
 /// Maximum number of split traces that are read and evaluated in one batch.
@@ -62,9 +62,65 @@ impl WholeTraceMatches {
     }
 }
 
+/// Locates the split traces of a list of blocks, in batches that fit into a job's memory.
+pub(crate) struct SplitTraceBatches<'a> {
+    job: TenantCompactor<'a>,
+    stored: &'a TenantBlocks,
+    targets: &'a [Arc<BlockMeta>],
+    loose: Arc<SpanColumns>,
+    /// The split traces of the current batch, and the index of the first target after that batch.
+    current: Option<(TenantSplitTraces, usize)>,
+}
+
+impl<'a> SplitTraceBatches<'a> {
+    /// Prepares the search, with the arguments of [`TenantSplitTraces::find`].
+    pub(crate) fn new(
+        job: TenantCompactor<'a>,
+        stored: &'a TenantBlocks,
+        targets: &'a [Arc<BlockMeta>],
+        loose: Arc<SpanColumns>,
+    ) -> Self {
+        Self {
+            job,
+            stored,
+            targets,
+            loose,
+            current: None,
+        }
+    }
+
+    /// Returns the split traces of the loose spans, and of the target with the index `at` if there is one. The index must not
+    /// decrease from one call to the next.
+    pub(crate) async fn for_target(&mut self, at: usize) -> Result<&TenantSplitTraces, Error> {
+        let current = self.current.take().filter(|(_, end)| at < *end);
+        let current = match current {
+            Some(current) => current,
+            None => {
+                let batch = self.batch_from(at);
+                let store = self.job.catalogue.store().uncached();
+                let find =
+                    TenantSplitTraces::find(store, self.stored, batch, Arc::clone(&self.loose));
+                (Box::pin(find).await?, at + batch.len())
+            }
+        };
+        Ok(&self.current.insert(current).0)
+    }
+
+    /// Returns the targets from the index `at` on that fit into the memory of one search: at least one, unless none is left.
+    fn batch_from(&self, at: usize) -> &'a [Arc<BlockMeta>] {
+        let rest: &'a [Arc<BlockMeta>] = &self.targets[at..];
+        let mut traces = 0;
+        let fits = |meta: &&Arc<BlockMeta>| {
+            traces += meta.traces;
+            traces == meta.traces || traces <= self.job.sizes.max_traces_per_search()
+        };
+        &rest[..rest.iter().take_while(fits).count()]
+    }
+}
+
 impl TenantSplitTraces {
     /// Locates the split traces of the `targets` blocks and of the `loose` (quarantined) spans, among the tenant's `stored` blocks.
-    /// Takes memory for each trace of the targets, so pass [one batch](Self::batch_len) at a time.
+    /// Takes memory for each trace of the targets, so [`SplitTraceBatches`] passes one batch at a time.
     pub(crate) async fn find(
         store: Store,
         stored: &TenantBlocks,
@@ -142,16 +198,6 @@ impl TenantSplitTraces {
             partitions,
             store,
         })
-    }
-
-    /// Returns how many leading `blocks` fit into the memory of one search: at least one, unless `blocks` is empty.
-    pub(crate) fn batch_len(blocks: &[Arc<BlockMeta>], sizes: &SizeLimits) -> usize {
-        let mut traces = 0;
-        let fits = |meta: &&Arc<BlockMeta>| {
-            traces += meta.traces;
-            traces == meta.traces || traces <= sizes.max_traces_per_search()
-        };
-        blocks.iter().take_while(fits).count()
     }
 
     /// Reads all parts of the split traces of `block`, and evaluates `selectors` on the joined traces.

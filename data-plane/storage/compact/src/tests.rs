@@ -16,19 +16,29 @@ use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::{ObjectStore as _, ObjectStoreExt as _};
 use takt_block::{BlockMeta, BlockSpec};
-use takt_kit::{Clock as _, ManualClock, SystemClock};
+use takt_follower::{View, ViewHandle};
+use takt_kit::{Clock as _, ManualClock, Problems, SystemClock};
+use takt_lane::Lanes;
+use takt_lane::quarantine::QuarantineDir;
 use takt_model::{TenantId, TraceId, UnixNano};
+use takt_placement::Placement;
 use takt_store::{Catalogue, Metrics, Store, TenantBlocks, catalogue};
 use takt_testkit::StoreProxy;
 use takt_trace::SpanColumns;
 use takt_trace::decode::{DecodeLimits, Decoder};
 use takt_trace::span_groups::mix_bits;
 use takt_trace::wire::{put_bytes, put_fixed64, put_message};
+use takt_wire::takt::control::log::v1::IndexJob;
+use takt_wire::takt::control::log::v1::job_payload::Kind;
 
 use self::snapshot::Snapshot;
+use crate::fixture::control;
 use crate::index::{IndexStep, next_step};
 use crate::plan::{MergePolicy, unindexed_blocks};
-use crate::{RewriteOptions, SizeLimits, SpanFilterFn, TenantCompactor};
+use crate::worker::CompactionWorker;
+use crate::{
+    CompactorContext, RewriteOptions, Settings, SizeLimits, SpanFilterFn, TenantCompactor,
+};
 
 const HOUR: Duration = Duration::from_hours(1);
 /// A stripe has at most 10 traces.
@@ -235,6 +245,33 @@ impl Tenant {
                 .unwrap();
         }
         panic!("the index job does not end");
+    }
+
+    /// Returns the dependencies of a worker. Its quarantine files are in `quarantine`.
+    fn context(&self, quarantine: std::path::PathBuf) -> CompactorContext {
+        CompactorContext {
+            catalogue: self.catalogue(),
+            view: ViewHandle::new(View::default()),
+            placement: Placement::Local(Lanes::default()),
+            quarantine: QuarantineDir::new(quarantine),
+            dropped: None,
+            clock: Arc::new(self.clock.clone()),
+            metrics: crate::Metrics::default(),
+            problems: Problems::default(),
+        }
+    }
+
+    /// Runs the index job of a worker, which unlike [`Self::settle`] removes damaged objects.
+    async fn run_index_job(&self) {
+        let dir = tempfile::tempdir().unwrap();
+        let settings = Settings {
+            memory_bytes: self.sizes.memory_bytes,
+            block_spans: self.sizes.block_spans,
+            ..Settings::default()
+        };
+        let worker =
+            CompactionWorker::new(settings, self.context(dir.path().to_owned()), control());
+        Box::pin(worker.run_job_without_lease(&self.id, Kind::Index(IndexJob {}))).await;
     }
 
     /// Rewrites the tenant's index, and deletes unused objects without a grace period.

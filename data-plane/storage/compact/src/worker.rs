@@ -23,7 +23,7 @@ use uuid::Uuid;
 
 use crate::control::TTL;
 use crate::plan::rewrite_memory;
-use crate::rewrite::{RewriteError, RewriteOptions, rewrite_blocks, rewrite_in_parts};
+use crate::rewrite::{RewriteError, RewriteOptions};
 use crate::{CompactorContext, JobClient, Settings, SpanFilterFn, TenantCompactor};
 
 /// The kinds of jobs that the worker leases from the control plane.
@@ -199,15 +199,13 @@ impl<S: ControlChannel> CompactionWorker<S> {
             Some(Kind::Retention(_)) => self.apply_retention(&tenant, progress).await,
             Some(Kind::Redaction(redaction)) => {
                 let _alone = self.pause_trace_restores(&tenant).await;
+                Box::pin(self.ensure_block_not_replaced(&tenant, &redaction, job.attempt)).await?;
                 Box::pin(self.redact(&tenant, &redaction, progress)).await
             }
             Some(Kind::TenantPurge(_)) => {
                 let _alone = self.pause_trace_restores(&tenant).await;
                 // Flush first, because spans that await a sampling decision may still go to the store of dropped traces.
                 self.flush_recent_spans().await?;
-                if let Some(dropped) = self.for_dropped_traces() {
-                    dropped.delete_tenant_data(&tenant).await?;
-                }
                 self.purge_tenant(&tenant).await
             }
             Some(Kind::Index(_)) => Box::pin(self.update_index(&tenant, progress)).await,
@@ -317,39 +315,21 @@ impl<S: ControlChannel> CompactionWorker<S> {
         filter: Option<SpanFilterFn>,
         result: &mut log::JobResult,
     ) -> Result<(), RewriteError> {
-        let (job, chosen) = (self.tenant_compactor(tenant), filter.clone());
-        let (catalogue, clock) = (job.catalogue, job.clock);
-        let apply = move |spans: SpanColumns| match &chosen {
-            Some(filter) => filter(spans),
-            None => spans,
-        };
-        // Blocks of dropped traces are never merged, so they stay small enough without stripes.
-        let is_striped = options.format == BlockFormat::Native && !self.is_for_dropped_traces;
-        let done = match metas {
-            [large] if large.is_written_by_tempo() || large.is_striped() && !is_striped => {
-                let within = (options, self.settings.memory_bytes);
-                Box::pin(rewrite_in_parts(
-                    (catalogue, clock),
-                    large,
-                    within,
-                    apply,
-                    drop,
-                ))
-                .await
-            }
-            _ if is_striped => Box::pin(job.rewrite_striped(metas, options, filter)).await,
-            _ => {
-                Box::pin(rewrite_blocks(
-                    catalogue, clock, tenant, metas, options, apply,
-                ))
-                .await
-            }
+        let job = self.tenant_compactor(tenant);
+        // Blocks of dropped traces are never merged, so they are small. Tempo's blocks may be so large that they must be divided.
+        let is_from_tempo = matches!(metas, [meta] if meta.is_written_by_tempo());
+        let is_streamed =
+            options.format == BlockFormat::Native && !self.is_for_dropped_traces && !is_from_tempo;
+        let done = if is_streamed {
+            Box::pin(job.rewrite_striped(metas, options, filter)).await
+        } else {
+            Box::pin(job.rewrite_in_memory(metas, options, filter, drop)).await
         };
         let done = match done {
             Err(RewriteError::Store(error)) => {
                 let reason = error.to_string();
-                self.parts.quarantine_if_damaged(tenant, error).await?;
-                return Err(RewriteError::Quarantined(reason));
+                self.parts.remove_damaged_object(tenant, error).await?;
+                return Err(RewriteError::Unreadable(reason));
             }
             done => done?,
         };
@@ -359,26 +339,6 @@ impl<S: ControlChannel> CompactionWorker<S> {
         result.bytes_read += done.bytes_read;
         result.bytes_written += done.bytes_written;
         Ok(())
-    }
-
-    /// Removes the partition, or quarantines the block, that `error` reports as damaged. Returns any other error.
-    async fn remove_damaged_object(
-        &self,
-        tenant: &TenantId,
-        error: takt_store::Error,
-    ) -> Result<(), RewriteError> {
-        match error {
-            takt_store::Error::Partition { partition, .. } => {
-                self.tenant_compactor(tenant)
-                    .remove_partitions(vec![partition])
-                    .await
-            }
-            error => Ok(self
-                .parts
-                .quarantine_if_damaged(tenant, error)
-                .await
-                .map(drop)?),
-        }
     }
 
     /// Deletes all stored data of a tenant that is being deleted, and reports the progress to the control plane.
@@ -418,6 +378,9 @@ impl<S: ControlChannel> CompactionWorker<S> {
                 store.delete_block(tenant, meta.block).await?;
             }
         }
+        if let Some(dropped) = self.for_dropped_traces() {
+            dropped.delete_tenant_data(tenant).await?;
+        }
         self.delete_tenant_data(tenant).await?;
         let finished = Step::Finished(wire::PurgeEnd {});
         self.control
@@ -440,5 +403,35 @@ impl<S: ControlChannel> CompactionWorker<S> {
         takt_kit::blocking(delete).await.map_err(|error| {
             JobError::Retryable(format!("cannot delete quarantined spans: {error}"))
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::DroppedTraceStore;
+    use crate::fixture::{Fixture, control};
+
+    #[tokio::test]
+    async fn a_purge_that_the_control_plane_rejects_deletes_no_dropped_traces() {
+        let mut kept = Fixture::new(Duration::ZERO).await;
+        let dropped = Fixture::new(Duration::ZERO).await;
+        kept.parts.dropped = Some(DroppedTraceStore {
+            catalogue: dropped.parts.catalogue.clone(),
+            quarantine: dropped.parts.quarantine.clone(),
+        });
+        let kind = Some(Kind::TenantPurge(log::TenantPurgeJob {}));
+        let job = wire::LeasedJob {
+            tenant: kept.tenant.to_string(),
+            payload: Some(log::JobPayload { kind }),
+            ..wire::LeasedJob::default()
+        };
+        let worker = CompactionWorker::new(Settings::default(), kept.parts.clone(), control());
+        let progress = ProgressCounter::default();
+        let ended = Box::pin(worker.execute_job(&job, &progress)).await;
+        assert!(matches!(ended, Err(JobError::Control(_))), "{ended:?}");
+        assert_eq!(dropped.blocks().await.metas.len(), 1);
     }
 }

@@ -122,6 +122,23 @@ impl Error {
             _ => None,
         }
     }
+
+    /// Returns the block whose data or index was not found. The block is either damaged, or was deleted after it was listed.
+    #[must_use]
+    pub fn missing_block(&self) -> Option<BlockId> {
+        match self {
+            Self::Object {
+                path,
+                source: object_store::Error::NotFound { .. },
+            } => {
+                let mut names = path.rsplit('/');
+                names.next().filter(|name| [DATA, INDEX].contains(name))?;
+                names.next()?.parse().ok()
+            }
+            Self::Shared(error) => error.missing_block(),
+            _ => None,
+        }
+    }
 }
 
 /// The connection to an object store.

@@ -18,7 +18,7 @@ use takt_store::{BlockDisposal, Error, ObjectUpload, PartitionChange, Store, Ten
 use takt_trace::SpanColumns;
 use takt_trace::rollup::{Rollup, RollupDetailLevel};
 
-use super::compare::{SplitTraceLister, SplitTraceSummary};
+use super::compare::SplitTraceLister;
 use crate::TenantCompactor;
 use crate::rewrite::RewriteError;
 
@@ -118,10 +118,18 @@ enum BlockRollup {
     Stored(Arc<IndexPartition>, Vec<Extent>),
 }
 
+/// A block that the new partition indexes.
+struct AddedBlock {
+    meta: Arc<BlockMeta>,
+    rollup: BlockRollup,
+    /// The range of the block's sampling decisions, if it has any.
+    decisions: Option<SamplingDecisionBounds>,
+}
+
 pub(crate) struct IndexPartitionBuilder<'a> {
     job: TenantCompactor<'a>,
     store: Store,
-    blocks: Vec<(Arc<BlockMeta>, BlockRollup)>,
+    blocks: Vec<AddedBlock>,
     /// The stripes of `blocks`, indexed by their number in the new partition.
     stripes: Vec<StripeId>,
     /// The rollup of the block that is being added. `None` if a batch of its spans had no rollup, or if it grew too large.
@@ -132,8 +140,7 @@ pub(crate) struct IndexPartitionBuilder<'a> {
     hashes: Vec<(u32, [Vec<u64>; 2])>,
     /// The stripe number, trace filter and split hints of each row group of the newly indexed blocks.
     new_traces: Vec<(u32, TraceFilter, SplitHints)>,
-    /// The range of the sampling decisions in each of `blocks`, or `None` for a block without decisions.
-    decisions: HashMap<BlockId, Option<SamplingDecisionBounds>>,
+    /// The ranges of the sampling decisions in the block that is being added.
     new_decisions: Vec<SamplingDecisionBounds>,
     spills: Vec<SourcePartition>,
     replaced: Vec<SourcePartition>,
@@ -150,7 +157,6 @@ impl<'a> IndexPartitionBuilder<'a> {
             max_cells: 0,
             hashes: Vec::new(),
             new_traces: Vec::new(),
-            decisions: HashMap::new(),
             new_decisions: Vec::new(),
             spills: Vec::new(),
             replaced: Vec::new(),
@@ -201,8 +207,11 @@ impl<'a> IndexPartitionBuilder<'a> {
         };
         let encoded = takt_kit::blocking(encode).await;
         let decisions = SamplingDecisionBounds::union(self.new_decisions.drain(..));
-        self.decisions.insert(meta.block, decisions);
-        self.add_block(meta, BlockRollup::New(encoded));
+        self.add_block(AddedBlock {
+            meta,
+            rollup: BlockRollup::New(encoded),
+            decisions,
+        });
     }
 
     /// Adds the blocks of an existing partition that are still active in `blocks`. The commit then replaces that partition.
@@ -217,9 +226,11 @@ impl<'a> IndexPartitionBuilder<'a> {
             if is_live {
                 let extents =
                     Vec::from_iter(indexed.rollup.into_iter().chain(indexed.rollup_detail));
-                let rollup = BlockRollup::Stored(Arc::clone(partition), extents);
-                self.decisions.insert(indexed.block, indexed.decisions);
-                self.add_block(Arc::clone(metas[&indexed.block]), rollup);
+                self.add_block(AddedBlock {
+                    meta: Arc::clone(metas[&indexed.block]),
+                    rollup: BlockRollup::Stored(Arc::clone(partition), extents),
+                    decisions: indexed.decisions,
+                });
             }
         }
         self.replaced.push(SourcePartition {
@@ -228,11 +239,11 @@ impl<'a> IndexPartitionBuilder<'a> {
         });
     }
 
-    fn add_block(&mut self, meta: Arc<BlockMeta>, rollup: BlockRollup) {
-        let block = meta.block;
-        let stripes = (0..stripe_count(&meta)).map(|number| StripeId { block, number });
+    fn add_block(&mut self, added: AddedBlock) {
+        let block = added.meta.block;
+        let stripes = (0..stripe_count(&added.meta)).map(|number| StripeId { block, number });
         self.stripes.extend(stripes);
-        self.blocks.push((meta, rollup));
+        self.blocks.push(added);
     }
 
     fn next_stripe_number(&self) -> u32 {
@@ -314,7 +325,7 @@ impl<'a> IndexPartitionBuilder<'a> {
         let active = blocks.metas.iter().map(|meta| meta.block);
         let staged = replacement.staged.iter().map(|meta| meta.block);
         let active: std::collections::HashSet<BlockId> = active.chain(staged).collect();
-        let is_as_added = |(meta, rollup): &(Arc<BlockMeta>, BlockRollup)| {
+        let is_as_added = |AddedBlock { meta, rollup, .. }: &AddedBlock| {
             let now = blocks
                 .partitions
                 .find_for_block(meta.block)
@@ -341,7 +352,7 @@ impl<'a> IndexPartitionBuilder<'a> {
         blocks: &TenantBlocks,
         removes: &[BlockId],
     ) -> Result<IndexPartition, Error> {
-        let own = Vec::from_iter(self.blocks.iter().map(|(meta, _)| Arc::clone(meta)));
+        let own = Vec::from_iter(self.blocks.iter().map(|it| Arc::clone(&it.meta)));
         let replaced = Vec::from_iter(self.replaced.iter().map(|it| Arc::clone(&it.partition)));
         let mut comparison =
             SplitTraceLister::new(self.job, blocks, removes, &own, &replaced).await?;
@@ -386,24 +397,25 @@ impl<'a> IndexPartitionBuilder<'a> {
         let values =
             Box::pin(self.write_sorted_run(PostingRunKind::Values, inputs, &mut upload, None))
                 .await?;
-        let (mut blocks, mut splits) = (Vec::new(), SplitTraceSummary::NOT_COMPARED);
-        if let Some(comparison) = comparison {
-            splits = Box::pin(comparison.write_split_trace_lists(&mut upload)).await?;
-            blocks = Box::pin(self.write_rollups(&mut upload)).await?;
-        }
-        let object = upload.finish().await?;
-        Ok(IndexPartition {
+        let mut partition = IndexPartition {
             version: IndexPartition::VERSION,
             id,
-            size: object.length,
-            crc: object.crc,
-            blocks,
+            size: 0,
+            crc: 0,
+            blocks: Vec::new(),
             traces,
             values,
-            compared: splits.compared,
-            has_unchecked_traces: splits.has_unchecked_traces,
-            splits: splits.lists,
-        })
+            compared: ComparisonCoverage::Nothing,
+            has_unchecked_traces: false,
+            splits: Vec::new(),
+        };
+        if let Some(comparison) = comparison {
+            Box::pin(comparison.write_split_trace_lists(&mut upload, &mut partition)).await?;
+            partition.blocks = Box::pin(self.write_rollups(&mut upload)).await?;
+        }
+        let object = upload.finish().await?;
+        (partition.size, partition.crc) = (object.length, object.crc);
+        Ok(partition)
     }
 
     async fn write_sorted_run(
@@ -487,8 +499,8 @@ impl<'a> IndexPartitionBuilder<'a> {
     async fn write_rollups(&self, upload: &mut ObjectUpload) -> Result<Vec<IndexedBlock>, Error> {
         let mut extents = vec![[None; 2]; self.blocks.len()];
         for part in 0..2 {
-            for (at, (_, rollup)) in self.blocks.iter().enumerate() {
-                extents[at][part] = match rollup {
+            for (at, added) in self.blocks.iter().enumerate() {
+                extents[at][part] = match &added.rollup {
                     BlockRollup::New(parts) if part < parts.len() => {
                         Some(upload.write(&parts[part]).await?)
                     }
@@ -502,14 +514,15 @@ impl<'a> IndexPartitionBuilder<'a> {
             }
         }
         let mut blocks = Vec::new();
-        for ((meta, _), [rollup, rollup_detail]) in self.blocks.iter().zip(extents) {
+        for (added, [rollup, rollup_detail]) in self.blocks.iter().zip(extents) {
+            let meta = &added.meta;
             blocks.push(IndexedBlock {
                 block: meta.block,
                 stripes: stripe_count(meta),
                 traces: meta.traces,
                 rollup,
                 rollup_detail,
-                decisions: self.decisions.get(&meta.block).copied().flatten(),
+                decisions: added.decisions,
                 is_removed: false,
             });
         }

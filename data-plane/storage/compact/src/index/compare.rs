@@ -16,7 +16,7 @@ use takt_model::BlockId;
 use takt_store::splits::{NewTraces, SplitScope, SplitSearch};
 use takt_store::{Error, IndexPartitions, ObjectUpload, Store, TenantBlocks};
 use takt_trace::span_groups::{exemplar_span_rank, exemplar_trace_rank, mix_bits};
-use takt_trace::{Column, Projection, SpanColumns};
+use takt_trace::{Projection, SpanColumns, reorder};
 
 use super::plan::{is_due_for_full_comparison, is_partition_full};
 use crate::TenantCompactor;
@@ -26,21 +26,6 @@ use crate::split_traces::read_parts;
 const MAX_RATIO: u64 = 64;
 /// Maximum number of split traces whose spans are read and checked for duplicates in one batch.
 const TRACES_AT_ONCE: usize = 16 << 10;
-
-/// The fields of a partition's catalogue entry that describe its split traces.
-pub(super) struct SplitTraceSummary {
-    pub(super) compared: ComparisonCoverage,
-    pub(super) has_unchecked_traces: bool,
-    pub(super) lists: Vec<SplitTraceLists>,
-}
-
-impl SplitTraceSummary {
-    pub(super) const NOT_COMPARED: Self = Self {
-        compared: ComparisonCoverage::Nothing,
-        has_unchecked_traces: false,
-        lists: Vec::new(),
-    };
-}
 
 pub(super) struct SplitTraceLister<'a> {
     job: TenantCompactor<'a>,
@@ -235,14 +220,18 @@ impl<'a> SplitTraceLister<'a> {
         }
     }
 
-    /// Verifies the candidates, and writes to `upload` one list of split traces for each block that contains any.
+    /// Verifies the candidates, and writes to `upload` one list of split traces for each block that contains any. Records the
+    /// lists and the extent of the comparison in `partition`.
     pub(super) async fn write_split_trace_lists(
         mut self,
         upload: &mut ObjectUpload,
-    ) -> Result<SplitTraceSummary, Error> {
+        partition: &mut IndexPartition,
+    ) -> Result<(), Error> {
+        partition.compared = self.compared;
         if self.compared == ComparisonCoverage::Nothing {
-            return Ok(SplitTraceSummary::NOT_COMPARED);
+            return Ok(());
         }
+        partition.has_unchecked_traces = self.has_unchecked_traces;
         self.verify_candidates().await?;
         let mut by_block = BTreeMap::<BlockId, Vec<&SplitTrace>>::new();
         for trace in self.known.values() {
@@ -268,11 +257,8 @@ impl<'a> SplitTraceLister<'a> {
                 lists.copied = Some(upload.write(&encode_split_traces(&traces)).await?);
             }
         }
-        Ok(SplitTraceSummary {
-            compared: self.compared,
-            has_unchecked_traces: self.has_unchecked_traces,
-            lists,
-        })
+        partition.splits = lists;
+        Ok(())
     }
 
     /// Reads the spans of the candidates in `found` to rule out hash collisions and detect duplicates, and adds them to `known`.
@@ -312,12 +298,7 @@ impl<'a> SplitTraceLister<'a> {
     }
 
     async fn verify_batch(&self, traces: &[SplitTrace]) -> Result<VerifiedSplitTraces, Error> {
-        let identity = Projection::only([
-            Column::SpanId,
-            Column::Kind,
-            Column::Start,
-            Column::Duration,
-        ]);
+        let identity = Projection::only(reorder::IDENTITY_COLUMNS);
         let parts = read_parts(&self.store, &self.blocks, traces, &identity).await?;
         let ids = parts.iter().flat_map(|part| &part.traces.id);
         Ok(VerifiedSplitTraces {

@@ -13,7 +13,7 @@ use takt_wire::takt::control::log::v1::job_payload::Kind;
 use super::{BETWEEN_TENANTS, CompactionPlanner, PlanningError};
 use crate::CompactorContext;
 use crate::decision_segments::{self, TenantCatalogues, TraceSamplingOutcome};
-use crate::index::{IndexStep, next_step};
+use crate::index::{next_step, remove_partitions};
 use crate::plan::{self, MergePolicy};
 
 /// Maximum planning interval for a tenant whose unindexed traces would fill at least one stripe.
@@ -103,11 +103,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
                 TraceSamplingOutcome::Kept => &self.parts,
                 TraceSamplingOutcome::Dropped => &of_dropped,
             };
-            let (job, step) = (
-                parts.tenant_compactor(&self.settings, tenant),
-                IndexStep::Remove(vec![*partition]),
-            );
-            Box::pin(job.run_index_step(&step)).await?;
+            remove_partitions(&parts.catalogue, tenant, vec![*partition]).await?;
             tracing::info!(%tenant, %partition, "removed the index partition of a retired decision segment; the index job rebuilds it");
         }
         if let Err(status) = self

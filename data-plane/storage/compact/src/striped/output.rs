@@ -9,7 +9,9 @@ use takt_store::{BlockDisposal, BlockUpload};
 use takt_trace::{SpanColumns, reorder};
 
 use crate::index::{BlockReplacement, IndexPartitionBuilder, SpanIndexData};
-use crate::rewrite::{RewriteError, RewriteOptions, RewriteStats, output_spec, time_range_union};
+use crate::rewrite::{
+    RewriteError, RewriteOptions, RewriteStats, complete_output_meta, output_spec, time_range_union,
+};
 use crate::{SizeLimits, TenantCompactor};
 
 pub(super) struct StripedBlockSink<'a> {
@@ -154,13 +156,7 @@ impl<'a> StripedBlockSink<'a> {
             writer, mut upload, ..
         } = *open;
         let (appended, mut meta) = takt_kit::blocking(move || writer.finish()).await?;
-        meta.takt.is_part = is_part;
-        if is_part || !self.staged.is_empty() {
-            // The output has several blocks, and `origins` is valid only for a block that alone replaces the sources.
-            meta.takt.origins.clear();
-        }
-        let factors = self.sources.iter().map(|meta| meta.replication_factor);
-        meta.replication_factor = factors.min().unwrap_or(1);
+        complete_output_meta(&mut meta, self.sources, &self.staged, is_part);
         upload.write(&appended).await?;
         upload.finish(&meta).await?;
         self.index.finish_block(Arc::new(meta.clone())).await;
@@ -187,8 +183,7 @@ impl<'a> StripedBlockSink<'a> {
     }
 
     pub(super) async fn commit(mut self) -> Result<RewriteStats, RewriteError> {
-        let mut done = RewriteStats::for_sources(self.sources);
-        self.staged.iter().for_each(|meta| done.add_block(meta));
+        let done = RewriteStats::new(self.sources, &self.staged);
         let replacement = BlockReplacement {
             staged: self.staged,
             removes: self.sources.iter().map(|meta| meta.block).collect(),

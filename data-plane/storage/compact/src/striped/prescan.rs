@@ -3,24 +3,24 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use takt_block::{AttributeKeyCounts, BlockMeta, TraceFilter};
+use takt_block::{AttributeKeyCounts, BlockMeta, TraceFilter, TraceMatcher};
 use takt_store::{Error, Store};
 use takt_trace::{SpanColumns, reorder};
 
 use super::SpanFilterFn;
 
-/// Number of low bits that store a source's index in a packed `u64`. The upper 40 bits store a trace's fingerprint.
-const SOURCE_BITS: u32 = 24;
-
-#[derive(Default)]
 pub(super) struct SourceBlockSummary {
     pub(super) keys: AttributeKeyCounts,
     pub(super) last_parts: LastSourceBlockByTrace,
 }
 
-/// Maps each trace that occurs in several sources to the last of them, as sorted `fingerprint << SOURCE_BITS | source index`.
-#[derive(Default)]
-pub(super) struct LastSourceBlockByTrace(Vec<u64>);
+/// Maps each trace that occurs in several sources to the last of them.
+pub(super) struct LastSourceBlockByTrace {
+    /// The fingerprints of these traces, sorted.
+    fingerprints: Vec<u64>,
+    /// The index of the last source, for each of `fingerprints`.
+    sources: Vec<usize>,
+}
 
 impl SourceBlockSummary {
     /// Collects the attribute keys and split traces of `sources`. With `filter`, reads the spans so that removed keys get no column.
@@ -30,19 +30,13 @@ impl SourceBlockSummary {
         filter: Option<&SpanFilterFn>,
     ) -> Result<Self, Error> {
         let is_one_block = sources.windows(2).all(|it| it[0].block == it[1].block);
-        let (mut keys, mut parts) = (AttributeKeyCounts::default(), Vec::new());
-        if !is_one_block {
-            let traces: u64 = sources.iter().map(|meta| meta.traces).sum();
-            parts.reserve_exact(usize::try_from(traces).unwrap_or(0));
-        }
-        for (at, source) in (0..).zip(sources) {
+        let (mut keys, mut traces) = (AttributeKeyCounts::default(), Vec::new());
+        for source in sources {
             let opened = store.open_verified_uncached(source).await?;
             if !is_one_block {
-                let numbers = opened
-                    .trace_ids()
-                    .iter()
-                    .map(|id| TraceFilter::fingerprint(*id));
-                parts.extend(numbers.map(|number| number << SOURCE_BITS | at));
+                let reader = Arc::clone(&opened);
+                let read_ids = move || TraceFilter::from_ids(reader.trace_ids());
+                traces.push(takt_kit::blocking(read_ids).await);
             }
             if let (Some(index), None) = (opened.as_native(), filter) {
                 keys.add_block(index);
@@ -61,22 +55,23 @@ impl SourceBlockSummary {
                 keys = takt_kit::blocking(count).await;
             }
         }
-        let last_parts = takt_kit::blocking(move || LastSourceBlockByTrace::new(parts)).await;
+        let last_parts = takt_kit::blocking(move || LastSourceBlockByTrace::new(traces)).await;
         Ok(Self { keys, last_parts })
     }
 }
 
 impl LastSourceBlockByTrace {
-    fn new(mut parts: Vec<u64>) -> Self {
-        parts.sort_unstable();
-        let traces = parts.chunk_by(|one, next| one >> SOURCE_BITS == next >> SOURCE_BITS);
-        let split = traces.filter(|parts| parts.len() > 1);
-        Self(split.map(|parts| parts[parts.len() - 1]).collect())
-    }
-
-    fn last_source(&self, number: u64) -> Option<usize> {
-        let at = self.0.binary_search_by_key(&number, |it| it >> SOURCE_BITS);
-        usize::try_from(self.0[at.ok()?] & ((1 << SOURCE_BITS) - 1)).ok()
+    /// Compares the traces of each source. Takes at most 16 bytes per trace, and keeps at most eight.
+    fn new(traces: Vec<TraceFilter>) -> Self {
+        let matcher = TraceMatcher::new(&traces);
+        drop(traces);
+        let fingerprints = matcher.repeated();
+        let last = |fingerprint: &u64| matcher.sources(*fingerprint).max().unwrap_or(0);
+        let sources = fingerprints.iter().map(last).collect();
+        Self {
+            fingerprints,
+            sources,
+        }
     }
 
     /// Separates `spans` into complete traces and parts of split traces. The parts are grouped by the index of their last source.
@@ -86,9 +81,10 @@ impl LastSourceBlockByTrace {
     ) -> (SpanColumns, Vec<(usize, SpanColumns)>) {
         let (mut whole, mut split) = (Vec::new(), BTreeMap::<usize, Vec<u32>>::new());
         for (trace, id) in (0..).zip(&spans.traces.id) {
-            match self.last_source(TraceFilter::fingerprint(*id)) {
-                Some(last) => split.entry(last).or_default().push(trace),
-                None => whole.push(trace),
+            let fingerprint = TraceFilter::fingerprint(*id);
+            match self.fingerprints.binary_search(&fingerprint) {
+                Ok(at) => split.entry(self.sources[at]).or_default().push(trace),
+                Err(_) => whole.push(trace),
             }
         }
         if split.is_empty() {

@@ -232,12 +232,43 @@ async fn a_damaged_or_missing_partition_is_rebuilt() {
         }
         // The comparison with the next block finds the damage.
         tenant.put(0, &spans(39..50, 2)).await;
-        assert_eq!(tenant.settle().await, 2);
+        tenant.run_index_job().await;
         let stored = tenant.checked().await;
         assert!(stored.is_complete());
         assert_eq!(stored.split_traces(), BTreeMap::from([(39, false)]));
         assert!(stored.partitions().iter().all(|it| it.id != damaged));
     }
+}
+
+#[tokio::test]
+async fn a_block_without_its_data_is_quarantined_and_the_others_are_indexed() {
+    let tenant = Tenant::new();
+    let damaged = tenant.put(0, &spans(0..5, 1)).await.block;
+    let intact = tenant.put(50, &spans(5..10, 1)).await.block;
+    let data = tenant.path(&format!("{damaged}/data.parquet"));
+    tenant.objects.delete(&data).await.unwrap();
+    tenant.run_index_job().await;
+    let blocks = tenant.blocks().await;
+    assert_eq!(blocks.unreadable[0].block, damaged);
+    assert!(blocks.partitions.find_for_block(intact).is_some());
+}
+
+#[tokio::test]
+async fn a_block_that_was_merged_and_deleted_during_a_job_is_not_damaged() {
+    let (tenant, dir) = (Tenant::new(), tempfile::tempdir().unwrap());
+    let merged = [tenant.put(0, &spans(0..5, 1)).await];
+    tenant.merge(&merged, None).await;
+    let parts = tenant.context(dir.path().to_owned());
+    let store = parts.catalogue.store();
+    store
+        .delete_block(&tenant.id, merged[0].block)
+        .await
+        .unwrap();
+    let error = Box::pin(store.verify_block(&merged[0])).await.unwrap_err();
+    Box::pin(parts.remove_damaged_object(&tenant.id, error))
+        .await
+        .unwrap();
+    assert_eq!(parts.metrics.damaged.get(), 0);
 }
 
 #[tokio::test]

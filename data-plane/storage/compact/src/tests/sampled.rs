@@ -1,14 +1,9 @@
 //! Partitions of dropped traces, and decision segments.
 
-use std::sync::Arc;
-
 use takt_block::partition::PartitionId;
-use takt_follower::{View, ViewHandle};
-use takt_kit::{Clock as _, Problems};
-use takt_lane::Lanes;
+use takt_kit::Clock as _;
 use takt_lane::quarantine::QuarantineDir;
 use takt_model::{Limits, UnixNano};
-use takt_placement::Placement;
 use takt_wire::takt::admin::v1::{Segment, SegmentState};
 use takt_wire::takt::control::log::v1::job_payload::Kind;
 use takt_wire::takt::control::log::v1::{IndexJob, RetireReason, SegmentSpec};
@@ -19,7 +14,7 @@ use crate::decision_segments::{DecisionSegmentChanges, TenantCatalogues, TraceSa
 use crate::fixture::control;
 use crate::index::IndexStep;
 use crate::worker::CompactionWorker;
-use crate::{CompactorContext, DroppedTraceStore, Metrics, Settings};
+use crate::{CompactorContext, DroppedTraceStore, Settings};
 
 /// A tenant with one store for its kept traces and one for its dropped traces. The present is in hour 100.
 struct Sampled {
@@ -52,19 +47,12 @@ impl Sampled {
     }
 
     fn parts(&self) -> CompactorContext {
-        let set_aside = |name: &str| QuarantineDir::new(self.dir.path().join(name));
         CompactorContext {
-            catalogue: self.kept.catalogue(),
-            view: ViewHandle::new(View::default()),
-            placement: Placement::Local(Lanes::default()),
-            quarantine: set_aside("kept"),
             dropped: Some(DroppedTraceStore {
                 catalogue: self.dropped.catalogue(),
-                quarantine: set_aside("dropped"),
+                quarantine: QuarantineDir::new(self.dir.path().join("dropped")),
             }),
-            clock: Arc::new(self.kept.clock.clone()),
-            metrics: Metrics::default(),
-            problems: Problems::default(),
+            ..self.kept.context(self.dir.path().join("kept"))
         }
     }
 

@@ -31,7 +31,7 @@ async fn a_merge_keeps_each_span_once_and_each_trace_in_one_stripe() {
     assert!(stored.is_complete() && stored.partitions()[0].splits.is_empty());
     assert_eq!(stored.blocks.metas.len(), 1);
     let merged = &stored.blocks.metas[0];
-    assert!(merged.is_striped() && !merged.takt.is_part);
+    assert!(merged.compaction_level == 1 && !merged.takt.is_part);
     assert_eq!((merged.traces, merged.takt.spans), (60, 75));
     assert!(stored.groups.iter().all(|(_, it)| it.traces.len() <= 10));
     assert!(stored.partitions()[0].blocks[0].rollup.is_some());
@@ -94,7 +94,7 @@ async fn a_merge_that_runs_out_of_memory_writes_blocks_that_are_not_merged_again
     let stored = tenant.checked().await;
     assert_eq!(stored.spans(), distinct(&contents));
     let metas = &stored.blocks.metas;
-    assert!(metas.len() > 1 && metas.iter().all(|meta| meta.is_striped()));
+    assert!(metas.len() > 1 && metas.iter().all(|meta| meta.compaction_level == 1));
     assert_eq!(metas.iter().filter(|meta| !meta.takt.is_part).count(), 1);
     assert!(stored.is_complete());
     assert_eq!(stored.split_traces().len(), 60);

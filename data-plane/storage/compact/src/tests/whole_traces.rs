@@ -10,8 +10,9 @@ use takt_store::splits::{NewTraces, SplitScope, SplitSearch};
 use takt_trace::reorder;
 
 use super::{HOUR, Tenant, spans, trace_id};
+use crate::index::IndexStep;
 use crate::select::TraceSelector;
-use crate::split_traces::TenantSplitTraces;
+use crate::split_traces::{SplitTraceBatches, TenantSplitTraces};
 use crate::{RewriteOptions, SpanFilterFn};
 
 #[tokio::test]
@@ -50,13 +51,8 @@ async fn a_selector_sees_a_later_part_in_a_merged_block_without_a_partition() {
     tenant
         .merge(&[tenant.put(5, &spans(2..3, 2)).await], None)
         .await;
-    let (catalogue, partition) = (
-        tenant.catalogue(),
-        tenant.blocks().await.partitions.all()[0].id,
-    );
-    Box::pin(tenant.job(&catalogue).remove_partitions(vec![partition]))
-        .await
-        .unwrap();
+    let partition = tenant.blocks().await.partitions.all()[0].id;
+    tenant.take(&IndexStep::Remove(vec![partition])).await;
     assert_only_trace_two_has_two_spans(&tenant, &targets).await;
 }
 
@@ -66,6 +62,33 @@ async fn a_selector_on_an_unindexed_block_sees_a_later_indexed_part() {
     tenant.put_indexed(5, &spans(2..3, 2)).await;
     let targets = [tenant.put(0, &spans(0..3, 1)).await];
     assert_only_trace_two_has_two_spans(&tenant, &targets).await;
+}
+
+#[tokio::test]
+async fn a_selector_sees_the_parts_of_a_trace_in_other_batches() {
+    let (mut tenant, mut targets) = (Tenant::new(), Vec::new());
+    // A search then has at most six traces, so the blocks form two batches.
+    tenant.sizes.memory_bytes = 6 * 64;
+    let contents = [spans(0..3, 1), spans(2..5, 2), spans(4..7, 3)];
+    for keys in &contents {
+        targets.push(tenant.put(0, keys).await);
+    }
+    let (catalogue, blocks) = (tenant.catalogue(), tenant.blocks().await);
+    let mut batches =
+        SplitTraceBatches::new(tenant.job(&catalogue), &blocks, &targets, Arc::default());
+    let selector = TraceSelector::new("{ } | count() = 2", TimeRange::ALL).unwrap();
+    let selectors = Arc::new(vec![selector]);
+    for (at, expected) in [vec![2], vec![2, 4], vec![4]].into_iter().enumerate() {
+        let splits = batches.for_target(at).await.unwrap();
+        let matches = Box::pin(splits.evaluate(&targets[at], &selectors))
+            .await
+            .unwrap();
+        let found = matches.among(&tenant.columns(0, &contents[at]));
+        assert_eq!(
+            found,
+            BTreeSet::from_iter(expected.into_iter().map(trace_id))
+        );
+    }
 }
 
 /// Evaluates a block with the roots of the traces 0 to 2.

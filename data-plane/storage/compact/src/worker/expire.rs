@@ -11,11 +11,11 @@ use takt_trace::SpanColumns;
 use takt_wire::takt::control::log::v1 as log;
 
 use super::{CompactionWorker, JobError, ProgressCounter};
-use crate::plan::{expired_unreadable_blocks, expiry_time, retention_start};
+use crate::plan::{due_for_retention, expired_unreadable_blocks, retention_start};
 use crate::retention::format_duration;
 use crate::rewrite::RewriteError;
 use crate::select::TraceSelector;
-use crate::split_traces::TenantSplitTraces;
+use crate::split_traces::SplitTraceBatches;
 
 /// Margin after a damaged block's creation. Traces that started later are assumed to have no spans in that block.
 const DAMAGE_MARGIN: Duration = Duration::from_hours(24);
@@ -35,13 +35,11 @@ impl<S: ControlChannel> CompactionWorker<S> {
         let catalogue = &self.parts.catalogue;
         let listed = catalogue.refresh(tenant).await?;
         let limits = Arc::clone(self.parts.view.load().limits(tenant));
-        let due = listed.metas.iter();
-        let due = due
-            .filter(|meta| catalogue.store().may_modify(meta) && expiry_time(meta, &limits) <= now);
-        let due: Vec<Arc<BlockMeta>> = due.cloned().collect();
+        let due = due_for_retention(&listed, catalogue.store(), &limits, now);
         progress.reset(due.len());
         let mut gone = expired_unreadable_blocks(&listed.unreadable, &limits, now);
-        let (mut splits, mut batch_end) = (None, 0);
+        let job = self.tenant_compactor(tenant);
+        let mut batches = SplitTraceBatches::new(job, &listed, &due, Arc::default());
         for (at, meta) in due.iter().enumerate() {
             let base = retention_start(meta);
             let longer = Vec::from_iter(
@@ -64,27 +62,14 @@ impl<S: ControlChannel> CompactionWorker<S> {
             }
             let selectors = compile_selectors(longer.iter().map(|rule| rule.query.as_str()))?;
             let evaluate = async {
-                let splits: &TenantSplitTraces = match &mut splits {
-                    Some(splits) if at < batch_end => splits,
-                    other => {
-                        batch_end = at
-                            + TenantSplitTraces::batch_len(
-                                &due[at..],
-                                &self.tenant_compactor(tenant).sizes,
-                            );
-                        let (store, batch) = (catalogue.store().uncached(), &due[at..batch_end]);
-                        other.insert(
-                            TenantSplitTraces::find(store, &listed, batch, Arc::default()).await?,
-                        )
-                    }
-                };
+                let splits = batches.for_target(at).await?;
                 splits.evaluate(meta, &Arc::new(selectors)).await
             };
             let matches = match Box::pin(evaluate).await {
                 Ok(matches) => matches,
                 // The planner submits another job, which runs without the damaged block or partition.
                 Err(error) => {
-                    self.remove_damaged_object(tenant, error).await?;
+                    self.parts.remove_damaged_object(tenant, error).await?;
                     break;
                 }
             };
@@ -99,7 +84,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
             );
             match rewrite.await {
                 // If a merge has replaced the block, the next job handles its replacement.
-                Ok(()) | Err(RewriteError::Gone(_) | RewriteError::Quarantined(_)) => {
+                Ok(()) | Err(RewriteError::Gone(_) | RewriteError::Unreadable(_)) => {
                     progress.increment()
                 }
                 Err(error) => return Err(error.into()),

@@ -79,13 +79,13 @@ impl<S: ControlChannel> CompactionWorker<S> {
         Err(RewriteError::Contended.into())
     }
 
-    /// Runs one index step. Returns false if the step must be planned again, because the tenant's blocks have changed.
+    /// Runs one index step. Returns false if the step must be planned again, because a block or partition has changed or was damaged.
     async fn try_index_step(&self, tenant: &TenantId, step: &IndexStep) -> Result<bool, JobError> {
         match Box::pin(self.tenant_compactor(tenant).run_index_step(step)).await {
             Ok(()) => Ok(true),
             Err(RewriteError::Contended | RewriteError::Gone(_)) => Ok(false),
             Err(RewriteError::Store(error)) => {
-                self.parts.quarantine_if_damaged(tenant, error).await?;
+                self.parts.remove_damaged_object(tenant, error).await?;
                 Ok(false)
             }
             Err(error) => Err(error.into()),

@@ -17,12 +17,57 @@ use uuid::Uuid;
 use super::{CompactionWorker, JobError, ProgressCounter};
 use crate::rewrite::RewriteError;
 use crate::select::TraceSelector;
-use crate::split_traces::TenantSplitTraces;
+use crate::split_traces::SplitTraceBatches;
 
 /// Maximum number of passes in which a redaction finds and rewrites blocks. Concurrent merges can make several necessary.
 const MAX_ROUNDS: usize = 10;
 
+/// A block that contains traces to redact.
+struct BlockWithTraces {
+    meta: Arc<BlockMeta>,
+    is_expired: bool,
+    traces: Vec<TraceId>,
+}
+
 impl<S: ControlChannel> CompactionWorker<S> {
+    /// Fails if a redaction is limited to one block, and another operation has replaced that block.
+    ///
+    /// The control plane reserves the block for the job, so only an earlier merge can have replaced it. After the first attempt,
+    /// the block may be missing because the job itself has rewritten it.
+    pub(super) async fn ensure_block_not_replaced(
+        &self,
+        tenant: &TenantId,
+        job: &log::RedactionJob,
+        attempt: u32,
+    ) -> Result<(), JobError> {
+        let Some(block) = target_block(job) else {
+            return Ok(());
+        };
+        let listed = self.parts.catalogue.refresh(tenant).await?;
+        let is_merged = (listed.metas.iter())
+            .any(|meta| meta.takt.replaces.len() > 1 && meta.takt.replaces.contains(&block));
+        let mut may_run = attempt > 1 || self.stores_block(tenant, block).await?;
+        if !may_run && let Some(dropped) = self.for_dropped_traces() {
+            may_run = dropped.stores_block(tenant, block).await?;
+        }
+        if may_run && !is_merged {
+            return Ok(());
+        }
+        Err(JobError::Permanent(replaced_block_message(block)))
+    }
+
+    /// Whether `block` is an active, expired or unreadable block of the tenant, or one of its quarantine files.
+    async fn stores_block(&self, tenant: &TenantId, block: BlockId) -> Result<bool, JobError> {
+        let listed = self.parts.catalogue.refresh(tenant).await?;
+        let files = self
+            .process_quarantined_files(tenant, Some(block), |_, _| Ok(()))
+            .await?;
+        Ok(listed.metas.iter().any(|meta| meta.block == block)
+            || listed.expired.contains_key(&block)
+            || listed.unreadable.iter().any(|it| it.block == block)
+            || !files.is_empty())
+    }
+
     /// Runs a redaction job: flushes recent spans to blocks, rewrites the blocks that contain the selected traces, and deletes the
     /// replaced blocks without a grace period. A dry run only counts the traces.
     pub(super) async fn redact(
@@ -38,8 +83,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
                 end: UnixNano(end),
             },
         };
-        let only = BlockId(Uuid::from_slice(&job.block).unwrap_or_default());
-        let only = (!only.0.is_nil()).then_some(only);
+        let only = target_block(job);
         let began = self.parts.clock.now();
         // One trace can have parts in both the store of kept traces and the store of dropped traces.
         let dropped = self.for_dropped_traces();
@@ -146,21 +190,21 @@ impl<S: ControlChannel> CompactionWorker<S> {
         result: &mut log::JobResult,
     ) -> Result<(), JobError> {
         for _ in 0..MAX_ROUNDS {
-            let stored = self.list_including_expired(tenant).await?;
-            let holders = self
-                .blocks_containing(tenant, &stored, traces, only)
-                .await?;
+            let holders = self.blocks_containing(tenant, traces, only).await?;
             if holders.is_empty() {
                 self.remove_from_quarantine(tenant, only, traces).await?;
                 return self.delete_remaining_copies(tenant, began, result).await;
             }
             let store = self.parts.catalogue.store();
-            store.ensure_modifiable(&holders)?;
+            store.ensure_modifiable(holders.iter().map(|it| &it.meta))?;
             progress.reset(holders.len());
-            for meta in holders {
+            for BlockWithTraces {
+                meta, is_expired, ..
+            } in holders
+            {
                 let gone = Arc::clone(traces);
                 let choose = move |columns: SpanColumns| without_traces(&columns, &gone);
-                let disposal = match stored.expired.contains_key(&meta.block) {
+                let disposal = match is_expired {
                     true => BlockDisposal::ReplaceExpired,
                     false => BlockDisposal::Delete,
                 };
@@ -169,8 +213,11 @@ impl<S: ControlChannel> CompactionWorker<S> {
                     .rewrite_blocks(tenant, &[meta], options, Some(Arc::new(choose)), result)
                     .await
                 {
+                    Err(RewriteError::Gone(block)) if only == Some(block) => {
+                        return Err(JobError::Permanent(replaced_block_message(block)));
+                    }
                     // If another job has replaced the block, the next round finds the replacement.
-                    Ok(()) | Err(RewriteError::Gone(_) | RewriteError::Quarantined(_)) => {
+                    Ok(()) | Err(RewriteError::Gone(_) | RewriteError::Unreadable(_)) => {
                         progress.increment();
                     }
                     Err(error) => return Err(error.into()),
@@ -295,50 +342,31 @@ impl<S: ControlChannel> CompactionWorker<S> {
             let mut targets = stored.metas.clone();
             targets
                 .retain(|meta| meta.overlaps(window) && only.is_none_or(|only| only == meta.block));
-            let (loose, sizes) = (
-                Arc::new(reorder::dedup_spans(reorder::join(&quarantined))),
-                self.tenant_compactor(tenant).sizes,
-            );
+            let loose = Arc::new(reorder::dedup_spans(reorder::join(&quarantined)));
             progress.reset(targets.len());
-            let search = async {
-                let (mut traces, mut rest) = (BTreeSet::new(), &targets[..]);
-                loop {
-                    let batch;
-                    (batch, rest) = rest.split_at(TenantSplitTraces::batch_len(rest, &sizes));
-                    traces.extend(
-                        self.search_blocks(
-                            &stored,
-                            batch,
-                            Arc::clone(&loose),
-                            &selectors,
-                            progress,
-                        )
-                        .await?,
-                    );
-                    if rest.is_empty() {
-                        return Ok(traces);
-                    }
-                }
-            };
-            match Box::pin(search).await {
+            let batches =
+                SplitTraceBatches::new(self.tenant_compactor(tenant), &stored, &targets, loose);
+            let searched =
+                Box::pin(self.search_blocks(&targets, batches, &selectors, progress)).await;
+            match searched {
                 Ok(traces) => return Ok(traces),
-                Err(error) => self.remove_damaged_object(tenant, error).await?,
+                Err(error) => self.parts.remove_damaged_object(tenant, error).await?,
             }
         }
     }
 
     async fn search_blocks(
         &self,
-        stored: &TenantBlocks,
         targets: &[Arc<BlockMeta>],
-        loose: Arc<SpanColumns>,
+        mut batches: SplitTraceBatches<'_>,
         selectors: &Arc<Vec<TraceSelector>>,
         progress: &ProgressCounter,
     ) -> Result<BTreeSet<TraceId>, takt_store::Error> {
         let store = self.parts.catalogue.store().uncached();
-        let splits = TenantSplitTraces::find(store.clone(), stored, targets, loose).await?;
+        let splits = batches.for_target(0).await?;
         let mut traces = splits.evaluate_loose(selectors).await?;
-        for meta in targets {
+        for (at, meta) in targets.iter().enumerate() {
+            let splits = batches.for_target(at).await?;
             let matches = Arc::new(splits.evaluate(meta, selectors).await?);
             let mut groups = store.stream_row_groups(meta).await?;
             while let Some(RowGroupSpans { spans, .. }) = groups.next().await? {
@@ -350,26 +378,37 @@ impl<S: ControlChannel> CompactionWorker<S> {
         Ok(traces)
     }
 
-    /// Returns the blocks that contain at least one of `traces`, without false positives. Quarantines damaged blocks.
+    /// Returns the active and expired blocks that contain at least one of `traces`, without false positives. Quarantines damaged
+    /// blocks.
     async fn blocks_containing(
         &self,
         tenant: &TenantId,
-        listed: &TenantBlocks,
         traces: &BTreeSet<TraceId>,
         only: Option<BlockId>,
-    ) -> Result<Vec<Arc<BlockMeta>>, JobError> {
-        let mut holders = Vec::new();
-        for meta in &listed.metas {
-            if only.is_some_and(|only| only != meta.block) {
-                continue;
+    ) -> Result<Vec<BlockWithTraces>, JobError> {
+        'listing: loop {
+            let stored = self.list_including_expired(tenant).await?;
+            let mut holders = Vec::new();
+            for meta in &stored.metas {
+                if only.is_some_and(|only| only != meta.block) {
+                    continue;
+                }
+                match self.traces_in_block(meta, traces).await {
+                    Ok(found) if found.is_empty() => {}
+                    Ok(found) => holders.push(BlockWithTraces {
+                        meta: Arc::clone(meta),
+                        is_expired: stored.expired.contains_key(&meta.block),
+                        traces: found,
+                    }),
+                    // If the block was replaced and deleted, only a new listing has its replacement.
+                    Err(error) => {
+                        Box::pin(self.parts.remove_damaged_object(tenant, error)).await?;
+                        continue 'listing;
+                    }
+                }
             }
-            match self.traces_in_block(meta, traces).await {
-                Ok(held) if held.is_empty() => {}
-                Ok(_) => holders.push(Arc::clone(meta)),
-                Err(error) => _ = self.parts.quarantine_if_damaged(tenant, error).await?,
-            }
+            return Ok(holders);
         }
-        Ok(holders)
     }
 
     /// Returns the IDs in `traces` that the block contains. Reads the block's own index, and does not rely on partitions.
@@ -403,15 +442,22 @@ impl<S: ControlChannel> CompactionWorker<S> {
         };
         let set_aside = self.process_quarantined_files(tenant, only, find).await?;
         let mut present: BTreeSet<TraceId> = set_aside.into_iter().flatten().collect();
-        let stored = self.list_including_expired(tenant).await?;
-        for meta in &self
-            .blocks_containing(tenant, &stored, traces, only)
-            .await?
-        {
-            present.extend(self.traces_in_block(meta, traces).await?);
-        }
+        let holders = self.blocks_containing(tenant, traces, only).await?;
+        present.extend(holders.into_iter().flat_map(|it| it.traces));
         Ok(present)
     }
+}
+
+/// Returns the block to which a redaction is limited, or `None` if it applies to all blocks.
+fn target_block(job: &log::RedactionJob) -> Option<BlockId> {
+    let block = Uuid::from_slice(&job.block).unwrap_or_default();
+    (!block.is_nil()).then_some(BlockId(block))
+}
+
+fn replaced_block_message(block: BlockId) -> String {
+    format!(
+        "block `{block}` was replaced or deleted, so other blocks may contain its traces; submit the redaction again for all blocks"
+    )
 }
 
 fn without_traces(columns: &SpanColumns, traces: &BTreeSet<TraceId>) -> SpanColumns {
@@ -424,8 +470,8 @@ fn without_traces(columns: &SpanColumns, traces: &BTreeSet<TraceId>) -> SpanColu
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Settings;
     use crate::fixture::{Fixture, control};
+    use crate::{RewriteOptions, Settings};
 
     #[tokio::test]
     async fn a_query_redacts_nothing_while_a_block_is_damaged() {
@@ -442,5 +488,27 @@ mod tests {
             .unwrap_err();
         assert!(matches!(error, JobError::Permanent(it) if it.starts_with("1 traces were found")));
         assert_eq!(fixture.blocks().await.metas[0].block, fixture.block);
+    }
+
+    #[tokio::test]
+    async fn a_redaction_of_a_replaced_block_fails_unless_it_may_have_replaced_the_block_itself() {
+        let fixture = Fixture::new(Duration::ZERO).await;
+        let job = log::RedactionJob {
+            block: fixture.block.0.as_bytes().to_vec(),
+            ..log::RedactionJob::default()
+        };
+        let worker = CompactionWorker::new(Settings::default(), fixture.parts.clone(), control());
+        let check =
+            |attempt| Box::pin(worker.ensure_block_not_replaced(&fixture.tenant, &job, attempt));
+        check(1).await.unwrap();
+
+        let (blocks, compactor) = (
+            fixture.blocks().await,
+            worker.tenant_compactor(&fixture.tenant),
+        );
+        let rewrite = compactor.rewrite_striped(&blocks.metas, RewriteOptions::default(), None);
+        Box::pin(rewrite).await.unwrap();
+        assert!(matches!(check(1).await, Err(JobError::Permanent(_))));
+        check(2).await.unwrap();
     }
 }
