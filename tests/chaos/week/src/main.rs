@@ -66,7 +66,7 @@ async fn run(scale: Scale) -> anyhow::Result<()> {
         tokio::time::sleep(PAUSE).await;
     }
     world.end_outages();
-    world.wait_until_idle().await?;
+    world.wait_until_idle(&tenants).await?;
     let sum = world.check(&tenants).await?;
     ensure!(killed >= scale.kills, "{killed} workers were killed");
     println!(

@@ -18,6 +18,7 @@ use rand::RngExt as _;
 use rand::rngs::SmallRng;
 use takt_block::BlockSpec;
 use takt_compact::JobClient;
+use takt_compact::plan::due_for_retention;
 use takt_follower::{ReplicaSelector, Tenant, TenantState, View, ViewHandle};
 use takt_journal::{JournalEngine as _, LocalJournals, Topic};
 use takt_kit::{Clock as _, ManualClock, Tasks};
@@ -35,6 +36,9 @@ use crate::spans::{SPANS, spans_for_step};
 const DAY: Duration = Duration::from_secs(24 * 3600);
 /// How long a span may outlive its retention. A day's blocks are merged and expire together.
 const SLACK: Duration = Duration::from_secs(27 * 3600);
+/// Maximum real time to wait for retention. If an outage has swallowed a job's result, the job stays leased for a minute of real
+/// time, because the control plane times leases on a monotonic clock.
+const RETENTION_TIMEOUT: Duration = Duration::from_secs(300);
 
 pub(crate) struct World {
     clock: ManualClock,
@@ -211,8 +215,8 @@ impl World {
             .plus(crate::STEP * u32::try_from(step + 1).unwrap_or(u32::MAX))
     }
 
-    /// Advances the clock an hour at a time until the store's contents stop changing.
-    pub(crate) async fn wait_until_idle(&mut self) -> anyhow::Result<()> {
+    /// Advances the clock an hour at a time until the store's contents stop changing, and no block is due for retention.
+    pub(crate) async fn wait_until_idle(&mut self, tenants: &[TenantId]) -> anyhow::Result<()> {
         self.write_pending().await?;
         ensure!(self.late.is_empty(), "blocks are not stored");
         let mut quiet = 0;
@@ -220,11 +224,33 @@ impl World {
             let before = self.objects_and_bytes().await?;
             self.advance(Duration::from_secs(3600));
             tokio::time::sleep(Duration::from_millis(1500)).await;
+            tokio::time::timeout(RETENTION_TIMEOUT, self.wait_for_retention(tenants))
+                .await
+                .context("blocks are still due for retention")??;
             quiet = if self.objects_and_bytes().await? == before {
                 quiet + 5
             } else {
                 0
             };
+        }
+        Ok(())
+    }
+
+    /// Waits until each tenant has no block that is due for retention.
+    async fn wait_for_retention(&self, tenants: &[TenantId]) -> anyhow::Result<()> {
+        let catalogue = new_catalogue(&self.shim, &self.clock);
+        for tenant in tenants {
+            let limits = Arc::clone(self.view.load().limits(tenant));
+            loop {
+                let blocks = catalogue.refresh(tenant).await?;
+                let now = self.clock.now();
+                if due_for_retention(&blocks, catalogue.store(), &limits, now).is_empty() {
+                    break;
+                }
+                // The backoff of a failed job passes only on the manual clock.
+                self.advance(Duration::from_secs(5));
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
         }
         Ok(())
     }
