@@ -8,7 +8,10 @@ use std::path::Path;
 
 use anyhow::ensure;
 use bytes::Bytes;
-use takt_block::{AttributeScope, BlockMeta, BlockSpec, Error, FetchedRanges, NativeBlock};
+use takt_block::{
+    AttributeKeyCounts, AttributeScope, BlockMeta, BlockSpec, Error, FetchedRanges, NativeBlock,
+    RowSelector, StripedBlockWriter,
+};
 use takt_model::TenantId;
 use takt_testkit::{Corpus, ReplayOptions};
 use takt_trace::decode::{DecodeLimits, Decoder};
@@ -22,6 +25,8 @@ const FIXED: usize = 8 + 4 + 16 + 8 + 8 + 4 + 4;
 /// Offset of the tail's size and checksum in the index header.
 const TAIL: usize = 8 + 4 + 16 + 8;
 const SECTIONS: usize = 7;
+/// The directory of a stored block of version 2, relative to this crate.
+const VERSION_2: &str = "../data-plane/storage/block/tests/corpus/2-row-groups";
 
 pub(super) fn stored_target(golden: &Path) -> anyhow::Result<FuzzTarget> {
     Ok(FuzzTarget {
@@ -78,7 +83,7 @@ fn run_index(input: &[u8]) -> Effect {
     }
     // The tail a reader would fetch, so that its checksum lets a changed footer through.
     let tail = match BlockMeta::from_json(meta) {
-        Ok(meta) => slice(data, NativeBlock::footer_range(&meta)),
+        Ok(meta) => slice(data, meta.parquet_metadata_range()),
         Err(_) => Bytes::new(),
     };
     hash_effect(&read_block(meta, build_index(head, &tail, &sections), data))
@@ -87,7 +92,7 @@ fn run_index(input: &[u8]) -> Effect {
 /// Parses and reads a block. Returns the span count, or the error message without its digits.
 fn read_block(meta: &[u8], index: Vec<u8>, data: &[u8]) -> String {
     let outcome = BlockMeta::from_json(meta).and_then(|meta| {
-        let tail = slice(data, NativeBlock::footer_range(&meta));
+        let tail = slice(data, meta.parquet_metadata_range());
         let opened = NativeBlock::parse(meta, &Bytes::from(index), &tail)?;
         read_all_parts(
             &opened,
@@ -112,13 +117,13 @@ fn read_all_parts(opened: &NativeBlock, data: &FetchedRanges) -> Result<usize, E
             opened.distinct_values(scope, &key.name)?;
         }
     }
-    if opened.trace_count() > 0 {
+    if !opened.trace_ids().is_empty() {
         opened.trace_summary(0)?;
     }
     for group in 0..opened.group_count().min(4) {
         std::hint::black_box(opened.group_time_range(group));
-        opened.byte_ranges(group, &Projection::All, None)?;
-        let columns = opened.decode(group, &Projection::All, None, data)?;
+        opened.byte_ranges(group, &Projection::All, &RowSelector::All)?;
+        let columns = opened.decode(group, &Projection::All, &RowSelector::All, data)?;
         for id in &columns.traces.id {
             std::hint::black_box(opened.find(*id));
         }
@@ -134,11 +139,22 @@ struct BlockObjects {
     data: Bytes,
 }
 
-/// Small blocks of the corpus, each of a few spans.
+/// Returns stripes of a few spans each, and a block of version 2 with several row groups.
 fn seed_blocks(golden: &Path) -> anyhow::Result<Vec<BlockObjects>> {
     let corpus = Corpus::open(&golden.join("shop-3k.otlp.zst"))?;
-    let mut blocks = Vec::new();
-    for (request, times, group_rows) in [(0, 1, 3), (1, 1, 3), (2, 64, 1000)] {
+    let stored = |name| {
+        std::fs::read(
+            Path::new(env!("CARGO_MANIFEST_DIR"))
+                .join(VERSION_2)
+                .join(name),
+        )
+    };
+    let mut blocks = vec![BlockObjects {
+        meta: stored("meta.json")?,
+        index: stored("index")?.into(),
+        data: stored("data.parquet")?.into(),
+    }];
+    for (request, times) in [(0, 1), (1, 1), (2, 64)] {
         let request = first_spans(&corpus.request(request, ReplayOptions::default())).repeat(times);
         let mut columns = SpanColumns::default();
         Decoder::default().append(
@@ -152,7 +168,9 @@ fn seed_blocks(golden: &Path) -> anyhow::Result<Vec<BlockObjects>> {
             "5d1e8a44-06b8-4a3a-8e1e-2f1f0a1c0b11".parse()?,
             TenantId::for_single_tenant_mode(),
         );
-        let block = takt_block::write_with_group_size(&columns, &spec, group_rows)?;
+        let mut keys = AttributeKeyCounts::default();
+        keys.add_spans(&columns);
+        let block = StripedBlockWriter::new(spec, &keys).encode_stripe(&columns, None)?;
         blocks.push(BlockObjects {
             meta: block.meta.to_json(),
             index: block.index,

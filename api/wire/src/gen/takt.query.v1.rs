@@ -174,8 +174,10 @@ pub struct Cost {
     pub spans: u64,
     #[prost(uint64, tag = "3")]
     pub traces: u64,
+    /// Unused.
     #[prost(uint64, tag = "4")]
     pub groups: u64,
+    /// Unused.
     #[prost(uint64, tag = "5")]
     pub groups_skipped: u64,
     /// Time it had on processors.

@@ -177,9 +177,7 @@ pub(crate) async fn locate_trace(
         let indexed = blocks.partitions.find_for_block(block);
         indexed.is_some_and(|(partition, _)| !failed.contains(&partition.id))
     };
-    let candidates = BlockMeta::candidates_for_trace(&blocks.metas, id)
-        .cloned()
-        .collect::<Vec<_>>();
+    let candidates = Vec::from_iter(blocks.metas.iter().filter(|it| it.may_contain(id)).cloned());
     let keep = |meta: &BlockMeta| match (is_searched(meta.block), located.get(&meta.block)) {
         (false, _) => true,
         (true, None) => false,

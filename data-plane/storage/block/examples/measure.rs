@@ -12,7 +12,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use bytes::Bytes;
-use takt_block::{BlockSpec, EncodedBlock, FetchedRanges, NativeBlock};
+use takt_block::{
+    AttributeKeyCounts, BlockSpec, EncodedBlock, FetchedRanges, NativeBlock, RowSelector,
+    StripedBlockWriter,
+};
 use takt_model::{BlockId, TenantId};
 use takt_trace::decode::{DecodeLimits, Decoder};
 use takt_trace::{Column, Projection, SpanColumns, reorder};
@@ -46,7 +49,7 @@ fn main() -> Result<()> {
         "write    {time:>12.3?}  {:.3} us/span",
         micros(time) / float(spans)
     );
-    reads(&block)?;
+    reads(&stripe(&columns, &spec)?)?;
     memory(&columns)?;
     merge(&columns)?;
     if let Some(directory) = keep {
@@ -143,18 +146,18 @@ fn table(block: &EncodedBlock, spans: usize) -> Result<()> {
     }
     let (data, index) = (block.data.len(), block.index.len());
     println!(
-        "data {:.3} + index {:.3} = {:.3} B/span; page index and footer {:.3}; {} columns",
+        "data {:.3} + index {:.3} = {:.3} B/span; footer {:.3}; {} columns",
         float(data) / float(spans),
         float(index) / float(spans),
         float(data + index) / float(spans),
-        float(block.meta.takt.tail_size) / float(spans),
+        float(block.meta.footer_size) / float(spans),
         rows.len()
     );
     Ok(())
 }
 
 fn reads(block: &EncodedBlock) -> Result<()> {
-    let tail = NativeBlock::footer_range(&block.meta);
+    let tail = block.meta.parquet_metadata_range();
     let footer = block.data.slice(usize::try_from(tail.start)?..);
     let (time, opened) = best(|| NativeBlock::parse(block.meta.clone(), &block.index, &footer));
     let opened = opened?;
@@ -164,12 +167,11 @@ fn reads(block: &EncodedBlock) -> Result<()> {
         micros(time) / 1000.0 / per_spans
     );
 
-    let middle = opened.locate(u32::try_from(opened.trace_count() / 2)?);
-    let rows = Some(middle.rows.clone());
-    let ranges = opened.byte_ranges(middle.group, &Projection::All, rows.clone())?;
+    let middle = opened.locate(u32::try_from(opened.trace_ids().len() / 2)?);
+    let rows = RowSelector::Ranges(vec![middle.rows.clone()]);
+    let ranges = opened.byte_ranges(middle.group, &Projection::All, &rows)?;
     let fetched = fetch(&block.data, &ranges)?;
-    let (time, one) =
-        best(|| opened.decode(middle.group, &Projection::All, rows.clone(), &fetched));
+    let (time, one) = best(|| opened.decode(middle.group, &Projection::All, &rows, &fetched));
     println!(
         "point    {time:>12.3?}  {} spans, all columns, {} ranges, {} bytes",
         one?.len(),
@@ -189,9 +191,9 @@ fn reads(block: &EncodedBlock) -> Result<()> {
         Projection::only([]),
         Projection::All,
     ] {
-        let ranges = opened.byte_ranges(0, &projection, None)?;
+        let ranges = opened.byte_ranges(0, &projection, &RowSelector::All)?;
         let fetched = fetch(&block.data, &ranges)?;
-        let (time, columns) = best(|| opened.decode(0, &projection, None, &fetched));
+        let (time, columns) = best(|| opened.decode(0, &projection, &RowSelector::All, &fetched));
         let rows = columns?.len();
         println!("group    {time:>12.3?}  {rows} rows of {projection:?}");
     }
@@ -209,7 +211,7 @@ fn memory(columns: &SpanColumns) -> Result<()> {
     );
     let blocks = (0..).step_by(TRACES as usize).take(BLOCKS).map(|first| {
         let traces: Vec<u32> = (first..first + TRACES).collect();
-        takt_block::write(&reorder::select_traces(columns, &traces), &spec)
+        stripe(&reorder::select_traces(columns, &traces), &spec)
     });
     let blocks: Vec<EncodedBlock> = blocks.collect::<Result<_, _>>()?;
     let before = resident()?;
@@ -240,8 +242,15 @@ fn resident() -> Result<usize> {
     Ok(1024 * kilobytes.parse::<usize>()?)
 }
 
+/// Encodes all spans as one stripe, which is what a reader opens.
+fn stripe(columns: &SpanColumns, spec: &BlockSpec) -> Result<EncodedBlock, takt_block::Error> {
+    let mut keys = AttributeKeyCounts::default();
+    keys.add_spans(columns);
+    StripedBlockWriter::new(spec.clone(), &keys).encode_stripe(columns, None)
+}
+
 fn open(block: &EncodedBlock) -> Result<NativeBlock> {
-    let tail = usize::try_from(NativeBlock::footer_range(&block.meta).start)?;
+    let tail = usize::try_from(block.meta.parquet_metadata_range().start)?;
     let footer = block.data.slice(tail..);
     Ok(NativeBlock::parse(
         block.meta.clone(),
@@ -263,7 +272,7 @@ fn merge(columns: &SpanColumns) -> Result<()> {
     );
     let blocks = cuts
         .values()
-        .map(|traces| takt_block::write(&reorder::select_traces(columns, traces), &spec));
+        .map(|traces| stripe(&reorder::select_traces(columns, traces), &spec));
     let blocks: Vec<EncodedBlock> = blocks.collect::<Result<_, _>>()?;
     let merged = BlockSpec {
         compaction_level: 1,
@@ -305,9 +314,9 @@ fn spans(block: &EncodedBlock) -> Result<SpanColumns> {
     let opened = open(block)?;
     let mut all = SpanColumns::default();
     for group in 0..opened.group_count() {
-        let ranges = opened.byte_ranges(group, &Projection::All, None)?;
+        let ranges = opened.byte_ranges(group, &Projection::All, &RowSelector::All)?;
         let fetched = fetch(&block.data, &ranges)?;
-        let part = opened.decode(group, &Projection::All, None, &fetched)?;
+        let part = opened.decode(group, &Projection::All, &RowSelector::All, &fetched)?;
         match group {
             0 => all = part,
             _ => reorder::append(&mut all, &part),

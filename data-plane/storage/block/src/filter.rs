@@ -14,8 +14,6 @@ use takt_model::TraceId;
 pub struct TraceFilter(Arc<[[u8; FINGERPRINT_BYTES]]>);
 
 const FINGERPRINT_BYTES: usize = 5;
-/// Number of interpolation steps before a lookup falls back to binary search, in case a sender chose IDs with clustered hashes.
-const MAX_INTERPOLATION_STEPS: usize = 8;
 
 impl TraceFilter {
     /// Number of leading bits of a trace's [hash](Self::hash) that make up its fingerprint.
@@ -42,34 +40,10 @@ impl TraceFilter {
 
     /// Returns the index of a trace's fingerprint in [`fingerprints`](Self::fingerprints), if it is present.
     pub(crate) fn position(&self, id: TraceId) -> Option<usize> {
-        // Interpolation search: hashes are uniform, so each guess is off by about the square root of the previous error.
-        // A lookup probes thousands of filters, and a binary search would miss the CPU cache at nearly every step.
-        let (target, mut rest) = (Self::fingerprint(id), &self.0[..]);
-        let (mut low, mut high, mut before) = (0, 1 << (8 * FINGERPRINT_BYTES), 0);
-        for _ in 0..MAX_INTERPOLATION_STEPS {
-            let guess = u128::from(target - low) * rest.len() as u128 / u128::from(high - low);
-            let at = usize::try_from(guess).unwrap_or(usize::MAX);
-            match decode_fingerprint(rest.get(at)?) {
-                found if found < target => {
-                    (low, rest, before) = (found + 1, &rest[at + 1..], before + at + 1);
-                }
-                found if found > target => (high, rest) = (found, &rest[..at]),
-                _ => return Some(before + at),
-            }
-        }
-        Some(
-            before
-                + rest
-                    .binary_search_by_key(&target, decode_fingerprint)
-                    .ok()?,
-        )
-    }
-
-    /// Loads into the CPU cache the entry that a lookup of `id` probes first, so that the cache misses of several filters overlap.
-    pub(crate) fn prefetch(&self, id: TraceId) {
-        let guess =
-            (u128::from(Self::fingerprint(id)) * self.0.len() as u128) >> (8 * FINGERPRINT_BYTES);
-        std::hint::black_box(self.0.get(usize::try_from(guess).unwrap_or(0)).copied());
+        let found = self
+            .0
+            .binary_search_by_key(&Self::fingerprint(id), decode_fingerprint);
+        found.ok()
     }
 
     /// Returns the fingerprints of all traces in the filter, in ascending order.
@@ -80,13 +54,23 @@ impl TraceFilter {
     /// Returns the 40-bit fingerprint of a trace ID. It is the same in every block, and collisions are rare.
     #[must_use]
     pub fn fingerprint(id: TraceId) -> u64 {
-        Self::fingerprint_from_hash(hash(id))
+        Self::fingerprint_from_hash(Self::hash(id))
     }
 
     /// Returns the 64-bit hash of a trace ID. Its first 40 bits are the [fingerprint](Self::fingerprint).
+    ///
+    /// Trace IDs need not be random. The hash multiplies their halves by odd constants (from the golden ratio and the square root
+    /// of 3), then applies the `SplitMix64` finalizer. Hashes are stored, so this function must never change.
     #[must_use]
     pub fn hash(id: TraceId) -> u64 {
-        hash(id)
+        let (high, low) = id.0.split_at(8);
+        let half = |bytes: &[u8]| u64::from_be_bytes(bytes.try_into().expect("half of sixteen"));
+        let mut x = half(high)
+            .wrapping_mul(0x9e37_79b9_7f4a_7c15)
+            .wrapping_add(half(low).wrapping_mul(0xbb67_ae85_84ca_a73b));
+        x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        x = (x ^ (x >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        x ^ (x >> 31)
     }
 
     /// Converts the [hash](Self::hash) of a trace ID to its [fingerprint](Self::fingerprint).
@@ -109,19 +93,6 @@ fn decode_fingerprint([a, b, c, d, e]: &[u8; FINGERPRINT_BYTES]) -> u64 {
 fn encode_fingerprint(number: u64) -> [u8; FINGERPRINT_BYTES] {
     let [.., a, b, c, d, e] = number.to_be_bytes();
     [a, b, c, d, e]
-}
-
-/// Hashes a trace ID, which need not be random. The result is stored, so this function must never change.
-/// It multiplies the halves by odd constants (from the golden ratio and the square root of 3), then applies the `SplitMix64` finalizer.
-fn hash(id: TraceId) -> u64 {
-    let (high, low) = id.0.split_at(8);
-    let half = |bytes: &[u8]| u64::from_be_bytes(bytes.try_into().expect("half of sixteen"));
-    let mut x = half(high)
-        .wrapping_mul(0x9e37_79b9_7f4a_7c15)
-        .wrapping_add(half(low).wrapping_mul(0xbb67_ae85_84ca_a73b));
-    x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    x = (x ^ (x >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    x ^ (x >> 31)
 }
 
 /// Serializes the filter as one Base64 string of the concatenated fingerprints.
@@ -171,14 +142,6 @@ mod tests {
         let seem = (20_000..520_000).filter(|n| filter.may_contain(id(*n)));
         assert!(seem.count() <= 1);
         assert!(serde_json::from_str::<TraceFilter>("\"AAAA\"").is_err());
-
-        let is_low = |id: &&TraceId| TraceFilter::fingerprint(**id) < 1 << 35;
-        let uneven = TraceFilter::from_ids(ids.iter().filter(is_low));
-        assert!(ids.iter().all(|id| uneven.may_contain(*id) == is_low(&id)));
-        let numbers: Vec<u64> = uneven.fingerprints().collect();
-        let found = |id: &TraceId| uneven.position(*id).map(|at| numbers[at]);
-        let mut low = ids.iter().filter(is_low);
-        assert!(low.all(|id| found(id) == Some(TraceFilter::fingerprint(*id))));
         assert!(!TraceFilter::default().may_contain(ids[0]));
     }
 }

@@ -14,7 +14,7 @@
 //! - A reader fetches only what its query needs: [`NativeBlock::byte_ranges`] lists the bytes, and [`NativeBlock::decode`] reads them.
 //! - Blocks of every released version stay readable. `tests/corpus` has one of each.
 //!
-//! Large blocks consist of [stripes](StripeLocation), and a [`partition`] indexes several blocks.
+//! A block consists of [stripes](StripeLocation), and a [`partition`] indexes several blocks.
 //!
 //! Start reading at [`write`](write()), then [`NativeBlock`] and [`BlockReader`].
 
@@ -52,10 +52,11 @@ pub use meta::{
     BlockKey, BlockMeta, BlockSpec, FORMAT, JournalRange, NativeMeta, StripeKey, VERSION,
     covering_range,
 };
+pub use pages::coalesce_ranges;
 pub use read::{ColumnReusePlan, FetchedRanges, NativeBlock, TraceLocation};
 pub use reader::{BlockReader, RowSelector};
 pub use split_hints::SplitHints;
-pub use stripe::StripeLocation;
+pub use stripe::{OnlyStripe, StripeLocation};
 pub use trace_matcher::TraceMatcher;
 pub use write::{
     AttributeKeyCounts, BytesToAppend, EncodedBlock, StripedBlockWriter, write,

@@ -1,7 +1,6 @@
 //! A block's `meta.json`: the metadata needed to list and prune blocks. It extends Tempo's format, and uses the same keys.
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use chrono::{DateTime, SecondsFormat, Utc};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -9,6 +8,7 @@ use takt_model::{BlockFormat, BlockId, TenantId, TimeRange, TraceId, UnixNano};
 use uuid::Uuid;
 
 use crate::partition::StripeId;
+use crate::stripe::OnlyStripe;
 use crate::vparquet::DedicatedColumnSpec;
 use crate::{
     Error, SamplingDecisionIndex, SplitHints, StoredSamplingDecision, StripeLocation, TraceFilter,
@@ -16,11 +16,11 @@ use crate::{
 
 /// The `format` of native blocks in `meta.json`.
 pub const FORMAT: &str = "takt1";
-/// The newest version of the native format. This crate reads all versions up to it.
+/// The version of the native format that this crate writes. It reads all versions up to this one.
 pub const VERSION: u32 = STRIPED_VERSION;
-/// The version of blocks that consist of [stripes](StripeLocation).
+/// The first version whose blocks consist of [stripes](StripeLocation).
 pub(crate) const STRIPED_VERSION: u32 = 3;
-/// The version of new blocks without stripes.
+/// The version that Takt records for the blocks that it writes in Tempo's formats, which have no stripes.
 pub(crate) const UNSTRIPED_VERSION: u32 = 2;
 
 /// Target size in bytes of a group of traces read from a vParquet block. `GROUP_SPANS` also limits it if the span count is known.
@@ -218,7 +218,7 @@ pub struct NativeMeta {
     /// The sampling decision of each trace. Absent if no span records a decision, and in blocks from early releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decisions: Option<SamplingDecisionIndex>,
-    /// Hints for finding traces that also have spans in other blocks. Absent in striped blocks and those of earlier releases.
+    /// Hints for finding traces that also have spans in other blocks. Absent in streamed blocks and those of earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub split_hints: Option<SplitHints>,
     /// Whether `filter`, `decisions` and `split_hints` were left out to save memory, and can be read from the store.
@@ -227,6 +227,9 @@ pub struct NativeMeta {
     /// Set if this is the metadata of one stripe. All sizes, counts and times are then those of the stripe.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stripe: Option<Box<StripeLocation>>,
+    /// Set if the block has one stripe and was written in memory. Earlier releases ignore it, and may drop it from the catalogue.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub only_stripe: Option<Box<OnlyStripe>>,
 }
 
 impl BlockMeta {
@@ -263,8 +266,14 @@ impl BlockMeta {
         self.takt.index_size.saturating_sub(self.takt.tail_size)..self.takt.index_size
     }
 
-    /// Whether the block has a trace filter, in memory or in the store. Early blocks and Tempo's blocks have none. A striped
-    /// block has none either, but each of its stripes does.
+    /// Whether compaction uploaded this block stripe by stripe. Only the stripes of such a block have trace filters.
+    #[must_use]
+    pub fn is_streamed(&self) -> bool {
+        self.is_striped() && !self.has_trace_filter()
+    }
+
+    /// Whether the block has a trace filter, in memory or in the store. Early blocks, Tempo's blocks and
+    /// [streamed](Self::is_streamed) blocks have none.
     #[must_use]
     pub fn has_trace_filter(&self) -> bool {
         self.takt.filter.is_some() || self.takt.is_filter_omitted
@@ -406,20 +415,6 @@ impl BlockMeta {
     pub fn may_contain(&self, trace: TraceId) -> bool {
         let filter = self.takt.filter.as_ref();
         filter.is_none_or(|filter| filter.may_contain(trace))
-    }
-
-    /// Returns the blocks of `all` that [may contain](Self::may_contain) the trace, in their original order.
-    pub fn candidates_for_trace(
-        all: &[Arc<Self>],
-        trace: TraceId,
-    ) -> impl Iterator<Item = &Arc<Self>> {
-        /// Number of filters that are prefetched together, so that their cache misses overlap.
-        const AT_ONCE: usize = 32;
-        all.chunks(AT_ONCE).flat_map(move |some| {
-            let filters = some.iter().filter_map(|meta| meta.takt.filter.as_ref());
-            filters.for_each(|filter| filter.prefetch(trace));
-            some.iter().filter(move |meta| meta.may_contain(trace))
-        })
     }
 
     /// Returns the indexed sampling decision for a trace, or `None` if the caller must read the trace's spans to find it.

@@ -66,13 +66,7 @@ pub struct TraceLocation {
 }
 
 impl NativeBlock {
-    /// Returns the byte range at the end of `data.parquet` that [`NativeBlock::parse`] takes as `footer`.
-    #[must_use]
-    pub fn footer_range(meta: &BlockMeta) -> Range<u64> {
-        meta.parquet_metadata_range()
-    }
-
-    /// Opens a block from its metadata, its `index` object and the bytes of `footer_range`.
+    /// Opens a block from its metadata, its `index` object and the bytes of [`BlockMeta::parquet_metadata_range`].
     ///
     /// # Errors
     /// When the three inputs do not match each other, are damaged, or have an unsupported version.
@@ -152,7 +146,7 @@ impl NativeBlock {
 
     /// The number of spans in a row group.
     #[must_use]
-    pub fn group_row_count(&self, group: usize) -> u32 {
+    pub fn group_span_count(&self, group: usize) -> u32 {
         self.groups.get(group).map_or(0, |group| group.rows)
     }
 
@@ -170,12 +164,6 @@ impl NativeBlock {
         self.groups
             .get(group)
             .map_or(u64::MAX, |group| group.duration_max)
-    }
-
-    /// The number of traces.
-    #[must_use]
-    pub fn trace_count(&self) -> usize {
-        self.traces.len()
     }
 
     /// Returns the IDs of all traces, indexed by trace number.

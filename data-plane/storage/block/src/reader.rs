@@ -23,7 +23,7 @@ pub enum RowSelector {
 }
 
 impl RowSelector {
-    fn covering_range(&self) -> Option<Range<u32>> {
+    pub(crate) fn covering_range(&self) -> Option<Range<u32>> {
         match self {
             Self::All => None,
             Self::Ranges(ranges) => {
@@ -89,10 +89,7 @@ impl BlockReader {
 
     #[must_use]
     pub fn group_span_count(&self, group: usize) -> u32 {
-        match self {
-            Self::Native(opened) => opened.group_row_count(group),
-            Self::Vparquet(opened) => opened.group_span_count(group),
-        }
+        either!(self, opened => opened.group_span_count(group))
     }
 
     /// The number of spans.
@@ -150,14 +147,7 @@ impl BlockReader {
         projection: &Projection,
         rows: &RowSelector,
     ) -> Result<Vec<Range<u64>>, Error> {
-        match (self, rows) {
-            (Self::Native(opened), RowSelector::Ranges(ranges)) => {
-                opened.byte_ranges_for_rows(group, projection, ranges)
-            }
-            _ => {
-                either!(self, opened => opened.byte_ranges(group, projection, rows.covering_range()))
-            }
-        }
+        either!(self, opened => opened.byte_ranges(group, projection, rows))
     }
 
     /// Decodes the selected rows of a row group. In the result, only the columns in `projection` and the traces' IDs and times are valid.
@@ -171,13 +161,6 @@ impl BlockReader {
         rows: &RowSelector,
         bytes: &FetchedRanges,
     ) -> Result<SpanColumns, Error> {
-        match (self, rows) {
-            (Self::Native(opened), RowSelector::Ranges(ranges)) => {
-                opened.decode_row_ranges(group, projection, ranges, bytes)
-            }
-            _ => {
-                either!(self, opened => opened.decode(group, projection, rows.covering_range(), bytes))
-            }
-        }
+        either!(self, opened => opened.decode(group, projection, rows, bytes))
     }
 }

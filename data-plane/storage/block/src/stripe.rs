@@ -1,4 +1,4 @@
-//! Large blocks are written and read in *stripes* (ADR 86).
+//! Blocks are written and read in *stripes* (ADR 86).
 //!
 //! A stripe is one row group of `data.parquet` with its own index. The block's `index` object contains the indexes of all stripes,
 //! followed by the *head*: a list with the [`BlockMeta`] of each stripe. A reader treats a stripe like a small block.
@@ -7,7 +7,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::extent::{decompress, from_compressed_json};
-use crate::{BlockMeta, Error, Extent, SamplingDecisionIndex, TraceFilter};
+use crate::{BlockMeta, Error, Extent, SamplingDecisionIndex, SplitHints, TraceFilter};
 
 /// Where the parts of a stripe are stored. The extents are in the block's `index` object.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,6 +32,19 @@ pub struct StripeLocation {
 pub(crate) struct StoredTraceFilter {
     pub(crate) filter: Option<TraceFilter>,
     pub(crate) decisions: Option<SamplingDecisionIndex>,
+    #[serde(default)]
+    pub(crate) hints: Option<SplitHints>,
+}
+
+/// Describes the stripe of a block that has only one, so that a reader need not fetch the block's list of stripes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct OnlyStripe {
+    pub(crate) location: StripeLocation,
+    /// Size in bytes of the standalone Parquet file that the stripe's index describes.
+    pub(crate) size: u64,
+    /// Size in bytes of the page index and footer of that file.
+    pub(crate) tail_size: u64,
 }
 
 impl StripeLocation {
@@ -45,6 +58,21 @@ impl StripeLocation {
 }
 
 impl BlockMeta {
+    /// Returns the metadata of the block's stripe, if the block has only one and its own metadata describes it.
+    #[must_use]
+    pub fn only_stripe(&self) -> Option<Self> {
+        let only = self.takt.only_stripe.as_deref()?;
+        let location = StripeLocation {
+            block_size: self.size,
+            ..only.location.clone()
+        };
+        let mut meta = self.clone();
+        (meta.size, meta.takt.tail_size) = (only.size, only.tail_size);
+        (meta.takt.index_size, meta.takt.crc) = (location.index.length, None);
+        (meta.takt.stripe, meta.takt.only_stripe) = (Some(Box::new(location)), None);
+        Some(meta)
+    }
+
     /// Decodes the list of stripes (the *head*) at the end of a striped block's `index`. Returns the metadata of each stripe.
     ///
     /// # Errors
@@ -73,10 +101,10 @@ impl BlockMeta {
     /// # Errors
     /// When the filter is damaged.
     pub fn with_stored_filter(&self, stored: &[u8]) -> Result<Self, Error> {
-        let StoredTraceFilter { filter, decisions } = from_compressed_json("filter", stored)?;
+        let stored: StoredTraceFilter = from_compressed_json("filter", stored)?;
         let mut meta = self.clone();
-        (meta.takt.filter, meta.takt.decisions) = (filter, decisions);
-        meta.takt.is_filter_omitted = false;
+        (meta.takt.filter, meta.takt.decisions) = (stored.filter, stored.decisions);
+        (meta.takt.split_hints, meta.takt.is_filter_omitted) = (stored.hints, false);
         Ok(meta)
     }
 }

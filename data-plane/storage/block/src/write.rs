@@ -1,4 +1,4 @@
-//! Encodes span columns as a block: groups spans by trace, splits them into row groups, encodes the columns and builds the index.
+//! Encodes span columns as a block. Each stripe is encoded on its own: its spans are grouped by trace, then written and indexed.
 
 mod arrays;
 mod chunks;
@@ -7,7 +7,6 @@ mod overflow;
 mod schema;
 mod striped;
 
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,14 +15,14 @@ use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_writer::{ArrowWriterOptions, compute_leaves};
 use parquet::file::metadata::ParquetMetaData;
 use takt_model::{BlockFormat, TimeRange, UnixNano};
-use takt_trace::SpanColumns;
+use takt_trace::{SpanColumns, reorder};
 
-use crate::index::column_directory::{AttributeScope, ColumnDirectory, collect_keys};
+use crate::index::column_directory::ColumnDirectory;
 use crate::index::groups::{self, PageInfo, RowGroupMeta};
 use crate::index::{self, IndexHeader, tables, traces, values};
 use crate::layout::ColumnLayout;
 use crate::meta::{
-    BlockMeta, BlockSpec, NativeMeta, UNSTRIPED_VERSION, covering_range, format_name,
+    BlockMeta, BlockSpec, NativeMeta, UNSTRIPED_VERSION, VERSION, covering_range, format_name,
 };
 use crate::split_hints::future_starts;
 use crate::{Error, SamplingDecisionIndex, SplitHints, TraceFilter, pages};
@@ -72,131 +71,99 @@ pub fn write_with_group_size(
     if spec.format != BlockFormat::Native {
         return crate::vparquet::write(columns, spec, group_rows);
     }
-    let columns = takt_trace::reorder::cluster_by_trace(columns);
-    let group_ranges = split_row_groups(&columns, group_rows);
-    let ends: Vec<u32> = group_ranges.iter().map(|range| range.rows.end).collect();
-    let rows = values::map_rows_to_groups(&columns, &ends);
-    let catalogue = build_column_directory(&columns, &rows);
-    encode_native_block(
-        &columns,
-        catalogue,
-        &rows,
-        &group_ranges,
-        spec,
-        UNSTRIPED_VERSION,
-    )
+    let mut keys = AttributeKeyCounts::default();
+    keys.add_spans(columns);
+    let mut writer = StripedBlockWriter::new(spec.clone(), &keys);
+    let traces = Vec::from_iter((0..).take(columns.traces.len()));
+    let mut parts = Vec::new();
+    for group in split_into_row_groups(columns, &traces, group_rows) {
+        let is_all = group.len() == traces.len();
+        let selected = (!is_all).then(|| reorder::select_traces(columns, group));
+        parts.push(writer.add_stripe(selected.as_ref().unwrap_or(columns), spec.arrived, None)?);
+    }
+    let only_stripe = writer.only_stripe();
+    let (last, mut meta) = writer.finish()?;
+    parts.push(last);
+    meta.takt.only_stripe = only_stripe;
+    meta.takt.set_trace_filter(columns);
+    let concat = |of: fn(&BytesToAppend) -> &[u8]| Vec::from_iter(parts.iter().map(of)).concat();
+    Ok(EncodedBlock {
+        meta,
+        data: concat(|part| &part.data).into(),
+        index: concat(|part| &part.index).into(),
+        blooms: Vec::new(),
+    })
 }
 
-/// Encodes spans as a native block, or as a stripe of one. The spans of each trace must be in consecutive rows.
-fn encode_native_block(
+/// Divides `traces` into row groups. A group ends after the trace that brings it to `group_rows` spans.
+pub(crate) fn split_into_row_groups<'a>(
+    columns: &SpanColumns,
+    traces: &'a [u32],
+    group_rows: u32,
+) -> Vec<&'a [u32]> {
+    let mut spans = 0;
+    let is_last = |trace: &u32| {
+        spans += columns.traces.spans[*trace as usize];
+        let is_full = spans >= group_rows;
+        spans *= u32::from(!is_full);
+        is_full
+    };
+    traces.split_inclusive(is_last).collect()
+}
+
+/// Encodes clustered spans as a Parquet file with one row group, and builds its index.
+fn encode_row_group(
     columns: &SpanColumns,
     mut catalogue: ColumnDirectory,
-    rows: &[values::RowGroupMapping; 5],
-    group_ranges: &[RowGroupRange],
+    weights: &[values::RowWeights; 5],
     spec: &BlockSpec,
-    version: u32,
 ) -> Result<EncodedBlock, Error> {
-    let layout = ColumnLayout::new(&catalogue, version);
+    let layout = ColumnLayout::new(&catalogue, VERSION);
     let texts = overflow::build_json_columns(columns, &catalogue, &layout);
     catalogue.codings = encoding::choose_encodings(columns, &layout, &texts);
 
-    let (data, present) = encode_parquet(columns, &layout, &catalogue, &texts, group_ranges)?;
+    let (data, present) = encode_parquet(columns, &layout, &catalogue, &texts)?;
     let size = data.len() as u64;
     let footer = pages::parse_footer(&data, size)?;
     let tail = pages::page_index_start(&footer)
         .ok_or(Error::Footer("the Parquet file has no page index"))?;
     let header = IndexHeader {
-        version,
+        version: VERSION,
         block: spec.block,
         data_size: size,
         tail_size: size - tail,
         tail_crc: crc32fast::hash(&data[offset_to_usize(tail)..]),
     };
-    let groups = build_row_group_metas(columns, group_ranges, &footer, tail, &data, &present)?;
+    let group = build_row_group_meta(columns, &footer, tail, &data, &present)?;
     let index = index::encode_index(
         &header,
         [
-            groups::encode(&groups),
+            groups::encode(&[group]),
             traces::encode(columns),
             tables::encode_resources(&columns.resources),
             tables::encode_scopes(&columns.scopes),
             catalogue.encode(),
-            values::encode(columns, &catalogue, rows),
+            values::encode(columns, &catalogue, weights),
             tables::encode_end_time_corrections(&columns.ends_before),
         ],
     )?;
-    let mut meta = BlockMeta::from_spans(columns, spec, &data, &index, groups.len())?;
-    meta.takt.version = version;
-    meta.takt.tail_size = header.tail_size;
-    let blooms = Vec::new();
+    let mut meta = BlockMeta::from_spans(columns, spec, &data, &index, 1)?;
+    (meta.takt.version, meta.takt.tail_size) = (VERSION, header.tail_size);
     Ok(EncodedBlock {
         meta,
         data,
         index,
-        blooms,
+        blooms: Vec::new(),
     })
 }
 
-struct RowGroupRange {
-    rows: Range<u32>,
-    traces: Range<u32>,
-}
-
-fn split_row_groups(columns: &SpanColumns, group_rows: u32) -> Vec<RowGroupRange> {
-    let mut group_ranges = Vec::new();
-    let (mut rows, mut traces) = (0..0_u32, 0..0_u32);
-    for spans in &columns.traces.spans {
-        rows.end += spans;
-        traces.end += 1;
-        if rows.end - rows.start >= group_rows {
-            group_ranges.push(RowGroupRange {
-                rows: rows.clone(),
-                traces: traces.clone(),
-            });
-            rows.start = rows.end;
-            traces.start = traces.end;
-        }
-    }
-    if !rows.is_empty() {
-        group_ranges.push(RowGroupRange { rows, traces });
-    }
-    group_ranges
-}
-
-/// Returns the row group mapping of each attribute scope for spans that form a single row group.
-fn single_row_group_mappings(columns: &SpanColumns) -> [values::RowGroupMapping; 5] {
-    let spans = u32::try_from(columns.len()).expect("rows are u32 by construction");
-    values::map_rows_to_groups(columns, &[spans])
-}
-
-fn build_column_directory(
-    columns: &SpanColumns,
-    rows: &[values::RowGroupMapping; 5],
-) -> ColumnDirectory {
-    let mut catalogue = ColumnDirectory::default();
-    for (at, scope) in AttributeScope::ALL.into_iter().enumerate() {
-        let total = match scope {
-            AttributeScope::Span | AttributeScope::Resource | AttributeScope::Instrumentation => {
-                columns.len()
-            }
-            AttributeScope::Event => columns.events.span.len(),
-            AttributeScope::Link => columns.links.span.len(),
-        };
-        catalogue.keys[at] = collect_keys(attr_table(columns, scope), total as u64, |row| {
-            rows[at].occurrence_count(row)
-        });
-    }
-    catalogue
-}
-
-/// Encodes `data.parquet`. Also returns the null mask of each leaf column in each row group.
+/// Encodes a Parquet file with one row group. Also returns the null mask of each leaf column.
 fn encode_parquet(
     columns: &SpanColumns,
     layout: &ColumnLayout,
     catalogue: &ColumnDirectory,
     texts: &[Option<overflow::JsonColumn>],
-    group_ranges: &[RowGroupRange],
-) -> Result<(Bytes, Vec<Vec<LeafNullMask>>), Error> {
+) -> Result<(Bytes, Vec<LeafNullMask>), Error> {
     let source = ArrayBuilder {
         columns,
         layout,
@@ -206,7 +173,7 @@ fn encode_parquet(
     };
     let options = ArrowWriterOptions::new()
         .with_properties(encoding::writer_properties(layout, &catalogue.codings)?)
-        // Other Parquet readers should see plain types. Takt's reader gets the Arrow types from the index.
+        // Other programs then see plain Parquet types. Takt gets the Arrow types from the index.
         .with_skip_arrow_metadata(true);
     let buffer = Vec::with_capacity(USUAL_SPAN_BYTES * columns.len());
     let writer = ArrowWriter::try_new_with_options(buffer, source.schema.clone(), options);
@@ -215,85 +182,60 @@ fn encode_parquet(
         .map_err(Error::Encode)?;
     let descriptions = file.schema_descr().columns().to_vec();
     let mut chunks = ColumnChunkWriter::new(Arc::clone(file.properties()));
-    let mut present = Vec::with_capacity(group_ranges.len());
-    for (at, range) in group_ranges.iter().enumerate() {
-        let writers = groups.create_column_writers(at).map_err(Error::Encode)?;
-        let mut writers = writers.into_iter();
-        let mut group = file.next_row_group().map_err(Error::Encode)?;
-        present.push(source.for_each_column(&range.rows, |field, column| {
-            let leaf = descriptions.len() - writers.len();
-            let appended = chunks.try_append_column(&mut group, &descriptions[leaf], column);
-            if appended.map_err(Error::Encode)? {
-                writers.next();
-                return Ok(());
-            }
-            let OutputColumn::Array(array) = column else {
-                return Err(Error::Layout(
-                    "a dictionary column was not written with dictionary encoding",
-                ));
-            };
-            let leaves = compute_leaves(field, array).map_err(Error::Encode)?;
-            for (leaf, mut writer) in leaves.iter().zip(&mut writers) {
-                writer
-                    .write(leaf)
-                    .and_then(|()| writer.close())
-                    .and_then(|column| column.append_to_row_group(&mut group))
-                    .map_err(Error::Encode)?;
-            }
-            Ok(())
-        })?);
-        group.close().map_err(Error::Encode)?;
-    }
+    let writers = groups.create_column_writers(0).map_err(Error::Encode)?;
+    let mut writers = writers.into_iter();
+    let mut group = file.next_row_group().map_err(Error::Encode)?;
+    let present = source.for_each_column(|field, column| {
+        let leaf = descriptions.len() - writers.len();
+        let appended = chunks.try_append_column(&mut group, &descriptions[leaf], column);
+        if appended.map_err(Error::Encode)? {
+            writers.next();
+            return Ok(());
+        }
+        let OutputColumn::Array(array) = column else {
+            return Err(Error::Layout(
+                "a dictionary column was not written with dictionary encoding",
+            ));
+        };
+        let leaves = compute_leaves(field, array).map_err(Error::Encode)?;
+        for (leaf, mut writer) in leaves.iter().zip(&mut writers) {
+            writer
+                .write(leaf)
+                .and_then(|()| writer.close())
+                .and_then(|column| column.append_to_row_group(&mut group))
+                .map_err(Error::Encode)?;
+        }
+        Ok(())
+    })?;
+    group.close().map_err(Error::Encode)?;
     Ok((file.into_inner().map_err(Error::Encode)?.into(), present))
 }
 
-fn build_row_group_metas(
+fn build_row_group_meta(
     columns: &SpanColumns,
-    group_ranges: &[RowGroupRange],
     footer: &ParquetMetaData,
     tail: u64,
     data: &Bytes,
-    present: &[Vec<LeafNullMask>],
-) -> Result<Vec<RowGroupMeta>, Error> {
-    let group = |(at, (range, leaves)): (usize, (&RowGroupRange, &Vec<LeafNullMask>))| {
-        let span = range.rows.start as usize..range.rows.end as usize;
-        let trace = range.traces.start as usize..range.traces.end as usize;
-        let starts = columns.start[span.clone()].iter();
-        let durations = columns.duration[span].iter().copied();
-        Ok(RowGroupMeta {
-            rows: range.rows.end - range.rows.start,
-            traces: range.traces.end - range.traces.start,
-            // If a sender's clock was wrong, a trace's times can differ from those of its spans. The range must cover both.
-            start: starts
-                .chain(&columns.traces.start[trace.clone()])
-                .copied()
-                .min()
-                .unwrap_or(0),
-            end: range
-                .rows
-                .clone()
-                .map(|row| columns.end_time(row))
-                .chain(columns.traces.end[trace].iter().copied())
-                .max()
-                .unwrap_or(0),
-            duration_max: durations.max().unwrap_or(0),
-            pages: leaves
-                .iter()
-                .enumerate()
-                .map(|(leaf, present)| {
-                    let pages = pages::locate_pages(footer, tail, at, leaf)?;
-                    let seal = |page| build_page_info(page, data, present);
-                    Ok(pages.iter().map(seal).collect())
-                })
-                .collect::<Result<_, Error>>()?,
-        })
-    };
-    group_ranges
-        .iter()
-        .zip(present)
-        .enumerate()
-        .map(group)
-        .collect()
+    present: &[LeafNullMask],
+) -> Result<RowGroupMeta, Error> {
+    let count = |it: usize| u32::try_from(it).expect("rows are u32 by construction");
+    let (rows, traces) = (count(columns.len()), &columns.traces);
+    // If a clock was wrong, a trace is filed under other times than its spans have. A query must find it by both.
+    let starts = columns.start.iter().chain(&traces.start).copied();
+    let ends = (0..rows).map(|row| columns.end_time(row));
+    let pages = present.iter().enumerate().map(|(leaf, present)| {
+        let pages = pages::locate_pages(footer, tail, 0, leaf)?;
+        let info = |page| build_page_info(page, data, present);
+        Ok(pages.iter().map(info).collect())
+    });
+    Ok(RowGroupMeta {
+        rows,
+        traces: count(traces.len()),
+        start: starts.min().unwrap_or(0),
+        end: ends.chain(traces.end.iter().copied()).max().unwrap_or(0),
+        duration_max: columns.duration.iter().copied().max().unwrap_or(0),
+        pages: pages.collect::<Result<_, Error>>()?,
+    })
 }
 
 fn build_page_info(page: &pages::PageLocation, data: &Bytes, present: &LeafNullMask) -> PageInfo {
@@ -317,9 +259,8 @@ impl BlockMeta {
         // Tempo ignores the separate time range of stray traces, so a vParquet block's main range must include them.
         let arrived = spec.arrived.filter(|_| spec.format == BlockFormat::Native);
         let (times, strays) = trace_time_ranges(columns, arrived);
-        let filter = TraceFilter::from_ids(&columns.traces.id);
         let starts = || columns.start.iter().copied().map(UnixNano);
-        Ok(Self {
+        let mut meta = Self {
             format: format_name(spec.format).to_owned(),
             block: spec.block,
             tenant: spec.tenant.clone(),
@@ -352,12 +293,21 @@ impl BlockMeta {
                 replaces: spec.replaces.clone(),
                 expires: spec.expires,
                 origins: spec.origins.clone(),
-                split_hints: Some(SplitHints::from_spans(columns)),
-                decisions: SamplingDecisionIndex::from_spans(columns, &filter),
-                filter: Some(filter),
                 ..NativeMeta::default()
             },
-        })
+        };
+        meta.takt.set_trace_filter(columns);
+        Ok(meta)
+    }
+}
+
+impl NativeMeta {
+    /// Sets the trace filter, the sampling decisions and the split hints from all spans of a block or stripe.
+    fn set_trace_filter(&mut self, columns: &SpanColumns) {
+        let filter = TraceFilter::from_ids(&columns.traces.id);
+        self.split_hints = Some(SplitHints::from_spans(columns));
+        self.decisions = SamplingDecisionIndex::from_spans(columns, &filter);
+        self.filter = Some(filter);
     }
 }
 

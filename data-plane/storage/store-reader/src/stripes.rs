@@ -1,17 +1,13 @@
 //! Reads the parts of a block's index that a query needs before it opens the block (ADR 86).
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use takt_block::{BlockMeta, Extent, TraceFilter};
-use tokio::time::timeout;
 
 use crate::cache::{CachedIndexPart, IndexPartKey};
 use crate::{Error, INDEX, StoreReader, StoredMeta, object_error};
 
-/// Timeout for checking an object's length after a failed read. The check only serves to give a more precise error.
-pub(crate) const LENGTH_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 /// Placeholder offset that identifies a block's `meta.json` in an [`IndexPartKey`].
 const META_OFFSET: u64 = u64::MAX;
 
@@ -26,6 +22,9 @@ impl StoreReader {
     ) -> Result<Arc<[Arc<BlockMeta>]>, Error> {
         if !meta.is_striped() {
             return Ok(Arc::new([Arc::clone(meta)]));
+        }
+        if let Some(only) = meta.only_stripe() {
+            return Ok(Arc::new([Arc::new(only)]));
         }
         let key = IndexPartKey::new(&meta.tenant, meta.block.0, meta.stripe_list_range().start);
         if let Some(CachedIndexPart::Metas(stripes)) = self.caches.get_part(&key) {
@@ -45,11 +44,9 @@ impl StoreReader {
                 .decode_stripe_list(&head[0])
                 .map_err(to_block_error(meta)),
             Err(source) => {
-                let length = self.verify_length(meta, INDEX, meta.takt.index_size);
-                match timeout(LENGTH_CHECK_TIMEOUT, length).await {
-                    Ok(Err(damaged @ Error::Block { .. })) => Err(damaged),
-                    _ => Err(object_error(&path, source)),
-                }
+                let size = meta.takt.index_size;
+                let damage = self.diagnose_failed_read(&path, INDEX, size).await;
+                Err(damage.map_or_else(|| object_error(&path, source), to_block_error(meta)))
             }
         }
     }
@@ -145,6 +142,16 @@ impl StoreReader {
         let path = self.block_object_path(&meta.tenant, meta.block, INDEX);
         let ranges: Vec<_> = extents.iter().map(Extent::range).collect();
         let parts = self.read_ranges(&path, &ranges).await;
+        // A stripe does not record the size of the whole object, so only an object that ends before an extent counts as damaged.
+        let end = ranges.iter().map(|it| it.end).max().unwrap_or(0);
+        if matches!(parts, Err(object_store::Error::Generic { .. }))
+            && let Some(takt_block::Error::Length { found, .. }) =
+                self.diagnose_failed_read(&path, INDEX, end).await
+            && let Some(truncated) = ranges.iter().find(|it| it.end > found)
+        {
+            let damage = takt_block::Error::Extent(truncated.start);
+            return Err(to_block_error(meta)(damage));
+        }
         let parts = parts.map_err(|source| object_error(&path, source))?;
         for (extent, bytes) in extents.iter().zip(&parts) {
             extent

@@ -1,8 +1,11 @@
 //! The directory of a block's attribute keys: their types, their frequencies and where their values are stored.
 
-use takt_model::named;
-use takt_trace::{AttrTable, KeyColumn};
+use std::cmp::Reverse;
 
+use takt_model::named;
+use takt_trace::KeyColumn;
+
+use super::values::RowWeights;
 use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
 
@@ -50,15 +53,16 @@ impl AttributeType {
         }
     }
 
-    /// Returns the total length of the column's values of this type, where row `r` counts `weight(r)` times.
+    /// Returns the total length of the column's values of this type, counting each row with its weight.
     /// Returns 0 for types of a fixed size.
-    pub(crate) fn total_value_bytes(self, column: &KeyColumn, weight: impl Fn(u32) -> u64) -> u64 {
+    pub(crate) fn total_value_bytes(self, column: &KeyColumn, weights: &RowWeights) -> u64 {
         let (codes, values) = match self {
             Self::String => (&column.string, &column.strings),
             Self::Other => (&column.other, &column.others),
             Self::Int | Self::Float | Self::Bool => return 0,
         };
-        let bytes = |(row, code): (u32, u32)| weight(row) * values.get(code).len() as u64;
+        let bytes =
+            |(row, code): (u32, u32)| u64::from(weights.of(row)) * values.get(code).len() as u64;
         codes.iter().map(bytes).sum()
     }
 }
@@ -191,27 +195,6 @@ const LONG_VALUE_BYTES: u64 = 1024;
 /// Maximum number of attribute columns per scope. The rarest keys beyond this limit go to the overflow column.
 const MAX_COLUMNS: usize = 512;
 
-/// Lists the keys of `table` and chooses their storage. Row `r` counts `weight(r)` times, out of `total` rows in the scope.
-pub(crate) fn collect_keys(
-    table: &AttrTable,
-    total: u64,
-    weight: impl Fn(u32) -> u64,
-) -> Vec<AttributeKey> {
-    let mut keys: Vec<AttributeKey> = table
-        .iter()
-        .map(|(name, column)| AttributeKey {
-            name: name.to_owned(),
-            types: count_types(column, &weight),
-        })
-        .collect();
-    demote_rare_keys(&mut keys, total, |key, kind| {
-        table
-            .column(key)
-            .map_or(0, |column| kind.total_value_bytes(column, &weight))
-    });
-    keys
-}
-
 /// Assigns the rare keys of a scope with `total` rows to the overflow column, which stores them together as JSON.
 /// `bytes` returns the total length of a key's values, counting every occurrence.
 pub(crate) fn demote_rare_keys(
@@ -229,44 +212,26 @@ pub(crate) fn demote_rare_keys(
             }
         }
     }
-    let mut counts: Vec<u64> = keys
-        .iter()
-        .flat_map(|key| &key.types)
-        .filter(|typed| typed.storage == ValueStorage::Column)
-        .map(|typed| typed.count)
-        .collect();
-    if counts.len() > MAX_COLUMNS {
-        counts.sort_unstable_by(|a, b| b.cmp(a));
-        let cutoff = counts[MAX_COLUMNS];
-        for typed in keys.iter_mut().flat_map(|key| &mut key.types) {
-            if typed.count <= cutoff {
-                typed.storage = ValueStorage::Overflow;
-            }
-        }
+    let types = keys.iter_mut().flat_map(|key| &mut key.types);
+    let mut columns = Vec::from_iter(types.filter(|typed| typed.storage == ValueStorage::Column));
+    columns.sort_by_key(|typed| Reverse(typed.count));
+    for typed in columns.into_iter().skip(MAX_COLUMNS) {
+        typed.storage = ValueStorage::Overflow;
     }
 }
 
-pub(crate) fn count_types(
-    column: &KeyColumn,
-    weight: &impl Fn(u32) -> u64,
-) -> Vec<AttributeTypeUsage> {
-    let mut types: Vec<AttributeTypeUsage> = AttributeType::ALL
-        .into_iter()
-        .map(|kind| {
-            let count = kind
-                .rows_with_values(column)
-                .iter()
-                .map(|row| weight(*row))
-                .sum();
-            let value_storage = ValueStorage::Column;
-            AttributeTypeUsage {
-                kind,
-                count,
-                storage: value_storage,
-            }
-        })
-        .filter(|typed| typed.count > 0)
-        .collect();
-    types.sort_by_key(|typed| std::cmp::Reverse(typed.count));
+/// Returns the types that occur in `column`, most frequent first.
+pub(crate) fn count_types(column: &KeyColumn, weights: &RowWeights) -> Vec<AttributeTypeUsage> {
+    let usage = |kind: AttributeType| {
+        let rows = kind.rows_with_values(column).iter();
+        AttributeTypeUsage {
+            kind,
+            count: rows.map(|row| u64::from(weights.of(*row))).sum(),
+            storage: ValueStorage::Column,
+        }
+    };
+    let mut types = Vec::from(AttributeType::ALL.map(usage));
+    types.retain(|typed| typed.count > 0);
+    types.sort_by_key(|typed| Reverse(typed.count));
     types
 }

@@ -70,81 +70,33 @@ impl ValueOccurrences {
     }
 }
 
-/// Maps the rows of a span, event, link, resource or scope table to the row groups that use them.
-pub(crate) enum RowGroupMapping {
-    /// Each row belongs to one row group. Contains the exclusive end row of each group.
-    Ends(Vec<u32>),
-    /// Row groups share the rows. Contains, for each group and row, the number of spans that refer to the row.
-    Shared(Vec<Vec<u32>>),
-}
+/// How often each row of an attribute table counts. A resource or scope counts once for each of its spans, and other rows once.
+pub(crate) struct RowWeights(Option<Vec<u32>>);
 
-impl RowGroupMapping {
-    fn group_count(&self) -> usize {
-        match self {
-            Self::Ends(ends) => ends.len(),
-            Self::Shared(groups) => groups.len(),
-        }
-    }
-
-    fn for_each_group(&self, row: u32, mut seen: impl FnMut(usize, u32)) {
-        match self {
-            Self::Ends(ends) => seen(ends.partition_point(|end| *end <= row), 1),
-            Self::Shared(groups) => {
-                for (group, counts) in groups.iter().enumerate() {
-                    match counts[row as usize] {
-                        0 => {}
-                        count => seen(group, count),
-                    }
-                }
-            }
-        }
-    }
-
-    pub(crate) fn occurrence_count(&self, row: u32) -> u64 {
-        if let Self::Ends(_) = self {
-            return 1;
-        }
-        let mut weight = 0;
-        self.for_each_group(row, |_, count| weight += u64::from(count));
-        weight
-    }
-}
-
-/// Returns the row group mapping of each scope's table, indexed by [`AttributeScope`].
-pub(crate) fn map_rows_to_groups(columns: &SpanColumns, ends: &[u32]) -> [RowGroupMapping; 5] {
-    let shared = |refs: &[u32], length: usize| {
-        let mut start = 0;
-        let group = |end: &u32| {
-            let mut counts = vec![0; length];
-            for row in &refs[start..*end as usize] {
-                counts[*row as usize] += 1;
-            }
-            start = *end as usize;
-            counts
+impl RowWeights {
+    /// Returns the weights of each scope's table, indexed by [`AttributeScope`].
+    pub(crate) fn by_scope(columns: &SpanColumns) -> [Self; 5] {
+        let shared = |references: &[u32], rows: usize| {
+            let mut counts = vec![0; rows];
+            references.iter().for_each(|row| counts[*row as usize] += 1);
+            Self(Some(counts))
         };
-        RowGroupMapping::Shared(ends.iter().map(group).collect())
-    };
-    let children = |spans: &[u32]| {
-        #[expect(
-            clippy::cast_possible_truncation,
-            reason = "child rows are u32 by construction"
-        )]
-        let end = |end: &u32| spans.partition_point(|span| span < end) as u32;
-        RowGroupMapping::Ends(ends.iter().map(end).collect())
-    };
-    [
-        RowGroupMapping::Ends(ends.to_vec()),
-        shared(&columns.resource, columns.resources.service.len()),
-        shared(&columns.scope, columns.scopes.name.len()),
-        children(&columns.events.span),
-        children(&columns.links.span),
-    ]
+        AttributeScope::ALL.map(|scope| match scope {
+            AttributeScope::Resource => shared(&columns.resource, columns.resources.service.len()),
+            AttributeScope::Instrumentation => shared(&columns.scope, columns.scopes.name.len()),
+            AttributeScope::Span | AttributeScope::Event | AttributeScope::Link => Self(None),
+        })
+    }
+
+    pub(crate) fn of(&self, row: u32) -> u32 {
+        self.0.as_ref().map_or(1, |counts| counts[row as usize])
+    }
 }
 
 pub(crate) fn encode(
     columns: &SpanColumns,
     catalogue: &ColumnDirectory,
-    rows: &[RowGroupMapping; 5],
+    rows: &[RowWeights; 5],
 ) -> Vec<u8> {
     let mut out = ByteWriter::default();
     for intrinsic in Intrinsic::ALL {
@@ -185,7 +137,7 @@ fn put_intrinsic(
     out: &mut ByteWriter,
     columns: &SpanColumns,
     intrinsic: Intrinsic,
-    [spans, _, scopes, events, _]: &[RowGroupMapping; 5],
+    [spans, _, scopes, events, _]: &[RowWeights; 5],
 ) {
     let (events_, scopes_) = (&columns.events, &columns.scopes);
     let dense = |codes: &[u32]| (0_u32..).zip(codes.to_vec());
@@ -194,8 +146,8 @@ fn put_intrinsic(
         Intrinsic::StatusMessage => {
             put_strings(out, &columns.messages, columns.status_message.iter(), spans);
         }
-        Intrinsic::Kind => put_u8_values(out, &columns.kind, spans),
-        Intrinsic::Status => put_u8_values(out, &columns.status, spans),
+        Intrinsic::Kind => put_u8_values(out, &columns.kind),
+        Intrinsic::Status => put_u8_values(out, &columns.status),
         Intrinsic::EventName => put_strings(out, &events_.names, dense(&events_.name), events),
         Intrinsic::ScopeName => put_strings(out, &scopes_.names, dense(&scopes_.name), scopes),
         Intrinsic::ScopeVersion => {
@@ -208,85 +160,59 @@ fn put_strings(
     out: &mut ByteWriter,
     dict: &Dict,
     values: impl Iterator<Item = (u32, u32)>,
-    rows: &RowGroupMapping,
+    rows: &RowWeights,
 ) {
-    let groups = rows.group_count();
-    let mut counts = vec![0_u32; dict.len() * groups];
-    for (row, code) in values {
-        rows.for_each_group(row, |group, count| {
-            counts[code as usize * groups + group] += count;
-        });
-    }
-    let used: Vec<(&[u8], &[u32])> = dict
-        .iter()
-        .zip(counts.chunks_exact(groups))
-        .filter(|(_, counts)| counts.iter().any(|count| *count > 0))
-        .collect();
+    let mut counts = vec![0_u32; dict.len()];
+    values.for_each(|(row, code)| counts[code as usize] += rows.of(row));
+    let used = Vec::from_iter(dict.iter().zip(counts).filter(|(_, count)| *count > 0));
     let bytes: usize = used.iter().map(|(value, _)| value.len()).sum();
     if used.len() > MAX_VALUES || bytes > MAX_BYTES {
         return out.put_byte(0);
     }
-    put_value_counts(out, &used, true);
+    put_value_counts(out, &used, ByteWriter::put_length_prefixed);
 }
 
-/// Writes the distinct values of a fixed-size type, in order of first occurrence, and their counts per row group.
+/// Writes the distinct values of a fixed-size type, in order of first occurrence, and their counts.
 fn put_numbers<T: Copy, const N: usize>(
     out: &mut ByteWriter,
     values: &SparseColumn<T>,
-    rows: &RowGroupMapping,
+    rows: &RowWeights,
     bytes: impl Fn(T) -> [u8; N],
 ) {
-    let groups = rows.group_count();
-    let mut dict = Dict::default();
-    let mut counts = Vec::new();
+    let (mut dict, mut counts) = (Dict::default(), Vec::new());
     for (row, value) in values.iter() {
         let code = dict.intern(&bytes(value)) as usize;
         if code == MAX_VALUES {
             return out.put_byte(0);
         }
-        counts.resize(counts.len().max((code + 1) * groups), 0_u32);
-        rows.for_each_group(row, |group, count| counts[code * groups + group] += count);
+        counts.resize(dict.len(), 0);
+        counts[code] += rows.of(row);
     }
-    let used: Vec<(&[u8], &[u32])> = dict.iter().zip(counts.chunks_exact(groups)).collect();
-    put_value_counts(out, &used, false);
+    let used = Vec::from_iter(dict.iter().zip(counts));
+    put_value_counts(out, &used, ByteWriter::put_raw);
 }
 
 /// Writes the distinct values of a `u8` span column as 64-bit integers, in the format of [`put_numbers`].
-fn put_u8_values(out: &mut ByteWriter, numbers: &[u8], spans: &RowGroupMapping) {
-    let groups = spans.group_count();
-    let mut seen = Vec::<u8>::new();
-    let mut counts = vec![0_u32; 256 * groups];
-    for (row, number) in (0..).zip(numbers) {
-        spans.for_each_group(row, |group, count| {
-            let counts = &mut counts[usize::from(*number) * groups..][..groups];
-            if counts.iter().all(|count| *count == 0) {
-                seen.push(*number);
-            }
-            counts[group] += count;
-        });
-    }
-    let values = seen.iter().map(|number| i64::from(*number).to_le_bytes());
-    let values: Vec<[u8; 8]> = values.collect();
-    let counts = seen
-        .iter()
-        .map(|number| &counts[usize::from(*number) * groups..][..groups]);
-    let used: Vec<(&[u8], &[u32])> = values.iter().map(<[u8; 8]>::as_slice).zip(counts).collect();
-    put_value_counts(out, &used, false);
+fn put_u8_values(out: &mut ByteWriter, numbers: &[u8]) {
+    let mut counts = [0_u32; 256];
+    numbers.iter().for_each(|it| counts[usize::from(*it)] += 1);
+    let counted = (0..).map(i64::to_le_bytes).zip(counts);
+    let used = Vec::from_iter(counted.filter(|(_, count)| *count > 0));
+    put_value_counts(out, &used, ByteWriter::put_raw);
 }
 
-fn put_value_counts(out: &mut ByteWriter, used: &[(&[u8], &[u32])], prefixed: bool) {
+fn put_value_counts(
+    out: &mut ByteWriter,
+    used: &[(impl AsRef<[u8]>, u32)],
+    put_value: fn(&mut ByteWriter, &[u8]),
+) {
     out.put_byte(1);
     out.put_usize(used.len());
     for (value, _) in used {
-        match prefixed {
-            true => out.put_length_prefixed(value),
-            false => out.put_raw(value),
-        }
+        put_value(out, value.as_ref());
     }
-    for (_, counts) in used {
-        for count in *counts {
-            out.put_varint(u64::from(*count));
-        }
+    for (_, count) in used {
+        out.put_varint(u64::from(*count));
     }
 }
 

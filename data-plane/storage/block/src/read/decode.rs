@@ -19,11 +19,11 @@ use super::fetch::{FetchedRanges, VerifiedPages};
 use super::projection::ColumnPages;
 use super::values::ColumnValues;
 use super::{NativeBlock, columns, times};
-use crate::Error;
 use crate::index::column_directory::{AttributeScope, ColumnEncoding};
 use crate::index::groups::PageInfo;
 use crate::layout::{ColumnAccessor, ColumnSource, LeafContent};
 use crate::pages::PageLocation;
+use crate::{Error, RowSelector};
 
 /// A nonzero stand-in for the parent ID, used when the projection has [`Column::IsRoot`] but the span IDs were not read.
 const PLACEHOLDER_PARENT: SpanId = SpanId([u8::MAX; 8]);
@@ -33,29 +33,15 @@ impl NativeBlock {
     /// The result always includes the `trace` column and the tables of traces, resources and scopes.
     ///
     /// # Errors
-    /// When bytes are missing or damaged, or `rows` begins or ends inside a trace.
+    /// When bytes are missing or damaged, or the ranges of `rows` do not ascend or cut a trace.
     pub fn decode(
         &self,
         group: usize,
         projection: &Projection,
-        rows: Option<Range<u32>>,
+        rows: &RowSelector,
         bytes: &FetchedRanges,
     ) -> Result<SpanColumns, Error> {
-        let rows = self.row_and_trace_ranges(group, rows)?.0;
-        self.decode_row_ranges(group, projection, std::slice::from_ref(&rows), bytes)
-    }
-
-    /// Decodes several ascending row ranges of a row group. `bytes` must include every needed page that overlaps them.
-    ///
-    /// # Errors
-    /// As [`decode`](Self::decode), and when the ranges do not ascend.
-    pub fn decode_row_ranges(
-        &self,
-        group: usize,
-        projection: &Projection,
-        row_ranges: &[Range<u32>],
-        bytes: &FetchedRanges,
-    ) -> Result<SpanColumns, Error> {
+        let row_ranges = &self.row_ranges(group, rows)?[..];
         let by_row = self.must_derive_parent_ids(projection);
         let projection = &*self.projection_with_dependencies(projection);
         let mut out = self.columns_from_index(group, projection, row_ranges)?;
@@ -118,7 +104,7 @@ impl NativeBlock {
         let (mut traces, mut ends_before) = (Vec::new(), SparseColumn::default());
         let (mut passed, mut taken) = (0, 0);
         for rows in row_ranges {
-            traces.push(self.row_and_trace_ranges(group, Some(rows.clone()))?.1);
+            traces.push(self.traces_in_rows(group, rows)?);
             let Range { start, end } = *rows;
             if start < std::mem::replace(&mut passed, end) {
                 return Err(Error::Rows { group, start, end });

@@ -9,40 +9,24 @@ use super::NativeBlock;
 use crate::index::column_directory::{AttributeKey, AttributeScope, ColumnDirectory, ValueStorage};
 use crate::index::groups::PageInfo;
 use crate::layout::LeafContent;
-use crate::{Error, pages};
+use crate::{Error, RowSelector, pages};
 
 impl NativeBlock {
     /// Returns the byte ranges of `data.parquet` that [`NativeBlock::decode`] needs, sorted and with adjacent ranges merged.
     ///
     /// # Errors
-    /// When the row group does not exist, or `rows` begins or ends inside a trace.
+    /// When the row group does not exist.
     pub fn byte_ranges(
         &self,
         group: usize,
         projection: &Projection,
-        rows: Option<Range<u32>>,
+        rows: &RowSelector,
     ) -> Result<Vec<Range<u64>>, Error> {
-        let (rows, _) = self.row_and_trace_ranges(group, rows)?;
-        self.byte_ranges_for_rows(group, projection, std::slice::from_ref(&rows))
-    }
-
-    /// Returns the byte ranges of `data.parquet` that [`NativeBlock::decode_row_ranges`] needs.
-    pub(crate) fn byte_ranges_for_rows(
-        &self,
-        group: usize,
-        projection: &Projection,
-        row_ranges: &[Range<u32>],
-    ) -> Result<Vec<Range<u64>>, Error> {
-        self.groups.get(group).ok_or(Error::NoGroup(group))?;
-        let leaves = self.required_leaves(
-            group,
-            &self.projection_with_dependencies(projection),
-            row_ranges,
-        )?;
+        let projection = self.projection_with_dependencies(projection);
+        let leaves = self.required_leaves(group, &projection, &self.row_ranges(group, rows)?)?;
         let pages = leaves.into_iter().flat_map(|(_, pages)| pages);
-        Ok(pages::coalesce_ranges(
-            pages.map(|(_, page)| page.bytes).collect(),
-        ))
+        let ranges = pages.map(|(_, page)| page.bytes).collect();
+        Ok(pages::coalesce_ranges(ranges, 0))
     }
 
     /// Whether the projection needs parent IDs that must be derived from parent rows. From version 2, the file omits derivable IDs.
@@ -117,16 +101,26 @@ impl NativeBlock {
         Ok(infos.zip(pages).filter(is_selected).collect())
     }
 
-    /// Validates `rows`, which defaults to the whole row group, and returns it with the range of trace numbers that it covers.
-    pub(super) fn row_and_trace_ranges(
+    /// Returns the ranges of a row group's rows that `rows` selects.
+    pub(super) fn row_ranges(
         &self,
         group: usize,
-        rows: Option<Range<u32>>,
-    ) -> Result<(Range<u32>, Range<u32>), Error> {
+        rows: &RowSelector,
+    ) -> Result<Vec<Range<u32>>, Error> {
         let known = self.groups.get(group).ok_or(Error::NoGroup(group))?;
-        let Some(rows) = rows else {
-            return Ok((0..known.rows, self.row_group_trace_range(group)));
-        };
+        Ok(match rows {
+            RowSelector::All => Vec::from_iter(std::iter::once(0..known.rows)),
+            RowSelector::Ranges(ranges) => ranges.clone(),
+        })
+    }
+
+    /// Returns the numbers of the traces in `rows`, which must begin and end at trace boundaries of an existing row group.
+    pub(super) fn traces_in_rows(
+        &self,
+        group: usize,
+        rows: &Range<u32>,
+    ) -> Result<Range<u32>, Error> {
+        let known = &self.groups[group];
         let base = self.group_starts[group].1;
         let boundary = |row: u32| {
             let row = row.checked_add(base)?;
@@ -134,9 +128,7 @@ impl NativeBlock {
             u32::try_from(at).ok()
         };
         match (boundary(rows.start), boundary(rows.end)) {
-            (Some(first), Some(last)) if first <= last && rows.end <= known.rows => {
-                Ok((rows, first..last))
-            }
+            (Some(first), Some(last)) if first <= last && rows.end <= known.rows => Ok(first..last),
             _ => Err(Error::Rows {
                 group,
                 start: rows.start,

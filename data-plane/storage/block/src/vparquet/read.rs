@@ -20,7 +20,7 @@ use takt_trace::{Projection, SpanColumns};
 use super::schema::{LeafId, VparquetSchema};
 use super::table::ShreddedTable;
 use crate::pages::{self, PageLocation};
-use crate::{BlockMeta, Error, FetchedRanges, TraceLocation};
+use crate::{BlockMeta, Error, FetchedRanges, RowSelector, TraceLocation};
 use projection::ColumnSelection;
 
 /// Number of traces that are converted from Parquet to span columns at a time.
@@ -133,7 +133,7 @@ impl VparquetFooter {
             }
         }
         ranges.push(tail);
-        Ok(pages::coalesce_ranges(ranges))
+        Ok(pages::coalesce_ranges(ranges, 0))
     }
 
     /// Opens the block by reading the page index and each trace's ID, start time and span count.
@@ -274,7 +274,7 @@ impl VparquetFooter {
         let pages = self.pages_for_rows(group, leaf, rows)?;
         let first = pages.iter().find(|page| !page.dictionary);
         let before = first.map_or(0, |page| rows.start - page.rows.start) as usize;
-        let ranges = pages::coalesce_ranges(pages.into_iter().map(|page| page.bytes).collect());
+        let ranges = pages::coalesce_ranges(pages.into_iter().map(|it| it.bytes).collect(), 0);
         let parts: Vec<Bytes> = ranges
             .iter()
             .map(|range| bytes.get(range))
@@ -370,18 +370,21 @@ impl VparquetBlock {
         &self,
         group: usize,
         projection: &Projection,
-        rows: Option<Range<u32>>,
+        rows: &RowSelector,
     ) -> Result<Vec<Range<u64>>, Error> {
         let leaves =
             ColumnSelection::from_projection(projection).required_leaves(&self.file.schema);
         let mut ranges = Vec::new();
-        for (group, _, rows) in self.file.row_groups(self.trace_range(group, rows)?) {
+        for (group, _, rows) in self
+            .file
+            .row_groups(self.trace_range(group, rows.covering_range())?)
+        {
             for leaf in &leaves {
                 let pages = self.file.pages_for_rows(group, *leaf, &rows)?;
                 ranges.extend(pages.into_iter().map(|page| page.bytes));
             }
         }
-        Ok(pages::coalesce_ranges(ranges))
+        Ok(pages::coalesce_ranges(ranges, 0))
     }
 
     /// Decodes a group into the form of newly ingested spans: not clustered, without parent rows. Unprojected fields are empty or zero.
@@ -389,7 +392,7 @@ impl VparquetBlock {
         &self,
         group: usize,
         projection: &Projection,
-        rows: Option<Range<u32>>,
+        rows: &RowSelector,
         bytes: &FetchedRanges,
     ) -> Result<SpanColumns, Error> {
         let (needs, schema) = (
@@ -398,18 +401,15 @@ impl VparquetBlock {
         );
         let (mut columns, mut decoder, mut request) =
             (SpanColumns::default(), Decoder::default(), Vec::new());
-        let whole = DecodeLimits {
-            max_attribute_bytes: 0,
-        };
         self.file.for_each_column_batch(
             &needs.required_leaves(schema),
-            self.trace_range(group, rows)?,
+            self.trace_range(group, rows.covering_range())?,
             bytes,
             |table, batch| {
                 request.clear();
                 otlp::put_traces(&mut request, (schema, table), &needs, &self.ids[batch]);
                 decoder
-                    .append(&mut columns, &request, &whole)
+                    .append(&mut columns, &request, &DecodeLimits::UNLIMITED)
                     .map(drop)
                     .map_err(Error::Spans)
             },

@@ -19,6 +19,7 @@ use takt_trace::SpanColumns;
 
 use super::schema::{EncodingAndCodec, LeafId, VparquetSchema};
 use super::{DedicatedColumnSpec, bloom};
+use crate::write::split_into_row_groups;
 use crate::{BlockMeta, BlockSpec, EncodedBlock, Error};
 
 /// Target size of a data page, similar to Tempo's. A lookup by trace ID reads one page of each column.
@@ -36,14 +37,7 @@ pub(crate) fn write(
     let ids = &columns.traces.id;
     let mut traces: Vec<u32> = (0..).take(ids.len()).collect();
     traces.sort_unstable_by_key(|trace| ids[*trace as usize].0);
-    let mut spans = 0;
-    let is_last = |trace: &u32| {
-        spans += columns.traces.spans[*trace as usize];
-        let is_full = spans >= group_spans;
-        spans *= u32::from(!is_full);
-        is_full
-    };
-    let groups: Vec<&[u32]> = traces.split_inclusive(is_last).collect();
+    let groups = split_into_row_groups(columns, &traces, group_spans);
     let data = encode(columns, &schema, &groups).map_err(Error::Encode)?;
     let lasts = groups.iter().filter_map(|group| group.last());
     let lasts: Vec<String> = lasts

@@ -1,4 +1,4 @@
-//! Converts span columns to an Arrow array for each leaf column, one row group at a time.
+//! Converts the span columns of a stripe to an Arrow array for each leaf column.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -17,13 +17,6 @@ use crate::Error;
 use crate::index::column_directory::{AttributeScope, AttributeType, ColumnEncoding};
 use crate::layout::{ColumnLayout, ColumnSource, FixedColumn, LeafColumn, LeafContent};
 
-/// Selects the table rows that become the elements of an array.
-enum SourceRows<'a> {
-    Range(Range<u32>),
-    /// One element for each row number in the slice. The `usize` is the number of rows in the referenced table.
-    Refs(&'a [u32], usize),
-}
-
 pub(crate) struct ArrayBuilder<'a> {
     pub(crate) columns: &'a SpanColumns,
     pub(crate) layout: &'a ColumnLayout,
@@ -34,11 +27,10 @@ pub(crate) struct ArrayBuilder<'a> {
 }
 
 impl ArrayBuilder<'_> {
-    /// Builds each top-level column for the `rows` of one row group and passes it to `write`, so only one is in memory at a time.
+    /// Builds each top-level column and passes it to `write`, so only one is in memory at a time.
     /// Returns the null mask of each leaf column.
     pub(crate) fn for_each_column(
         &self,
-        rows: &Range<u32>,
         mut write: impl FnMut(&Field, &OutputColumn<'_>) -> Result<(), Error>,
     ) -> Result<Vec<LeafNullMask>, Error> {
         let mut present = Vec::with_capacity(self.layout.leaves.len());
@@ -50,7 +42,7 @@ impl ArrayBuilder<'_> {
             let at = present.len();
             if self.codings[at] == ColumnEncoding::Dictionary
                 && leaves[0].parent_list().is_none()
-                && let Some(coded) = self.dictionary_codes(at, &leaves[0], rows)?
+                && let Some(coded) = self.dictionary_codes(at, &leaves[0])?
             {
                 let nulls = coded.codes.nulls().cloned();
                 write(field, &OutputColumn::Dictionary(coded))?;
@@ -61,9 +53,8 @@ impl ArrayBuilder<'_> {
                 continue;
             }
             let arrays = (at..).zip(leaves);
-            let arrays: Result<Vec<ArrayRef>, Error> = arrays
-                .map(|(at, leaf)| self.leaf_array(at, leaf, rows))
-                .collect();
+            let arrays: Result<Vec<ArrayRef>, Error> =
+                arrays.map(|(at, leaf)| self.leaf_array(at, leaf)).collect();
             let mut arrays = arrays?;
             let nulls: Vec<_> = arrays.iter().map(|array| array.nulls().cloned()).collect();
             let spans = match leaves[0].parent_list() {
@@ -74,7 +65,7 @@ impl ArrayBuilder<'_> {
             let (array, elements) = match spans {
                 None => (arrays.remove(0), None),
                 Some(spans) => {
-                    let list = Self::list_array(field, spans, rows, arrays)?;
+                    let list = self.list_array(field, spans, arrays)?;
                     let elements = list.offsets().clone();
                     (Arc::new(list) as ArrayRef, Some(elements))
                 }
@@ -89,9 +80,9 @@ impl ArrayBuilder<'_> {
     }
 
     fn list_array(
+        &self,
         field: &Field,
         spans: &[u32],
-        rows: &Range<u32>,
         children: Vec<ArrayRef>,
     ) -> Result<ListArray, Error> {
         let encode = |error| Error::Encode(ParquetError::from(error));
@@ -101,10 +92,8 @@ impl ArrayBuilder<'_> {
         let DataType::Struct(fields) = element.data_type() else {
             return Err(Error::Layout("a list column has no fields"));
         };
-        let mut lengths = vec![0_usize; (rows.end - rows.start) as usize];
-        for child in event_or_link_range(spans, rows) {
-            lengths[(spans[child as usize] - rows.start) as usize] += 1;
-        }
+        let mut lengths = vec![0_usize; self.columns.len()];
+        spans.iter().for_each(|span| lengths[*span as usize] += 1);
         let elements = StructArray::try_new(fields.clone(), children, None).map_err(encode)?;
         let list = ListArray::try_new(
             Arc::clone(element),
@@ -115,33 +104,26 @@ impl ArrayBuilder<'_> {
         list.map_err(encode)
     }
 
-    fn leaf_array(
-        &self,
-        at: usize,
-        leaf: &LeafColumn,
-        rows: &Range<u32>,
-    ) -> Result<ArrayRef, Error> {
-        if let Some(coded) = self.dictionary_codes(at, leaf, rows)? {
+    fn leaf_array(&self, at: usize, leaf: &LeafColumn) -> Result<ArrayRef, Error> {
+        if let Some(coded) = self.dictionary_codes(at, leaf)? {
             return coded.to_array(&leaf.name);
         }
         match leaf.content {
-            LeafContent::Fixed(scope, fixed) => self.fixed_column_array(scope, fixed, rows),
-            LeafContent::Attr(scope, key, kind) => self.attribute_array(scope, key, kind, rows),
+            LeafContent::Fixed(scope, fixed) => self.fixed_column_array(scope, fixed),
+            LeafContent::Attr(scope, key, kind) => self.attribute_array(scope, key, kind),
             LeafContent::Overflow(_) => {
                 Err(Error::Layout("a JSON column does not have a string type"))
             }
         }
     }
 
-    /// Returns the dictionary codes of a text column for `rows`, or `None` if the leaf is not a text column.
+    /// Returns the dictionary codes of a text column, or `None` if the leaf is not a text column.
     fn dictionary_codes(
         &self,
         at: usize,
         leaf: &LeafColumn,
-        rows: &Range<u32>,
     ) -> Result<Option<DictionaryColumn<'_>>, Error> {
         let columns = self.columns;
-        let range = |scope| self.scope_row_range(scope, rows);
         let all = |codes: &[u32], dict| DictionaryColumn::new((codes.to_vec(), None), dict);
         Ok(Some(match leaf.content {
             LeafContent::Overflow(scope) | LeafContent::Attr(scope, _, AttributeType::Other) => {
@@ -149,30 +131,21 @@ impl ArrayBuilder<'_> {
                 let texts = texts.ok_or(Error::Layout(
                     "the values of a JSON column were not encoded before writing",
                 ))?;
-                DictionaryColumn::new(
-                    to_dense(&texts.codes, &self.source_rows(scope, rows)),
-                    &texts.dict,
-                )
+                DictionaryColumn::new(self.to_dense(scope, &texts.codes), &texts.dict)
             }
             LeafContent::Attr(scope, key, AttributeType::String) => {
                 let column = &attr_table(columns, scope).columns[key];
-                let codes = to_dense(&column.string, &self.source_rows(scope, rows));
-                DictionaryColumn::new(codes, &column.strings)
+                DictionaryColumn::new(self.to_dense(scope, &column.string), &column.strings)
             }
             LeafContent::Fixed(scope, fixed) => match &fixed.source {
-                ColumnSource::Names(codes, dict) => {
-                    let rows = range(scope);
-                    let rows = rows.start as usize..rows.end as usize;
-                    all(&(codes.of)(columns)[rows], (dict.of)(columns))
-                }
+                ColumnSource::Names(codes, dict) => all((codes.of)(columns), (dict.of)(columns)),
                 ColumnSource::OfScope(codes, dict) => {
-                    let rows = rows.start as usize..rows.end as usize;
-                    let (scopes, codes) = (columns.scope[rows].iter(), (codes.of)(columns));
+                    let (scopes, codes) = (columns.scope.iter(), (codes.of)(columns));
                     let codes: Vec<u32> = scopes.map(|row| codes[*row as usize]).collect();
                     DictionaryColumn::new((codes, None), (dict.of)(columns))
                 }
                 ColumnSource::Texts(codes, dict) => {
-                    let codes = to_dense((codes.of)(columns), &SourceRows::Range(range(scope)));
+                    let codes = self.to_dense(scope, (codes.of)(columns));
                     DictionaryColumn::new(codes, (dict.of)(columns))
                 }
                 _ => return Ok(None),
@@ -181,9 +154,8 @@ impl ArrayBuilder<'_> {
         }))
     }
 
-    fn parent_id_array(&self, rows: Range<usize>) -> ArrayRef {
-        let ids = &self.columns.parent_id[rows.clone()];
-        let parents = &self.columns.parent[rows];
+    fn parent_id_array(&self) -> ArrayRef {
+        let (ids, parents) = (&self.columns.parent_id, &self.columns.parent);
         let is_stored = |row: usize| match parents[row] {
             NO_ROW => ids[row].0 != [0; 8],
             // Store the ID if `parent_row` does not give it, as for the server half of a span that shares its ID with the client.
@@ -194,31 +166,30 @@ impl ArrayBuilder<'_> {
         Arc::new(FixedSizeBinaryArray::new(8, bytes.into(), Some(nulls)))
     }
 
-    fn source_rows(&self, scope: AttributeScope, rows: &Range<u32>) -> SourceRows<'_> {
+    /// Expands a sparse column of `scope` to one value per span, event or link, plus a null mask for those without a value.
+    fn to_dense<T: Copy + Default>(
+        &self,
+        scope: AttributeScope,
+        sparse: &SparseColumn<T>,
+    ) -> (Vec<T>, Option<NullBuffer>) {
         let columns = self.columns;
-        let span = rows.start as usize..rows.end as usize;
-        match scope {
-            AttributeScope::Resource => {
-                SourceRows::Refs(&columns.resource[span], columns.resources.service.len())
-            }
-            AttributeScope::Instrumentation => {
-                SourceRows::Refs(&columns.scope[span], columns.scopes.name.len())
-            }
-            AttributeScope::Span | AttributeScope::Event | AttributeScope::Link => {
-                SourceRows::Range(self.scope_row_range(scope, rows))
-            }
+        let (references, length) = match scope {
+            AttributeScope::Span => return expand_rows(sparse, columns.len()),
+            AttributeScope::Event => return expand_rows(sparse, columns.events.span.len()),
+            AttributeScope::Link => return expand_rows(sparse, columns.links.span.len()),
+            AttributeScope::Resource => (&columns.resource, columns.resources.service.len()),
+            AttributeScope::Instrumentation => (&columns.scope, columns.scopes.name.len()),
+        };
+        let mut table = vec![None; length];
+        for (row, value) in sparse.iter() {
+            table[row as usize] = Some(value);
         }
-    }
-
-    /// Maps a range of span rows to the rows of those spans' events or links. For other scopes, returns the range unchanged.
-    fn scope_row_range(&self, scope: AttributeScope, rows: &Range<u32>) -> Range<u32> {
-        match scope {
-            AttributeScope::Event => event_or_link_range(&self.columns.events.span, rows),
-            AttributeScope::Link => event_or_link_range(&self.columns.links.span, rows),
-            AttributeScope::Span | AttributeScope::Resource | AttributeScope::Instrumentation => {
-                rows.clone()
-            }
-        }
+        let values = || references.iter().map(|row| table[*row as usize]);
+        let nulls = values().map(|value| value.is_some()).collect();
+        (
+            values().map(Option::unwrap_or_default).collect(),
+            Some(nulls),
+        )
     }
 
     fn attribute_array(
@@ -226,21 +197,19 @@ impl ArrayBuilder<'_> {
         scope: AttributeScope,
         key: usize,
         kind: AttributeType,
-        rows: &Range<u32>,
     ) -> Result<ArrayRef, Error> {
         let column = &attr_table(self.columns, scope).columns[key];
-        let take = self.source_rows(scope, rows);
         Ok(match kind {
             AttributeType::Int => {
-                let (values, nulls) = to_dense(&column.int, &take);
+                let (values, nulls) = self.to_dense(scope, &column.int);
                 Arc::new(Int64Array::new(values.into(), nulls))
             }
             AttributeType::Float => {
-                let (values, nulls) = to_dense(&column.float, &take);
+                let (values, nulls) = self.to_dense(scope, &column.float);
                 Arc::new(Float64Array::new(values.into(), nulls))
             }
             AttributeType::Bool => {
-                let (values, nulls) = to_dense(&column.bool, &take);
+                let (values, nulls) = self.to_dense(scope, &column.bool);
                 Arc::new(BooleanArray::new(values.into(), nulls))
             }
             AttributeType::String | AttributeType::Other => {
@@ -253,31 +222,24 @@ impl ArrayBuilder<'_> {
         &self,
         scope: AttributeScope,
         fixed: &FixedColumn,
-        rows: &Range<u32>,
     ) -> Result<ArrayRef, Error> {
         let columns = self.columns;
-        let range = self.scope_row_range(scope, rows);
-        let at = range.start as usize..range.end as usize;
-        let take = SourceRows::Range(range);
         Ok(match &fixed.source {
             ColumnSource::OfTrace => {
-                let traces = columns.trace[at].iter();
+                let traces = columns.trace.iter();
                 id_array(traces.map(|trace| columns.traces.id[*trace as usize].0))
             }
-            ColumnSource::TraceIds(ids) => id_array((ids.of)(columns)[at].iter().map(|id| id.0)),
-            ColumnSource::SpanIds(ids) => id_array((ids.of)(columns)[at].iter().map(|id| id.0)),
-            ColumnSource::ParentIds => self.parent_id_array(at),
-            ColumnSource::ParentRows => parent_row_array(columns, rows),
-            ColumnSource::U8(values) => {
-                Arc::new(UInt8Array::from((values.of)(columns)[at].to_vec()))
+            ColumnSource::TraceIds(ids) => id_array((ids.of)(columns).iter().map(|id| id.0)),
+            ColumnSource::SpanIds(ids) => id_array((ids.of)(columns).iter().map(|id| id.0)),
+            ColumnSource::ParentIds => self.parent_id_array(),
+            ColumnSource::ParentRows => parent_row_array(columns),
+            ColumnSource::U8(values) => Arc::new(UInt8Array::from((values.of)(columns).to_vec())),
+            ColumnSource::U64(values) => Arc::new(UInt64Array::from((values.of)(columns).to_vec())),
+            ColumnSource::Rows(rows, _) => Arc::new(UInt32Array::from((rows.of)(columns).to_vec())),
+            ColumnSource::Numbers(values) => {
+                let (values, nulls) = self.to_dense(scope, (values.of)(columns));
+                Arc::new(UInt32Array::new(values.into(), nulls))
             }
-            ColumnSource::U64(values) => {
-                Arc::new(UInt64Array::from((values.of)(columns)[at].to_vec()))
-            }
-            ColumnSource::Rows(rows, _) => {
-                Arc::new(UInt32Array::from((rows.of)(columns)[at].to_vec()))
-            }
-            ColumnSource::Numbers(values) => u32_array((values.of)(columns), &take),
             ColumnSource::Names(..) | ColumnSource::OfScope(..) | ColumnSource::Texts(..) => {
                 return Err(Error::Layout("a string column has a non-string type"));
             }
@@ -320,34 +282,18 @@ pub(crate) fn attr_table(columns: &SpanColumns, scope: AttributeScope) -> &takt_
     }
 }
 
-#[expect(
-    clippy::cast_possible_truncation,
-    reason = "child rows are u32 by construction"
-)]
-fn event_or_link_range(spans: &[u32], rows: &Range<u32>) -> Range<u32> {
-    let point = |row| spans.partition_point(|span| *span < row) as u32;
-    point(rows.start)..point(rows.end)
-}
-
 fn id_array<const N: usize>(ids: impl Iterator<Item = [u8; N]>) -> ArrayRef {
     let bytes = Vec::from_iter(ids).into_flattened();
-    Arc::new(FixedSizeBinaryArray::new(
-        id_length::<N>(),
-        bytes.into(),
-        None,
-    ))
-}
-
-fn id_length<const N: usize>() -> i32 {
-    i32::try_from(N).expect("ids are short")
+    let length = i32::try_from(N).expect("ids are short");
+    Arc::new(FixedSizeBinaryArray::new(length, bytes.into(), None))
 }
 
 /// Builds the `parent_row` column: the position of each span's parent within its trace, or null if the parent is not in the block.
-fn parent_row_array(columns: &SpanColumns, rows: &Range<u32>) -> ArrayRef {
-    let mut first = rows.start;
-    let parents = rows.clone().map(|row| {
+fn parent_row_array(columns: &SpanColumns) -> ArrayRef {
+    let mut first = 0;
+    let parents = (0_u32..).take(columns.len()).map(|row| {
         let at = row as usize;
-        if row > rows.start && columns.trace[at] != columns.trace[at - 1] {
+        if row > 0 && columns.trace[at] != columns.trace[at - 1] {
             first = row;
         }
         match columns.parent[at] {
@@ -356,11 +302,6 @@ fn parent_row_array(columns: &SpanColumns, rows: &Range<u32>) -> ArrayRef {
         }
     });
     Arc::new(parents.collect::<UInt32Array>())
-}
-
-fn u32_array(sparse: &SparseColumn<u32>, take: &SourceRows<'_>) -> ArrayRef {
-    let (values, nulls) = to_dense(sparse, take);
-    Arc::new(UInt32Array::new(values.into(), nulls))
 }
 
 /// A dictionary-encoded text column, with one nullable code per row.
@@ -402,48 +343,19 @@ pub(crate) enum OutputColumn<'a> {
     Array(ArrayRef),
 }
 
-/// Expands the selected rows of a sparse column to one value per row, plus a null mask for the rows without a value.
-fn to_dense<T: Copy + Default>(
+fn expand_rows<T: Copy + Default>(
     sparse: &SparseColumn<T>,
-    take: &SourceRows<'_>,
+    length: usize,
 ) -> (Vec<T>, Option<NullBuffer>) {
-    match take {
-        SourceRows::Range(rows) => range_to_dense(sparse, rows),
-        SourceRows::Refs(refs, length) => {
-            let mut table = vec![None; *length];
-            for (row, value) in sparse.iter() {
-                table[row as usize] = Some(value);
-            }
-            let values = refs
-                .iter()
-                .map(|row| table[*row as usize].unwrap_or_default())
-                .collect();
-            let nulls = refs
-                .iter()
-                .map(|row| table[*row as usize].is_some())
-                .collect();
-            (values, Some(nulls))
-        }
-    }
-}
-
-fn range_to_dense<T: Copy + Default>(
-    sparse: &SparseColumn<T>,
-    rows: &Range<u32>,
-) -> (Vec<T>, Option<NullBuffer>) {
-    let point = |row| sparse.rows.partition_point(|at| *at < row);
-    let (from, to) = (point(rows.start), point(rows.end));
-    let length = (rows.end - rows.start) as usize;
-    if to - from == length {
-        return (sparse.values[from..to].to_vec(), None);
+    if sparse.len() == length {
+        return (sparse.values.clone(), None);
     }
     let mut values = vec![T::default(); length];
     let mut present = BooleanBufferBuilder::new(length);
     present.append_n(length, false);
-    for at in from..to {
-        let position = (sparse.rows[at] - rows.start) as usize;
-        values[position] = sparse.values[at];
-        present.set_bit(position, true);
+    for (row, value) in sparse.iter() {
+        values[row as usize] = value;
+        present.set_bit(row as usize, true);
     }
     (values, Some(NullBuffer::new(present.finish())))
 }

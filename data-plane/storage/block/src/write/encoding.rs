@@ -115,10 +115,6 @@ pub(crate) fn writer_properties(
     // the levels uncompressed, which costs one bit per span in each sparse column.
     let mut builder = WriterProperties::builder()
         .set_writer_version(WriterVersion::PARQUET_1_0)
-        .set_created_by(format!(
-            "takt block version {}",
-            crate::meta::UNSTRIPED_VERSION
-        ))
         .set_max_row_group_row_count(None)
         .set_data_page_row_count_limit(PAGE_ROWS)
         .set_dictionary_page_size_limit(DICTIONARY_LIMIT)

@@ -10,7 +10,7 @@ use crate::index::column_directory::{
     AttributeKey, AttributeScope, AttributeType, AttributeTypeUsage, ValueStorage, count_types,
     demote_rare_keys,
 };
-use crate::index::values;
+use crate::index::values::RowWeights;
 
 /// Maximum number of keys that are counted in each scope. Further keys go to the overflow column.
 const MAX_KEYS: usize = 50_000;
@@ -41,15 +41,15 @@ impl AttributeKeyCounts {
 
     pub fn add_spans(&mut self, columns: &SpanColumns) {
         self.spans += columns.len() as u64;
-        let rows = super::single_row_group_mappings(columns);
-        let catalogue = super::build_column_directory(columns, &rows);
-        for (scope, rows) in AttributeScope::ALL.into_iter().zip(&rows) {
+        let weights = RowWeights::by_scope(columns);
+        for (scope, weights) in AttributeScope::ALL.into_iter().zip(&weights) {
             let table = super::attr_table(columns, scope);
-            self.add(scope, catalogue.scope_keys(scope), |key, typed| {
-                let column = &table.columns[key];
-                typed
-                    .kind
-                    .total_value_bytes(column, |row| rows.occurrence_count(row))
+            let keys = Vec::from_iter(table.iter().map(|(name, column)| AttributeKey {
+                name: name.to_owned(),
+                types: count_types(column, weights),
+            }));
+            self.add(scope, &keys, |key, typed| {
+                typed.kind.total_value_bytes(&table.columns[key], weights)
             });
         }
     }
@@ -117,7 +117,7 @@ impl AttributeKeyCounts {
 pub(super) fn reorder_keys_to_schema(
     table: &mut AttrTable,
     schema: &[AttributeKey],
-    rows: &values::RowGroupMapping,
+    weights: &RowWeights,
 ) -> Vec<AttributeKey> {
     let AttrTable { keys, columns } = std::mem::take(table);
     for key in schema {
@@ -127,7 +127,7 @@ pub(super) fn reorder_keys_to_schema(
         *table.column_mut(keys.text(code)) = column;
     }
     let key = |(at, (name, column)): (usize, (&str, &KeyColumn))| {
-        let mut rare = count_types(column, &|row| rows.occurrence_count(row));
+        let mut rare = count_types(column, weights);
         let mut types = schema.get(at).map_or_else(Vec::new, |it| it.types.clone());
         for typed in &mut types {
             let found = rare.iter().position(|it| it.kind == typed.kind);

@@ -14,14 +14,12 @@ use takt_model::TimeRange;
 use takt_trace::{SpanColumns, reorder};
 
 use super::schema::{AttributeKeyCounts, reorder_keys_to_schema};
-use super::{
-    EncodedBlock, STRAY_AGE, encode_native_block, offset_to_usize, single_row_group_mappings,
-    split_row_groups,
-};
+use super::{EncodedBlock, STRAY_AGE, encode_row_group, offset_to_usize};
 use crate::extent::{compress, to_compressed_json};
 use crate::index::column_directory::{AttributeKey, AttributeScope, ColumnDirectory};
-use crate::meta::STRIPED_VERSION;
-use crate::stripe::StoredTraceFilter;
+use crate::index::values::RowWeights;
+use crate::meta::VERSION;
+use crate::stripe::{OnlyStripe, StoredTraceFilter};
 use crate::{
     BlockMeta, BlockSpec, Error, Extent, NativeMeta, StripeLocation, covering_range, pages,
 };
@@ -94,14 +92,15 @@ impl StripedBlockWriter {
             data,
             index,
             ..
-        } = self.encode(columns, arrived)?;
+        } = self.encode_stripe(columns, arrived)?;
         let base = self.copy_row_group(&data)?;
         let filter = StoredTraceFilter {
             filter: meta.takt.filter.take(),
             decisions: meta.takt.decisions.take(),
+            hints: meta.takt.split_hints.take(),
         };
         let mut out = Vec::new();
-        (meta.takt.is_filter_omitted, meta.takt.split_hints) = (true, None);
+        meta.takt.is_filter_omitted = true;
         meta.takt.stripe = Some(Box::new(StripeLocation {
             number: u32::try_from(self.stripes.len())
                 .map_err(|_| Error::TooLarge("the block has too many stripes"))?,
@@ -144,7 +143,23 @@ impl StripedBlockWriter {
         Ok((appended, meta))
     }
 
-    fn encode(
+    /// Returns the position and sizes of the block's stripe, if it has exactly one.
+    pub(super) fn only_stripe(&self) -> Option<Box<OnlyStripe>> {
+        let [meta] = &self.stripes[..] else {
+            return None;
+        };
+        Some(Box::new(OnlyStripe {
+            location: meta.takt.stripe.as_deref()?.clone(),
+            size: meta.size,
+            tail_size: meta.takt.tail_size,
+        }))
+    }
+
+    /// Encodes a stripe as a standalone Parquet file with its index, without adding it to the block.
+    ///
+    /// # Errors
+    /// When there are no spans, or they exceed a limit of the format.
+    pub fn encode_stripe(
         &self,
         columns: &SpanColumns,
         arrived: Option<TimeRange>,
@@ -153,10 +168,7 @@ impl StripedBlockWriter {
             return Err(Error::Empty);
         }
         let mut columns = reorder::cluster_by_trace(columns);
-        let (rows, mut catalogue) = (
-            single_row_group_mappings(&columns),
-            ColumnDirectory::default(),
-        );
+        let (weights, mut catalogue) = (RowWeights::by_scope(&columns), ColumnDirectory::default());
         let tables = [
             &mut columns.attrs,
             &mut columns.resources.attrs,
@@ -165,22 +177,14 @@ impl StripedBlockWriter {
             &mut columns.links.attrs,
         ];
         for (at, table) in tables.into_iter().enumerate() {
-            catalogue.keys[at] = reorder_keys_to_schema(table, &self.schema[at], &rows[at]);
+            catalogue.keys[at] = reorder_keys_to_schema(table, &self.schema[at], &weights[at]);
         }
         let spec = BlockSpec {
             arrived,
             compaction_level: self.spec.compaction_level,
             ..BlockSpec::new(self.spec.block, self.spec.tenant.clone())
         };
-        let group_ranges = split_row_groups(&columns, u32::MAX);
-        encode_native_block(
-            &columns,
-            catalogue,
-            &rows,
-            &group_ranges,
-            &spec,
-            STRIPED_VERSION,
-        )
+        encode_row_group(&columns, catalogue, &weights, &spec)
     }
 
     /// Appends the only row group of the Parquet file `data` to the block's file, and returns how far its offsets shifted.
@@ -233,12 +237,13 @@ impl StripedBlockWriter {
             groups: stripes.iter().map(|it| it.groups).sum(),
             footer_size: super::footer_size(footer),
             takt: NativeMeta {
-                version: STRIPED_VERSION,
+                version: VERSION,
                 spans: stripes.iter().map(|it| it.takt.spans).sum(),
                 memory: stripes.iter().map(|it| it.takt.memory).sum(),
                 index_size: self.index_size,
                 tail_size: head.length,
                 crc: Some(self.data_crc.finalize()),
+                journal: self.spec.journal,
                 arrived: self.spec.arrived,
                 starts: covering_range(stripes.iter().filter_map(|it| it.takt.starts)),
                 future_starts: covering_range(
@@ -278,7 +283,7 @@ fn create_file_writer(
     first: &ParquetMetaData,
 ) -> Result<SerializedFileWriter<Vec<u8>>, ParquetError> {
     let properties = WriterProperties::builder()
-        .set_created_by(format!("takt block version {STRIPED_VERSION}"))
+        .set_created_by(format!("takt block version {VERSION}"))
         .build();
     let schema = first.file_metadata().schema_descr().root_schema_ptr();
     SerializedFileWriter::new(Vec::new(), schema, Arc::new(properties))

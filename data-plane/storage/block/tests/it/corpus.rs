@@ -5,10 +5,10 @@ use std::path::Path;
 
 use bytes::Bytes;
 use parquet::file::metadata::ParquetMetaDataReader;
-use takt_block::{BlockMeta, BlockSpec, EncodedBlock, write};
-use takt_trace::Projection;
+use takt_block::{BlockMeta, EncodedBlock};
+use takt_trace::{Projection, SpanColumns};
 
-use crate::spans::{flat, opened, read, read_stripes, shop, shop_stripes, spec, write_striped};
+use crate::spans::{flat, opened, read, read_stripes, shop, shop_stripes, write_striped};
 
 /// What stands in the corpus of each version.
 const TRACES: u8 = 30;
@@ -39,25 +39,24 @@ fn every_version_is_read() {
         let opened = opened(&block);
         let spans = read(&opened, &block, &Projection::All);
         assert_eq!(flat(&spans), flat(&shop(TRACES)));
-        assert_eq!(opened.trace_count(), usize::from(TRACES));
+        assert_eq!(opened.trace_ids().len(), usize::from(TRACES));
         assert_eq!(opened.trace_summary(0).unwrap().root_service, "web");
     }
 }
 
-#[test]
-fn the_writer_still_makes_what_the_corpus_holds() {
-    for (compaction_level, stored) in [(0, stored!("2")), (1, stored!("2"))] {
-        let spec = BlockSpec {
-            compaction_level,
-            ..spec()
-        };
-        let block = write(&shop(TRACES), &spec).unwrap();
-        assert_eq!(columns(&block), columns(&stored));
-        assert_eq!(
-            flat(&read(&opened(&block), &block, &Projection::All)),
-            flat(&read(&opened(&stored), &stored, &Projection::All))
-        );
+/// Returns a block of version 2 with seven row groups, which has the spans of [`shop_with_reversed_spans`].
+pub(crate) fn with_row_groups() -> EncodedBlock {
+    stored!("2-row-groups")
+}
+
+/// Returns 25 traces, with two spans that end before they start.
+pub(crate) fn shop_with_reversed_spans() -> SpanColumns {
+    let mut spans = shop(25);
+    for row in [3, 40] {
+        spans.duration[row as usize] = 0;
+        spans.ends_before.push(row, 5);
     }
+    spans
 }
 
 /// Returns the striped block of the corpus. If `TAKT_RECORD_CORPUS` is set and the block is missing, `written` is stored first.

@@ -6,16 +6,16 @@ use std::sync::LazyLock;
 use bytes::Bytes;
 use proptest::prelude::*;
 use takt_block::{
-    AttributeScope, BlockMeta, EncodedBlock, Error, FetchedRanges, NativeBlock, write,
+    AttributeScope, BlockMeta, EncodedBlock, Error, FetchedRanges, NativeBlock, RowSelector,
 };
 use takt_trace::Projection;
 
 use crate::spans;
 use crate::spans::{
-    flat, footer, opened, read, read_stripes, shop, shop_stripes, spec, write_striped,
+    flat, footer, opened, read, read_stripes, shop, shop_stripes, stripe, write_striped,
 };
 
-static BLOCK: LazyLock<EncodedBlock> = LazyLock::new(|| write(&shop(20), &spec()).unwrap());
+static BLOCK: LazyLock<EncodedBlock> = LazyLock::new(|| stripe(&shop(20)));
 
 /// Everything a reader can ask.
 fn everything(block: &EncodedBlock, footer: &Bytes) -> Result<usize, Error> {
@@ -23,7 +23,9 @@ fn everything(block: &EncodedBlock, footer: &Bytes) -> Result<usize, Error> {
     let whole = FetchedRanges::from_whole_file(block.data.clone());
     let mut spans = 0;
     for group in 0..opened.group_count() {
-        spans += opened.decode(group, &Projection::All, None, &whole)?.len();
+        spans += opened
+            .decode(group, &Projection::All, &RowSelector::All, &whole)?
+            .len();
     }
     for scope in AttributeScope::ALL {
         for key in opened.keys(scope) {
@@ -89,7 +91,7 @@ fn forged(at: usize, bits: u8) -> EncodedBlock {
     const TAIL_CRC: usize = 8 + 4 + 16 + 8 + 8;
     let mut block = BLOCK.clone();
     let mut data = block.data.to_vec();
-    let tail = usize::try_from(NativeBlock::footer_range(&block.meta).start).unwrap();
+    let tail = usize::try_from(block.meta.parquet_metadata_range().start).unwrap();
     data[tail + at] ^= bits;
     let mut index = block.index.to_vec();
     index[TAIL_CRC..TAIL_CRC + 4].copy_from_slice(&crc32fast::hash(&data[tail..]).to_le_bytes());
@@ -127,12 +129,17 @@ fn a_damaged_page_is_named() {
     let mut block = BLOCK.clone();
     let opened = opened(&block);
     let projection = Projection::only([takt_trace::Column::Name]);
-    let range = opened.byte_ranges(0, &projection, None).unwrap().remove(0);
+    let range = opened
+        .byte_ranges(0, &projection, &RowSelector::All)
+        .unwrap()
+        .remove(0);
     let mut bytes = block.data.to_vec();
     bytes[usize::try_from(range.start).unwrap() + 30] ^= 1;
     block.data = bytes.into();
     let whole = FetchedRanges::from_whole_file(block.data);
-    let error = opened.decode(0, &projection, None, &whole).unwrap_err();
+    let error = opened
+        .decode(0, &projection, &RowSelector::All, &whole)
+        .unwrap_err();
     let place = format!(
         "the data is damaged at byte {}, in column `name` of row group 0: the checksum of a page does not match",
         range.start
@@ -143,7 +150,12 @@ fn a_damaged_page_is_named() {
 #[test]
 fn bytes_that_were_not_fetched_are_asked_for() {
     let opened = opened(&BLOCK);
-    let error = opened.decode(0, &Projection::All, None, &FetchedRanges::default());
+    let error = opened.decode(
+        0,
+        &Projection::All,
+        &RowSelector::All,
+        &FetchedRanges::default(),
+    );
     let error = error.unwrap_err();
     assert!(matches!(error, Error::NotFetched { .. }), "{error}");
 }
@@ -211,7 +223,7 @@ fn a_damaged_page_of_a_later_stripe_is_an_error() {
     let projection = Projection::only([takt_trace::Column::Name]);
     let range = last
         .opened
-        .byte_ranges(0, &projection, None)
+        .byte_ranges(0, &projection, &RowSelector::All)
         .unwrap()
         .remove(0);
     let base = last.meta.takt.stripe.unwrap().base;

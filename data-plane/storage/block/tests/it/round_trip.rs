@@ -8,12 +8,12 @@ use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use proptest::prelude::*;
 use prost::Message as _;
 use takt_block::{
-    AttributeScope, BlockSpec, Error, FetchedRanges, Intrinsic, NativeBlock, write,
-    write_with_group_size,
+    AttributeScope, Error, FetchedRanges, Intrinsic, RowSelector, write, write_with_group_size,
 };
 use takt_trace::{Column, NO_ROW, Projection, SpanColumns, Value};
 
-use crate::spans::{decoded, flat, opened, read, request, said, shop, spec};
+use crate::corpus::{shop_with_reversed_spans, with_row_groups};
+use crate::spans::{decoded, flat, opened, read, read_stripes, request, said, shop, spec, stripe};
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
@@ -22,7 +22,7 @@ proptest! {
     fn every_field_of_every_span_comes_back(requests in prop::collection::vec(request(), 1..4)) {
         let columns = decoded(&requests);
         prop_assume!(!columns.is_empty());
-        let block = write(&columns, &spec()).unwrap();
+        let block = stripe(&columns);
         let opened = opened(&block);
         prop_assert_eq!(flat(&read(&opened, &block, &Projection::All)), flat(&columns));
     }
@@ -31,7 +31,7 @@ proptest! {
     fn a_stored_request_reads_as_the_request_that_was_sent(request in request()) {
         let columns = decoded(std::slice::from_ref(&request));
         prop_assume!(!columns.is_empty());
-        let block = write(&columns, &spec()).unwrap();
+        let block = stripe(&columns);
         let back = read(&opened(&block), &block, &Projection::All);
         let rows: Vec<u32> = (0_u32..).zip(&back.trace).map(|(row, _)| row).collect();
         let proto = takt_trace::encode::encode_trace_proto(&back, &rows);
@@ -43,17 +43,17 @@ proptest! {
     fn a_trace_read_by_its_rows_alone_is_the_same_trace(requests in prop::collection::vec(request(), 1..4)) {
         let columns = decoded(&requests);
         prop_assume!(!columns.is_empty());
-        let block = write(&columns, &spec()).unwrap();
+        let block = stripe(&columns);
         let opened = opened(&block);
         for (at, id) in (0_u32..).zip(&columns.traces.id) {
             let found = opened.find(*id).unwrap();
-            let rows = Some(found.rows.clone());
-            let ranges = opened.byte_ranges(found.group, &Projection::All, rows.clone()).unwrap();
+            let rows = RowSelector::Ranges(vec![found.rows.clone()]);
+            let ranges = opened.byte_ranges(found.group, &Projection::All, &rows).unwrap();
             let slices = ranges.iter().map(|range| {
                 block.data.slice(usize::try_from(range.start).unwrap()..usize::try_from(range.end).unwrap())
             });
             let fetched = FetchedRanges::new(&ranges, slices);
-            let alone = opened.decode(found.group, &Projection::All, rows, &fetched).unwrap();
+            let alone = opened.decode(found.group, &Projection::All, &rows, &fetched).unwrap();
             let expected: Vec<_> = flat(&columns).into_iter().filter(|span| span.trace == id.0).collect();
             prop_assert_eq!(flat(&alone), expected);
             prop_assert_eq!(alone.traces.id.as_slice(), &[*id]);
@@ -73,7 +73,7 @@ proptest! {
     fn parents_point_to_the_row_that_bears_their_id(requests in prop::collection::vec(request(), 1..4)) {
         let columns = decoded(&requests);
         prop_assume!(!columns.is_empty());
-        let block = write(&columns, &spec()).unwrap();
+        let block = stripe(&columns);
         let back = read(&opened(&block), &block, &Projection::All);
         prop_assert!(back.clustered);
         for (row, parent) in back.parent.iter().enumerate() {
@@ -88,7 +88,7 @@ proptest! {
 }
 
 fn some_are_as_in_all(columns: &SpanColumns, is_picked: impl Fn(u32) -> bool) {
-    let block = write(columns, &spec()).unwrap();
+    let block = stripe(columns);
     let (opened, bytes) = (
         opened(&block),
         FetchedRanges::from_whole_file(block.data.clone()),
@@ -99,9 +99,16 @@ fn some_are_as_in_all(columns: &SpanColumns, is_picked: impl Fn(u32) -> bool) {
         .collect();
     let each: Vec<_> = traces.iter().map(|it| opened.locate(*it).rows).collect();
     let some = opened
-        .decode_row_ranges(0, &Projection::All, &each, &bytes)
+        .decode(
+            0,
+            &Projection::All,
+            &RowSelector::Ranges(each.clone()),
+            &bytes,
+        )
         .unwrap();
-    let all = opened.decode(0, &Projection::All, None, &bytes).unwrap();
+    let all = opened
+        .decode(0, &Projection::All, &RowSelector::All, &bytes)
+        .unwrap();
     assert_eq!(
         flat(&some),
         flat(&takt_trace::reorder::select_traces(&all, &traces))
@@ -116,10 +123,10 @@ fn some_are_as_in_all(columns: &SpanColumns, is_picked: impl Fn(u32) -> bool) {
         assert!(ids.contains(&some.span_id[*parent as usize]));
     }
     if let [first, .., last] = &each[..] {
-        let backwards = [last.clone(), first.clone()];
+        let backwards = RowSelector::Ranges(vec![last.clone(), first.clone()]);
         assert!(
             opened
-                .decode_row_ranges(0, &Projection::All, &backwards, &bytes)
+                .decode(0, &Projection::All, &backwards, &bytes)
                 .is_err()
         );
     }
@@ -141,17 +148,16 @@ fn pages_between_the_traces_that_are_read_are_passed_over() {
 
 #[test]
 fn row_groups_end_with_a_trace_and_are_read_one_by_one() {
-    let columns = shop(25);
-    let block = write_with_group_size(&columns, &spec(), 7).unwrap();
+    let (columns, block) = (shop_with_reversed_spans(), with_row_groups());
     let opened = opened(&block);
     assert_eq!(opened.group_count(), 7);
     let whole = FetchedRanges::from_whole_file(block.data.clone());
     let mut all = Vec::new();
     for group in 0..opened.group_count() {
         let spans = opened
-            .decode(group, &Projection::All, None, &whole)
+            .decode(group, &Projection::All, &RowSelector::All, &whole)
             .unwrap();
-        assert_eq!(spans.len(), opened.group_row_count(group) as usize);
+        assert_eq!(spans.len(), opened.group_span_count(group) as usize);
         let times = opened.group_time_range(group);
         assert_eq!(times.start.0, *spans.start.iter().min().unwrap());
         let traces = opened.row_group_trace_range(group);
@@ -170,23 +176,23 @@ fn row_groups_end_with_a_trace_and_are_read_one_by_one() {
 
 #[test]
 fn a_span_that_ends_before_it_starts_lasts_no_time_and_keeps_its_end() {
-    let mut now = shop(25);
-    let mut early = now.clone();
+    let mut early = shop(25);
     for row in [3, 40] {
-        now.duration[row as usize] = 0;
-        now.ends_before.push(row, 5);
-        // As blocks had it that know nothing of `ends_before`.
-        early.duration[row as usize] = 5_u64.wrapping_neg();
+        // Early blocks store a negative duration instead of `ends_before`.
+        early.duration[row] = 5_u64.wrapping_neg();
     }
-    for columns in [&now, &early] {
-        let block = write_with_group_size(columns, &spec(), 7).unwrap();
+    for block in [
+        stripe(&shop_with_reversed_spans()),
+        stripe(&early),
+        with_row_groups(),
+    ] {
         let (opened, whole) = (
             opened(&block),
             FetchedRanges::from_whole_file(block.data.clone()),
         );
         let mut reversed = 0;
         for group in 0..opened.group_count() {
-            let back = opened.decode(group, &Projection::All, None, &whole);
+            let back = opened.decode(group, &Projection::All, &RowSelector::All, &whole);
             let back = back.unwrap();
             assert!(back.duration.iter().all(|nanos| *nanos < 1 << 62));
             for (row, before) in back.ends_before.iter() {
@@ -201,7 +207,7 @@ fn a_span_that_ends_before_it_starts_lasts_no_time_and_keeps_its_end() {
 
 #[test]
 fn a_row_group_without_the_value_is_known_to_be_without() {
-    let block = write_with_group_size(&shop(25), &spec(), 7).unwrap();
+    let block = with_row_groups();
     let opened = opened(&block);
     let counted = opened
         .distinct_values(AttributeScope::Span, "items")
@@ -219,7 +225,7 @@ fn a_row_group_without_the_value_is_known_to_be_without() {
 #[test]
 fn only_what_was_named_is_filled() {
     let columns = shop(40);
-    let block = write(&columns, &spec()).unwrap();
+    let block = stripe(&columns);
     let opened = opened(&block);
     let projection = Projection::only([Column::Name, Column::Attr("http.method".to_owned())]);
     let some = read(&opened, &block, &projection);
@@ -233,7 +239,9 @@ fn only_what_was_named_is_filled() {
         columns.resources.service.len()
     );
     let bytes = |projection: &Projection| -> u64 {
-        let ranges = opened.byte_ranges(0, projection, None).unwrap();
+        let ranges = opened
+            .byte_ranges(0, projection, &RowSelector::All)
+            .unwrap();
         ranges.iter().map(|range| range.end - range.start).sum()
     };
     assert!(bytes(&projection) * 5 < bytes(&Projection::All));
@@ -242,16 +250,21 @@ fn only_what_was_named_is_filled() {
 
 #[test]
 fn an_attribute_that_no_span_has_needs_no_bytes() {
-    let block = write(&shop(3), &spec()).unwrap();
+    let block = stripe(&shop(3));
     let projection = Projection::only([Column::Attr("absent".to_owned())]);
     let opened = opened(&block);
-    assert!(opened.byte_ranges(0, &projection, None).unwrap().is_empty());
+    assert!(
+        opened
+            .byte_ranges(0, &projection, &RowSelector::All)
+            .unwrap()
+            .is_empty()
+    );
     assert!(read(&opened, &block, &projection).attrs.columns.is_empty());
 }
 
 #[test]
 fn the_index_answers_for_keys_values_and_pruning() {
-    let block = write(&shop(40), &spec()).unwrap();
+    let block = stripe(&shop(40));
     let opened = opened(&block);
     let keys: Vec<&str> = opened
         .keys(AttributeScope::Span)
@@ -298,13 +311,16 @@ fn the_index_answers_for_keys_values_and_pruning() {
 
 #[test]
 fn rows_that_cut_a_trace_are_refused() {
-    let block = write(&shop(3), &spec()).unwrap();
+    let block = stripe(&shop(3));
     let opened = opened(&block);
+    let rows = RowSelector::Ranges(Vec::from_iter(std::iter::once(0..1)));
     let error = opened
-        .byte_ranges(0, &Projection::All, Some(0..1))
+        .decode(0, &Projection::All, &rows, &FetchedRanges::default())
         .unwrap_err();
     assert!(matches!(error, Error::Rows { .. }), "{error}");
-    let error = opened.byte_ranges(7, &Projection::All, None).unwrap_err();
+    let error = opened
+        .byte_ranges(7, &Projection::All, &RowSelector::All)
+        .unwrap_err();
     assert!(matches!(error, Error::NoGroup(7)), "{error}");
 }
 
@@ -325,10 +341,7 @@ fn the_meta_reads_as_tempos_and_comes_back() {
     assert_eq!(value["startTime"], "2026-09-21T14:13:20Z");
     let back = takt_block::BlockMeta::from_json(&json).unwrap();
     assert_eq!(back, block.meta);
-    assert_eq!(
-        NativeBlock::footer_range(&back).end,
-        block.data.len() as u64
-    );
+    assert_eq!(back.size, block.data.len() as u64);
     let mut flipped = json.clone();
     let filter = json.windows(10).position(|text| text == b"\"filter\":\"");
     flipped[filter.unwrap() + 10] ^= 1;
@@ -339,7 +352,7 @@ fn the_meta_reads_as_tempos_and_comes_back() {
 }
 
 #[test]
-fn a_merged_block_keeps_the_parent_ids_of_shared_spans() {
+fn a_block_keeps_the_parent_ids_of_shared_spans() {
     let (server, client) = (2, 3);
     let halves = [
         (1_u8, 0_u8, client),
@@ -363,11 +376,7 @@ fn a_merged_block_keeps_the_parent_ids_of_shared_spans() {
             ..ResourceSpans::default()
         }],
     }]);
-    let spec = BlockSpec {
-        compaction_level: 1,
-        ..spec()
-    };
-    let block = write(&columns, &spec).unwrap();
+    let block = stripe(&columns);
     let back = read(&opened(&block), &block, &Projection::All);
     assert_eq!(back.parent, [NO_ROW, 0, 1, 2]);
     assert_eq!(back.parent_id, columns.parent_id);
@@ -376,10 +385,9 @@ fn a_merged_block_keeps_the_parent_ids_of_shared_spans() {
     assert_eq!(is_root, [true, true, false, false]);
 }
 
-/// Merged blocks leave out what they can tell otherwise, and give it back.
 #[test]
 fn parent_ids_and_roots_do_not_depend_on_the_projection() {
-    let block = write(&shop(200), &spec()).unwrap();
+    let block = stripe(&shop(200));
     let opened = opened(&block);
     let all = read(&opened, &block, &Projection::All);
     for projection in [
@@ -392,4 +400,49 @@ fn parent_ids_and_roots_do_not_depend_on_the_projection() {
         |columns: &SpanColumns| Vec::from_iter(columns.parent_id.iter().map(|id| id.is_zero()));
     let alone = read(&opened, &block, &Projection::only([Column::IsRoot]));
     assert!(roots(&alone) == roots(&all) && alone.span_id.is_empty());
+}
+
+#[test]
+fn a_new_block_has_stripes_and_a_filter_of_all_its_traces() {
+    let columns = shop(25);
+    for (group_rows, stripes) in [(7, 7), (1000, 1)] {
+        let block = write_with_group_size(&columns, &spec(), group_rows).unwrap();
+        let (meta, read) = (&block.meta, read_stripes(&block).unwrap());
+        assert_eq!((meta.takt.version, read.len()), (3, stripes));
+        assert_eq!(meta.takt.journal, spec().journal);
+        assert!(!meta.is_streamed() && meta.takt.split_hints.is_some());
+        assert!(columns.traces.id.iter().all(|id| meta.may_contain(*id)));
+        assert!(read.iter().all(|it| it.meta.takt.split_hints.is_some()));
+        let mut all = Vec::from_iter(read.iter().flat_map(|it| flat(&it.spans)));
+        all.sort_by(|a, b| a.partial_cmp(b).unwrap());
+        assert_eq!(all, flat(&columns));
+
+        // The metadata of a block with one stripe says as much as its list of stripes.
+        let position = |it: &takt_block::BlockMeta| {
+            (
+                it.takt.stripe.clone(),
+                it.parquet_metadata_range(),
+                it.takt.filter.clone(),
+            )
+        };
+        let listed = (stripes == 1).then(|| position(&read[0].meta));
+        assert_eq!(meta.only_stripe().as_ref().map(position), listed);
+    }
+}
+
+#[test]
+fn equally_frequent_keys_get_columns_up_to_the_limit() {
+    let one = opentelemetry_proto::tonic::common::v1::any_value::Value::IntValue(1);
+    let keys = (0..600).map(|n| crate::spans::pair(&format!("key{n}"), one.clone()));
+    let span = Span {
+        trace_id: vec![1; 16],
+        span_id: vec![1; 8],
+        attributes: keys.collect(),
+        ..Span::default()
+    };
+    let resource_spans = vec![crate::spans::of_service("wide", span)];
+    let block = stripe(&decoded(&[ExportTraceServiceRequest { resource_spans }]));
+    let columns = takt_block::BlockReader::Native(Box::new(opened(&block))).column_bytes();
+    let own = columns.iter().filter(|(name, _)| name.contains("key"));
+    assert_eq!(own.count(), 512);
 }

@@ -13,7 +13,7 @@ use proptest::prelude::*;
 use prost::Message as _;
 use takt_block::{
     AttributeKeyCounts, BlockMeta, BlockSpec, EncodedBlock, Error, Extent, FetchedRanges,
-    JournalRange, NativeBlock, StripeLocation, StripedBlockWriter, rollup,
+    JournalRange, NativeBlock, RowSelector, StripeLocation, StripedBlockWriter, rollup,
 };
 use takt_model::{BlockId, TenantId};
 use takt_trace::decode::{DecodeLimits, Decoder};
@@ -32,12 +32,20 @@ pub(crate) fn spec() -> BlockSpec {
     }
 }
 
+/// Encodes all spans as one stripe, which `opened` reads like a block without stripes.
+pub(crate) fn stripe(spans: &SpanColumns) -> EncodedBlock {
+    let mut keys = AttributeKeyCounts::default();
+    keys.add_spans(spans);
+    let writer = StripedBlockWriter::new(spec(), &keys);
+    writer.encode_stripe(spans, None).unwrap()
+}
+
 pub(crate) fn opened(block: &EncodedBlock) -> NativeBlock {
     NativeBlock::parse(block.meta.clone(), &block.index, &footer(block)).unwrap()
 }
 
 pub(crate) fn footer(block: &EncodedBlock) -> Bytes {
-    let range = NativeBlock::footer_range(&block.meta);
+    let range = block.meta.parquet_metadata_range();
     block.data.slice(usize::try_from(range.start).unwrap()..)
 }
 
@@ -49,7 +57,9 @@ pub(crate) fn read(
 ) -> SpanColumns {
     assert_eq!(opened.group_count(), 1);
     let whole = FetchedRanges::from_whole_file(block.data.clone());
-    opened.decode(0, projection, None, &whole).unwrap()
+    opened
+        .decode(0, projection, &RowSelector::All, &whole)
+        .unwrap()
 }
 
 /// Writes a striped block whose attribute columns are chosen from `keys`.
@@ -115,7 +125,7 @@ pub(crate) fn read_stripes(block: &EncodedBlock) -> Result<Vec<ReadStripe>, Erro
         let rollup = stripe.rollup.map(|it| rollup::decode(&extent(block, it)?));
         stripes.push(ReadStripe {
             meta: meta.with_stored_filter(&extent(block, stripe.filter)?)?,
-            spans: opened.decode(0, &Projection::All, None, &data)?,
+            spans: opened.decode(0, &Projection::All, &RowSelector::All, &data)?,
             rollup: rollup.transpose()?,
             opened,
         });

@@ -29,7 +29,9 @@ impl Fixture {
         let (objects, metrics) = (Arc::new(InMemory::new()), Metrics::register(&mut registry));
         let store = Store::from_client(objects, Path::default(), cache_bytes, metrics);
         store.put_block(block).await.unwrap();
-        let opened = store.open_cached(&block.meta).await.unwrap();
+        let meta = Arc::new(block.meta.clone());
+        let stripes = store.read_stripes(&meta).await.unwrap();
+        let opened = store.open_cached(stripes.last().unwrap()).await.unwrap();
         Self {
             store,
             registry,

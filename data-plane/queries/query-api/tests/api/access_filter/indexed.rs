@@ -18,7 +18,7 @@ const WORLDS: u64 = 10;
 /// How the stored traces of a world are divided into blocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Layout {
-    /// One block without stripes or a partition.
+    /// One new block without a partition.
     Plain,
     /// An indexed block for each trace.
     Indexed,

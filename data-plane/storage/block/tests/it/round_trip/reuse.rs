@@ -6,10 +6,11 @@ use std::sync::Arc;
 use proptest::prelude::*;
 use proptest::sample::subsequence;
 use proptest::test_runner::RngSeed;
-use takt_block::{BlockSpec, ColumnReusePlan, EncodedBlock, FetchedRanges, write_with_group_size};
+use takt_block::{ColumnReusePlan, EncodedBlock, FetchedRanges, RowSelector};
 use takt_trace::{Column, Projection, SpanColumns, SparseColumn};
 
-use crate::spans::{decoded, opened, request, shop, spec};
+use crate::corpus::with_row_groups;
+use crate::spans::{decoded, opened, request, shop, stripe};
 
 const LINEAGE: [Column; 4] = [
     Column::SpanId,
@@ -52,14 +53,6 @@ fn projection() -> impl Strategy<Value = BTreeSet<Column>> {
     })
 }
 
-fn block(spans: &SpanColumns, compaction_level: u32) -> EncodedBlock {
-    let spec = BlockSpec {
-        compaction_level,
-        ..spec()
-    };
-    write_with_group_size(spans, &spec, 24).unwrap()
-}
-
 /// Reads each row group with each projection in turn, and compares the result with a read that reuses nothing.
 fn assert_reuse_changes_nothing(block: &EncodedBlock, projections: &[BTreeSet<Column>]) {
     let (opened, bytes) = (
@@ -67,7 +60,7 @@ fn assert_reuse_changes_nothing(block: &EncodedBlock, projections: &[BTreeSet<Co
         FetchedRanges::from_whole_file(block.data.clone()),
     );
     for group in 0..opened.group_count() {
-        let decode = |it: &Projection| opened.decode(group, it, None, &bytes).unwrap();
+        let decode = |it: &Projection| opened.decode(group, it, &RowSelector::All, &bytes).unwrap();
         let mut results: Vec<Arc<SpanColumns>> = Vec::new();
         for columns in projections {
             let projection = Projection::Only(columns.clone());
@@ -90,7 +83,6 @@ proptest! {
     fn any_sequence_of_projections_equals_decoding_each(
         mut requests in prop::collection::vec(request(), 1..4),
         projections in prop::collection::vec(projection(), 2..12),
-        compaction_level in 0..2_u32,
     ) {
         // Random times would make most row groups unfit for reuse.
         let scopes = requests.iter_mut().flat_map(|it| &mut it.resource_spans).flat_map(|it| &mut it.scope_spans);
@@ -100,7 +92,7 @@ proptest! {
         }
         let mut spans = shop(25);
         takt_trace::reorder::append(&mut spans, &decoded(&requests));
-        assert_reuse_changes_nothing(&block(&spans, compaction_level), &projections);
+        assert_reuse_changes_nothing(&stripe(&spans), &projections);
     }
 }
 
@@ -121,9 +113,8 @@ fn assert_all_pairs(block: &EncodedBlock, columns: &[Column]) {
 
 #[test]
 fn parent_ids_do_not_depend_on_earlier_reads() {
-    for compaction_level in [0, 1] {
-        assert_all_pairs(&block(&shop(3), compaction_level), &LINEAGE);
-    }
+    assert_all_pairs(&stripe(&shop(3)), &LINEAGE);
+    assert_all_pairs(&with_row_groups(), &LINEAGE);
 }
 
 #[test]
@@ -138,6 +129,6 @@ fn ends_before_starts_do_not_depend_on_earlier_reads() {
     early.duration[1] = 5_u64.wrapping_neg();
     for spans in [current, early] {
         let columns = [Column::Start, Column::Duration, Column::Rest];
-        assert_all_pairs(&block(&spans, 0), &columns);
+        assert_all_pairs(&stripe(&spans), &columns);
     }
 }

@@ -7,7 +7,7 @@ use parquet::file::metadata::PageIndexPolicy;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use takt_block::{
-    AttributeKey, AttributeKeyCounts, AttributeScope, BlockMeta, EncodedBlock, Error,
+    AttributeKey, AttributeKeyCounts, AttributeScope, BlockMeta, EncodedBlock, Error, RowSelector,
     StripedBlockWriter, write,
 };
 use takt_trace::SpanColumns;
@@ -184,13 +184,15 @@ fn assert_prompt_gets_a_column(length: usize, last_span: u8) {
     let assert_separate = |block: &takt_block::NativeBlock| {
         let bytes = |key: &str| -> u64 {
             let projection = Projection::only([Column::Attr(key.to_owned())]);
-            let ranges = block.byte_ranges(0, &projection, None).unwrap();
+            let ranges = block
+                .byte_ranges(0, &projection, &RowSelector::All)
+                .unwrap();
             ranges.iter().map(|range| range.end - range.start).sum()
         };
         assert!((1..200).contains(&bytes("seldom")), "{}", bytes("seldom"));
         assert!(bytes("prompt") > 6 * length as u64, "{}", bytes("prompt"));
     };
-    let block = opened(&write(&spans, &spec()).unwrap());
+    let block = opened(&crate::spans::stripe(&spans));
     assert_separate(&block);
 
     let (mut from_index, mut from_spans) =
