@@ -8,7 +8,6 @@ mod sampling_decisions;
 mod scope;
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::sync::Arc;
 
 use futures::{FutureExt as _, TryStreamExt as _};
@@ -21,9 +20,8 @@ use takt_engine::Bitmap;
 use takt_model::{TenantId, TimeRange, TraceId};
 use takt_policy::access_filter::{AccessFilter, Redaction, RedactionLevel, VisibilityRule};
 use takt_policy::selector::{Comparison, FieldScope, Matcher, Selector, Value, compile_regex};
-use takt_trace::Segment;
 use takt_trace::decode::{DecodeLimits, Decoder};
-use takt_trace::{Projection, SpanColumns, encode, reorder};
+use takt_trace::{Projection, Segment, SpanColumns, encode, reorder};
 use takt_traceql::{BinaryOp, Expr, Field, Filter, Scope, Static, UnaryOp};
 
 use self::sampling_decisions::ReadPurpose;
@@ -31,7 +29,7 @@ pub(crate) use self::scope::VisibleScope;
 use crate::context::RequestContext;
 use crate::error::QueryError;
 use crate::execution::job::{QueryCost, load_columns, trace_ordinals, with_eval_context};
-use crate::recent::RecentSegment;
+use crate::recent::{RecentSegment, SegmentLocation};
 use crate::sources::QuerySources;
 use crate::stripes::list_stripes;
 use crate::trace_by_id::read_block_fragment;
@@ -158,7 +156,7 @@ impl CompiledAccessFilter {
         // Each segment gets its own lane number, because two segments may contain copies of the same span.
         let recent = |(lane, segment)| RecentSegment {
             lane,
-            location: crate::recent::SegmentLocation::Local(segment),
+            location: SegmentLocation::Local(segment),
         };
         *sources = QuerySources {
             recent: segments.into_iter().enumerate().map(recent).collect(),
@@ -472,11 +470,9 @@ fn merge_visible_spans(
         entered.map(drop)
     };
     let is_hidden = parts.iter().any(|part| !part.hidden.is_empty());
-    if is_hidden {
-        let is_seen = parts.iter().any(|part| !part.visible.is_empty());
-        if !is_seen || redaction.mode == RedactionLevel::Hide {
-            return Ok(SpanColumns::default());
-        }
+    let is_seen = parts.iter().any(|part| !part.visible.is_empty());
+    if !is_seen || (is_hidden && redaction.mode == RedactionLevel::Hide) {
+        return Ok(SpanColumns::default());
     }
     for part in parts {
         enter(&part.visible)?;
@@ -557,18 +553,13 @@ fn type_mismatch_condition(value: &Value, no: impl Fn(&str) -> String) -> String
 /// Compiles a selector to a TraceQL filter. A deny selector (`hides`) also matches if an attribute has an unexpected type, or
 /// if the attribute of a negated comparison is missing.
 fn selector_to_filter(selector: &Selector, hides: bool) -> Option<Filter> {
-    let mut text = "{ ".to_owned();
-    for (number, matcher) in selector.matchers().iter().enumerate() {
-        if number > 0 {
-            text.push_str(" && ");
-        }
-        write_condition(&mut text, matcher, hides)?;
-    }
-    text.push_str(" }");
-    takt_traceql::parse_filter(&text).ok()
+    let matchers = selector.matchers().iter();
+    let conditions = matchers.map(|matcher| matcher_condition(matcher, hides));
+    let conditions: Vec<String> = conditions.collect::<Option<_>>()?;
+    takt_traceql::parse_filter(&format!("{{ {} }}", conditions.join(" && "))).ok()
 }
 
-fn write_condition(text: &mut String, matcher: &Matcher, hides: bool) -> Option<()> {
+fn matcher_condition(matcher: &Matcher, hides: bool) -> Option<String> {
     if matcher.or_missing && matcher.tests_events_or_links() {
         return None;
     }
@@ -584,7 +575,7 @@ fn write_condition(text: &mut String, matcher: &Matcher, hides: bool) -> Option<
         Comparison::LessOrEqual => "<=",
     };
     if let Some(words) = matcher.allowed_enum_values() {
-        return write_keyword_condition(text, &field, words, matcher);
+        return keyword_condition(&field, words, matcher);
     }
     let value = match &matcher.value {
         Value::Text(value) => Static::String(value.clone()).to_string(),
@@ -617,7 +608,7 @@ fn write_condition(text: &mut String, matcher: &Matcher, hides: bool) -> Option<
         }
         false => String::new(),
     };
-    write!(text, "({missing}{field} {sign} {value}{other})").ok()
+    Some(format!("({missing}{field} {sign} {value}{other})"))
 }
 
 fn field_name(matcher: &Matcher) -> String {
@@ -632,13 +623,8 @@ fn field_name(matcher: &Matcher) -> String {
     Field::attribute(scope, matcher.key.as_str()).to_string()
 }
 
-/// Writes a condition on an enum field such as `status`, by listing the keywords in `words` that satisfy `matcher`.
-fn write_keyword_condition(
-    text: &mut String,
-    field: &str,
-    words: &[&str],
-    matcher: &Matcher,
-) -> Option<()> {
+/// Returns a condition on an enum field such as `status`, by listing the keywords in `words` that satisfy `matcher`.
+fn keyword_condition(field: &str, words: &[&str], matcher: &Matcher) -> Option<String> {
     let Value::Text(value) = &matcher.value else {
         return None;
     };
@@ -657,9 +643,8 @@ fn write_keyword_condition(
             fitting.push(format!("{field} = {word}"));
         }
     }
-    let any = match fitting.is_empty() {
-        true => "false".to_owned(),
-        false => fitting.join(" || "),
-    };
-    write!(text, "({any})").ok()
+    Some(match fitting.is_empty() {
+        true => "(false)".to_owned(),
+        false => format!("({})", fitting.join(" || ")),
+    })
 }

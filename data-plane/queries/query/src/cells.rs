@@ -11,8 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, join_all, try_join_all};
-use http::header::CONTENT_TYPE;
-use http::{HeaderMap, HeaderValue, StatusCode};
+use http::StatusCode;
 use serde::de::DeserializeOwned;
 use takt_cells::{CellClient, TenantsByCell};
 use takt_http::{BodyError, read_body};
@@ -22,7 +21,6 @@ use takt_model::{RequestCategory, TenantId};
 use crate::context::{CellScope, RequestContext};
 use crate::error::QueryError;
 use crate::response::{NEXT_PAGE_HEADER, PARTIAL_HEADER, QueryResponse, WARNING_HEADER};
-use crate::work::MemoryLease;
 pub(crate) use parameters::{Parameters, escape_path_segment, window_parameters};
 
 /// The `Accept` header for other cells. Tempo's metrics endpoints ignore it and always return JSON.
@@ -66,13 +64,11 @@ impl CellResponse for RemoteCellSpans {
 
 /// The outstanding requests of one query to other cells (Takt installations).
 #[derive(derive_more::Debug)]
-#[debug("PendingCellRequests({cells} cells)")]
+#[debug("PendingCellRequests")]
 pub(crate) struct PendingCellRequests<T> {
     responses: BoxFuture<'static, CellResults<T>>,
     /// Whether the query has no part that runs in this cell.
     is_remote_only: bool,
-    /// Number of other cells that are queried.
-    pub(crate) cells: usize,
 }
 
 type CellResults<T> = Vec<(String, Result<QueryResponse<T>, QueryError>)>;
@@ -86,12 +82,10 @@ impl<T: Send + 'static> PendingCellRequests<T> {
         // Boxed, because this future and the caller's future would otherwise both reserve space for `work`.
         let mut work = Box::pin(work);
         async move {
-            if self.cells > 0 {
-                tokio::select! {
-                    biased;
-                    done = &mut work => return done,
-                    answers = &mut self.responses => self.responses = std::future::ready(answers).boxed(),
-                }
+            tokio::select! {
+                biased;
+                done = &mut work => return done,
+                answers = &mut self.responses => self.responses = std::future::ready(answers).boxed(),
             }
             work.await
         }
@@ -102,9 +96,6 @@ impl<T: Send + 'static> PendingCellRequests<T> {
         &mut self,
         missing: &mut Vec<String>,
     ) -> Result<Vec<QueryResponse<T>>, QueryError> {
-        if self.cells == 0 {
-            return Ok(Vec::new());
-        }
         let answers =
             std::mem::replace(&mut self.responses, std::future::ready(Vec::new()).boxed());
         let (mut found, mut failed) = (Vec::new(), Vec::new());
@@ -210,7 +201,6 @@ where
         async { (name, response.await) }
     });
     PendingCellRequests {
-        cells: routes.remote.len(),
         is_remote_only: routes.local.is_empty(),
         responses: join_all(request).boxed(),
     }
@@ -230,60 +220,44 @@ impl CellRequest {
         parameters: &Parameters,
     ) -> Result<QueryResponse<T>, QueryError> {
         let running = self.context.begin_query(&self.tenants);
-        let lease = running.handle().new_memory_lease();
-        query_cell(&self.cell, &self.tenants, (path, parameters), lease).await
+        let (cell, mut lease) = (&self.cell, running.handle().new_memory_lease());
+        let response = cell.get(&self.tenants, path, parameters, ACCEPTED).await?;
+        let (head, body) = response.into_parts();
+        let name = cell.name();
+        let unavailable = |reason: String| {
+            let text = format!("the request to cell `{name}` failed: {reason}");
+            let error = ApiError::new(ErrorCode::Unavailable, "CELL_UNAVAILABLE", text);
+            QueryError::from(error)
+        };
+        // Reserve twice the size, because the body is in memory twice while it is read.
+        let read = read_body(body, usize::MAX, cell.timeout(), |bytes| {
+            lease.resize(2 * bytes)
+        });
+        let body = read.await.map_err(|reason| match reason {
+            BodyError::NoMemory(failure) => failure,
+            BodyError::TooLarge | BodyError::TimedOut | BodyError::Broken => {
+                unavailable("the cell's response was incomplete or timed out".to_owned())
+            }
+        })?;
+        let header = |name: &str| {
+            let value = head.headers.get(name)?;
+            Some(String::from_utf8_lossy(value.as_bytes()).into_owned())
+        };
+        let missing: Vec<String> = header(PARTIAL_HEADER).into_iter().collect();
+        let is_json = header("content-type").is_some_and(|it| it.starts_with("application/json"));
+        let message = match head.status {
+            StatusCode::OK => T::parse_body(body, is_json).map_err(unavailable)?,
+            status => {
+                let absent = T::for_not_found().filter(|_| status == StatusCode::NOT_FOUND);
+                absent.ok_or_else(|| error_from_status(name, status, &body))?
+            }
+        };
+        Ok(QueryResponse {
+            warnings: header(WARNING_HEADER).into_iter().collect(),
+            next_page: header(NEXT_PAGE_HEADER),
+            ..QueryResponse::new(message, missing)
+        })
     }
-}
-
-async fn query_cell<T: CellResponse>(
-    cell: &CellClient,
-    tenants: &[TenantId],
-    (path, parameters): (&str, &Parameters),
-    mut lease: MemoryLease,
-) -> Result<QueryResponse<T>, QueryError> {
-    let response = cell.get(tenants, path, parameters, ACCEPTED).await?;
-    let (head, body) = response.into_parts();
-    let name = cell.name();
-    let unavailable = |reason: String| {
-        let text = format!("the request to cell `{name}` failed: {reason}");
-        QueryError::from(ApiError::new(
-            ErrorCode::Unavailable,
-            "CELL_UNAVAILABLE",
-            text,
-        ))
-    };
-    // Reserve twice the size, because the body is in memory twice while it is read.
-    let read = read_body(body, usize::MAX, cell.timeout(), |bytes| {
-        lease.resize(2 * bytes)
-    });
-    let body = read.await.map_err(|reason| match reason {
-        BodyError::NoMemory(failure) => failure,
-        BodyError::TooLarge | BodyError::TimedOut | BodyError::Broken => {
-            unavailable("the cell's response was incomplete or timed out".to_owned())
-        }
-    })?;
-    let header = |name: &str| {
-        let value = head.headers.get(name)?;
-        Some(String::from_utf8_lossy(value.as_bytes()).into_owned())
-    };
-    let missing: Vec<String> = header(PARTIAL_HEADER).into_iter().collect();
-    let message = match head.status {
-        StatusCode::OK => T::parse_body(body, is_json(&head.headers)).map_err(unavailable)?,
-        status => {
-            let absent = T::for_not_found().filter(|_| status == StatusCode::NOT_FOUND);
-            absent.ok_or_else(|| error_from_status(name, status, &body))?
-        }
-    };
-    Ok(QueryResponse {
-        warnings: header(WARNING_HEADER).into_iter().collect(),
-        next_page: header(NEXT_PAGE_HEADER),
-        ..QueryResponse::new(message, missing)
-    })
-}
-
-fn is_json(headers: &HeaderMap) -> bool {
-    let content = headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes);
-    content.is_some_and(|content| content.starts_with(b"application/json"))
 }
 
 /// Converts a cell's error response. Invalid requests and rate limits keep their meaning; all else becomes `Unavailable`.

@@ -84,13 +84,9 @@ pub async fn dropped_spans_warning(
     let known: HashSet<_> = known.collect();
     let mut dropped = spans.span_id.iter().zip(&spans.kind);
     let has_missing_spans = dropped.any(|span| !known.contains(&span));
-    has_missing_spans.then(|| {
-        if is_revived() {
-            RESTORING_NOTICE
-        } else {
-            PARTLY_DROPPED_NOTICE
-        }
-        .to_owned()
+    has_missing_spans.then(|| match is_revived() {
+        true => RESTORING_NOTICE.to_owned(),
+        false => PARTLY_DROPPED_NOTICE.to_owned(),
     })
 }
 

@@ -81,12 +81,8 @@ pub async fn find_value(
     let id = parse_trace_id(&request.value);
     let lookup = OptionFuture::from(id.map(|id| async move {
         let window = RequestWindow::Everything;
-        Box::pin(find_trace(
-            context,
-            tenants,
-            &TraceLookupRequest { id, window },
-        ))
-        .await
+        let request = TraceLookupRequest { id, window };
+        Box::pin(find_trace(context, tenants, &request)).await
     }));
     let matches = Box::pin(search_attributes(context, tenants, request));
     let (lookup, matches) = join(lookup, matches).await;
@@ -134,12 +130,7 @@ async fn search_attributes(
         extend_unique(&mut found.warnings, kept.warnings);
         dropped = !found.message.traces.is_empty();
     }
-    Ok(QueryResponse {
-        message: build_response(&request.value, found.message, dropped),
-        partial_reasons: found.partial_reasons,
-        warnings: found.warnings,
-        next_page: found.next_page,
-    })
+    Ok(found.map(|found| build_response(&request.value, found, dropped)))
 }
 
 /// Reads a value as a trace ID: either the ID itself, or a W3C `traceparent` header that contains it.

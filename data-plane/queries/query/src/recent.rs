@@ -15,11 +15,10 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use takt_block::TraceFilter;
-use takt_model::journal::Topic;
-use takt_model::journal::{JournalName, PartitionRole};
+use takt_model::journal::{JournalName, PartitionRole, Topic};
 use takt_model::{BlockId, TenantId, TraceId};
 use takt_peers::{JournalEpoch, JournalRegistry, JournalTracker};
-use takt_recent::{LaneReader, LiveStoreReader, SamplerReader};
+use takt_recent::{LaneReader, SamplerReader};
 use takt_store_reader::CatalogueDelta;
 use takt_trace::Segment;
 
@@ -115,16 +114,12 @@ impl RecentSnapshot {
     fn merge(&mut self, other: Self) {
         let before = self.lanes.len();
         self.lanes.extend(other.lanes);
-        self.segments
-            .extend(other.segments.into_iter().map(|(tenant, mut recent)| {
-                recent.lane += before;
-                (tenant, recent)
-            }));
-        for (mine, theirs) in self
-            .catalogue_updates
-            .iter_mut()
-            .zip(other.catalogue_updates)
-        {
+        for (tenant, mut recent) in other.segments {
+            recent.lane += before;
+            self.segments.push((tenant, recent));
+        }
+        let updates = self.catalogue_updates.iter_mut();
+        for (mine, theirs) in updates.zip(other.catalogue_updates) {
             mine.blocks.extend(theirs.blocks);
             mine.changes = mine.changes.max(theirs.changes);
         }
@@ -211,11 +206,6 @@ async fn local_snapshot(
     let is_sent =
         context.kept_or_dropped() == KeptOrDropped::Dropped || placement.catch_up(wait).await;
     let lanes = placement.lanes();
-    let lives = lanes.iter().map(|lane| {
-        lane.live_store_for(context.kept_or_dropped().topic())
-            .cloned()
-    });
-    let lives: Vec<Option<Arc<dyn LiveStoreReader>>> = lives.collect();
     let progress = lanes.iter().map(|lane| lane_progress(context, lane));
     let mut progress = join_all(progress).await;
     if let Some(own) = progress.first_mut() {
@@ -234,14 +224,17 @@ async fn local_snapshot(
     );
     // Query the samplers before listing the segments, so that spans which leave a sampler in between are not missed.
     let trace = trace_id.map(|id| local_trace_state(context, &lanes, tenants, id));
-    let of = tenants.to_vec();
+    let (of, topic) = (tenants.to_vec(), context.kept_or_dropped().topic());
     let segments = takt_kit::blocking(move || {
         let mut all = Vec::new();
-        for (lane, live) in lives.iter().enumerate() {
+        for (lane, reader) in lanes.iter().enumerate() {
+            let Some(live) = reader.live_store_for(topic) else {
+                continue;
+            };
             for (at, tenant) in of.iter().enumerate() {
                 let places = live
-                    .iter()
-                    .flat_map(|it| it.segments(tenant))
+                    .segments(tenant)
+                    .into_iter()
                     .map(SegmentLocation::Local);
                 all.extend(places.map(|location| (at, RecentSegment { lane, location })));
             }
@@ -265,10 +258,8 @@ async fn lane_progress(context: &RequestContext, lane: &LaneReader) -> LaneProgr
     let is_apart = lane.kept.is_none();
     let sampler = lane.sampler.as_ref().map(SamplerReader::lag);
     let sampler = sampler.filter(|lag| is_apart && *lag > MAX_SAMPLER_LAG);
-    let (is_caught_up, lag) = match (
-        sampler,
-        lane.live_store_for(context.kept_or_dropped().topic()),
-    ) {
+    let live = lane.live_store_for(context.kept_or_dropped().topic());
+    let (is_caught_up, lag) = match (sampler, live) {
         (Some(lag), _) => (false, lag),
         (None, Some(live)) => (live.catch_up(context.journal_wait()).await, live.lag()),
         (None, None) => (true, Duration::ZERO),
@@ -316,7 +307,10 @@ async fn check_journal_coverage(
         .check_query_coverage(topic, &answered)
         .await;
     if !account.missing.is_empty() {
-        handle.mark_partial(unserved_journals_notice(&account.missing));
+        let logs = describe_journals(&Vec::from_iter(&account.missing));
+        handle.mark_partial(format!(
+            "no reachable process serves {logs}, so recent spans are missing until another process takes over"
+        ));
     } else if account.is_unsure {
         handle.mark_partial(
             "recent spans may be missing: they are stored in journals, and Takt could not check that its list of journals in the bucket is up to date"
@@ -333,13 +327,6 @@ async fn check_journal_coverage(
         lane.is_caught_up |= has_ended(lane);
     }
     all
-}
-
-fn unserved_journals_notice(logs: &[JournalName]) -> String {
-    let logs = describe_journals(&logs.iter().collect::<Vec<_>>());
-    format!(
-        "no reachable process serves {logs}, so recent spans are missing until another process takes over"
-    )
 }
 
 /// Formats journals for a message, such as "journals `a.1.0`, `b.1.0`" or "partition 3, the sampler of partition 3".

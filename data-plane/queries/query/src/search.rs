@@ -96,7 +96,7 @@ pub async fn plan_search(
         options.spans_per_set = 1;
     } else {
         warnings.extend(hints::normalize(&mut query));
-        enable_extrapolation(context.executor(), tenants, &mut query);
+        enable_extrapolation(context, tenants, &mut query);
     }
     let search = plan::CompiledSearch::new(&takt_traceql::optimise(query), window, options)?;
     let plan = QueryPlan::Search(search);

@@ -1,7 +1,6 @@
 //! Metrics queries: computes time series, or one value per series, from the matching spans.
 
 use std::collections::BTreeSet;
-use std::convert::identity;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -24,7 +23,6 @@ use crate::context::RequestContext;
 use crate::error::{InvalidRequest, QueryError};
 use crate::execution::job::{PartialResult, with_eval_context};
 use crate::execution::{MergedResult, QueryExecution};
-use crate::executor::Executor;
 use crate::hints::{self, EXTRAPOLATE};
 use crate::plan::{self, CompiledMetrics, QueryPlan};
 use crate::request;
@@ -60,8 +58,6 @@ pub struct MetricsRun {
     sent_from: UnixNano,
     /// Reserves the memory of the latest response.
     response_lease: Option<MemoryLease>,
-    /// Reserves the memory of the results from other cells.
-    remote_lease: Option<MemoryLease>,
 }
 
 /// Evaluates a metrics query as time series.
@@ -109,12 +105,8 @@ pub async fn plan_metrics(
     let mut missing = Vec::new();
     let routes = route_metrics(context, tenants, &mut missing)?;
     let parts = remote_query_parameters(&query, &request);
-    enable_extrapolation(context.executor(), tenants, &mut query);
-    warnings.extend(extrapolation_warnings(
-        context.executor(),
-        tenants,
-        &query,
-        &routes,
+    warnings.extend(prepare_extrapolation(
+        context, tenants, &mut query, &routes,
     )?);
     let window = request.aligned_window();
     let interval = SteppedTimeRange {
@@ -135,13 +127,7 @@ pub async fn plan_metrics(
         query_other_cells_batch(context, &routes, "/api/metrics/query", parts, to_range)
     } else {
         let path = "/api/metrics/query_range";
-        query_other_cells_batch(
-            context,
-            &routes,
-            path,
-            parts,
-            identity::<QueryRangeResponse>,
-        )
+        query_other_cells_batch(context, &routes, path, parts, |it: QueryRangeResponse| it)
     };
     let mut run = QueryExecution::start(&run_context, &routes.local, plan).await?;
     // With the label policy as a filter, the query also scans hidden spans, and its cost would reveal them.
@@ -156,13 +142,16 @@ pub async fn plan_metrics(
         request,
         sent_from: UnixNano::MAX,
         response_lease: None,
-        remote_lease: None,
     })
 }
 
 /// Adds the `extrapolate` hint for sampled tenants and for confidence bounds, unless the query sets it.
-pub(crate) fn enable_extrapolation(executor: &Executor, tenants: &[TenantId], query: &mut Query) {
-    let view = executor.view();
+pub(crate) fn enable_extrapolation(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    query: &mut Query,
+) {
+    let view = context.executor().view();
     let is_sampled = tenants
         .iter()
         .any(|tenant| view.sampling.may_have_weighted_spans(tenant));
@@ -174,28 +163,25 @@ pub(crate) fn enable_extrapolation(executor: &Executor, tenants: &[TenantId], qu
     }
 }
 
-/// Returns the warnings about extrapolated values. Rejects a `bound` hint whose result would be wrong.
-pub(crate) fn extrapolation_warnings(
-    executor: &Executor,
+/// Calls [`enable_extrapolation`], and returns the warnings about extrapolated values. Rejects a `bound` hint whose result would be wrong.
+pub(crate) fn prepare_extrapolation(
+    context: &RequestContext,
     tenants: &[TenantId],
-    query: &Query,
+    query: &mut Query,
     routes: &TenantsByCell,
 ) -> Result<Vec<String>, InvalidRequest> {
+    enable_extrapolation(context, tenants, query);
+    let executor = context.executor();
     let view = executor.view();
     let mut sets = tenants
         .iter()
         .filter_map(|tenant| view.sampling.tail_policies(tenant));
     let is_weighed =
         sets.clone().next().is_some() && query.hint(EXTRAPOLATE) == Some(&Static::Bool(true));
-    let warnings = match (
-        query.hint(BOUND),
-        sets.clone().any(|set| set.uses_salted_hash()),
-    ) {
-        (None, is_salted) => is_weighed.then_some(if is_salted {
-            SALTED_WARNING
-        } else {
-            WEIGHTED_WARNING
-        }),
+    let is_salted = sets.clone().any(|set| set.uses_salted_hash());
+    let warnings = match (query.hint(BOUND), is_salted) {
+        (None, true) => is_weighed.then_some(SALTED_WARNING),
+        (None, false) => is_weighed.then_some(WEIGHTED_WARNING),
         (Some(_), true) => return Err(InvalidRequest::message(SALTED_WARNING)),
         (Some(_), _) if !routes.remote.is_empty() => {
             return Err(InvalidRequest::message(
@@ -332,7 +318,7 @@ impl MetricsRun {
         if let MergedResult::Merged(sum) = &mut self.run.result {
             sum.merge(partial_result);
         }
-        self.remote_lease = Some(lease);
+        self.run.handle().retain_lease(lease);
         Ok(())
     }
 
@@ -410,11 +396,8 @@ impl MetricsRun {
         };
         let mut partials = std::mem::take(partials);
         self.response_lease = None;
-        let (plan, visible_labels) = (
-            Arc::clone(self.run.query_plan()),
-            self.visible_labels.clone(),
-        );
-        let (start, step) = (self.request.aligned_window().start.0, self.request.step);
+        let plan = Arc::clone(self.run.query_plan());
+        let visible_labels = self.visible_labels.clone();
         let make = move |handle: &QueryHandle| {
             let metrics = require_metrics(&plan)?;
             partials.iter_mut().for_each(PartialMetrics::normalize);
@@ -426,18 +409,15 @@ impl MetricsRun {
                 series.truncate(max);
             }
             if let Some(visible_labels) = visible_labels {
-                let examples = series.iter_mut().flat_map(|series| &mut series.exemplars);
-                examples.for_each(|example| {
-                    example
-                        .labels
-                        .retain(|(label, _)| visible_labels.contains(label))
-                });
+                for exemplar in series.iter_mut().flat_map(|it| &mut it.exemplars) {
+                    exemplar.labels.retain(|it| visible_labels.contains(&it.0));
+                }
             }
             let mut lease = handle.new_memory_lease();
             let bytes: usize = series.iter().map(Series::memory).sum();
             lease.resize(bytes.saturating_mul(RESPONSE_EXPANSION))?;
             let series = series.into_iter();
-            let shown = series.map(|series| to_time_series(series, start, step, &within));
+            let shown = series.map(|series| to_time_series(series, metrics.interval, &within));
             Ok((partials, (shown.collect(), cut), lease))
         };
         let handle = self.run.handle();
@@ -481,10 +461,10 @@ fn remote_query_parameters(query: &Query, request: &request::MetricsRequest) -> 
 }
 
 /// Converts a series to its response form, keeping the samples and exemplars whose timestamps are in `within`.
-fn to_time_series(series: Series, start: u64, step: u64, within: &Range<u64>) -> TimeSeries {
+fn to_time_series(series: Series, interval: SteppedTimeRange, within: &Range<u64>) -> TimeSeries {
     let samples = (1_u64..)
         .zip(series.samples)
-        .map(|(at, value)| (start + at * step, value))
+        .map(|(at, value)| (interval.start + at * interval.step, value))
         .filter(|(moment, value)| !value.is_nan() && within.contains(moment));
     let exemplars = series.exemplars.into_iter();
     let labels = series
@@ -552,15 +532,10 @@ fn sampling_notice(partial: &PartialMetrics) -> String {
     if sampling.skipped == 0 {
         return "the query requested sampling, so the values are estimates with an unknown margin of error".to_owned();
     }
-    let error = sampling.relative_error().map_or_else(
-        || "the margin of error is unknown".to_owned(),
-        |error| {
-            format!(
-                "counts are within {:.2} % at 95 % confidence",
-                error * 100.0
-            )
-        },
-    );
+    let error = match sampling.relative_error().map(|error| error * 100.0) {
+        Some(percent) => format!("counts are within {percent:.2} % at 95 % confidence"),
+        None => "the margin of error is unknown".to_owned(),
+    };
     format!(
         "the query requested sampling: {} of {} spans were read, and {error}",
         sampling.sampled,

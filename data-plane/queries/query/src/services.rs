@@ -27,7 +27,7 @@ use crate::execution::prefetch::{EncodedRollup, read_block_rollups};
 use crate::execution::{MergedResult, QueryExecution};
 use crate::plan::{self, QueryPlan};
 use crate::response::QueryResponse;
-use crate::series::{enable_extrapolation, extrapolation_warnings, route_metrics};
+use crate::series::{prepare_extrapolation, route_metrics};
 use crate::sources::{QuerySources, list_sources_for_plan};
 use crate::work::{QueryHandle, buffered_in_order};
 
@@ -147,14 +147,8 @@ pub async fn count_spans_by_service(
     }));
     let tenants = &routes.local[..];
     let mut query = build_count_query(request)?;
-    enable_extrapolation(executor, tenants, &mut query);
-    let mut warnings = extrapolation_warnings(executor, tenants, &query, &routes)?;
-    warnings.extend(
-        request
-            .filter
-            .iter()
-            .flat_map(|it| takt_traceql::warnings(it)),
-    );
+    let mut warnings = prepare_extrapolation(context, tenants, &mut query, &routes)?;
+    warnings.extend(request.filter.into_iter().flat_map(takt_traceql::warnings));
     let plan = plan::compile_without_exemplars(context, &query, request.interval())?;
     let plan = Arc::new(plan);
 

@@ -19,8 +19,7 @@ use crate::error::{InvalidRequest, QueryError};
 use crate::execution::job::PartialResult;
 use crate::execution::{MergedResult, QueryExecution};
 use crate::plan::QueryPlan;
-use crate::request;
-use crate::request::TagScopeParam;
+use crate::request::{self, TagScopeParam};
 use crate::response::QueryResponse;
 use crate::search::respond;
 pub(crate) use list::{TagListQuery, TagListTarget};
@@ -210,12 +209,8 @@ async fn field_values(
         });
         listed.add(None, values);
     };
-    let list = TagListQuery::new(
-        TagListTarget::Values(field),
-        query,
-        request.window.range(),
-        bounds,
-    );
+    let window = request.window.range();
+    let list = TagListQuery::new(TagListTarget::Values(field), query, window, bounds);
     run_tag_list(context, &routes, list, others, add).await
 }
 
@@ -227,7 +222,11 @@ async fn run_tag_list<T: CellResponse>(
     mut others: PendingCellRequests<T>,
     add: impl Fn(&mut TagListResult, T),
 ) -> Result<QueryResponse<TagList>, QueryError> {
-    let (nothing, what) = (list.empty_result(), list.target.name());
+    let nothing = list.empty_result();
+    let what = match list.target {
+        TagListTarget::Names(_) => "names",
+        TagListTarget::Values(_) => "values",
+    };
     let mut run = QueryExecution::start(context, &routes.local, QueryPlan::List(list)).await?;
     while others.poll_while_running(run.advance()).await? {}
     run.record_cost();

@@ -138,17 +138,13 @@ async fn find_kept_or_dropped(
     request: &TraceLookupRequest,
 ) -> Result<TraceResult, QueryError> {
     let whole = find_trace_in_sources(context, tenants, request).await?;
-    match context.for_dropped_traces().filter(|_| !whole.is_found()) {
-        Some(dropped) => {
-            let mut found = find_trace_in_sources(&dropped, tenants, request).await?;
-            found
-                .trace
-                .partial_reasons
-                .extend(whole.trace.partial_reasons);
-            Ok(found)
-        }
-        None => Ok(whole),
-    }
+    let Some(dropped) = context.for_dropped_traces().filter(|_| !whole.is_found()) else {
+        return Ok(whole);
+    };
+    let mut found = find_trace_in_sources(&dropped, tenants, request).await?;
+    let reasons = whole.trace.partial_reasons;
+    found.trace.partial_reasons.extend(reasons);
+    Ok(found)
 }
 
 async fn find_trace_in_sources(
@@ -175,13 +171,9 @@ async fn find_trace_in_sources(
     let end = fragments.iter().map(|part| part.times.end).max();
     let overlaps = |(start, end)| window.overlaps(start, end);
     if !start.zip(end).is_some_and(overlaps) {
-        return Ok(TraceResult {
-            trace: EncodedTrace {
-                partial_reasons,
-                ..EncodedTrace::default()
-            },
-            ..TraceResult::default()
-        });
+        let mut not_found = TraceResult::default();
+        not_found.trace.partial_reasons = partial_reasons;
+        return Ok(not_found);
     }
     if !is_complete {
         partial_reasons.push("blocks outside the requested time range were not searched, and may contain more spans of the trace".to_owned());
@@ -207,18 +199,14 @@ async fn find_trace_in_sources(
         true => cost,
         false => TraceByIdMetrics::default(),
     };
-    let (proto, truncated_at) = context
-        .workers()
-        .run(handle, move |handle| {
-            let (proto, truncated_at) = assemble_trace(fragments, limit, handle)?;
-            let proto = if has_full_access {
-                proto
-            } else {
-                sort_attributes(&proto)?
-            };
-            Ok((proto, truncated_at))
-        })
-        .await?;
+    let assemble = move |handle: &QueryHandle| {
+        let (mut proto, truncated_at) = assemble_trace(fragments, limit, handle)?;
+        if !has_full_access {
+            proto = sort_attributes(&proto)?;
+        }
+        Ok((proto, truncated_at))
+    };
+    let (proto, truncated_at) = context.workers().run(handle, assemble).await?;
     if let Some(limit) = truncated_at {
         partial_reasons.push(format!(
             "Trace exceeds maximum size of {limit} bytes, a partial trace is returned"
@@ -354,11 +342,7 @@ pub(crate) async fn read_block_fragment(
 }
 
 fn to_lookup_metrics(fragments: &[TraceFragment]) -> TraceByIdMetrics {
-    let stored = || {
-        fragments
-            .iter()
-            .filter(|fragment| fragment.arrival.is_some())
-    };
+    let stored = || fragments.iter().filter(|it| it.arrival.is_some());
     TraceByIdMetrics {
         inspected_bytes: fragments.iter().map(|fragment| fragment.bytes_read).sum(),
         backend_reads: stored().count() as u64,
@@ -450,10 +434,8 @@ fn assemble_trace(
 
 /// Returns a span's rank in a truncated trace, where lower ranks are kept first: 0 for a root, 1 for a failed span, else 2.
 fn truncation_rank(columns: &SpanColumns, row: usize) -> u8 {
-    match (
-        columns.parent_id[row].is_zero(),
-        SpanStatusCode(columns.status[row]),
-    ) {
+    let status = SpanStatusCode(columns.status[row]);
+    match (columns.parent_id[row].is_zero(), status) {
         (true, _) => 0,
         (false, SpanStatusCode::ERROR) => 1,
         (false, _) => 2,
@@ -472,15 +454,10 @@ fn encode_up_to_limit(
         if !handle.should_continue() {
             return Err(QueryError::Cancelled);
         }
-        let rows = Vec::from_iter(
-            rows.iter()
-                .copied()
-                .filter(|row| is_selected(columns, *row as usize)),
-        );
-        let (bytes, left) = (
-            encode::encode_trace_proto(columns, &rows),
-            max_bytes - proto.len(),
-        );
+        let mut rows = rows.clone();
+        rows.retain(|row| is_selected(columns, *row as usize));
+        let bytes = encode::encode_trace_proto(columns, &rows);
+        let left = max_bytes - proto.len();
         if bytes.len() > left {
             proto.extend(encode_truncated(columns, &rows, bytes.len(), left));
             return Ok((proto, false));
@@ -493,11 +470,12 @@ fn encode_up_to_limit(
 /// Encodes a prefix of `rows` that fits into `left` bytes. `size` is the encoded size of all `rows`.
 fn encode_truncated(columns: &SpanColumns, rows: &[u32], size: usize, left: usize) -> Vec<u8> {
     let mut keep = rows.len() * left / size.max(1);
-    loop {
+    while keep > 0 {
         let bytes = encode::encode_trace_proto(columns, &rows[..keep]);
-        if bytes.len() <= left || keep == 0 {
-            return if keep == 0 { Vec::new() } else { bytes };
+        if bytes.len() <= left {
+            return bytes;
         }
         keep -= keep.div_ceil(10);
     }
+    Vec::new()
 }

@@ -98,7 +98,7 @@ fn merge_trace_metadata(trace: &mut TraceSearchMetadata, part: TraceSearchMetada
     trace.span_set = trace.span_sets.first().cloned();
 }
 
-pub(crate) fn add_search_metrics(all: &mut SearchMetrics, more: &SearchMetrics) {
+fn add_search_metrics(all: &mut SearchMetrics, more: &SearchMetrics) {
     all.inspected_traces = all.inspected_traces.saturating_add(more.inspected_traces);
     all.inspected_bytes = all.inspected_bytes.saturating_add(more.inspected_bytes);
     all.inspected_spans = all.inspected_spans.saturating_add(more.inspected_spans);

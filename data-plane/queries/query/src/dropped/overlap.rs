@@ -50,21 +50,16 @@ pub(super) fn find_partly_kept_traces(
     dropped: &[SpanSource],
 ) -> Vec<PartlyKeptTrace> {
     let hash = |trace: TraceFingerprint| takt_trace::dict::hash(&trace.to_le_bytes());
-    let (mut kept, mut dropped) = (
-        FingerprintCursors::new(kept),
-        FingerprintCursors::new(dropped),
-    );
-    let (mut table, mut found) = (
-        HashTable::<(TraceFingerprint, SpanSourceId)>::new(),
-        BTreeMap::new(),
-    );
+    let (mut kept, mut dropped) = (fingerprint_cursors(kept), fingerprint_cursors(dropped));
+    let mut table = HashTable::<(TraceFingerprint, SpanSourceId)>::new();
+    let mut found = BTreeMap::new();
     // Fingerprints have 40 bits. Compare them in 256 ranges, one at a time, to keep the hash table small.
     for end in (1..=256).map(|range: TraceFingerprint| range << 32) {
         table.clear();
-        kept.drain_fingerprints_below(end, |trace, source_id| {
+        drain_fingerprints_below(&mut kept, end, |trace, source_id| {
             table.insert_unique(hash(trace), (trace, source_id), |entry| hash(entry.0));
         });
-        dropped.drain_fingerprints_below(end, |trace, source_id| {
+        drain_fingerprints_below(&mut dropped, end, |trace, source_id| {
             let entries = table.iter_hash(hash(trace));
             let mut entries = entries.filter(|entry| entry.0 == trace).peekable();
             if entries.peek().is_some() {
@@ -82,28 +77,20 @@ pub(super) fn find_partly_kept_traces(
 
 type FingerprintIter<'a> = Box<dyn Iterator<Item = TraceFingerprint> + 'a>;
 
-/// One cursor per source over its trace fingerprints, in ascending order.
-struct FingerprintCursors<'a>(Vec<Peekable<FingerprintIter<'a>>>);
+/// Returns one cursor per source over its trace fingerprints, in ascending order.
+fn fingerprint_cursors(sources: &[SpanSource]) -> Vec<Peekable<FingerprintIter<'_>>> {
+    let sorted = sources.iter().map(sorted_trace_fingerprints);
+    sorted.map(Iterator::peekable).collect()
+}
 
-impl<'a> FingerprintCursors<'a> {
-    fn new(sources: &'a [SpanSource]) -> Self {
-        Self(
-            sources
-                .iter()
-                .map(|it| sorted_trace_fingerprints(it).peekable())
-                .collect(),
-        )
-    }
-
-    fn drain_fingerprints_below(
-        &mut self,
-        end: TraceFingerprint,
-        mut visit: impl FnMut(TraceFingerprint, SpanSourceId),
-    ) {
-        for (source_id, numbers) in (0..).zip(&mut self.0) {
-            while let Some(trace) = numbers.next_if(|trace| *trace < end) {
-                visit(trace, source_id);
-            }
+fn drain_fingerprints_below(
+    cursors: &mut [Peekable<FingerprintIter<'_>>],
+    end: TraceFingerprint,
+    mut visit: impl FnMut(TraceFingerprint, SpanSourceId),
+) {
+    for (source_id, numbers) in (0..).zip(cursors) {
+        while let Some(trace) = numbers.next_if(|trace| *trace < end) {
+            visit(trace, source_id);
         }
     }
 }

@@ -12,21 +12,19 @@ use futures::future::join_all;
 use moka::sync::Cache;
 use takt_block::{BlockKey, BlockMeta, TraceFilter};
 use takt_model::{TenantId, TimeRange};
-use takt_trace::Segment;
-use takt_trace::{Projection, SpanColumns, reorder};
+use takt_trace::{Projection, Segment, SpanColumns, reorder};
 use tokio::time::Instant;
 
 use super::overlap::{
     LOOK_BACK, PartlyKeptTrace, find_partly_kept_traces, is_recent, last_arrival,
 };
-use super::restore_reason::spans_to_restore;
+use super::restore_reason::RestoreReason;
 use crate::context::RequestContext;
 use crate::error::QueryError;
 use crate::execution::{SpanSource, SplitTraceSources, gather};
 use crate::recent::{RecentSegment, SegmentLocation};
 use crate::sources::{QuerySources, sources_by_tenant};
-use crate::stripes::TraceFingerprint;
-use crate::stripes::{list_stripes, load_trace_filters};
+use crate::stripes::{TraceFingerprint, list_stripes, load_trace_filters};
 use crate::work::{QueryHandle, RunningQuery};
 
 /// Maximum number of partly kept traces whose kept and dropped spans one query compares.
@@ -66,11 +64,9 @@ impl RestoredTraceCache {
         traces.is_some_and(|traces| traces.get(&trace).is_some_and(|since| *since <= began))
     }
 
-    fn add(&self, dropped: &[SpanSource], traces: &[&PartlyKeptTrace]) {
-        let (now, mut by_block) = (
-            Instant::now(),
-            BTreeMap::<BlockKey, Vec<TraceFingerprint>>::new(),
-        );
+    fn add<'a>(&self, dropped: &[SpanSource], traces: impl Iterator<Item = &'a PartlyKeptTrace>) {
+        let now = Instant::now();
+        let mut by_block = BTreeMap::<BlockKey, Vec<TraceFingerprint>>::new();
         for overlap in traces {
             for place in &overlap.dropped {
                 if let SpanSource::Block(meta) = &dropped[*place as usize] {
@@ -215,11 +211,8 @@ pub(crate) async fn sources_with_pending_restores(
         if let Some(spans) = Box::pin(join.find_pending_spans()).await? {
             let lanes = sources.recent.iter().map(|recent| recent.lane + 1);
             let lane = lanes.max().unwrap_or(0);
-            let segment_location = SegmentLocation::Local(Segment::new(spans));
-            sources.recent.push(RecentSegment {
-                lane,
-                location: segment_location,
-            });
+            let location = SegmentLocation::Local(Segment::new(spans));
+            sources.recent.push(RecentSegment { lane, location });
         }
     }
     Ok(all)
@@ -280,14 +273,13 @@ impl PendingRestoreFinder<'_> {
         if traces.is_empty() {
             return Ok(None);
         }
-        let spans = self
-            .read_pending_spans(&traces)
-            .await
-            .unwrap_or_else(|failure| {
+        match self.read_pending_spans(&traces).await {
+            Ok(spans) => Ok(Some(spans).filter(|spans| !spans.is_empty())),
+            Err(failure) => {
                 self.query.mark_partial(format!("{INCOMPLETE}: {failure}"));
-                SpanColumns::default()
-            });
-        Ok(Some(spans).filter(|spans| !spans.is_empty()))
+                Ok(None)
+            }
+        }
     }
 
     /// Returns the traces that have both kept and dropped spans, except those known to be fully restored.
@@ -326,12 +318,8 @@ impl PendingRestoreFinder<'_> {
                 let open: BTreeSet<TraceFingerprint> =
                     ids.map(|id| TraceFilter::fingerprint(*id)).collect();
                 let settled = batch.iter().filter(|it| !open.contains(&it.trace));
-                let settled: Vec<&PartlyKeptTrace> = settled.collect();
-                context
-                    .executor()
-                    .state()
-                    .restored_traces
-                    .add(&self.dropped.sources, &settled);
+                let cache = &context.executor().state().restored_traces;
+                cache.add(&self.dropped.sources, settled);
             }
             pending.push(spans);
             lease.resize(2 * pending.iter().map(SpanColumns::memory).sum::<usize>())?;
@@ -362,7 +350,9 @@ impl PendingRestoreFinder<'_> {
             let each = (0..).zip(&dropped.traces.id).filter_map(|(trace, id)| {
                 // A dropped trace may have no kept part, because two trace IDs can have the same fingerprint.
                 let kept = reorder::select_traces(&kept, &[kept.traces.find(*id)?]);
-                spans_to_restore(kept, reorder::select_traces(&dropped, &[trace]))
+                let dropped = reorder::select_traces(&dropped, &[trace]);
+                let reason = RestoreReason::for_split_trace(&kept, &dropped)?;
+                reason.prepare_restored_spans(Some(kept), dropped)
             });
             Ok(reorder::join(&each.collect::<Vec<_>>()))
         };

@@ -10,11 +10,6 @@ use takt_trace::{SpanColumns, reorder};
 
 use super::recorded_sampling_decisions;
 
-/// Returns the `dropped` spans of a partly kept trace that will be restored, with the trace state that a restore gives them.
-pub(super) fn spans_to_restore(kept: SpanColumns, dropped: SpanColumns) -> Option<SpanColumns> {
-    RestoreReason::for_split_trace(&kept, &dropped)?.prepare_restored_spans(Some(kept), dropped)
-}
-
 /// The reason why dropped spans are restored.
 #[derive(Debug)]
 pub struct RestoreReason {

@@ -90,7 +90,7 @@ pub(super) async fn kafka_snapshot(
         catalogue_updates: vec![CatalogueDelta::default(); tenants.len()],
         ..RecentSnapshot::default()
     };
-    all.merge_until_complete(requests, (awaited, &matters), update_peers)
+    all.merge_until_complete(requests, awaited, &matters, update_peers)
         .await;
     needed.extend(all.unread_journals().filter(|log| matters(log)).cloned());
     // If all partitions are pending, the ring is new and no process has checked yet whether they have records.
@@ -125,10 +125,8 @@ impl RecentSnapshot {
     async fn merge_until_complete(
         &mut self,
         mut requests: FuturesUnordered<PendingSnapshot<'_>>,
-        (mut awaited, matters): (
-            BTreeSet<JournalName>,
-            &(impl Fn(&JournalName) -> bool + Sync),
-        ),
+        mut awaited: BTreeSet<JournalName>,
+        matters: &(impl Fn(&JournalName) -> bool + Sync),
         mut update_peers: usize,
     ) {
         let mut deadline = None;
@@ -145,12 +143,8 @@ impl RecentSnapshot {
             };
             update_peers -= usize::from(is_update_only);
             if let Some(snapshot) = snapshot {
-                awaited.extend(
-                    snapshot
-                        .unread_journals()
-                        .filter(|log| matters(log))
-                        .cloned(),
-                );
+                let unread = snapshot.unread_journals().filter(|log| matters(log));
+                awaited.extend(unread.cloned());
                 self.merge(snapshot);
                 let read = self.lanes.iter().filter(|lane| lane.is_caught_up);
                 for log in read.filter_map(LaneProgress::journal_name) {
@@ -169,12 +163,10 @@ impl RecentSnapshot {
                 .filter(|it| !it.is_caught_up)
                 .map(|it| it.lag)
         };
-        for (at, log) in self
-            .lanes
-            .iter()
-            .enumerate()
-            .filter_map(|(at, it)| Some((at, it.journal_name()?)))
-        {
+        for (at, lane) in self.lanes.iter().enumerate() {
+            let Some(log) = lane.journal_name() else {
+                continue;
+            };
             let known = best.entry(log.clone()).or_insert(at);
             if rank(at) < rank(*known) {
                 *known = at;

@@ -9,8 +9,7 @@ use takt_block::SplitHints;
 use takt_model::{BlockId, TenantId, TraceId};
 use takt_peers::{JournalEpoch, Peer};
 use takt_store_reader::CatalogueDelta;
-use takt_trace::Segment;
-use takt_trace::{SpanColumns, TraceSummary};
+use takt_trace::{Segment, SpanColumns, TraceSummary};
 use takt_wire::takt::query::v1::live_service_client::LiveServiceClient;
 use takt_wire::takt::query::v1::{self as proto, ask_request::Ask, ask_response::Answer};
 use tokio::time::timeout;
@@ -176,10 +175,8 @@ impl RemoteSegment {
         handle: &QueryHandle,
     ) -> Result<SpanColumns, QueryError> {
         traces.sort_unstable();
-        match self
-            .send_request(Ask::Fetch(proto::TraceNumbers { traces }), handle)
-            .await?
-        {
+        let request = Ask::Fetch(proto::TraceNumbers { traces });
+        match self.send_request(request, handle).await? {
             Some(Answer::Spans(spans)) => decode_peer_spans(context, spans, handle).await,
             _ => Ok(SpanColumns::default()),
         }
@@ -199,10 +196,8 @@ impl RemoteSegment {
         {
             return Ok(Vec::new());
         }
-        match self
-            .send_request(Ask::Summarize(proto::TraceNumbers { traces }), handle)
-            .await?
-        {
+        let request = Ask::Summarize(proto::TraceNumbers { traces });
+        match self.send_request(request, handle).await? {
             Some(Answer::Summaries(heads)) => {
                 Ok(heads.traces.into_iter().map(wire::decode_summary).collect())
             }
@@ -224,11 +219,8 @@ impl RemoteSegment {
         };
         let mut client = live_client(peer);
         let reply = timeout(self.session.timeout, peer.call(client.ask(request))).await;
-        match reply.unwrap_or_else(|_| {
-            Err(Status::deadline_exceeded(
-                "the peer did not respond in time",
-            ))
-        }) {
+        let timed_out = || Status::deadline_exceeded("the peer did not respond in time");
+        match reply.unwrap_or_else(|_| Err(timed_out())) {
             Ok(reply) if reply.get_ref().answer.is_some() => {
                 return Ok(reply.into_inner().answer);
             }

@@ -8,8 +8,7 @@ use futures::stream::{self, BoxStream, StreamExt as _};
 use parking_lot::Mutex;
 use takt_block::SplitHints;
 use takt_model::{TenantId, TraceId};
-use takt_trace::Segment;
-use takt_trace::SpanColumns;
+use takt_trace::{Segment, SpanColumns};
 use takt_wire::takt::query::v1::live_service_server::{self, LiveServiceServer};
 use takt_wire::takt::query::v1::{self as proto, ask_request::Ask, ask_response::Answer};
 use tonic::{Request, Response, Status};
@@ -153,10 +152,11 @@ impl RecentSpansService {
     ) -> Result<Answer, QueryError> {
         let context = &RequestContext::new(&self.executor);
         let running = context.begin_subquery(tenant);
+        let (workers, handle) = (context.workers(), running.handle());
         match ask {
             Ask::Run(request) => {
                 let (plan, skip) = execution::wire::decode_plan(request)?;
-                let handle = plan.job_query_handle(running.handle());
+                let handle = plan.job_query_handle(handle);
                 let output =
                     query_local_segment(context, segment, Arc::clone(&plan), skip, &handle).await?;
                 Ok(Answer::Run(execution::wire::encode_output(
@@ -167,15 +167,10 @@ impl RecentSpansService {
             }
             Ask::Fetch(wanted) => {
                 let fetch = move |columns: &SpanColumns, _: &QueryHandle| {
-                    Ok(Answer::Spans(wire::encode_spans(
-                        columns,
-                        &trace_ordinals(columns, &wanted.traces),
-                    )))
+                    let traces = trace_ordinals(columns, &wanted.traces);
+                    Ok(Answer::Spans(wire::encode_spans(columns, &traces)))
                 };
-                context
-                    .workers()
-                    .run_on_segment(segment, running.handle(), fetch)
-                    .await
+                workers.run_on_segment(segment, handle, fetch).await
             }
             Ask::Summarize(wanted) => {
                 let summarize = move |columns: &SpanColumns, _: &QueryHandle| {
@@ -185,10 +180,7 @@ impl RecentSpansService {
                         .collect();
                     Ok(Answer::Summaries(proto::Summaries { traces }))
                 };
-                context
-                    .workers()
-                    .run_on_segment(segment, running.handle(), summarize)
-                    .await
+                workers.run_on_segment(segment, handle, summarize).await
             }
         }
     }

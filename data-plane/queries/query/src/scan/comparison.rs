@@ -14,7 +14,7 @@ use crate::execution::{MergedResult, QueryExecution, RowGroup};
 use crate::hints::{self, DROPPED, EXTRAPOLATE, RANKING};
 use crate::plan;
 use crate::response::QueryResponse;
-use crate::series::{enable_extrapolation, extrapolation_warnings};
+use crate::series::prepare_extrapolation;
 use crate::work::QueryHandle;
 
 /// A request to compare selected spans with the baseline, which is the rest of the spans that a search matches.
@@ -50,10 +50,10 @@ impl SpanComparisonRun {
     ) -> Result<Self, QueryError> {
         let (mut query, mut warnings) = build_compare_query(request)?;
         let context = &context.apply_dropped_hint(&query);
-        let executor = context.executor();
         let routes = route_to_cells(context, tenants, RequestCategory::Metrics)?;
-        enable_extrapolation(executor, tenants, &mut query);
-        warnings.extend(extrapolation_warnings(executor, tenants, &query, &routes)?);
+        warnings.extend(prepare_extrapolation(
+            context, tenants, &mut query, &routes,
+        )?);
         let (start, end) = (request.window.start.0, request.window.end.0);
         let step = end - start;
         let interval = SteppedTimeRange { start, end, step };

@@ -17,7 +17,7 @@ use crate::execution::{MergedResult, QueryExecution, SpanSource, SplitTraceSourc
 use crate::hints::{self, EXTRAPOLATE};
 use crate::plan::{self, QueryPlan};
 use crate::response::QueryResponse;
-use crate::series::{enable_extrapolation, extrapolation_warnings};
+use crate::series::prepare_extrapolation;
 use crate::sources::{QuerySources, list_sources_for_plan};
 use crate::stripes::list_stripes;
 use crate::work::{QueryHandle, RunningQuery};
@@ -67,11 +67,9 @@ impl<'a> TraceReader<'a> {
         let whole = compile_search(&query, &(range.start.0..range.end.0), 1)?;
         let (mut sources, running) = list_sources_for_plan(&context, &places.local, &whole).await?;
         warnings.append(&mut sources.warnings);
-        let (executor, mut weighted) = (context.executor(), query.clone());
-        enable_extrapolation(executor, tenants, &mut weighted);
-        warnings.extend(extrapolation_warnings(
-            executor, tenants, &weighted, &places,
-        )?);
+        let mut weighted = query.clone();
+        let estimates = prepare_extrapolation(&context, tenants, &mut weighted, &places)?;
+        warnings.extend(estimates);
         Ok(Self {
             is_weighted: weighted.hint(EXTRAPOLATE) == Some(&Static::Bool(true)),
             context,

@@ -1,6 +1,5 @@
 //! Pagination of searches. A page token marks where the next page starts, and is valid only for the same search.
 
-use std::fmt::Write as _;
 use std::hash::Hasher as _;
 
 use fnv::FnvHasher;
@@ -20,9 +19,7 @@ pub(crate) struct PageCursor {
 impl PageCursor {
     /// Encodes the sort key, the trace ID and the search's fingerprint as 64 hex digits.
     pub(crate) fn to_token(self, fingerprint: u64) -> String {
-        let mut token = format!("{:016x}", self.key);
-        let _ = write!(token, "{}{fingerprint:016x}", self.trace);
-        token
+        format!("{:016x}{}{fingerprint:016x}", self.key, self.trace)
     }
 
     /// Parses a page token.
@@ -33,8 +30,7 @@ impl PageCursor {
         let broken = || {
             InvalidRequest::parameter(
                 "page",
-                "not a valid page token; pass the token from the previous response unchanged"
-                    .to_owned(),
+                "not a valid page token; pass the token from the previous response unchanged",
             )
         };
         if token.len() != 64 || !token.bytes().all(|byte| byte.is_ascii_hexdigit()) {
@@ -44,7 +40,7 @@ impl PageCursor {
         if number(&token[48..])? != fingerprint {
             return Err(InvalidRequest::parameter(
                 "page",
-                "the token belongs to another search; the query, time range and order must be the same for every page".to_owned(),
+                "the token belongs to another search; the query, time range and order must be the same for every page",
             ));
         }
         Ok(Self {

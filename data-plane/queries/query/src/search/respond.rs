@@ -45,6 +45,13 @@ fn to_trace_metadata(
     };
     let whole = summaries.get(&hit.trace).unwrap_or(&alone);
     let sets: Vec<SpanSet> = hit.sets.into_iter().map(to_span_set).collect();
+    let services = whole.services.iter().map(|(service, spans, errors)| {
+        let stats = ServiceStats {
+            span_count: *spans,
+            error_count: *errors,
+        };
+        (service.clone(), stats)
+    });
     TraceSearchMetadata {
         trace_id: if left_pad {
             hit.trace.to_string()
@@ -62,19 +69,7 @@ fn to_trace_metadata(
             .unwrap_or(u32::MAX),
         span_set: sets.first().cloned(),
         span_sets: sets,
-        service_stats: whole
-            .services
-            .iter()
-            .map(|(service, spans, errors)| {
-                (
-                    service.clone(),
-                    ServiceStats {
-                        span_count: *spans,
-                        error_count: *errors,
-                    },
-                )
-            })
-            .collect(),
+        service_stats: services.collect(),
     }
 }
 

@@ -227,18 +227,17 @@ impl<'a> CountsByReportKey<'a> {
             let Some(slot) = counter.time_slot(key.minute.into()) else {
                 continue;
             };
+            // In a key without a time series, all steps share one slot.
+            let period = slot.min(1);
             for part in &cell.parts {
                 let (node, durations) = (rollup.activity.nodes.get(part.node), &part.durations);
                 let total = WeightedCount {
                     count: durations.count(),
                     weight: durations.weight(),
                 };
-                if !node.environment.is_empty() {
-                    self.add_tallies(
-                        ServiceReportKey::Environment(&node.environment),
-                        0,
-                        &[total],
-                    );
+                let environment = &node.environment;
+                if !environment.is_empty() {
+                    self.add_tallies(ServiceReportKey::Environment(environment), 0, &[total]);
                 }
                 if !counter.is_in_environment(node) {
                     continue;
@@ -252,19 +251,14 @@ impl<'a> CountsByReportKey<'a> {
                 };
                 let has_series = part.role != SpanWorkKind::Background
                     && counter.selection.includes(node.service_name());
-                self.add(
-                    subject,
-                    if has_series { slot } else { slot.min(1) },
-                    durations,
-                    errors.as_slice(),
-                );
+                let service_slot = if has_series { slot } else { period };
+                self.add(subject, service_slot, durations, errors.as_slice());
                 if part.role == SpanWorkKind::Request && counter.counts_by_environment(node) {
-                    let environment = &node.environment;
                     let key = ServiceReportKey::RequestsInEnvironment {
                         service,
                         environment,
                     };
-                    self.add(key, slot.min(1), durations, errors.as_slice());
+                    self.add(key, period, durations, errors.as_slice());
                 }
                 if !counter.is_selected_service(node) {
                     continue;
@@ -273,19 +267,11 @@ impl<'a> CountsByReportKey<'a> {
                     .get(usize::from(key.kind))
                     .unwrap_or(&SpanKind::NAMES[0]);
                 let name = &names[key.name as usize];
-                self.add(
-                    ServiceReportKey::Operation { name, kind },
-                    slot,
-                    durations,
-                    errors.as_slice(),
-                );
+                let operation = ServiceReportKey::Operation { name, kind };
+                self.add(operation, slot, durations, errors.as_slice());
                 if part.role == SpanWorkKind::Request && !node.version.is_empty() {
-                    self.add(
-                        ServiceReportKey::Version(&node.version),
-                        slot.min(1),
-                        durations,
-                        errors.as_slice(),
-                    );
+                    let version = ServiceReportKey::Version(&node.version);
+                    self.add(version, period, durations, errors.as_slice());
                 }
             }
         }
@@ -318,52 +304,31 @@ impl<'a> CountsByReportKey<'a> {
                     };
                     (if has_environment { caller } else { callee }, subject)
                 }
-                ActivityKind::QueueDelay { queue, consumer } => (
-                    consumer,
-                    ServiceReportKey::QueueDelay {
-                        queue: id(queue),
-                        consumer: id(consumer),
-                    },
-                ),
-                ActivityKind::Address { peer, service } => (
-                    service,
-                    ServiceReportKey::Address {
-                        peer: id(peer),
-                        service: id(service),
-                    },
-                ),
-                ActivityKind::Model { service, model } => {
-                    let model = activity.labels.text(model);
-                    (
-                        service,
-                        ServiceReportKey::Model {
-                            service: id(service),
-                            model,
-                        },
-                    )
+                ActivityKind::QueueDelay { queue, consumer } => {
+                    let (owner, queue, consumer) = (consumer, id(queue), id(consumer));
+                    (owner, ServiceReportKey::QueueDelay { queue, consumer })
                 }
-                ActivityKind::Errors { service, .. }
-                    if !counter.is_selected_service(node(service)) =>
-                {
-                    continue;
+                ActivityKind::Address { peer, service } => {
+                    let (owner, peer, service) = (service, id(peer), id(service));
+                    (owner, ServiceReportKey::Address { peer, service })
+                }
+                ActivityKind::Model { service, model } => {
+                    let (owner, service) = (service, id(service));
+                    let model = activity.labels.text(model);
+                    (owner, ServiceReportKey::Model { service, model })
                 }
                 ActivityKind::Errors {
                     service,
                     operation,
                     description,
-                } => {
-                    let (operation, description) = (
-                        &operations[operation as usize],
-                        activity.labels.text(description),
-                    );
-                    (
-                        service,
-                        ServiceReportKey::Errors {
-                            operation,
-                            description,
-                        },
-                    )
+                } if counter.is_selected_service(node(service)) => {
+                    let subject = ServiceReportKey::Errors {
+                        operation: &operations[operation as usize],
+                        description: activity.labels.text(description),
+                    };
+                    (service, subject)
                 }
+                ActivityKind::Errors { .. } => continue,
             };
             if counter.is_in_environment(node(owner)) {
                 // The report shows no time series for these keys, so all steps share one slot.
@@ -415,15 +380,9 @@ impl<'a> CountsByReportKey<'a> {
         amounts: impl Iterator<Item = (u32, WeightedCount)>,
     ) {
         let is_weighted = self.counter.is_weighted;
-        let amounts = amounts.map(|(offset, it)| {
-            (
-                offset,
-                if is_weighted {
-                    it.weight
-                } else {
-                    it.count as f64
-                },
-            )
+        let amounts = amounts.map(|(offset, it)| match is_weighted {
+            true => (offset, it.weight),
+            false => (offset, it.count as f64),
         });
         let mut amounts = amounts.filter(|(_, amount)| *amount > 0.0).peekable();
         if amounts.peek().is_some() {

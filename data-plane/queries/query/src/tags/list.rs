@@ -33,16 +33,6 @@ pub(crate) enum TagListTarget {
     Values(Field),
 }
 
-impl TagListTarget {
-    /// Returns "names" or "values", for use in messages.
-    pub(crate) fn name(&self) -> &'static str {
-        match self {
-            Self::Names(_) => "names",
-            Self::Values(_) => "values",
-        }
-    }
-}
-
 impl TagListQuery {
     pub(crate) fn new(
         target: TagListTarget,
@@ -76,15 +66,12 @@ impl TagListQuery {
         if self.filter.is_some() || !meta.is_within(self.window) {
             return Ok(None);
         }
+        let empty = self.empty_result();
         Ok(match &self.target {
-            TagListTarget::Names(scope) => Some(
-                self.empty_result()
-                    .with_names(indexed_names(opened, *scope)),
-            ),
+            TagListTarget::Names(scope) => Some(empty.with_names(indexed_names(opened, *scope))),
             TagListTarget::Values(field) => indexed_values(opened, field)?.map(|values| {
                 let truncated = false;
-                self.empty_result()
-                    .with_values(TagValues { values, truncated })
+                empty.with_values(TagValues { values, truncated })
             }),
         })
     }
