@@ -413,6 +413,7 @@ impl<'a> ServerBuilder<'a> {
         };
         let lanes = wiring::ingestion_lane_settings(self.settings);
         let parts = takt_compact::CompactorContext {
+            settings,
             catalogue: storage.catalogue.clone(),
             view: storage.view.clone(),
             placement: storage.placement.clone(),
@@ -427,10 +428,10 @@ impl<'a> ServerBuilder<'a> {
         };
         let control = takt_compact::JobClient::new(replicas, wiring::node_name(self.settings));
         if self.settings.target.has(ProcessRole::BackendScheduler) {
-            takt_compact::spawn_planner(settings, parts.clone(), control.clone(), tasks);
+            takt_compact::spawn_planner(parts.clone(), control.clone(), tasks);
         }
         if self.settings.target.has(ProcessRole::BackendWorker) {
-            takt_compact::spawn_worker(settings, parts, control, tasks);
+            takt_compact::spawn_worker(parts, control, tasks);
         }
     }
 

@@ -20,7 +20,8 @@ use crate::decision_segments::DecisionSegmentChanges;
 pub(crate) const HOUR: u64 = 3600;
 
 /// Duration of a job lease. A worker that reports no progress for this long loses the job.
-pub(crate) const TTL: Duration = Duration::from_secs(60);
+pub(crate) const TTL: Duration = Duration::from_millis(TTL_MILLISECONDS);
+const TTL_MILLISECONDS: u64 = 60_000;
 
 /// Maximum number of decision segments that the control plane accepts in one request.
 const MAX_SEGMENTS: usize = 1024;
@@ -62,15 +63,10 @@ impl<S: ControlChannel> JobClient<S> {
         let response = self.worker_client().plan_job(request).await;
         match self.replicas.fail_over_if_unavailable(response) {
             Ok(_) => Ok(()),
-            Err(status)
-                if matches!(
-                    status.code(),
-                    Code::AlreadyExists | Code::FailedPrecondition | Code::ResourceExhausted
-                ) =>
-            {
-                Ok(())
-            }
-            Err(status) => Err(status),
+            Err(status) => match status.code() {
+                Code::AlreadyExists | Code::FailedPrecondition | Code::ResourceExhausted => Ok(()),
+                _ => Err(status),
+            },
         }
     }
 
@@ -83,7 +79,7 @@ impl<S: ControlChannel> JobClient<S> {
             worker: self.node.to_string(),
             kinds: kinds.iter().map(ToString::to_string).collect(),
             count: 1,
-            ttl_milliseconds: milliseconds(TTL),
+            ttl_milliseconds: TTL_MILLISECONDS,
         };
         let response = self.worker_client().lease_jobs(request).await;
         Ok(self.replicas.fail_over_if_unavailable(response)?.jobs.pop())
@@ -105,7 +101,7 @@ impl<S: ControlChannel> JobClient<S> {
             fence: job.fence,
             done,
             total,
-            ttl_milliseconds: milliseconds(TTL),
+            ttl_milliseconds: TTL_MILLISECONDS,
         };
         let response = self.worker_client().report_job(request).await;
         self.replicas.fail_over_if_unavailable(response).map(drop)
@@ -232,8 +228,4 @@ impl<S: ControlChannel> JobClient<S> {
 
 fn new_command_id() -> String {
     takt_kit::ids::random_uuid().to_string()
-}
-
-fn milliseconds(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

@@ -8,9 +8,9 @@ use takt_model::{BlockId, TenantId, UnixNano};
 use takt_store::catalogue::CommitError;
 use takt_store::{BlockDisposal, Catalogue, TenantBlocks};
 
-use crate::index::{IndexStep, next_step, remove_partitions};
+use crate::CompactorContext;
+use crate::index::{IndexStep, plan_empty_partition_removal, remove_partitions};
 use crate::plan::{MergePolicy, retention_start};
-use crate::{CompactorContext, Settings};
 
 /// How often the blocks of dropped traces are checked for expiry.
 const SWEEP_EVERY: Duration = Duration::from_secs(300);
@@ -38,21 +38,17 @@ impl CompactorContext {
     }
 
     /// Returns the merge policy for dropped traces. It disables merging, so blocks are indexed without waiting for a merge.
-    pub(crate) fn dropped_trace_merge_policy(
-        &self,
-        settings: &Settings,
-        tenant: &TenantId,
-    ) -> MergePolicy {
+    pub(crate) fn dropped_trace_merge_policy(&self, tenant: &TenantId) -> MergePolicy {
         MergePolicy {
             window: None,
-            ..self.merge_policy(settings, tenant)
+            ..self.merge_policy(tenant)
         }
     }
 }
 
 impl DroppedTraceStore {
     /// Periodically deletes the expired blocks of dropped traces. A failed deletion is logged and retried in the next cycle.
-    pub(crate) async fn run_retention(self, settings: Settings, parts: CompactorContext) {
+    pub(crate) async fn run_retention(self, parts: CompactorContext) {
         loop {
             tokio::time::sleep(SWEEP_EVERY).await;
             if self.catalogue.store().ensure_may_delete_blocks().is_err() {
@@ -60,8 +56,7 @@ impl DroppedTraceStore {
             }
             let tenants = self.catalogue.store().list_tenants().await;
             for tenant in tenants.unwrap_or_default() {
-                if let Err(error) = Box::pin(self.clean_up_tenant(&tenant, &parts, &settings)).await
-                {
+                if let Err(error) = Box::pin(self.clean_up_tenant(&tenant, &parts)).await {
                     tracing::warn!(%tenant, %error, "cannot delete expired blocks of dropped traces; these blocks stay in the object store longer than the retention period");
                 }
             }
@@ -73,7 +68,6 @@ impl DroppedTraceStore {
         &self,
         tenant: &TenantId,
         parts: &CompactorContext,
-        settings: &Settings,
     ) -> Result<(), takt_store::Error> {
         let catalogue = &self.catalogue;
         let state = parts.view.load().tenants.get(tenant).map(|it| it.state);
@@ -83,16 +77,15 @@ impl DroppedTraceStore {
             return catalogue.store().delete_tenant(tenant).await;
         }
         let blocks = catalogue.refresh(tenant).await?;
-        let policy = parts.dropped_trace_merge_policy(settings, tenant);
         let has_expired = self.remove_expired_blocks(tenant, &blocks, parts).await?;
         // Queries and index jobs would report a partition or block as damaged if it were deleted while they still read it.
         if has_expired && blocks.partitions.all().is_empty() {
             catalogue.clean_up(tenant, Duration::ZERO).await?;
         } else if has_expired || catalogue.needs_cleanup(tenant) {
-            catalogue.clean_up(tenant, settings.grace).await?;
+            catalogue.clean_up(tenant, parts.settings.grace).await?;
         }
         // Remove empty partitions last, so that a failure here does not keep expired traces in the store.
-        if let Some(IndexStep::Remove(empty)) = next_step(&blocks, &[], &policy) {
+        if let Some(IndexStep::Remove(empty)) = plan_empty_partition_removal(&blocks) {
             remove_partitions(catalogue, tenant, empty).await?;
         }
         Ok(())
@@ -149,8 +142,7 @@ mod tests {
             quarantine: fixture.parts.quarantine.clone(),
         };
         fixture.clock.advance(YEAR);
-        let settings = Settings::default();
-        let cleaned = dropped.clean_up_tenant(&fixture.tenant, &fixture.parts, &settings);
+        let cleaned = dropped.clean_up_tenant(&fixture.tenant, &fixture.parts);
         Box::pin(cleaned).await.unwrap();
         assert_eq!(fixture.blocks().await.metas.len(), 1);
     }

@@ -45,6 +45,7 @@ impl Fixture {
         store.put_block(&encoded).await.unwrap();
         let settings = catalogue::Settings::default();
         let parts = CompactorContext {
+            settings: crate::Settings::default(),
             catalogue: Catalogue::new(store, settings, Arc::new(SystemClock), Metrics::default()),
             view: ViewHandle::new(View::default()),
             placement: Placement::Local(Lanes::default()),

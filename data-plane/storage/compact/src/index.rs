@@ -13,6 +13,7 @@ use takt_store::catalogue::CommitError;
 use takt_store::{BlockDisposal, Catalogue, Error, PartitionChange, RowGroupSpans};
 
 pub(crate) use self::builder::{BlockReplacement, IndexPartitionBuilder, SpanIndexData};
+pub(crate) use self::plan::plan_empty_partition_removal;
 pub use self::plan::{IndexStep, next_step};
 use crate::TenantCompactor;
 use crate::rewrite::RewriteError;

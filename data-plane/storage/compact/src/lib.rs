@@ -20,7 +20,7 @@ mod dropped;
 #[cfg(test)]
 mod fixture;
 pub mod index;
-pub mod metrics;
+mod metrics;
 pub mod plan;
 mod planner;
 pub mod retention;
@@ -111,6 +111,7 @@ pub struct TenantCompactor<'a> {
 /// The dependencies that the compaction planner and the workers share.
 #[derive(Debug, Clone)]
 pub struct CompactorContext {
+    pub settings: Settings,
     pub catalogue: Catalogue,
     pub view: ViewHandle,
     /// Flushes recent spans to blocks before a job needs them, and gives access to the cluster's other processes.
@@ -125,27 +126,23 @@ pub struct CompactorContext {
 }
 
 impl CompactorContext {
-    fn tenant_compactor<'a>(
-        &'a self,
-        settings: &Settings,
-        tenant: &'a TenantId,
-    ) -> TenantCompactor<'a> {
+    fn tenant_compactor<'a>(&'a self, tenant: &'a TenantId) -> TenantCompactor<'a> {
         TenantCompactor {
             catalogue: &self.catalogue,
             clock: &*self.clock,
             tenant,
-            sizes: settings.size_limits(),
+            sizes: self.settings.size_limits(),
         }
     }
 
-    fn merge_policy(&self, settings: &Settings, tenant: &TenantId) -> plan::MergePolicy {
+    fn merge_policy(&self, tenant: &TenantId) -> plan::MergePolicy {
         let view = self.view.load();
         let limits = view.limits(tenant);
         plan::MergePolicy {
             now: self.clock.now(),
             window: (!limits.compaction_disabled).then_some(limits.compaction_window),
-            quiet_period: settings.busy_interval,
-            sizes: settings.size_limits(),
+            quiet_period: self.settings.busy_interval,
+            sizes: self.settings.size_limits(),
             is_native: view.block_format(tenant) == BlockFormat::Native,
         }
     }
@@ -153,26 +150,23 @@ impl CompactorContext {
 
 /// Spawns the compaction planner, and the retention task for dropped traces if they are stored.
 pub fn spawn_planner<S: ControlChannel>(
-    settings: Settings,
     parts: CompactorContext,
     control: JobClient<S>,
     tasks: &Tasks,
 ) {
     if let Some(dropped) = parts.dropped.clone() {
-        let sweep = dropped.run_retention(settings, parts.clone());
-        tasks.spawn_until_stopped("dropped_traces", sweep);
+        tasks.spawn_until_stopped("dropped_traces", dropped.run_retention(parts.clone()));
     }
-    let planner = CompactionPlanner::new(settings, parts, control);
+    let planner = CompactionPlanner::new(parts, control);
     tasks.spawn_until_stopped("maintenance_planner", planner.run());
 }
 
 /// Spawns a worker that leases and runs maintenance jobs.
 pub fn spawn_worker<S: ControlChannel>(
-    settings: Settings,
     parts: CompactorContext,
     control: JobClient<S>,
     tasks: &Tasks,
 ) {
-    let worker = CompactionWorker::new(settings, parts, control);
+    let worker = CompactionWorker::new(parts, control);
     tasks.spawn("maintenance_worker", worker.run(tasks.clone()));
 }

@@ -74,8 +74,7 @@ const MEMORY_PER_SPAN: u64 = 900;
 const MEMORY_PER_BYTE: u64 = 24;
 
 /// Estimates the memory in bytes that is needed to rewrite a block in memory.
-#[must_use]
-pub fn rewrite_memory(meta: &BlockMeta) -> usize {
+pub(crate) fn rewrite_memory(meta: &BlockMeta) -> usize {
     let estimate = || (meta.takt.spans * MEMORY_PER_SPAN).max(meta.size * MEMORY_PER_BYTE);
     let bytes = meta
         .takt
@@ -85,8 +84,7 @@ pub fn rewrite_memory(meta: &BlockMeta) -> usize {
 }
 
 /// Returns the merges that are due, each as the list of blocks to merge into one. Newer time windows come first.
-#[must_use]
-pub fn plan_merges(blocks: &[Arc<BlockMeta>], policy: &MergePolicy) -> Vec<Vec<BlockId>> {
+pub(crate) fn plan_merges(blocks: &[Arc<BlockMeta>], policy: &MergePolicy) -> Vec<Vec<BlockId>> {
     let Some(window) = policy.window else {
         return Vec::new();
     };
@@ -130,10 +128,11 @@ pub fn plan_merges(blocks: &[Arc<BlockMeta>], policy: &MergePolicy) -> Vec<Vec<B
 
 /// Whether a past time window still receives many spans, as during a bulk load. Merging its blocks now would rewrite them twice.
 fn is_bulk_loading(group: &[&Arc<BlockMeta>], policy: &MergePolicy) -> bool {
-    policy
-        .sizes
-        .needs_stripes(group.iter().map(|meta| &***meta))
-        && (group.iter()).any(|meta| time_since_last_span(meta, policy.now) < policy.quiet_period)
+    let (sizes, metas) = (&policy.sizes, || group.iter());
+    let has_many_spans = metas().map(|it| it.takt.spans).sum::<u64>() > sizes.target_stripe_spans()
+        || metas().map(|it| it.traces).sum::<u64>() > sizes.max_stripe_traces()
+        || metas().map(|it| rewrite_memory(it)).sum::<usize>() > sizes.memory_bytes;
+    has_many_spans && metas().any(|it| time_since_last_span(it, policy.now) < policy.quiet_period)
 }
 
 /// Returns the time since a block's last span arrived. For an unmerged block, counts from its creation if that was later.
@@ -248,45 +247,36 @@ pub(crate) fn is_verification_due(
 
 /// Returns `blocks` without the newest blocks of each disk journal, which must not be merged yet. After a crash before the
 /// journal's checkpoint, the process looks for these blocks, and writes their spans again if the blocks are missing.
-#[must_use]
-pub fn exclude_newest_per_journal(blocks: &[Arc<BlockMeta>]) -> Vec<Arc<BlockMeta>> {
-    let ranges = || {
-        let of = |meta: &Arc<BlockMeta>| {
-            let journal = meta.takt.journal?;
-            Some((journal.log?, journal.to, meta.block))
-        };
-        blocks.iter().filter_map(of)
-    };
+pub(crate) fn exclude_newest_per_journal(blocks: &[Arc<BlockMeta>]) -> Vec<Arc<BlockMeta>> {
     let mut newest = BTreeMap::<Uuid, u64>::new();
-    for (log, to, _) in ranges() {
+    for (log, to) in blocks.iter().filter_map(|meta| journal_end(meta)) {
         let newest = newest.entry(log).or_default();
         *newest = to.max(*newest);
     }
-    let is_newest = |(log, to, _): &(Uuid, u64, BlockId)| newest.get(log) == Some(to);
-    let unsettled = ranges().filter(is_newest).map(|(_, _, block)| block);
-    let unsettled: BTreeSet<BlockId> = unsettled.collect();
-    let settled = blocks
-        .iter()
-        .filter(|meta| !unsettled.contains(&meta.block));
-    settled.cloned().collect()
+    let mut settled = blocks.to_vec();
+    settled.retain(|meta| journal_end(meta).is_none_or(|(log, to)| to < newest[&log]));
+    settled
+}
+
+/// Returns the ID of the journal from which a block was built, and the offset after the block's last record.
+pub(crate) fn journal_end(meta: &BlockMeta) -> Option<(Uuid, u64)> {
+    let range = meta.takt.journal?;
+    Some((range.log?, range.to))
 }
 
 /// Returns when the last span of a block arrived, or the block's end time if that is not recorded.
-#[must_use]
-pub fn last_arrival_time(meta: &BlockMeta) -> UnixNano {
+pub(crate) fn last_arrival_time(meta: &BlockMeta) -> UnixNano {
     meta.takt.arrived.map_or(meta.end, |arrived| arrived.end)
 }
 
 /// Returns the start of a block's retention period: its end time or the arrival of its last span, whichever is later.
-#[must_use]
-pub fn retention_start(meta: &BlockMeta) -> UnixNano {
+pub(crate) fn retention_start(meta: &BlockMeta) -> UnixNano {
     meta.end.max(last_arrival_time(meta))
 }
 
 /// Returns when retention must next process a block. This is the end of the retention period or, for a block that contains only
 /// traces retained by `compaction.keep`, the time at which the next rule expires.
-#[must_use]
-pub fn expiry_time(meta: &BlockMeta, limits: &Limits) -> UnixNano {
+pub(crate) fn expiry_time(meta: &BlockMeta, limits: &Limits) -> UnixNano {
     if limits.block_retention.is_zero() {
         return UnixNano::MAX;
     }
@@ -302,7 +292,7 @@ pub fn expiry_time(meta: &BlockMeta, limits: &Limits) -> UnixNano {
     usual.max(recorded.min(next.unwrap_or(written)))
 }
 
-/// Returns the blocks that have reached their [expiry time](expiry_time), and that Takt may remove.
+/// Returns the blocks that have reached their expiry time, and that Takt may remove.
 #[must_use]
 pub fn due_for_retention(
     blocks: &TenantBlocks,
@@ -316,8 +306,7 @@ pub fn due_for_retention(
 }
 
 /// Returns the unreadable blocks that are older than the tenant's longest retention period, including `compaction.keep` rules.
-#[must_use]
-pub fn expired_unreadable_blocks(
+pub(crate) fn expired_unreadable_blocks(
     unreadable: &[UnreadableBlock],
     limits: &Limits,
     now: UnixNano,

@@ -23,7 +23,7 @@ use tonic::Status;
 use crate::control::HOUR;
 use crate::plan::{self, MergePolicy};
 use crate::rewrite::stored_bytes;
-use crate::{CompactorContext, JobClient, Settings};
+use crate::{CompactorContext, JobClient};
 
 /// Minimum delay before a tenant is planned again. Limits the rate of requests to the object store.
 const BETWEEN_TENANTS: Duration = Duration::from_secs(1);
@@ -61,7 +61,6 @@ impl From<Status> for PlanningError {
 /// Decides which maintenance jobs are due for each tenant, and submits them to the control plane.
 #[derive(Debug)]
 pub(crate) struct CompactionPlanner<S> {
-    settings: Settings,
     parts: CompactorContext,
     control: JobClient<S>,
     tenants: BTreeMap<TenantId, TenantSchedule>,
@@ -102,9 +101,8 @@ struct CompactionBacklog {
 }
 
 impl<S: ControlChannel> CompactionPlanner<S> {
-    pub(crate) fn new(settings: Settings, parts: CompactorContext, control: JobClient<S>) -> Self {
+    pub(crate) fn new(parts: CompactorContext, control: JobClient<S>) -> Self {
         Self {
-            settings,
             parts,
             control,
             tenants: BTreeMap::new(),
@@ -130,7 +128,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
     }
 
     fn retry_delay(&self) -> Duration {
-        RETRY.min(self.settings.busy_interval)
+        RETRY.min(self.parts.settings.busy_interval)
     }
 
     /// Runs the next task that is due: listing the tenants, verifying one object, or planning for one tenant.
@@ -151,7 +149,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
                 Err(error) => tracing::warn!(%error, "cannot list the tenants in the object store"),
             }
             // Count from the end of the listing, so that a slow listing leaves time for planning.
-            *listed = Instant::now() + self.settings.busy_interval;
+            *listed = Instant::now() + self.parts.settings.busy_interval;
             return;
         }
         if *reads <= now
@@ -169,10 +167,8 @@ impl<S: ControlChannel> CompactionPlanner<S> {
             return;
         }
         let due = self.tenants.iter().min_by_key(|(_, tenant)| tenant.due);
-        let due = due.filter(|(_, tenant)| tenant.due <= now);
-        if let Some(tenant) = due.map(|(tenant, _)| tenant.clone()) {
-            let swept = self.tenants.get(&tenant).map(|known| known.swept);
-            let is_sweeping = swept.is_some_and(|swept| swept + SWEEP_INTERVAL <= now);
+        if let Some((tenant, schedule)) = due.filter(|(_, tenant)| tenant.due <= now) {
+            let (tenant, is_sweeping) = (tenant.clone(), schedule.swept + SWEEP_INTERVAL <= now);
             let planned = self.plan_tenant(&tenant, is_sweeping).await;
             let is_swept = is_sweeping && planned.is_ok();
             if planned.is_ok() {
@@ -226,17 +222,14 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         &self,
         blocks: &[Arc<BlockMeta>],
     ) -> Result<Vec<Arc<BlockMeta>>, PlanningError> {
-        let range = |meta: &BlockMeta| {
-            let range = meta.takt.journal?;
-            Some((LogId(range.log?), Offset(range.to)))
-        };
         let Some(bucket) = self.parts.placement.journal_bucket() else {
             return Ok(plan::exclude_newest_per_journal(blocks));
         };
         let mut blocks = blocks.to_vec();
-        if blocks.iter().any(|meta| range(meta).is_some()) {
+        if blocks.iter().any(|meta| plan::journal_end(meta).is_some()) {
             let marks = bucket.low_watermarks().await?;
-            blocks.retain(|meta| range(meta).is_none_or(|(log, to)| marks.has_reached(log, to)));
+            let is_reached = |(log, to)| marks.has_reached(LogId(log), Offset(to));
+            blocks.retain(|meta| plan::journal_end(meta).is_none_or(is_reached));
         }
         Ok(blocks)
     }
@@ -276,25 +269,19 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         tenant: &TenantId,
         is_sweeping: bool,
     ) -> Result<(Duration, CompactionBacklog), PlanningError> {
-        let CompactorContext {
-            catalogue,
-            view,
-            clock,
-            metrics,
-            ..
-        } = &self.parts;
-        let view = view.load();
+        let (catalogue, settings) = (&self.parts.catalogue, &self.parts.settings);
+        let view = self.parts.view.load();
         let name = tenant.as_str();
         let state = view.tenants.get(tenant).map(|known| known.state);
         if state == Some(TenantState::Deleting) {
             let purge = Kind::TenantPurge(log::TenantPurgeJob {});
             self.control.plan_job(name, purge, 5).await?;
-            return Ok((self.settings.busy_interval, CompactionBacklog::default()));
+            return Ok((settings.busy_interval, CompactionBacklog::default()));
         }
         if state == Some(TenantState::Deleted) {
             // A process that still had spans of the tenant may have stored them after the purge.
             catalogue.store().delete_tenant(tenant).await?;
-            return Ok((self.settings.idle_interval, CompactionBacklog::default()));
+            return Ok((settings.idle_interval, CompactionBacklog::default()));
         }
         let mut blocks = catalogue.refresh(tenant).await?;
         if !blocks.unreadable.is_empty() {
@@ -304,22 +291,21 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         let blocks = self
             .verify_suspect_partitions(&self.parts, tenant, blocks)
             .await?;
-        let now = clock.now();
         if self.is_clock_confirmed {
-            self.plan_retention(tenant, &blocks, now).await?;
+            self.plan_retention(tenant, &blocks).await?;
         }
-        let policy = self.parts.merge_policy(&self.settings, tenant);
+        let policy = self.parts.merge_policy(tenant);
         let backlog = self.plan_merges(tenant, &blocks, &policy).await?;
         let mut again = self
             .plan_index(&self.parts, tenant, &blocks, &policy)
             .await?;
         let is_changed = catalogue.needs_cleanup(tenant);
         if is_changed || is_sweeping {
-            let tidied = catalogue.clean_up(tenant, self.settings.grace).await?;
-            metrics.deleted.inc_by(tidied.deleted);
+            let tidied = catalogue.clean_up(tenant, settings.grace).await?;
+            self.parts.metrics.deleted.inc_by(tidied.deleted);
         }
         if is_changed || backlog.blocks > 0 {
-            again = again.min(self.settings.busy_interval);
+            again = again.min(settings.busy_interval);
         }
         if view.sampling.may_have_weighted_spans(tenant) {
             // A failure must not reset the backlog, from which storage is billed.
@@ -379,10 +365,9 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         &self,
         tenant: &TenantId,
         blocks: &TenantBlocks,
-        now: UnixNano,
     ) -> Result<(), PlanningError> {
         let (catalogue, view) = (&self.parts.catalogue, self.parts.view.load());
-        let limits = view.limits(tenant);
+        let (limits, now) = (view.limits(tenant), self.parts.clock.now());
         let is_any_due = !plan::due_for_retention(blocks, catalogue.store(), limits, now)
             .is_empty()
             || !plan::expired_unreadable_blocks(&blocks.unreadable, limits, now).is_empty();
@@ -390,7 +375,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
             let retention = Kind::Retention(log::RetentionJob {});
             self.control.plan_job(tenant.as_str(), retention, 5).await?;
         }
-        let grace = self.settings.retention_grace;
+        let grace = self.parts.settings.retention_grace;
         let past_grace = |now: UnixNano| -> Vec<BlockId> {
             let over = blocks
                 .expired
@@ -420,22 +405,19 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         if let Some(tenant) = self.tenants.get_mut(id) {
             let now = self.parts.clock.now();
             let since = std::mem::replace(&mut tenant.verified_until, now);
-            let within = self.settings.verify_within;
+            let within = self.parts.settings.verify_within;
             let is_due = |id| plan::is_verification_due(id, since, now, within);
             let store = self.parts.catalogue.store();
             let metas = listed.blocks.metas.iter();
             let metas = metas.filter(|meta| is_due(meta.block.0) && store.may_modify(meta));
             self.verify_queue
                 .extend(metas.cloned().map(VerifyTarget::Block));
-            let partitions = listed
-                .blocks
-                .partitions
-                .all()
-                .iter()
-                .filter(|it| is_due(it.id));
-            let partitions =
-                partitions.map(|it| VerifyTarget::Partition(id.clone(), Arc::clone(it)));
-            self.verify_queue.extend(partitions);
+            for partition in listed.blocks.partitions.all() {
+                if is_due(partition.id) {
+                    let target = VerifyTarget::Partition(id.clone(), Arc::clone(partition));
+                    self.verify_queue.push_back(target);
+                }
+            }
         }
     }
 
@@ -495,7 +477,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
                 verified.ok().map(|()| stored_bytes(meta))
             }
             VerifyTarget::Partition(tenant, partition) => {
-                let job = self.parts.tenant_compactor(&self.settings, tenant);
+                let job = self.parts.tenant_compactor(tenant);
                 let verified = job.verify_partition(partition).await.inspect_err(|error| {
                     tracing::warn!(%tenant, partition = %partition.id, %error, "cannot verify an index partition; retrying");
                 });
@@ -507,9 +489,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
 
     /// Verifies a block's checksums. Quarantines a damaged block, so that queries omit it.
     async fn verify_block(&self, meta: &BlockMeta) -> Result<(), takt_store::Error> {
-        let CompactorContext {
-            catalogue, metrics, ..
-        } = &self.parts;
+        let catalogue = &self.parts.catalogue;
         // The block may have been replaced and deleted since it was queued.
         let listed = catalogue.blocks(&meta.tenant).await?;
         let mut metas = listed.blocks.metas.iter();
@@ -519,7 +499,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         if let Err(error) = catalogue.store().verify_block(meta).await {
             return self.parts.remove_damaged_object(&meta.tenant, error).await;
         }
-        metrics.verified.inc();
+        self.parts.metrics.verified.inc();
         Ok(())
     }
 }
@@ -542,8 +522,7 @@ mod tests {
             BlockDisposal::Expire,
         );
         expired.await.unwrap();
-        let mut planner =
-            CompactionPlanner::new(Settings::default(), fixture.parts.clone(), control());
+        let mut planner = CompactionPlanner::new(fixture.parts.clone(), control());
         planner.is_clock_confirmed = true;
         fixture.clock.advance(YEAR);
         planner.plan_tenant(tenant, false).await.unwrap();
@@ -553,8 +532,7 @@ mod tests {
     #[tokio::test]
     async fn storage_is_not_billed_for_the_hour_of_a_clock_that_is_ahead() {
         let fixture = Fixture::new(Duration::ZERO).await;
-        let mut planner =
-            CompactionPlanner::new(Settings::default(), fixture.parts.clone(), control());
+        let mut planner = CompactionPlanner::new(fixture.parts.clone(), control());
         let now = fixture.parts.clock.now();
         for time in [now.plus(YEAR), now] {
             fixture.clock.set(time);
@@ -569,12 +547,10 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn failed_planning_is_retried_soon_and_does_not_count_as_a_sweep() {
         // The block needs jobs, which the control plane rejects.
-        let fixture = Fixture::new(YEAR).await;
-        let settings = Settings {
-            busy_interval: Duration::from_secs(2),
-            ..Settings::default()
-        };
-        let mut planner = CompactionPlanner::new(settings, fixture.parts.clone(), control());
+        let mut fixture = Fixture::new(YEAR).await;
+        let busy_interval = Duration::from_secs(2);
+        fixture.parts.settings.busy_interval = busy_interval;
+        let mut planner = CompactionPlanner::new(fixture.parts.clone(), control());
         let begun = Instant::now();
         planner.schedule_tenants(vec![fixture.tenant.clone()], begun);
         planner.is_clock_confirmed = true;
@@ -583,6 +559,6 @@ mod tests {
         Box::pin(planner.run_next_task(&mut listed, &mut reads)).await;
         let schedule = &planner.tenants[&fixture.tenant];
         assert_eq!(schedule.swept, begun);
-        assert!(schedule.due <= Instant::now() + settings.busy_interval);
+        assert!(schedule.due <= Instant::now() + busy_interval);
     }
 }

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use takt_block::{BlockMeta, BlockSpec};
-use takt_kit::Clock;
-use takt_model::{BlockFormat, BlockId, TenantId, TimeRange, UnixNano};
+use takt_model::{BlockFormat, BlockId, TimeRange, UnixNano};
 use takt_store::catalogue::CommitError;
 use takt_store::{BlockDisposal, RowGroupSpans};
 use takt_trace::{SpanColumns, reorder};
@@ -121,7 +120,7 @@ impl TenantCompactor<'_> {
         is_part: bool,
         staged: &mut Vec<BlockMeta>,
     ) -> Result<(), RewriteError> {
-        let spec = output_spec(self.clock, self.tenant, sources, options);
+        let spec = self.output_spec(sources, options);
         let is_merge = sources.len() > 1;
         let encode = move || {
             let mut all = reorder::join(&buffer);
@@ -137,6 +136,23 @@ impl TenantCompactor<'_> {
         self.catalogue.stage_block(&encoded).await?;
         staged.push(encoded.meta);
         Ok(())
+    }
+
+    pub(crate) fn output_spec(
+        &self,
+        blocks: &[Arc<BlockMeta>],
+        options: RewriteOptions,
+    ) -> BlockSpec {
+        let level = blocks.iter().map(|meta| meta.compaction_level).max();
+        BlockSpec {
+            format: options.format,
+            arrived: time_range_union(blocks.iter().map(|meta| meta.takt.arrived)),
+            compaction_level: level.map_or(1, |level| level.saturating_add(1)),
+            replaces: blocks.iter().map(|meta| meta.block).collect(),
+            expires: options.expires,
+            origins: output_origins(blocks, options.disposal),
+            ..BlockSpec::new(takt_kit::ids::new_block_id(self.clock), self.tenant.clone())
+        }
     }
 }
 
@@ -168,24 +184,6 @@ pub(crate) fn complete_output_meta(
     meta.replication_factor = factors.min().unwrap_or(1);
 }
 
-pub(crate) fn output_spec(
-    clock: &dyn Clock,
-    tenant: &TenantId,
-    blocks: &[Arc<BlockMeta>],
-    options: RewriteOptions,
-) -> BlockSpec {
-    let level = blocks.iter().map(|meta| meta.compaction_level).max();
-    BlockSpec {
-        format: options.format,
-        arrived: time_range_union(blocks.iter().map(|meta| meta.takt.arrived)),
-        compaction_level: level.map_or(1, |level| level.saturating_add(1)),
-        replaces: blocks.iter().map(|meta| meta.block).collect(),
-        expires: options.expires,
-        origins: output_origins(blocks, options.disposal),
-        ..BlockSpec::new(takt_kit::ids::new_block_id(clock), tenant.clone())
-    }
-}
-
 /// Returns the [origins](takt_block::NativeMeta::origins) of a block that replaces `sources`.
 fn output_origins(sources: &[Arc<BlockMeta>], disposal: BlockDisposal) -> Vec<BlockId> {
     let is_kept =
@@ -214,6 +212,7 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     use takt_kit::SystemClock;
+    use takt_model::TenantId;
     use takt_store::{Catalogue, Metrics, Settings, Store, catalogue};
     use takt_trace::decode::{DecodeLimits, Decoder};
     use takt_trace::wire::{put_bytes, put_message};

@@ -6,26 +6,27 @@ use takt_engine::{EvalContext, NEWEST_FIRST, SearchOptions, SearchPlan, search};
 use takt_model::{TimeRange, TraceId};
 use takt_trace::SpanColumns;
 
-/// A compiled TraceQL search with a time window, which can be evaluated on spans in memory.
+/// Compiled TraceQL searches with a time window, which can be evaluated on spans in memory.
 #[derive(Debug)]
 pub(crate) struct TraceSelector {
-    plan: SearchPlan,
+    plans: Vec<SearchPlan>,
     window: TimeRange,
 }
 
 impl TraceSelector {
     /// # Errors
-    /// When `query` is not a valid TraceQL search.
-    pub(crate) fn new(query: &str, window: TimeRange) -> Result<Self, String> {
-        let pipeline = takt_traceql::parse_search(query);
-        let pipeline = pipeline.map_err(|error| format!("`{query}`: {error}"))?;
-        Ok(Self {
-            plan: SearchPlan::new(&pipeline),
-            window,
-        })
+    /// When one of `queries` is not a valid TraceQL search.
+    pub(crate) fn new(queries: &[&str], window: TimeRange) -> Result<Self, String> {
+        let mut plans = Vec::new();
+        for query in queries {
+            let pipeline = takt_traceql::parse_search(query);
+            let pipeline = pipeline.map_err(|error| format!("`{query}`: {error}"))?;
+            plans.push(SearchPlan::new(&pipeline));
+        }
+        Ok(Self { plans, window })
     }
 
-    /// Returns the IDs of the traces in `columns` that match the query. CPU-bound.
+    /// Returns the IDs of the traces in `columns` that match any of the queries. CPU-bound.
     pub(crate) fn matching_traces(&self, columns: &SpanColumns) -> BTreeSet<TraceId> {
         let options = SearchOptions {
             limit: usize::MAX,
@@ -35,7 +36,8 @@ impl TraceSelector {
         };
         let scope = EvalContext::new(self.window, &|| true);
         // The search cannot be cancelled, because the callback above always returns true.
-        let found = search(columns, &self.plan, &scope, &options).unwrap_or_default();
-        found.into_iter().map(|hit| hit.trace).collect()
+        let run = |plan: &SearchPlan| search(columns, plan, &scope, &options).unwrap_or_default();
+        let hits = self.plans.iter().flat_map(run);
+        hits.map(|hit| hit.trace).collect()
     }
 }

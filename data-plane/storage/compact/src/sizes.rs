@@ -1,9 +1,5 @@
 //! The sizes of blocks, stripes and partitions, and how a job divides its memory.
 
-use takt_block::BlockMeta;
-
-use crate::plan::rewrite_memory;
-
 /// Size limits for compaction, derived from the target size of a block and the memory limit of a job.
 #[derive(Debug, Clone, Copy)]
 pub struct SizeLimits {
@@ -56,15 +52,5 @@ impl SizeLimits {
     /// Maximum number of bytes that a job reads to find the other parts of a new partition's traces that have no root span.
     pub(crate) fn max_rootless_lookup_bytes(&self) -> u64 {
         self.memory_bytes as u64 / 4
-    }
-
-    /// Whether the combined spans of `blocks` are too many for one stripe, or too large to rewrite in memory.
-    pub(crate) fn needs_stripes<'a>(
-        &self,
-        blocks: impl Iterator<Item = &'a BlockMeta> + Clone,
-    ) -> bool {
-        blocks.clone().map(|it| it.takt.spans).sum::<u64>() > self.target_stripe_spans()
-            || blocks.clone().map(|it| it.traces).sum::<u64>() > self.max_stripe_traces()
-            || blocks.map(rewrite_memory).sum::<usize>() > self.memory_bytes
     }
 }

@@ -28,27 +28,22 @@ pub(crate) struct TenantSplitTraces {
     loose: Arc<SpanColumns>,
 }
 
-/// Decides which traces of one block match a set of selectors. Split traces were already evaluated as a whole.
+/// Decides which traces of one block match a selector. Split traces were already evaluated as a whole.
 pub(crate) struct WholeTraceMatches {
-    selectors: Arc<Vec<TraceSelector>>,
+    selector: Arc<TraceSelector>,
     /// The fingerprints of the block's split traces.
     split: BTreeSet<u64>,
-    /// The IDs of the block's split traces that match a selector.
+    /// The IDs of the block's split traces that match the selector.
     matching: BTreeSet<TraceId>,
 }
 
 impl WholeTraceMatches {
     /// Returns the IDs of the matching traces in `spans`, which must come from this block. CPU-bound.
     pub(crate) fn among(&self, spans: &SpanColumns) -> BTreeSet<TraceId> {
-        let mut matching = matching_traces(&self.selectors, spans);
+        let mut matching = self.selector.matching_traces(spans);
         matching.retain(|id| !self.split.contains(&TraceFilter::fingerprint(*id)));
-        matching.extend(
-            spans
-                .traces
-                .id
-                .iter()
-                .filter(|id| self.matching.contains(id)),
-        );
+        let ids = spans.traces.id.iter();
+        matching.extend(ids.filter(|id| self.matching.contains(id)));
         matching
     }
 
@@ -200,11 +195,11 @@ impl TenantSplitTraces {
         })
     }
 
-    /// Reads all parts of the split traces of `block`, and evaluates `selectors` on the joined traces.
+    /// Reads all parts of the split traces of `block`, and evaluates `selector` on the joined traces.
     pub(crate) async fn evaluate(
         &self,
         block: &BlockMeta,
-        selectors: &Arc<Vec<TraceSelector>>,
+        selector: &Arc<TraceSelector>,
     ) -> Result<WholeTraceMatches, Error> {
         let ids = BTreeSet::from([block.block]);
         let listed = self
@@ -226,16 +221,16 @@ impl TenantSplitTraces {
             stripes.entry(trace.fingerprint).or_default().extend(stored);
         }
         Ok(WholeTraceMatches {
-            selectors: Arc::clone(selectors),
+            selector: Arc::clone(selector),
             split: stripes.keys().copied().collect(),
-            matching: self.evaluate_joined(stripes, selectors).await?,
+            matching: self.evaluate_joined(stripes, selector).await?,
         })
     }
 
     /// Returns the matching traces among those that have quarantined spans.
     pub(crate) async fn evaluate_loose(
         &self,
-        selectors: &Arc<Vec<TraceSelector>>,
+        selector: &Arc<TraceSelector>,
     ) -> Result<BTreeSet<TraceId>, Error> {
         let fingerprints = self
             .loose
@@ -246,9 +241,9 @@ impl TenantSplitTraces {
         let split: BTreeMap<_, _> = fingerprints
             .filter_map(|it| Some((it, self.unlisted.get(&it)?.clone())))
             .collect();
-        let mut matching = matching_traces(selectors, &self.loose);
+        let mut matching = selector.matching_traces(&self.loose);
         matching.retain(|id| !split.contains_key(&TraceFilter::fingerprint(*id)));
-        matching.extend(self.evaluate_joined(split, selectors).await?);
+        matching.extend(self.evaluate_joined(split, selector).await?);
         Ok(matching)
     }
 
@@ -256,26 +251,17 @@ impl TenantSplitTraces {
     async fn evaluate_joined(
         &self,
         stripes: BTreeMap<u64, BTreeSet<StripeId>>,
-        selectors: &Arc<Vec<TraceSelector>>,
+        selector: &Arc<TraceSelector>,
     ) -> Result<BTreeSet<TraceId>, Error> {
-        let traces = stripes
-            .into_iter()
-            .map(|(fingerprint, stripes)| SplitTrace {
-                fingerprint,
-                has_duplicates: false,
-                stripes: stripes.into_iter().collect(),
-            });
-        let (mut traces, mut matching) = (Vec::from_iter(traces), BTreeSet::new());
-        // Sort by stripe, so that each batch opens few stripes.
-        traces.sort_by(|one, other| one.stripes.cmp(&other.stripes));
+        let (traces, mut matching) = (sort_by_stripe(stripes), BTreeSet::new());
         for batch in traces.chunks(TRACES_AT_ONCE) {
             let mut parts = read_parts(&self.store, &self.blocks, batch, &Projection::All).await?;
-            let (selectors, loose) = (Arc::clone(selectors), Arc::clone(&self.loose));
+            let (selector, loose) = (Arc::clone(selector), Arc::clone(&self.loose));
             let evaluate = move || {
                 let ids = parts.iter().flat_map(|part| &part.traces.id);
                 let shared = Vec::from_iter(ids.filter_map(|id| loose.traces.find(*id)));
                 parts.push(reorder::select_traces(&loose, &shared));
-                matching_traces(&selectors, &reorder::dedup_spans(reorder::join(&parts)))
+                selector.matching_traces(&reorder::dedup_spans(reorder::join(&parts)))
             };
             matching.extend(takt_kit::blocking(evaluate).await);
         }
@@ -283,11 +269,16 @@ impl TenantSplitTraces {
     }
 }
 
-fn matching_traces(selectors: &[TraceSelector], spans: &SpanColumns) -> BTreeSet<TraceId> {
-    selectors
-        .iter()
-        .flat_map(|it| it.matching_traces(spans))
-        .collect()
+/// Lists the traces of a map from fingerprints to stripes. Sorts them by stripe, so that each batch of them opens few stripes.
+pub(crate) fn sort_by_stripe(stripes: BTreeMap<u64, BTreeSet<StripeId>>) -> Vec<SplitTrace> {
+    let trace = |(fingerprint, stripes): (u64, BTreeSet<StripeId>)| SplitTrace {
+        fingerprint,
+        has_duplicates: false,
+        stripes: Vec::from_iter(stripes),
+    };
+    let mut traces = Vec::from_iter(stripes.into_iter().map(trace));
+    traces.sort_by(|one, other| one.stripes.cmp(&other.stripes));
+    traces
 }
 
 /// Reads the parts of `traces` from the stripes that contain them. `blocks` must include the block of every such stripe.

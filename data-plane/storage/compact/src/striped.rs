@@ -60,7 +60,9 @@ impl TenantCompactor<'_> {
         filter: Option<SpanFilterFn>,
         output: &mut StripedBlockSink<'_>,
     ) -> Result<(), RewriteError> {
-        let (last_parts, mut waiting) = (Arc::new(last_parts), PendingTraceParts::default());
+        let last_parts = Arc::new(last_parts);
+        // The buffered parts of split traces, keyed by the index of the last source that contains spans of the trace.
+        let mut waiting = BTreeMap::<usize, Vec<SpanColumns>>::new();
         for (at, source) in sources.iter().enumerate() {
             let (mut groups, arrived) =
                 (store.stream_row_groups(source).await?, source.takt.arrived);
@@ -72,35 +74,22 @@ impl TenantCompactor<'_> {
                 };
                 let (whole, parts) = takt_kit::blocking(divide).await;
                 output.add(whole, arrived).await?;
-                waiting.add(parts);
-                if waiting.memory() > self.sizes.max_pending_trace_bytes() {
-                    while let Some((_, parts)) = waiting.0.pop_first() {
+                for (last, part) in parts {
+                    waiting.entry(last).or_default().push(part);
+                }
+                let buffered: usize = waiting.values().flatten().map(SpanColumns::memory).sum();
+                if buffered > self.sizes.max_pending_trace_bytes() {
+                    while let Some((_, parts)) = waiting.pop_first() {
                         output.add(join_and_dedup(parts).await, arrived).await?;
                     }
                     output.mark_block_boundary().await?;
                 }
             }
-            if let Some(parts) = waiting.0.remove(&at) {
+            if let Some(parts) = waiting.remove(&at) {
                 output.add(join_and_dedup(parts).await, arrived).await?;
             }
         }
         Box::pin(output.finish()).await
-    }
-}
-
-/// Buffered parts of split traces, keyed by the index of the last source that contains spans of the trace.
-#[derive(Default)]
-struct PendingTraceParts(BTreeMap<usize, Vec<SpanColumns>>);
-
-impl PendingTraceParts {
-    fn add(&mut self, parts: Vec<(usize, SpanColumns)>) {
-        for (last, part) in parts {
-            self.0.entry(last).or_default().push(part);
-        }
-    }
-
-    fn memory(&self) -> usize {
-        self.0.values().flatten().map(SpanColumns::memory).sum()
     }
 }
 

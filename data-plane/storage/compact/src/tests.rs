@@ -250,6 +250,11 @@ impl Tenant {
     /// Returns the dependencies of a worker. Its quarantine files are in `quarantine`.
     fn context(&self, quarantine: std::path::PathBuf) -> CompactorContext {
         CompactorContext {
+            settings: Settings {
+                memory_bytes: self.sizes.memory_bytes,
+                block_spans: self.sizes.block_spans,
+                ..Settings::default()
+            },
             catalogue: self.catalogue(),
             view: ViewHandle::new(View::default()),
             placement: Placement::Local(Lanes::default()),
@@ -264,13 +269,7 @@ impl Tenant {
     /// Runs the index job of a worker, which unlike [`Self::settle`] removes damaged objects.
     async fn run_index_job(&self) {
         let dir = tempfile::tempdir().unwrap();
-        let settings = Settings {
-            memory_bytes: self.sizes.memory_bytes,
-            block_spans: self.sizes.block_spans,
-            ..Settings::default()
-        };
-        let worker =
-            CompactionWorker::new(settings, self.context(dir.path().to_owned()), control());
+        let worker = CompactionWorker::new(self.context(dir.path().to_owned()), control());
         Box::pin(worker.run_job_without_lease(&self.id, Kind::Index(IndexJob {}))).await;
     }
 

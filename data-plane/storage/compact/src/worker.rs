@@ -23,8 +23,8 @@ use uuid::Uuid;
 
 use crate::control::TTL;
 use crate::plan::rewrite_memory;
-use crate::rewrite::{RewriteError, RewriteOptions};
-use crate::{CompactorContext, JobClient, Settings, SpanFilterFn, TenantCompactor};
+use crate::rewrite::{RewriteError, RewriteOptions, stored_bytes};
+use crate::{CompactorContext, JobClient, SpanFilterFn};
 
 /// The kinds of jobs that the worker leases from the control plane.
 const KINDS: [&str; 5] = [
@@ -58,9 +58,8 @@ impl From<takt_store::Error> for JobError {
 }
 
 /// Leases maintenance jobs from the control plane and runs them.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct CompactionWorker<S> {
-    settings: Settings,
     parts: CompactorContext,
     control: JobClient<S>,
     is_for_dropped_traces: bool,
@@ -93,9 +92,8 @@ async fn run_until_stopped<T>(tasks: &Tasks, work: impl Future<Output = T>) -> O
 }
 
 impl<S: ControlChannel> CompactionWorker<S> {
-    pub(crate) fn new(settings: Settings, parts: CompactorContext, control: JobClient<S>) -> Self {
+    pub(crate) fn new(parts: CompactorContext, control: JobClient<S>) -> Self {
         Self {
-            settings,
             parts,
             control,
             is_for_dropped_traces: false,
@@ -122,10 +120,10 @@ impl<S: ControlChannel> CompactionWorker<S> {
                     self.run_and_report(&job, &tasks).await;
                     continue;
                 }
-                Ok(None) => self.settings.poll_interval,
+                Ok(None) => self.parts.settings.poll_interval,
                 Err(status) => {
                     tracing::debug!(%status, "cannot get the next job from the control plane");
-                    2 * self.settings.poll_interval
+                    2 * self.parts.settings.poll_interval
                 }
             };
             run_until_stopped(&tasks, tokio::time::sleep(rest)).await;
@@ -237,7 +235,6 @@ impl<S: ControlChannel> CompactionWorker<S> {
     /// Returns a worker for the store of traces that sampling dropped, or `None` if there is no such store.
     fn for_dropped_traces(&self) -> Option<Self> {
         Some(Self {
-            settings: self.settings,
             parts: self.parts.for_dropped_traces()?,
             control: self.control.clone(),
             is_for_dropped_traces: true,
@@ -274,8 +271,8 @@ impl<S: ControlChannel> CompactionWorker<S> {
         let expires = metas.iter().filter_map(|meta| meta.takt.expires).min();
         let options = self.rewrite_options(tenant, expires, BlockDisposal::Delete);
         let needed: usize = metas.iter().map(|meta| rewrite_memory(meta)).sum();
-        if options.format != BlockFormat::Native && needed > self.settings.memory_bytes {
-            let max = self.settings.memory_bytes;
+        let max = self.parts.settings.memory_bytes;
+        if options.format != BlockFormat::Native && needed > max {
             return Err(JobError::Permanent(format!(
                 "compacting these blocks needs {needed} bytes of memory, but the limit is {max}; raise `compaction.memory_bytes`"
             )));
@@ -284,10 +281,6 @@ impl<S: ControlChannel> CompactionWorker<S> {
         self.rewrite_blocks(tenant, &metas, options, None, &mut result)
             .await?;
         Ok(result)
-    }
-
-    fn tenant_compactor<'a>(&'a self, tenant: &'a TenantId) -> TenantCompactor<'a> {
-        self.parts.tenant_compactor(&self.settings, tenant)
     }
 
     fn rewrite_options(
@@ -315,7 +308,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         filter: Option<SpanFilterFn>,
         result: &mut log::JobResult,
     ) -> Result<(), RewriteError> {
-        let job = self.tenant_compactor(tenant);
+        let job = self.parts.tenant_compactor(tenant);
         // Blocks of dropped traces are never merged, so they are small. Tempo's blocks may be so large that they must be divided.
         let is_from_tempo = matches!(metas, [meta] if meta.is_written_by_tempo());
         let is_streamed =
@@ -361,10 +354,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         for blocks in listed.metas.chunks(PURGED_AT_ONCE).chain([&[][..]]) {
             let progress = wire::PurgeProgress {
                 blocks: blocks.len() as u64,
-                bytes: blocks
-                    .iter()
-                    .map(|meta| crate::rewrite::stored_bytes(meta))
-                    .sum(),
+                bytes: blocks.iter().map(|meta| stored_bytes(meta)).sum(),
             };
             result.objects_deleted += progress.blocks;
             // Report before deleting, because the report prevents an operator from cancelling the tenant's deletion.
@@ -428,7 +418,7 @@ mod tests {
             payload: Some(log::JobPayload { kind }),
             ..wire::LeasedJob::default()
         };
-        let worker = CompactionWorker::new(Settings::default(), kept.parts.clone(), control());
+        let worker = CompactionWorker::new(kept.parts.clone(), control());
         let progress = ProgressCounter::default();
         let ended = Box::pin(worker.execute_job(&job, &progress)).await;
         assert!(matches!(ended, Err(JobError::Control(_))), "{ended:?}");

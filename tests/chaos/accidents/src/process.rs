@@ -166,6 +166,7 @@ impl Process {
             ..takt_compact::Settings::default()
         };
         let parts = takt_compact::CompactorContext {
+            settings,
             catalogue: self.catalogue.clone(),
             view: self.following.view().clone(),
             placement: Placement::Local(Lanes::default()),
@@ -180,8 +181,8 @@ impl Process {
             takt_compact::JobClient::new(replicas, "worker"),
             &self.stages[0],
         );
-        takt_compact::spawn_planner(settings, parts.clone(), control.clone(), tasks);
-        takt_compact::spawn_worker(settings, parts, control, tasks);
+        takt_compact::spawn_planner(parts.clone(), control.clone(), tasks);
+        takt_compact::spawn_worker(parts, control, tasks);
     }
 
     pub(crate) fn retention(&self) -> Duration {

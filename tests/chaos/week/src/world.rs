@@ -157,6 +157,7 @@ impl World {
             ..takt_compact::Settings::default()
         };
         let parts = takt_compact::CompactorContext {
+            settings,
             catalogue: new_catalogue(&self.shim, &self.clock),
             view: self.view.clone(),
             placement: Placement::Local(self.lane.clone().into()),
@@ -167,8 +168,8 @@ impl World {
             problems: takt_kit::Problems::default(),
         };
         let control = JobClient::new(ReplicaSelector::new(vec![self.control.clone()]), "worker");
-        takt_compact::spawn_planner(settings, parts.clone(), control.clone(), &tasks);
-        takt_compact::spawn_worker(settings, parts, control, &tasks);
+        takt_compact::spawn_planner(parts.clone(), control.clone(), &tasks);
+        takt_compact::spawn_worker(parts, control, &tasks);
         tasks
     }
 

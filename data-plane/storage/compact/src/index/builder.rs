@@ -39,8 +39,8 @@ const MAX_STAGED: Duration = Duration::from_mins(5);
 pub(crate) struct SpanIndexData {
     /// The sorted hashes of trace IDs and of values, indexed by [`PostingRunKind`].
     hashes: [Vec<u64>; 2],
-    filter: TraceFilter,
-    hints: SplitHints,
+    /// The trace filter and split hints. The arrival time is that of the whole block, which is known only when it is finished.
+    traces: NewTraces,
     rollup: Option<Rollup>,
     decisions: Option<SamplingDecisionBounds>,
     spans: usize,
@@ -55,8 +55,11 @@ impl SpanIndexData {
         values.shrink_to_fit();
         Self {
             hashes: [traces, values],
-            filter: TraceFilter::from_ids(&spans.traces.id),
-            hints: SplitHints::from_spans(spans),
+            traces: NewTraces {
+                filter: TraceFilter::from_ids(&spans.traces.id),
+                hints: SplitHints::from_spans(spans),
+                arrived: None,
+            },
             rollup: Rollup::from_spans(spans, spans.len() / SPANS_PER_SHARED_CELL + EXTRA_CELLS),
             decisions: SamplingDecisionBounds::from_spans(spans),
             spans: spans.len(),
@@ -139,7 +142,7 @@ pub(crate) struct IndexPartitionBuilder<'a> {
     /// The trace and value hashes that are still in memory, not spilled to the store, with the number of their stripe.
     hashes: Vec<(u32, [Vec<u64>; 2])>,
     /// The stripe number, trace filter and split hints of each row group of the newly indexed blocks.
-    new_traces: Vec<(u32, TraceFilter, SplitHints)>,
+    new_traces: Vec<(u32, NewTraces)>,
     /// The ranges of the sampling decisions in the block that is being added.
     new_decisions: Vec<SamplingDecisionBounds>,
     spills: Vec<SourcePartition>,
@@ -169,14 +172,12 @@ impl<'a> IndexPartitionBuilder<'a> {
         stripe: u32,
         digest: SpanIndexData,
     ) -> Result<(), Error> {
-        let (stripe, max_bytes) = (
-            self.next_stripe_number() + stripe,
-            self.job.sizes.max_hash_buffer_bytes(),
-        );
+        let stripe = self.next_stripe_number() + stripe;
+        let max_bytes = self.job.sizes.max_hash_buffer_bytes();
         self.max_cells += digest.max_rollup_groups();
         self.new_decisions.extend(digest.decisions);
         self.hashes.push((stripe, digest.hashes));
-        self.new_traces.push((stripe, digest.filter, digest.hints));
+        self.new_traces.push((stripe, digest.traces));
         if let Some((mut all, part)) = self.rollup.take().zip(digest.rollup) {
             let merge = move || {
                 all.merge(&part);
@@ -356,25 +357,7 @@ impl<'a> IndexPartitionBuilder<'a> {
         let replaced = Vec::from_iter(self.replaced.iter().map(|it| Arc::clone(&it.partition)));
         let mut comparison =
             SplitTraceLister::new(self.job, blocks, removes, &own, &replaced).await?;
-        let new = self
-            .new_traces
-            .iter()
-            .cloned()
-            .map(|(number, filter, hints)| {
-                let stripe = self.stripes[number as usize];
-                let block = own.iter().find(|meta| meta.block == stripe.block);
-                let arrived = block.and_then(|meta| meta.takt.arrived);
-                (
-                    stripe,
-                    NewTraces {
-                        filter,
-                        hints,
-                        arrived,
-                    },
-                )
-            });
-        let new = Vec::from_iter(new);
-        Box::pin(comparison.compare_new_stripes(new, blocks)).await?;
+        Box::pin(comparison.compare_new_stripes(&self.new_traces, &self.stripes, blocks)).await?;
         let inputs = Vec::from_iter(self.spills.iter().chain(&self.replaced));
         self.write(&inputs, Some(comparison)).await
     }

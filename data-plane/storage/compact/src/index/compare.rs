@@ -20,7 +20,7 @@ use takt_trace::{Projection, SpanColumns, reorder};
 
 use super::plan::{is_due_for_full_comparison, is_partition_full};
 use crate::TenantCompactor;
-use crate::split_traces::read_parts;
+use crate::split_traces::{read_parts, sort_by_stripe};
 
 /// Maximum ratio of the other partitions' traces to a new partition's traces at which a full comparison is made right away.
 const MAX_RATIO: u64 = 64;
@@ -129,16 +129,24 @@ impl<'a> SplitTraceLister<'a> {
     }
 
     /// Searches for the split traces of newly indexed stripes by using their hints. Does nothing if a full comparison is made.
+    /// Each entry of `batches` has the index of its stripe in `own`.
     pub(super) async fn compare_new_stripes(
         &mut self,
-        stripes: Vec<(StripeId, NewTraces)>,
+        batches: &[(u32, NewTraces)],
+        own: &[StripeId],
         blocks: &TenantBlocks,
     ) -> Result<(), Error> {
-        if self.compared != ComparisonCoverage::Overlapping || stripes.is_empty() {
+        if self.compared != ComparisonCoverage::Overlapping || batches.is_empty() {
             return Ok(());
         }
-        let ((stripes, new), partitions): ((Vec<_>, Vec<_>), _) =
-            (stripes.into_iter().unzip(), &*blocks.partitions);
+        let (mut stripes, mut new) = (Vec::new(), Vec::new());
+        for (number, traces) in batches {
+            let (stripe, mut traces) = (own[*number as usize], traces.clone());
+            traces.arrived = self.blocks[&stripe.block].takt.arrived;
+            stripes.push(stripe);
+            new.push(traces);
+        }
+        let partitions = &*blocks.partitions;
         let mut indexed = blocks.metas.clone();
         indexed.retain(|it| {
             self.blocks.contains_key(&it.block) && partitions.lists_split_traces_of(it.block)
@@ -263,59 +271,30 @@ impl<'a> SplitTraceLister<'a> {
 
     /// Reads the spans of the candidates in `found` to rule out hash collisions and detect duplicates, and adds them to `known`.
     async fn verify_candidates(&mut self) -> Result<(), Error> {
-        let mut new = Vec::new();
-        for (fingerprint, mut stripes) in std::mem::take(&mut self.found) {
-            let known = self
-                .known
-                .get(&fingerprint)
-                .map_or(&[][..], |it| &it.stripes);
+        let mut found = std::mem::take(&mut self.found);
+        found.retain(|fingerprint, stripes| {
+            let known = self.known.get(fingerprint);
+            let known = known.map_or(&[][..], |it| &it.stripes);
             stripes.extend(known);
-            if stripes.len() > known.len() {
-                new.push(SplitTrace {
-                    fingerprint,
-                    has_duplicates: false,
-                    stripes: stripes.into_iter().collect(),
-                });
-            }
-        }
-        // Sort by stripe, so that each batch opens few stripes.
-        new.sort_unstable_by(|one, other| one.stripes.cmp(&other.stripes));
-        for batch in new.chunks(TRACES_AT_ONCE) {
-            let VerifiedSplitTraces { split, duplicated } = self.verify_batch(batch).await?;
+            stripes.len() > known.len()
+        });
+        let candidates = sort_by_stripe(found);
+        let identity = Projection::only(reorder::IDENTITY_COLUMNS);
+        for batch in candidates.chunks(TRACES_AT_ONCE) {
+            let parts = read_parts(&self.store, &self.blocks, batch, &identity).await?;
+            let ids = parts.iter().flat_map(|part| &part.traces.id);
+            // A trace is split if its full ID occurs in several stripes. The remaining candidates are hash collisions.
+            let ids = ids.map(|id| (TraceFilter::fingerprint(*id), id));
+            let split = traces_with_duplicates(ids.collect());
+            let duplicated = traces_with_duplicates(parts.iter().flat_map(span_hashes).collect());
             for trace in batch.iter().filter(|it| split.contains(&it.fingerprint)) {
-                let has_duplicates = duplicated.contains(&trace.fingerprint);
-                let trace = trace.clone();
-                merge_split_trace(
-                    &mut self.known,
-                    SplitTrace {
-                        has_duplicates,
-                        ..trace
-                    },
-                );
+                let mut trace = trace.clone();
+                trace.has_duplicates = duplicated.contains(&trace.fingerprint);
+                merge_split_trace(&mut self.known, trace);
             }
         }
         Ok(())
     }
-
-    async fn verify_batch(&self, traces: &[SplitTrace]) -> Result<VerifiedSplitTraces, Error> {
-        let identity = Projection::only(reorder::IDENTITY_COLUMNS);
-        let parts = read_parts(&self.store, &self.blocks, traces, &identity).await?;
-        let ids = parts.iter().flat_map(|part| &part.traces.id);
-        Ok(VerifiedSplitTraces {
-            split: traces_with_duplicates(
-                ids.map(|id| (TraceFilter::fingerprint(*id), id)).collect(),
-            ),
-            duplicated: traces_with_duplicates(parts.iter().flat_map(span_hashes).collect()),
-        })
-    }
-}
-
-/// The result of checking split trace candidates against their spans. Both sets contain trace fingerprints.
-struct VerifiedSplitTraces {
-    /// Traces whose full ID occurs in several stripes. The remaining candidates were hash collisions.
-    split: BTreeSet<u64>,
-    /// Traces that have a duplicate span.
-    duplicated: BTreeSet<u64>,
 }
 
 /// Returns the trace fingerprint of each `(fingerprint, value)` pair that occurs more than once in `entries`.

@@ -41,8 +41,7 @@ pub enum IndexStep {
 
 impl IndexStep {
     /// Returns a step that rewrites or removes a partition that still refers to removed blocks, or `None` if no partition does.
-    #[must_use]
-    pub fn for_removed_blocks(blocks: &TenantBlocks) -> Option<Self> {
+    pub(crate) fn for_removed_blocks(blocks: &TenantBlocks) -> Option<Self> {
         let active: BTreeSet<BlockId> = blocks.metas.iter().map(|meta| meta.block).collect();
         let is_stale = |partition: &&Arc<IndexPartition>| {
             blocks.partitions.live_blocks(partition).count() < partition.blocks.len()
@@ -66,7 +65,7 @@ pub fn next_step(
         .or_else(|| plan_stale_partition_rewrite(blocks, policy.now))
 }
 
-fn plan_empty_partition_removal(blocks: &TenantBlocks) -> Option<IndexStep> {
+pub(crate) fn plan_empty_partition_removal(blocks: &TenantBlocks) -> Option<IndexStep> {
     let all = blocks.partitions.all().iter();
     let empty = all.filter(|it| blocks.partitions.live_blocks(it).next().is_none());
     let empty: Vec<PartitionId> = empty.map(|partition| partition.id).collect();

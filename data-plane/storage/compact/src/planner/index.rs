@@ -28,8 +28,7 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         mut blocks: Arc<TenantBlocks>,
     ) -> Result<Arc<TenantBlocks>, PlanningError> {
         for suspect in parts.catalogue.suspect_partitions(tenant) {
-            let job = parts.tenant_compactor(&self.settings, tenant);
-            Box::pin(job.verify_partition(&suspect)).await?;
+            Box::pin(parts.tenant_compactor(tenant).verify_partition(&suspect)).await?;
             blocks = parts.catalogue.refresh(tenant).await?;
         }
         Ok(blocks)
@@ -57,11 +56,11 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         let is_index_coming = blocks.metas.iter().any(lacks_index);
         let again = if is_index_due && waiting >= policy.sizes.max_stripe_traces() {
             // A query with a cold cache reads the trace filter of every unindexed block, so keep such blocks few.
-            self.settings.busy_interval.min(LARGE_TENANT_CYCLE)
+            parts.settings.busy_interval.min(LARGE_TENANT_CYCLE)
         } else if is_index_due || is_index_coming {
-            self.settings.busy_interval
+            parts.settings.busy_interval
         } else {
-            self.settings.idle_interval
+            parts.settings.idle_interval
         };
         Ok(again)
     }
@@ -76,15 +75,13 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         kept: &TenantBlocks,
     ) -> Result<Duration, PlanningError> {
         let Some(of_dropped) = self.parts.for_dropped_traces() else {
-            return Ok(self.settings.idle_interval);
+            return Ok(self.parts.settings.idle_interval);
         };
         let dropped = of_dropped.catalogue.refresh(tenant).await?;
         let dropped = self
             .verify_suspect_partitions(&of_dropped, tenant, dropped)
             .await?;
-        let policy = self
-            .parts
-            .dropped_trace_merge_policy(&self.settings, tenant);
+        let policy = self.parts.dropped_trace_merge_policy(tenant);
         let again = self
             .plan_index(&of_dropped, tenant, &dropped, &policy)
             .await?;

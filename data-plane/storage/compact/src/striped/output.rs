@@ -10,7 +10,7 @@ use takt_trace::{SpanColumns, reorder};
 
 use crate::index::{BlockReplacement, IndexPartitionBuilder, SpanIndexData};
 use crate::rewrite::{
-    RewriteError, RewriteOptions, RewriteStats, complete_output_meta, output_spec, time_range_union,
+    RewriteError, RewriteOptions, RewriteStats, complete_output_meta, time_range_union,
 };
 use crate::{SizeLimits, TenantCompactor};
 
@@ -40,13 +40,13 @@ impl<'a> StripedBlockSink<'a> {
     pub(super) fn new(
         job: TenantCompactor<'a>,
         sources: &'a [Arc<BlockMeta>],
-        rewrite_options: RewriteOptions,
+        options: RewriteOptions,
         keys: AttributeKeyCounts,
     ) -> Self {
         Self {
             job,
             sources,
-            options: rewrite_options,
+            options,
             keys,
             buffer: Vec::new(),
             arrivals: Vec::new(),
@@ -138,7 +138,7 @@ impl<'a> StripedBlockSink<'a> {
     }
 
     async fn begin_block(&mut self) -> Result<Box<BlockInProgress>, RewriteError> {
-        let spec = output_spec(self.job.clock, self.job.tenant, self.sources, self.options);
+        let spec = self.job.output_spec(self.sources, self.options);
         self.begun.push(spec.block);
         Ok(Box::new(BlockInProgress {
             upload: self.job.catalogue.stage_striped_block(&spec).await?,

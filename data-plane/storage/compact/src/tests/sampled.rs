@@ -9,12 +9,12 @@ use takt_wire::takt::control::log::v1::job_payload::Kind;
 use takt_wire::takt::control::log::v1::{IndexJob, RetireReason, SegmentSpec};
 use tempfile::TempDir;
 
-use super::{HOUR, TINY, Tenant, spans, trace_id};
+use super::{HOUR, Tenant, spans, trace_id};
 use crate::decision_segments::{DecisionSegmentChanges, TenantCatalogues, TraceSamplingOutcome};
 use crate::fixture::control;
 use crate::index::IndexStep;
 use crate::worker::CompactionWorker;
-use crate::{CompactorContext, DroppedTraceStore, Settings};
+use crate::{CompactorContext, DroppedTraceStore};
 
 /// A tenant with one store for its kept traces and one for its dropped traces. The present is in hour 100.
 struct Sampled {
@@ -22,14 +22,6 @@ struct Sampled {
     dropped: Tenant,
     limits: Limits,
     dir: TempDir,
-}
-
-fn settings() -> Settings {
-    Settings {
-        memory_bytes: TINY.memory_bytes,
-        block_spans: TINY.block_spans,
-        ..Settings::default()
-    }
 }
 
 impl Sampled {
@@ -57,14 +49,14 @@ impl Sampled {
     }
 
     async fn run_index_job(&self) {
-        let worker = CompactionWorker::new(settings(), self.parts(), control());
+        let worker = CompactionWorker::new(self.parts(), control());
         Box::pin(worker.run_job_without_lease(&self.kept.id, Kind::Index(IndexJob {}))).await;
     }
 
     async fn clean(&self) {
-        let (parts, settings) = (self.parts(), settings());
+        let parts = self.parts();
         let dropped = parts.dropped.as_ref().unwrap();
-        let cleaned = dropped.clean_up_tenant(&self.kept.id, &parts, &settings);
+        let cleaned = dropped.clean_up_tenant(&self.kept.id, &parts);
         Box::pin(cleaned).await.unwrap();
     }
 

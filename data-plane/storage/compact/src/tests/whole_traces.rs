@@ -31,9 +31,9 @@ async fn a_selector_sees_the_parts_of_a_trace_in_other_blocks() {
             let (store, blocks) = (tenant.catalogue().store().clone(), tenant.blocks().await);
             let targets = [Arc::clone(&roots)];
             let splits = TenantSplitTraces::find(store, &blocks, &targets, Arc::default());
-            let selectors = Arc::new(vec![TraceSelector::new(query, TimeRange::ALL).unwrap()]);
+            let selector = Arc::new(TraceSelector::new(&[query], TimeRange::ALL).unwrap());
             let splits = Box::pin(splits).await.unwrap();
-            let matches = Box::pin(splits.evaluate(&roots, &selectors)).await.unwrap();
+            let matches = Box::pin(splits.evaluate(&roots, &selector)).await.unwrap();
             let found = matches.among(&reorder::dedup_spans(tenant.columns(0, &spans(0..3, 1))));
             assert_eq!(
                 found,
@@ -76,11 +76,11 @@ async fn a_selector_sees_the_parts_of_a_trace_in_other_batches() {
     let (catalogue, blocks) = (tenant.catalogue(), tenant.blocks().await);
     let mut batches =
         SplitTraceBatches::new(tenant.job(&catalogue), &blocks, &targets, Arc::default());
-    let selector = TraceSelector::new("{ } | count() = 2", TimeRange::ALL).unwrap();
-    let selectors = Arc::new(vec![selector]);
+    let selector = TraceSelector::new(&["{ } | count() = 2"], TimeRange::ALL).unwrap();
+    let selector = Arc::new(selector);
     for (at, expected) in [vec![2], vec![2, 4], vec![4]].into_iter().enumerate() {
         let splits = batches.for_target(at).await.unwrap();
-        let matches = Box::pin(splits.evaluate(&targets[at], &selectors))
+        let matches = Box::pin(splits.evaluate(&targets[at], &selector))
             .await
             .unwrap();
         let found = matches.among(&tenant.columns(0, &contents[at]));
@@ -102,10 +102,8 @@ async fn assert_only_trace_two_has_two_spans(tenant: &Tenant, targets: &[Arc<Blo
     ))
     .await
     .unwrap();
-    let selectors = Arc::new(vec![
-        TraceSelector::new("{ } | count() = 2", TimeRange::ALL).unwrap(),
-    ]);
-    let matches = Box::pin(splits.evaluate(&targets[0], &selectors))
+    let selector = Arc::new(TraceSelector::new(&["{ } | count() = 2"], TimeRange::ALL).unwrap());
+    let matches = Box::pin(splits.evaluate(&targets[0], &selector))
         .await
         .unwrap();
     let found = matches.among(&reorder::dedup_spans(tenant.columns(0, &spans(0..3, 1))));
@@ -154,8 +152,8 @@ async fn quarantined_spans_are_joined_with_blocks_that_are_not_searched() {
     .await
     .unwrap();
     for (query, expected) in [("{ } | count() = 2", 2), ("{ } | count() = 1", 3)] {
-        let selectors = Arc::new(vec![TraceSelector::new(query, TimeRange::ALL).unwrap()]);
-        let found = Box::pin(splits.evaluate_loose(&selectors)).await.unwrap();
+        let selector = Arc::new(TraceSelector::new(&[query], TimeRange::ALL).unwrap());
+        let found = Box::pin(splits.evaluate_loose(&selector)).await.unwrap();
         assert_eq!(found, BTreeSet::from([trace_id(expected)]), "{query}");
     }
 }

@@ -38,32 +38,32 @@ impl<S: ControlChannel> CompactionWorker<S> {
         let due = due_for_retention(&listed, catalogue.store(), &limits, now);
         progress.reset(due.len());
         let mut gone = expired_unreadable_blocks(&listed.unreadable, &limits, now);
-        let job = self.tenant_compactor(tenant);
+        let job = self.parts.tenant_compactor(tenant);
         let mut batches = SplitTraceBatches::new(job, &listed, &due, Arc::default());
         for (at, meta) in due.iter().enumerate() {
             let base = retention_start(meta);
-            let longer = Vec::from_iter(
-                limits
-                    .keeps
-                    .iter()
-                    .filter(|rule| base.plus(rule.keep) > now),
-            );
+            let mut longer = Vec::from_iter(limits.keeps.iter());
+            longer.retain(|rule| base.plus(rule.keep) > now);
             let Some(next) = longer.iter().map(|rule| base.plus(rule.keep)).min() else {
                 gone.push(meta.block);
                 progress.increment();
                 continue;
             };
-            if let Some(UnreadableBlock { block: damaged, .. }) =
-                damaged_block_with_parts(meta, &listed.unreadable)
-            {
+            if let Some(damaged) = damaged_block_with_parts(meta, &listed.unreadable) {
                 tracing::warn!(%tenant, block = %meta.block, %damaged, "retention keeps a block, because `compaction.keep` needs a damaged block to evaluate its traces");
                 progress.increment();
                 continue;
             }
-            let selectors = compile_selectors(longer.iter().map(|rule| rule.query.as_str()))?;
+            let queries = Vec::from_iter(longer.iter().map(|rule| rule.query.as_str()));
+            // An invalid query fails the job, so that a typo cannot cause traces to be deleted.
+            let selector = TraceSelector::new(&queries, TimeRange::ALL).map_err(|error| {
+                JobError::Permanent(format!(
+                    "the tenant's `compaction.keep` is invalid: {error}"
+                ))
+            })?;
             let evaluate = async {
                 let splits = batches.for_target(at).await?;
-                splits.evaluate(meta, &Arc::new(selectors)).await
+                splits.evaluate(meta, &Arc::new(selector)).await
             };
             let matches = match Box::pin(evaluate).await {
                 Ok(matches) => matches,
@@ -111,7 +111,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
                 %tenant,
                 blocks,
                 retention = format_duration(limits.block_retention),
-                grace_period = format_duration(self.settings.retention_grace),
+                grace_period = format_duration(self.parts.settings.retention_grace),
                 "retention removed blocks; `takt block restore` brings them back within the grace period"
             );
         }
@@ -120,26 +120,9 @@ impl<S: ControlChannel> CompactionWorker<S> {
 }
 
 /// Returns an unreadable block that may share a trace with `meta`. Any newer block may, because it can be a rewrite of old spans.
-fn damaged_block_with_parts<'a>(
-    meta: &BlockMeta,
-    unreadable: &'a [UnreadableBlock],
-) -> Option<&'a UnreadableBlock> {
-    unreadable
-        .iter()
-        .find(|it| it.created_at >= meta.start.minus(DAMAGE_MARGIN))
-}
-
-/// Compiles the queries of `compaction.keep`. An invalid query fails the job, so that a typo cannot cause traces to be deleted.
-fn compile_selectors<'a>(
-    queries: impl Iterator<Item = &'a str>,
-) -> Result<Vec<TraceSelector>, JobError> {
-    let selectors = queries.map(|query| TraceSelector::new(query, TimeRange::ALL));
-    let invalid = |error| {
-        JobError::Permanent(format!(
-            "the tenant's `compaction.keep` is invalid: {error}"
-        ))
-    };
-    selectors.collect::<Result<_, _>>().map_err(invalid)
+fn damaged_block_with_parts(meta: &BlockMeta, unreadable: &[UnreadableBlock]) -> Option<BlockId> {
+    let may_share = |it: &&UnreadableBlock| it.created_at >= meta.start.minus(DAMAGE_MARGIN);
+    unreadable.iter().find(may_share).map(|it| it.block)
 }
 
 #[cfg(test)]
@@ -147,11 +130,10 @@ mod tests {
     use takt_follower::View;
 
     use super::*;
-    use crate::Settings;
     use crate::fixture::{Fixture, YEAR, control};
 
     async fn run_job(fixture: &Fixture) {
-        let worker = CompactionWorker::new(Settings::default(), fixture.parts.clone(), control());
+        let worker = CompactionWorker::new(fixture.parts.clone(), control());
         let progress = ProgressCounter::default();
         worker
             .apply_retention(&fixture.tenant, &progress)

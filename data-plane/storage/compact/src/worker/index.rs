@@ -45,10 +45,8 @@ impl<S: ControlChannel> CompactionWorker<S> {
         for taken in 0..MAX_STEPS {
             let blocks = catalogue.refresh(tenant).await?;
             let policy = match self.is_for_dropped_traces {
-                true => self
-                    .parts
-                    .dropped_trace_merge_policy(&self.settings, tenant),
-                false => self.parts.merge_policy(&self.settings, tenant),
+                true => self.parts.dropped_trace_merge_policy(tenant),
+                false => self.parts.merge_policy(tenant),
             };
             let candidates = unindexed_blocks(&blocks, catalogue.store(), &policy);
             let Some(step) = next_step(&blocks, &candidates, &policy) else {
@@ -62,8 +60,8 @@ impl<S: ControlChannel> CompactionWorker<S> {
 
     /// Rewrites the tenant's catalogue index, and deletes removed blocks after their grace period. Returns how many it deleted.
     async fn clean_up_catalogue(&self, tenant: &TenantId) -> Result<u64, JobError> {
-        let tidied = self.parts.catalogue.clean_up(tenant, self.settings.grace);
-        Ok(tidied.await?.deleted)
+        let grace = self.parts.settings.grace;
+        Ok(self.parts.catalogue.clean_up(tenant, grace).await?.deleted)
     }
 
     /// Rewrites or removes the partitions that still contain data from removed blocks, such as trace hashes or exemplars.
@@ -81,7 +79,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
 
     /// Runs one index step. Returns false if the step must be planned again, because a block or partition has changed or was damaged.
     async fn try_index_step(&self, tenant: &TenantId, step: &IndexStep) -> Result<bool, JobError> {
-        match Box::pin(self.tenant_compactor(tenant).run_index_step(step)).await {
+        match Box::pin(self.parts.tenant_compactor(tenant).run_index_step(step)).await {
             Ok(()) => Ok(true),
             Err(RewriteError::Contended | RewriteError::Gone(_)) => Ok(false),
             Err(RewriteError::Store(error)) => {

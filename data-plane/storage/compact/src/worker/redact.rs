@@ -9,12 +9,13 @@ use takt_block::BlockMeta;
 use takt_follower::ControlChannel;
 use takt_lane::quarantine::QuarantineFile;
 use takt_model::{BlockId, TenantId, TimeRange, TraceId, UnixNano};
-use takt_store::{BlockDisposal, RowGroupSpans, TenantBlocks};
+use takt_store::{BlockDisposal, Catalogue, RowGroupSpans, TenantBlocks};
 use takt_trace::{SpanColumns, reorder};
 use takt_wire::takt::control::log::v1 as log;
 use uuid::Uuid;
 
 use super::{CompactionWorker, JobError, ProgressCounter};
+use crate::SpanFilterFn;
 use crate::rewrite::RewriteError;
 use crate::select::TraceSelector;
 use crate::split_traces::SplitTraceBatches;
@@ -29,7 +30,30 @@ struct BlockWithTraces {
     traces: Vec<TraceId>,
 }
 
+/// The part of a redaction job that works on one store: that of kept traces, or that of dropped traces.
+struct StoreRedaction<'a, S> {
+    worker: CompactionWorker<S>,
+    tenant: &'a TenantId,
+    /// The block to which the job is limited, if any.
+    only: Option<BlockId>,
+}
+
 impl<S: ControlChannel> CompactionWorker<S> {
+    /// Returns a redaction for each store, that of kept traces first. One trace can have parts in both stores.
+    fn store_redactions<'a>(
+        &self,
+        tenant: &'a TenantId,
+        job: &log::RedactionJob,
+    ) -> Vec<StoreRedaction<'a, S>> {
+        let workers = [self.clone()].into_iter().chain(self.for_dropped_traces());
+        let redaction = |worker| StoreRedaction {
+            worker,
+            tenant,
+            only: target_block(job),
+        };
+        workers.map(redaction).collect()
+    }
+
     /// Fails if a redaction is limited to one block, and another operation has replaced that block.
     ///
     /// The control plane reserves the block for the job, so only an earlier merge can have replaced it. After the first attempt,
@@ -46,26 +70,14 @@ impl<S: ControlChannel> CompactionWorker<S> {
         let listed = self.parts.catalogue.refresh(tenant).await?;
         let is_merged = (listed.metas.iter())
             .any(|meta| meta.takt.replaces.len() > 1 && meta.takt.replaces.contains(&block));
-        let mut may_run = attempt > 1 || self.stores_block(tenant, block).await?;
-        if !may_run && let Some(dropped) = self.for_dropped_traces() {
-            may_run = dropped.stores_block(tenant, block).await?;
+        let mut may_run = attempt > 1;
+        for store in self.store_redactions(tenant, job) {
+            may_run = may_run || store.has_block(block).await?;
         }
         if may_run && !is_merged {
             return Ok(());
         }
         Err(JobError::Permanent(replaced_block_message(block)))
-    }
-
-    /// Whether `block` is an active, expired or unreadable block of the tenant, or one of its quarantine files.
-    async fn stores_block(&self, tenant: &TenantId, block: BlockId) -> Result<bool, JobError> {
-        let listed = self.parts.catalogue.refresh(tenant).await?;
-        let files = self
-            .process_quarantined_files(tenant, Some(block), |_, _| Ok(()))
-            .await?;
-        Ok(listed.metas.iter().any(|meta| meta.block == block)
-            || listed.expired.contains_key(&block)
-            || listed.unreadable.iter().any(|it| it.block == block)
-            || !files.is_empty())
     }
 
     /// Runs a redaction job: flushes recent spans to blocks, rewrites the blocks that contain the selected traces, and deletes the
@@ -83,28 +95,23 @@ impl<S: ControlChannel> CompactionWorker<S> {
                 end: UnixNano(end),
             },
         };
-        let only = target_block(job);
         let began = self.parts.clock.now();
-        // One trace can have parts in both the store of kept traces and the store of dropped traces.
-        let dropped = self.for_dropped_traces();
-        let workers: Vec<&Self> = [self].into_iter().chain(&dropped).collect();
+        let stores = self.store_redactions(tenant, job);
         self.flush_recent_spans().await?;
-        self.ensure_tenant_exists(tenant, only).await?;
+        stores[0].ensure_tenant_exists().await?;
         let ids = job
             .trace_ids
             .iter()
             .filter_map(|id| id.as_slice().try_into().ok());
         let requested: Arc<BTreeSet<TraceId>> = Arc::new(ids.map(TraceId).collect());
         let mut found = BTreeSet::new();
-        for worker in &workers {
+        for store in &stores {
             found.extend(if job.query.is_empty() {
-                worker
-                    .find_existing_traces(tenant, &requested, only)
-                    .await?
+                store.find_existing_traces(&requested).await?
             } else {
-                let selector =
-                    TraceSelector::new(&job.query, window).map_err(JobError::Permanent)?;
-                Box::pin(worker.search_traces(tenant, selector, window, only, progress)).await?
+                let selector = TraceSelector::new(&[job.query.as_str()], window);
+                let selector = Arc::new(selector.map_err(JobError::Permanent)?);
+                Box::pin(store.search_traces(&selector, window, progress)).await?
             });
         }
         let mut result = log::JobResult {
@@ -115,32 +122,48 @@ impl<S: ControlChannel> CompactionWorker<S> {
             requested
         } else {
             // A query can match the readable parts of a trace but not the whole trace, so all blocks must be readable.
-            for worker in &workers {
-                worker
-                    .ensure_no_unreadable_blocks(tenant, &result, "found")
-                    .await?;
+            for store in &stores {
+                store.ensure_no_unreadable_blocks(&result, "found").await?;
             }
             Arc::new(found)
         };
         let mut ended = Ok(());
         // Redact dropped traces first. A process that restores a trace concurrently then checks that its dropped spans still exist.
-        for worker in workers.iter().rev() {
+        for store in stores.iter().rev() {
             ended = ended.and(if job.dry_run {
-                worker
-                    .ensure_no_unreadable_blocks(tenant, &result, "found")
-                    .await
+                store.ensure_no_unreadable_blocks(&result, "found").await
             } else {
-                worker
-                    .remove_traces(tenant, (&traces, only), began, progress, &mut result)
+                store
+                    .remove_traces(&traces, began, progress, &mut result)
                     .await
             });
         }
         ended.and(Ok(result))
     }
+}
+
+impl<S: ControlChannel> StoreRedaction<'_, S> {
+    fn catalogue(&self) -> &Catalogue {
+        &self.worker.parts.catalogue
+    }
+
+    /// Whether `block`, to which the job is limited, is an active, expired or unreadable block, or a quarantine file.
+    async fn has_block(&self, block: BlockId) -> Result<bool, JobError> {
+        let listed = self.catalogue().refresh(self.tenant).await?;
+        Ok(self.has_quarantined_files().await?
+            || listed.metas.iter().any(|meta| meta.block == block)
+            || listed.expired.contains_key(&block)
+            || listed.unreadable.iter().any(|it| it.block == block))
+    }
+
+    async fn has_quarantined_files(&self) -> Result<bool, JobError> {
+        let files = self.process_quarantined_files(|_, _| Ok(())).await?;
+        Ok(!files.is_empty())
+    }
 
     /// Returns the tenant's blocks, including expired ones, because restoring such a block must not bring redacted traces back.
-    async fn list_including_expired(&self, tenant: &TenantId) -> Result<TenantBlocks, JobError> {
-        let catalogue = &self.parts.catalogue;
+    async fn list_including_expired(&self) -> Result<TenantBlocks, JobError> {
+        let (catalogue, tenant) = (self.catalogue(), self.tenant);
         let mut stored = Arc::unwrap_or_clone(catalogue.refresh(tenant).await?);
         let expired = catalogue.read_expired(tenant, &stored).await?;
         stored.metas.extend(expired.metas);
@@ -148,8 +171,8 @@ impl<S: ControlChannel> CompactionWorker<S> {
     }
 
     /// Permanently deletes the tenant's expired blocks that are unreadable, because they may contain traces to redact.
-    async fn purge_unreadable(&self, tenant: &TenantId) -> Result<(), JobError> {
-        let catalogue = &self.parts.catalogue;
+    async fn purge_unreadable(&self) -> Result<(), JobError> {
+        let (catalogue, tenant) = (self.catalogue(), self.tenant);
         let listed = catalogue.refresh(tenant).await?;
         let unreadable = catalogue.read_expired(tenant, &listed).await?.unreadable;
         let blocks = unreadable.iter().map(|it| it.block).collect();
@@ -158,21 +181,15 @@ impl<S: ControlChannel> CompactionWorker<S> {
     }
 
     /// Fails if the tenant is unknown and has no stored data, so that a mistyped name is not reported as "no traces found".
-    async fn ensure_tenant_exists(
-        &self,
-        tenant: &TenantId,
-        only: Option<BlockId>,
-    ) -> Result<(), JobError> {
-        let listed = self.parts.catalogue.refresh(tenant).await?;
-        let is_known = || self.parts.view.load().tenants.contains_key(tenant);
+    async fn ensure_tenant_exists(&self) -> Result<(), JobError> {
+        let tenant = self.tenant;
+        let listed = self.catalogue().refresh(tenant).await?;
+        let is_known = || self.worker.parts.view.load().tenants.contains_key(tenant);
         if listed.metas.is_empty()
             && listed.unreadable.is_empty()
             && listed.expired.is_empty()
             && !is_known()
-            && self
-                .process_quarantined_files(tenant, only, |_, _| Ok(()))
-                .await?
-                .is_empty()
+            && !self.has_quarantined_files().await?
         {
             return Err(JobError::Permanent(format!(
                 "tenant `{tenant}` has no stored data"
@@ -183,37 +200,34 @@ impl<S: ControlChannel> CompactionWorker<S> {
 
     async fn remove_traces(
         &self,
-        tenant: &TenantId,
-        (traces, only): (&Arc<BTreeSet<TraceId>>, Option<BlockId>),
+        traces: &Arc<BTreeSet<TraceId>>,
         began: UnixNano,
         progress: &ProgressCounter,
         result: &mut log::JobResult,
     ) -> Result<(), JobError> {
+        let (worker, tenant) = (&self.worker, self.tenant);
         for _ in 0..MAX_ROUNDS {
-            let holders = self.blocks_containing(tenant, traces, only).await?;
+            let holders = self.blocks_containing(traces).await?;
             if holders.is_empty() {
-                self.remove_from_quarantine(tenant, only, traces).await?;
-                return self.delete_remaining_copies(tenant, began, result).await;
+                self.remove_from_quarantine(traces).await?;
+                return self.delete_remaining_copies(began, result).await;
             }
-            let store = self.parts.catalogue.store();
+            let store = self.catalogue().store();
             store.ensure_modifiable(holders.iter().map(|it| &it.meta))?;
             progress.reset(holders.len());
-            for BlockWithTraces {
-                meta, is_expired, ..
-            } in holders
-            {
+            for holder in holders {
                 let gone = Arc::clone(traces);
-                let choose = move |columns: SpanColumns| without_traces(&columns, &gone);
-                let disposal = match is_expired {
+                let filter: SpanFilterFn = Arc::new(move |spans| without_traces(&spans, &gone));
+                let disposal = match holder.is_expired {
                     true => BlockDisposal::ReplaceExpired,
                     false => BlockDisposal::Delete,
                 };
-                let options = self.rewrite_options(tenant, meta.takt.expires, disposal);
-                match self
-                    .rewrite_blocks(tenant, &[meta], options, Some(Arc::new(choose)), result)
+                let options = worker.rewrite_options(tenant, holder.meta.takt.expires, disposal);
+                match worker
+                    .rewrite_blocks(tenant, &[holder.meta], options, Some(filter), result)
                     .await
                 {
-                    Err(RewriteError::Gone(block)) if only == Some(block) => {
+                    Err(RewriteError::Gone(block)) if self.only == Some(block) => {
                         return Err(JobError::Permanent(replaced_block_message(block)));
                     }
                     // If another job has replaced the block, the next round finds the replacement.
@@ -232,21 +246,18 @@ impl<S: ControlChannel> CompactionWorker<S> {
     /// Deletes replaced blocks and stale partitions. Fails if unreadable blocks, or unfinished uploads older than `began`, remain.
     async fn delete_remaining_copies(
         &self,
-        tenant: &TenantId,
         began: UnixNano,
         result: &mut log::JobResult,
     ) -> Result<(), JobError> {
-        self.purge_unreadable(tenant).await?;
-        Box::pin(self.unindex_removed_blocks(tenant)).await?;
+        self.purge_unreadable().await?;
+        Box::pin(self.worker.unindex_removed_blocks(self.tenant)).await?;
         // Blocks that earlier merges replaced also contain the traces. Delete them now, even if queries still read them.
         let tidied = self
-            .parts
-            .catalogue
-            .clean_up(tenant, Duration::ZERO)
+            .catalogue()
+            .clean_up(self.tenant, Duration::ZERO)
             .await?;
         result.objects_deleted += tidied.deleted;
-        self.ensure_no_unreadable_blocks(tenant, result, "removed")
-            .await?;
+        self.ensure_no_unreadable_blocks(result, "removed").await?;
         let mut unfinished = tidied.unfinished_partitions.iter();
         if let Some((partition, _)) = unfinished.find(|(_, begun)| *begun <= began) {
             return Err(JobError::Retryable(format!(
@@ -266,19 +277,19 @@ impl<S: ControlChannel> CompactionWorker<S> {
     /// Fails if the tenant has unreadable blocks. They may contain the traces, so the redaction must not report success.
     async fn ensure_no_unreadable_blocks(
         &self,
-        tenant: &TenantId,
         result: &log::JobResult,
         what: &str,
     ) -> Result<(), JobError> {
-        let listed = self.parts.catalogue.refresh(tenant).await?;
+        let listed = self.catalogue().refresh(self.tenant).await?;
         let Some(first) = listed.unreadable.first() else {
             return Ok(());
         };
         Err(JobError::Permanent(format!(
-            "{} traces were {what} in the readable blocks, but {} unreadable blocks may also contain them: repair or delete `{tenant}/{}` and any \
+            "{} traces were {what} in the readable blocks, but {} unreadable blocks may also contain them: repair or delete `{}/{}` and any \
              other unreadable blocks in the object store, then submit the request again ({})",
             result.traces,
             listed.unreadable.len(),
+            self.tenant,
             first.block,
             first.reason,
         )))
@@ -287,11 +298,10 @@ impl<S: ControlChannel> CompactionWorker<S> {
     /// Runs `work` on each of the tenant's quarantine files, which contain spans that could not be written to a block.
     async fn process_quarantined_files<T: Send + 'static>(
         &self,
-        tenant: &TenantId,
-        only: Option<BlockId>,
         work: impl Fn(&QuarantineFile, SpanColumns) -> io::Result<T> + Send + 'static,
     ) -> Result<Vec<T>, JobError> {
-        let (set_aside, tenant) = (self.parts.quarantine.clone(), tenant.clone());
+        let set_aside = self.worker.parts.quarantine.clone();
+        let (tenant, only) = (self.tenant.clone(), self.only);
         let work = move || {
             let mut all = set_aside.list_files(&tenant)?;
             all.retain(|spans| only.is_none_or(|only| only == spans.block));
@@ -307,8 +317,6 @@ impl<S: ControlChannel> CompactionWorker<S> {
 
     async fn remove_from_quarantine(
         &self,
-        tenant: &TenantId,
-        only: Option<BlockId>,
         traces: &Arc<BTreeSet<TraceId>>,
     ) -> Result<(), JobError> {
         let gone = Arc::clone(traces);
@@ -319,38 +327,30 @@ impl<S: ControlChannel> CompactionWorker<S> {
                 false => Ok(()),
             }
         };
-        self.process_quarantined_files(tenant, only, take_out)
-            .await
-            .map(drop)
+        self.process_quarantined_files(take_out).await.map(drop)
     }
 
     /// Returns the IDs of the traces that `selector` matches, evaluating split traces as a whole. Quarantines damaged blocks.
     async fn search_traces(
         &self,
-        tenant: &TenantId,
-        selector: TraceSelector,
+        selector: &Arc<TraceSelector>,
         window: TimeRange,
-        only: Option<BlockId>,
         progress: &ProgressCounter,
     ) -> Result<BTreeSet<TraceId>, JobError> {
-        let selectors = Arc::new(vec![selector]);
-        let quarantined = self
-            .process_quarantined_files(tenant, only, |_, spans| Ok(spans))
-            .await?;
+        let (parts, only) = (&self.worker.parts, self.only);
+        let quarantined = self.process_quarantined_files(|_, spans| Ok(spans)).await?;
         loop {
-            let stored = self.list_including_expired(tenant).await?;
+            let stored = self.list_including_expired().await?;
             let mut targets = stored.metas.clone();
             targets
                 .retain(|meta| meta.overlaps(window) && only.is_none_or(|only| only == meta.block));
             let loose = Arc::new(reorder::dedup_spans(reorder::join(&quarantined)));
             progress.reset(targets.len());
-            let batches =
-                SplitTraceBatches::new(self.tenant_compactor(tenant), &stored, &targets, loose);
-            let searched =
-                Box::pin(self.search_blocks(&targets, batches, &selectors, progress)).await;
-            match searched {
+            let job = parts.tenant_compactor(self.tenant);
+            let batches = SplitTraceBatches::new(job, &stored, &targets, loose);
+            match Box::pin(self.search_blocks(&targets, batches, selector, progress)).await {
                 Ok(traces) => return Ok(traces),
-                Err(error) => self.parts.remove_damaged_object(tenant, error).await?,
+                Err(error) => parts.remove_damaged_object(self.tenant, error).await?,
             }
         }
     }
@@ -359,15 +359,15 @@ impl<S: ControlChannel> CompactionWorker<S> {
         &self,
         targets: &[Arc<BlockMeta>],
         mut batches: SplitTraceBatches<'_>,
-        selectors: &Arc<Vec<TraceSelector>>,
+        selector: &Arc<TraceSelector>,
         progress: &ProgressCounter,
     ) -> Result<BTreeSet<TraceId>, takt_store::Error> {
-        let store = self.parts.catalogue.store().uncached();
+        let store = self.catalogue().store().uncached();
         let splits = batches.for_target(0).await?;
-        let mut traces = splits.evaluate_loose(selectors).await?;
+        let mut traces = splits.evaluate_loose(selector).await?;
         for (at, meta) in targets.iter().enumerate() {
             let splits = batches.for_target(at).await?;
-            let matches = Arc::new(splits.evaluate(meta, selectors).await?);
+            let matches = Arc::new(splits.evaluate(meta, selector).await?);
             let mut groups = store.stream_row_groups(meta).await?;
             while let Some(RowGroupSpans { spans, .. }) = groups.next().await? {
                 let matches = Arc::clone(&matches);
@@ -382,15 +382,13 @@ impl<S: ControlChannel> CompactionWorker<S> {
     /// blocks.
     async fn blocks_containing(
         &self,
-        tenant: &TenantId,
         traces: &BTreeSet<TraceId>,
-        only: Option<BlockId>,
     ) -> Result<Vec<BlockWithTraces>, JobError> {
         'listing: loop {
-            let stored = self.list_including_expired(tenant).await?;
+            let stored = self.list_including_expired().await?;
             let mut holders = Vec::new();
             for meta in &stored.metas {
-                if only.is_some_and(|only| only != meta.block) {
+                if self.only.is_some_and(|only| only != meta.block) {
                     continue;
                 }
                 match self.traces_in_block(meta, traces).await {
@@ -402,7 +400,8 @@ impl<S: ControlChannel> CompactionWorker<S> {
                     }),
                     // If the block was replaced and deleted, only a new listing has its replacement.
                     Err(error) => {
-                        Box::pin(self.parts.remove_damaged_object(tenant, error)).await?;
+                        Box::pin(self.worker.parts.remove_damaged_object(self.tenant, error))
+                            .await?;
                         continue 'listing;
                     }
                 }
@@ -417,7 +416,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
         meta: &Arc<BlockMeta>,
         traces: &BTreeSet<TraceId>,
     ) -> Result<Vec<TraceId>, takt_store::Error> {
-        let (store, mut held) = (self.parts.catalogue.store(), Vec::new());
+        let (store, mut held) = (self.catalogue().store(), Vec::new());
         for stripe in &*store.read_stripes(meta).await? {
             let stripe = store.load_meta_with_filter(stripe).await?;
             if traces.iter().any(|trace| stripe.may_contain(*trace)) {
@@ -431,18 +430,16 @@ impl<S: ControlChannel> CompactionWorker<S> {
     /// Returns the IDs in `traces` that exist in the tenant's active blocks, expired blocks or quarantine files.
     async fn find_existing_traces(
         &self,
-        tenant: &TenantId,
         traces: &Arc<BTreeSet<TraceId>>,
-        only: Option<BlockId>,
     ) -> Result<BTreeSet<TraceId>, JobError> {
         let requested = Arc::clone(traces);
         let find = move |_: &QuarantineFile, mut columns: SpanColumns| {
             columns.traces.id.retain(|trace| requested.contains(trace));
             Ok(columns.traces.id)
         };
-        let set_aside = self.process_quarantined_files(tenant, only, find).await?;
+        let set_aside = self.process_quarantined_files(find).await?;
         let mut present: BTreeSet<TraceId> = set_aside.into_iter().flatten().collect();
-        let holders = self.blocks_containing(tenant, traces, only).await?;
+        let holders = self.blocks_containing(traces).await?;
         present.extend(holders.into_iter().flat_map(|it| it.traces));
         Ok(present)
     }
@@ -470,8 +467,8 @@ fn without_traces(columns: &SpanColumns, traces: &BTreeSet<TraceId>) -> SpanColu
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::RewriteOptions;
     use crate::fixture::{Fixture, control};
-    use crate::{RewriteOptions, Settings};
 
     #[tokio::test]
     async fn a_query_redacts_nothing_while_a_block_is_damaged() {
@@ -481,7 +478,7 @@ mod tests {
             query: r#"!{ name = "in the damaged block" }"#.to_owned(),
             ..log::RedactionJob::default()
         };
-        let worker = CompactionWorker::new(Settings::default(), fixture.parts.clone(), control());
+        let worker = CompactionWorker::new(fixture.parts.clone(), control());
         let progress = ProgressCounter::default();
         let error = Box::pin(worker.redact(&fixture.tenant, &job, &progress))
             .await
@@ -497,14 +494,14 @@ mod tests {
             block: fixture.block.0.as_bytes().to_vec(),
             ..log::RedactionJob::default()
         };
-        let worker = CompactionWorker::new(Settings::default(), fixture.parts.clone(), control());
+        let worker = CompactionWorker::new(fixture.parts.clone(), control());
         let check =
             |attempt| Box::pin(worker.ensure_block_not_replaced(&fixture.tenant, &job, attempt));
         check(1).await.unwrap();
 
         let (blocks, compactor) = (
             fixture.blocks().await,
-            worker.tenant_compactor(&fixture.tenant),
+            fixture.parts.tenant_compactor(&fixture.tenant),
         );
         let rewrite = compactor.rewrite_striped(&blocks.metas, RewriteOptions::default(), None);
         Box::pin(rewrite).await.unwrap();
