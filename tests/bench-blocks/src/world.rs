@@ -124,7 +124,7 @@ impl ReadPath {
 
     /// Blocks opened so far.
     pub(crate) fn blocks_opened(&self) -> u64 {
-        self.metrics.blocks_opened()
+        self.metrics.opens.get()
     }
 
     pub(crate) async fn get(&self, tenant: &str, path: &str) -> anyhow::Result<(u16, String)> {

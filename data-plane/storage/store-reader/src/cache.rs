@@ -74,41 +74,13 @@ impl CachedIndexPart {
     }
 }
 
-/// The result of a cache lookup for several byte ranges of one object, with the bytes of each hit.
-pub(crate) struct CachedExtents<'a> {
-    caches: &'a ReadCaches,
-    entries: Vec<(IndexPartKey, Extent, Option<Bytes>)>,
-}
-
-impl CachedExtents<'_> {
-    pub(crate) fn missing(&self) -> Vec<Extent> {
-        let missing = self.entries.iter().filter(|(.., bytes)| bytes.is_none());
-        missing.map(|(_, extent, _)| *extent).collect()
-    }
-
-    /// Caches `missing`, the fetched bytes of the [missing](Self::missing) ranges. Returns the bytes of all ranges, in order.
-    pub(crate) fn fill_missing(self, missing: Vec<Bytes>) -> Vec<Bytes> {
-        let mut missing = missing.into_iter();
-        let complete = |(key, _, cached): (IndexPartKey, Extent, Option<Bytes>)| {
-            cached.unwrap_or_else(|| {
-                // A slice would keep the whole response in memory.
-                let bytes = Bytes::copy_from_slice(&missing.next().unwrap_or_default());
-                self.caches
-                    .insert_part(key, CachedIndexPart::Bytes(bytes.clone()));
-                bytes
-            })
-        };
-        self.entries.into_iter().map(complete).collect()
-    }
-}
-
 /// The in-memory caches of a reader. Opened blocks get a quarter of the capacity, and index parts an eighth. Decoded columns
 /// and `column_sets`, which indexes them, get the rest.
 #[derive(Debug, Clone)]
 pub(crate) struct ReadCaches {
-    opened: Cache<StripeKey, Arc<BlockReader>>,
-    parts: moka::sync::Cache<IndexPartKey, CachedIndexPart>,
-    columns: Cache<ColumnCacheKey, Arc<SpanColumns>>,
+    pub(crate) opened: Cache<StripeKey, Arc<BlockReader>>,
+    pub(crate) parts: moka::sync::Cache<IndexPartKey, CachedIndexPart>,
+    pub(crate) columns: Cache<ColumnCacheKey, Arc<SpanColumns>>,
     column_sets: moka::sync::Cache<RowGroupKey, ColumnSets>,
 }
 
@@ -153,47 +125,34 @@ impl ReadCaches {
         }
     }
 
-    pub(crate) fn get_part(&self, key: &IndexPartKey) -> Option<CachedIndexPart> {
-        self.parts.get(key)
-    }
-
-    pub(crate) fn insert_part(&self, key: IndexPartKey, part: CachedIndexPart) {
-        self.parts.insert(key, part);
-    }
-
-    pub(crate) fn look_up_extents(
+    /// Returns the bytes of `extents` of one object, in order. Calls `read` once with those that are not cached, and caches them.
+    pub(crate) async fn get_or_read_extents<F>(
         &self,
         tenant: &TenantId,
         object: Uuid,
         extents: &[Extent],
-    ) -> CachedExtents<'_> {
-        let entry = |extent: &Extent| {
-            let key = IndexPartKey::new(tenant, object, extent.offset);
-            match self.get_part(&key) {
-                Some(CachedIndexPart::Bytes(bytes)) => (key, *extent, Some(bytes)),
-                _ => (key, *extent, None),
+        read: impl FnOnce(Vec<Extent>) -> F,
+    ) -> Result<Vec<Bytes>, Error>
+    where
+        F: Future<Output = Result<Vec<Bytes>, Error>>,
+    {
+        let key = |at: usize| IndexPartKey::new(tenant, object, extents[at].offset);
+        let (mut all, mut missing) = (vec![Bytes::new(); extents.len()], Vec::new());
+        for (at, slot) in all.iter_mut().enumerate() {
+            match self.parts.get(&key(at)) {
+                Some(CachedIndexPart::Bytes(bytes)) => *slot = bytes,
+                _ => missing.push(at),
             }
-        };
-        CachedExtents {
-            caches: self,
-            entries: extents.iter().map(entry).collect(),
         }
-    }
-
-    /// Returns an opened block from the cache, or runs `read` and caches the result. Concurrent callers share one read.
-    pub(crate) async fn get_or_open_block(
-        &self,
-        block: StripeKey,
-        read: impl Future<Output = Result<Arc<BlockReader>, Error>>,
-    ) -> Result<Arc<BlockReader>, Error> {
-        self.opened
-            .try_get_with(block, read)
-            .await
-            .map_err(Error::Shared)
-    }
-
-    pub(crate) async fn get_open_block(&self, block: StripeKey) -> Option<Arc<BlockReader>> {
-        self.opened.get(&block).await
+        let requested = Vec::from_iter(missing.iter().map(|at| extents[*at]));
+        let fetched = read(requested).await?;
+        for (at, bytes) in missing.into_iter().zip(fetched) {
+            // A slice would keep the whole response in memory.
+            all[at] = Bytes::copy_from_slice(&bytes);
+            let part = CachedIndexPart::Bytes(all[at].clone());
+            self.parts.insert(key(at), part);
+        }
+        Ok(all)
     }
 
     pub(crate) fn clear(&self) {
@@ -215,21 +174,6 @@ impl ReadCaches {
             sets
         });
         entry.into_value().split_off(1)
-    }
-
-    pub(crate) async fn get_columns(&self, key: &ColumnCacheKey) -> Option<Arc<SpanColumns>> {
-        self.columns.get(key).await
-    }
-
-    pub(crate) async fn get_or_read_columns(
-        &self,
-        key: ColumnCacheKey,
-        read: impl Future<Output = Result<Arc<SpanColumns>, Error>>,
-    ) -> Result<Arc<SpanColumns>, Error> {
-        self.columns
-            .try_get_with(key, read)
-            .await
-            .map_err(Error::Shared)
     }
 }
 

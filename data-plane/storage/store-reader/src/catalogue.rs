@@ -25,7 +25,6 @@ use takt_model::{BlockId, TenantId, UnixNano};
 use tokio::time::Instant;
 
 pub use self::partitions::{IndexPartitions, PartitionState};
-pub(crate) use self::stored::CatalogueIndexDecodeError;
 pub use self::stored::{CatalogueChange, CatalogueIndex};
 pub use self::tenant::{LISTING_MARGIN, TenantBlocks, TenantCatalogue, UnreadableBlock};
 use crate::{Error, Metrics, StoreReader};

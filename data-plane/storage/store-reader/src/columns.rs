@@ -41,7 +41,10 @@ impl StoreReader {
             Box::pin(self.read_planned(opened, group, plan, rows, worker)).await
         };
         match key {
-            Some(key) => self.caches.get_or_read_columns(key, read).await,
+            Some(key) => {
+                let cached = self.caches.columns.try_get_with(key, read);
+                cached.await.map_err(Error::Shared)
+            }
             None => read.await,
         }
     }
@@ -53,18 +56,12 @@ impl StoreReader {
         group: usize,
         projection: &Projection,
     ) -> Option<Arc<SpanColumns>> {
-        match projection {
-            Projection::All => None,
-            Projection::Only(columns) => {
-                let key = (
-                    opened.meta().stripe_key(),
-                    group,
-                    RowSelector::All,
-                    columns.clone(),
-                );
-                self.caches.get_columns(&key).await
-            }
-        }
+        let Projection::Only(set) = projection else {
+            return None;
+        };
+        let stripe = opened.meta().stripe_key();
+        let key = (stripe, group, RowSelector::All, set.clone());
+        self.caches.columns.get(&key).await
     }
 
     /// Decides which columns to copy from cache entries and which to read. Only whole row groups of native blocks reuse columns.
@@ -87,7 +84,7 @@ impl StoreReader {
                     continue;
                 }
                 let key = (stripe.clone(), group, RowSelector::All, (*earlier).clone());
-                if let Some(cached) = self.caches.get_columns(&key).await {
+                if let Some(cached) = self.caches.columns.get(&key).await {
                     plan.reuse(&earlier, cached);
                 }
             }

@@ -1,5 +1,6 @@
 //! Reads all spans of a block, one row group at a time and without the caches.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use takt_block::{BlockMeta, BlockReader};
@@ -21,8 +22,8 @@ pub struct RowGroupSpans {
 #[derive(Debug)]
 pub struct RowGroupStream<'a> {
     store: &'a StoreReader,
-    /// The stripes that are not opened yet, in reverse order, so that `pop` returns the next one.
-    stripes: Vec<Arc<BlockMeta>>,
+    /// The stripes that are not opened yet.
+    stripes: VecDeque<Arc<BlockMeta>>,
     /// The stripe that is being read, and the index of its next row group.
     open: Option<(Arc<BlockReader>, usize)>,
 }
@@ -38,42 +39,27 @@ impl StoreReader {
     ) -> Result<RowGroupStream<'_>, Error> {
         Ok(RowGroupStream {
             store: self,
-            stripes: self
-                .read_stripes(meta)
-                .await?
-                .iter()
-                .rev()
-                .cloned()
-                .collect(),
+            stripes: self.read_stripes(meta).await?.iter().cloned().collect(),
             open: None,
         })
     }
 }
 
 impl RowGroupStream<'_> {
-    #[must_use]
-    pub fn is_done(&self) -> bool {
-        self.open.is_none() && self.stripes.is_empty()
-    }
-
     /// # Errors
     /// When the next group is unreadable or damaged.
     pub async fn next(&mut self) -> Result<Option<RowGroupSpans>, Error> {
         let (opened, group) = loop {
-            if let Some(open) = self
-                .open
-                .take()
-                .filter(|(it, group)| *group < it.group_count())
+            if let Some((opened, group)) = self.open.take()
+                && group < opened.group_count()
             {
-                break open;
+                break (opened, group);
             }
-            let Some(stripe) = self.stripes.pop() else {
+            let Some(stripe) = self.stripes.pop_front() else {
                 return Ok(None);
             };
-            self.open = Some((
-                Box::pin(self.store.open_verified_uncached(&stripe)).await?,
-                0,
-            ));
+            let opened = Box::pin(self.store.open_verified_uncached(&stripe)).await?;
+            self.open = Some((opened, 0));
         };
         let read = RowGroupSpans {
             stripe: opened.meta().stripe_id().number,

@@ -25,9 +25,7 @@ const LARGE_TENANT_TRACES: u64 = 128 << 10;
 /// The result of listing a tenant's objects in the store. A partial listing omits the blocks below a given ID.
 #[derive(Debug, Default)]
 pub struct ObjectListing {
-    /// Blocks that have a `meta.json`.
-    pub blocks: BTreeSet<BlockId>,
-    /// The time at which each `meta.json` was stored.
+    /// Blocks that have a `meta.json`, with the time at which it was stored.
     pub metas: BTreeMap<BlockId, UnixNano>,
     /// Blocks that have any object, with the time of their last write.
     pub objects: BTreeMap<BlockId, UnixNano>,
@@ -39,7 +37,8 @@ pub struct ObjectListing {
     pub has_tenant_index: bool,
     /// The object version (usually the `ETag`) of the tenant's catalogue index, if the index exists.
     pub index: Option<String>,
-    pub changes: Vec<ListedChange>,
+    /// The numbers of the change records, with the time at which each was stored.
+    pub changes: BTreeMap<u64, UnixNano>,
     pub partitions: BTreeMap<PartitionId, ListedObject>,
 }
 
@@ -49,19 +48,13 @@ pub struct ListedObject {
     pub modified: UnixNano,
 }
 
-#[derive(Debug)]
-pub struct ListedChange {
-    pub number: u64,
-    pub modified: UnixNano,
-}
-
 /// A client that lists directory names starting at an offset. Available for buckets, but not for local storage.
 #[derive(Clone, derive_more::Debug)]
 #[debug("DirectoryLister")]
 pub struct DirectoryLister(pub Arc<dyn PaginatedListStore>);
 
 impl DirectoryLister {
-    /// Lists the block directories in `dir`, starting at the ID `from`. Assumes that each contains a `meta.json`.
+    /// Lists the block directories in `dir`, starting at the ID `from`. Assumes that each contains an old `meta.json`.
     async fn list_blocks(
         &self,
         dir: &Path,
@@ -81,7 +74,7 @@ impl DirectoryLister {
             }
             let directories = page.result.common_prefixes.iter();
             for block in directories.filter_map(|it| it.filename()?.parse().ok()) {
-                names.blocks.insert(block);
+                names.metas.insert(block, UnixNano::MIN);
                 names.objects.insert(block, UnixNano::MIN);
             }
             options.page_token = page.page_token.filter(|token| !token.is_empty());
@@ -119,16 +112,14 @@ impl StoreReader {
         let Some((lister, last_change)) = lister.zip(index.next_change.checked_sub(1)) else {
             return self.list_objects(tenant, Some(index.listed)).await;
         };
-        let (dir, offset) = (
-            self.tenant_path(tenant),
-            self.change_path(tenant, last_change),
-        );
+        let dir = self.tenant_path(tenant);
+        let offset = self.change_path(tenant, last_change);
         let (blocks, rest) = futures::try_join!(
             retry_request(&dir, || lister.list_blocks(&dir, index.listed)),
             self.list_prefix(&dir, Some(&offset)),
         )?;
         Ok(ObjectListing {
-            blocks: blocks.blocks,
+            metas: blocks.metas,
             objects: blocks.objects,
             has_tenant_index: blocks.has_tenant_index,
             ..rest
@@ -148,9 +139,7 @@ impl StoreReader {
             }
             Ok(names)
         };
-        let mut names = retry_request(dir, list).await?;
-        names.changes.sort_by_key(|change| change.number);
-        Ok(names)
+        retry_request(dir, list).await
     }
 }
 
@@ -181,7 +170,7 @@ impl ObjectListing {
             [TAKT_DIR, INDEX] => self.index = Some(object_version(object)),
             [TAKT_DIR, CHANGES, number] => {
                 if let Ok(number) = number.parse() {
-                    self.changes.push(ListedChange { number, modified });
+                    self.changes.insert(number, modified);
                 }
             }
             [TAKT_DIR, PARTITIONS, id] => {
@@ -197,10 +186,7 @@ impl ObjectListing {
                 let newest = self.objects.entry(block).or_insert(modified);
                 *newest = modified.max(*newest);
                 match name {
-                    META => {
-                        self.blocks.insert(block);
-                        self.metas.insert(block, modified);
-                    }
+                    META => _ = self.metas.insert(block, modified),
                     DATA | crate::INDEX => {}
                     _ => self.others.entry(block).or_default().push(name.to_owned()),
                 }

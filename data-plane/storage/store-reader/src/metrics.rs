@@ -15,7 +15,7 @@ takt_kit::metrics! {
         #[metric("takt_store_written_bytes", "Bytes written to the object store")]
         written_bytes: Counter,
         #[metric("takt_store_blocks_opened", "Blocks opened by reading their index and footer")]
-        pub(crate) opens: Counter,
+        pub opens: Counter,
         #[metric("takt_store_polls", "Polls of the object store for blocks written by other processes")]
         pub(crate) polls: Counter,
         #[metric("takt_store_poll_failures", "Failed polls for blocks; the previous block list stays in use")]
@@ -58,12 +58,6 @@ impl Metrics {
         metrics.register_fields(registry);
         metrics.disk_cache.register_fields(registry);
         metrics
-    }
-
-    /// Returns the number of blocks that this process has opened.
-    #[must_use]
-    pub fn blocks_opened(&self) -> u64 {
-        self.opens.get()
     }
 
     /// Updates the gauges after a tenant's blocks have changed from `before` to `now`.

@@ -7,7 +7,7 @@ use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStoreExt as _};
 use takt_model::{TenantId, UnixNano};
 
-use crate::catalogue::{CatalogueChange, CatalogueIndex, CatalogueIndexDecodeError};
+use crate::catalogue::{CatalogueChange, CatalogueIndex};
 use crate::{Error, StoreReader, object_error};
 
 /// A tenant's subdirectory for the catalogue and partitions. It sorts after all block IDs, so a listing of new blocks includes it.
@@ -47,29 +47,21 @@ impl StoreReader {
         Ok((object, bytes))
     }
 
-    /// Reads a tenant's catalogue index and its object version. Returns `None` if the index is missing or damaged.
+    /// Reads a tenant's catalogue index. Returns `None` if the index is missing or damaged.
     pub(crate) async fn read_catalogue_index(
         &self,
         tenant: &TenantId,
-    ) -> Result<Option<(String, Arc<CatalogueIndex>)>, Error> {
+    ) -> Result<Option<Arc<CatalogueIndex>>, Error> {
         let path = self.index_path(tenant);
         let Some((object, bytes)) = none_if_missing(&path, self.get_object(&path).await)? else {
             return Ok(None);
         };
-        match CatalogueIndex::from_bytes(&bytes) {
-            Ok(index) => Ok(Some((
-                object_version(&object),
-                Arc::new(index.clamp_listing_cursor(modified_time(&object))),
-            ))),
-            Err(CatalogueIndexDecodeError::Damaged(reason)) => {
-                tracing::error!(%path, reason, "the tenant's block index is damaged; listing all of its blocks instead");
-                Ok(None)
-            }
-            Err(CatalogueIndexDecodeError::NewerVersion(reason)) => Err(Error::Catalogue {
-                path: path.to_string(),
-                reason,
-            }),
-        }
+        let index = CatalogueIndex::from_bytes(&path, &bytes);
+        let index = index.map_err(|reason| catalogue_error(&path, reason))?;
+        Ok(index.map(|mut index| {
+            index.object_version = object_version(&object);
+            Arc::new(index.clamp_listing_cursor(modified_time(&object)))
+        }))
     }
 
     pub async fn read_change(
@@ -80,11 +72,13 @@ impl StoreReader {
         let path = self.change_path(tenant, number);
         let read = self.get_object(&path).await;
         let (_, bytes) = read.map_err(|source| object_error(&path, source))?;
-        CatalogueChange::from_json(&bytes).map_err(|reason| Error::Catalogue {
-            path: path.to_string(),
-            reason,
-        })
+        CatalogueChange::from_json(&bytes).map_err(|reason| catalogue_error(&path, reason))
     }
+}
+
+fn catalogue_error(path: &Path, reason: String) -> Error {
+    let path = path.to_string();
+    Error::Catalogue { path, reason }
 }
 
 /// Converts the response to a request for the object at `path`. Returns `None` if the object does not exist.

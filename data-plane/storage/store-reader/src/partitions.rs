@@ -115,7 +115,7 @@ impl PartitionReader<'_> {
             self.partition.id,
             run.directory_range(&numbers).start,
         );
-        if let Some(CachedIndexPart::Bucket(bucket)) = caches.get_part(&key) {
+        if let Some(CachedIndexPart::Bucket(bucket)) = caches.parts.get(&key) {
             return bucket
                 .find(hashes, bits)
                 .map_err(|it| self.report_damage(it));
@@ -130,7 +130,7 @@ impl PartitionReader<'_> {
         let found = bucket
             .find(hashes, bits)
             .map_err(|it| self.report_damage(it))?;
-        caches.insert_part(key, CachedIndexPart::Bucket(bucket));
+        caches.parts.insert(key, CachedIndexPart::Bucket(bucket));
         Ok(found)
     }
 
@@ -173,10 +173,11 @@ impl PartitionReader<'_> {
     /// # Errors
     /// When a range is unreadable or damaged.
     pub async fn read_extents_cached(&self, extents: &[Extent]) -> Result<Vec<Bytes>, Error> {
-        let caches = &self.store.caches;
-        let parts = caches.look_up_extents(self.tenant, self.partition.id, extents);
-        let missing = self.read_extents(&parts.missing()).await?;
-        Ok(parts.fill_missing(missing))
+        let read = |missing: Vec<Extent>| async move { self.read_extents(&missing).await };
+        self.store
+            .caches
+            .get_or_read_extents(self.tenant, self.partition.id, extents, read)
+            .await
     }
 
     /// Reads byte ranges of the partition without the cache, and verifies their checksums.
@@ -199,16 +200,11 @@ impl PartitionReader<'_> {
     /// # Errors
     /// When the partition is unreadable or damaged.
     pub async fn verify(&self) -> Result<(), Error> {
-        let crc = match self
-            .store
-            .compute_crc(&self.path(), self.partition.size)
-            .await
-        {
-            Ok(crc) => crc,
+        let (path, size) = (self.path(), self.partition.size);
+        match self.store.compute_crc(&path, size).await {
+            Ok(crc) if crc == self.partition.crc => {}
+            Ok(_) => return Err(self.report_damage(takt_block::Error::Checksum("the object"))),
             Err(source) => return Err(self.classify_error(source).await),
-        };
-        if crc != self.partition.crc {
-            return Err(self.report_damage(takt_block::Error::Checksum("the object")));
         }
         self.store.clear_suspect_partition(self.partition.id);
         Ok(())
@@ -234,9 +230,6 @@ impl PartitionReader<'_> {
     }
 
     async fn read_ranges(&self, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, Error> {
-        if ranges.is_empty() {
-            return Ok(Vec::new());
-        }
         match self.store.read_ranges(&self.path(), ranges).await {
             Ok(parts) => Ok(parts),
             Err(source) => Err(self.classify_error(source).await),

@@ -25,6 +25,9 @@ impl StoreReader {
         path: &Path,
         ranges: &[Range<u64>],
     ) -> Result<Vec<Bytes>, object_store::Error> {
+        if ranges.is_empty() {
+            return Ok(Vec::new());
+        }
         let fetched = match self.files {
             Some(_) => self.objects.get_ranges(path, ranges).await?,
             None => {

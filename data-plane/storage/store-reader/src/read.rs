@@ -82,16 +82,11 @@ impl StoreReader {
     /// When the block is unreadable or damaged.
     pub async fn read_all_spans(&self, meta: &BlockMeta) -> Result<SpanColumns, Error> {
         let mut groups = self.stream_row_groups(&Arc::new(meta.clone())).await?;
-        let first = groups.next().await?;
-        let mut all = first.map(|group| group.spans).unwrap_or_default();
+        let mut parts = Vec::new();
         while let Some(group) = groups.next().await? {
-            all = takt_kit::blocking(move || {
-                reorder::append(&mut all, &group.spans);
-                all
-            })
-            .await;
+            parts.push(group.spans);
         }
-        Ok(all)
+        Ok(takt_kit::blocking(move || reorder::join(&parts)).await)
     }
 
     /// Reads all spans of a row group, without the caches.
@@ -181,18 +176,14 @@ impl StoreReader {
     pub async fn open_cached(&self, meta: &BlockMeta) -> Result<Arc<BlockReader>, Error> {
         // The future is allocated only on a cache miss, which is rare.
         let read = || async { Box::pin(self.open_block(meta, &self.shared)).await };
-        let opened = self
-            .caches
-            .get_or_open_block(meta.stripe_key(), read())
-            .await?;
+        let open = || self.caches.opened.try_get_with(meta.stripe_key(), read());
+        let opened = open().await.map_err(Error::Shared)?;
         if opened.meta().takt.stored >= meta.takt.stored {
             return Ok(opened);
         }
         // Tempo has rewritten the block, which it does only after a crash.
         self.caches.clear();
-        self.caches
-            .get_or_open_block(meta.stripe_key(), read())
-            .await
+        open().await.map_err(Error::Shared)
     }
 
     /// Like [`open_cached`](Self::open_cached), but without the caches, for a caller that copies all spans. The pages that Takt writes in Tempo's
@@ -206,8 +197,7 @@ impl StoreReader {
     ) -> Result<Arc<BlockReader>, Error> {
         let is_unchecked = meta.block_format() != BlockFormat::Native && meta.takt.crc.is_some();
         if is_unchecked && self.data_crc(meta).await? != meta.takt.crc {
-            let (block, source) = (meta.block, takt_block::Error::Checksum(DATA));
-            return Err(Error::Block { block, source });
+            return Err(to_block_error(meta)(takt_block::Error::Checksum(DATA)));
         }
         self.open_block(meta, &SharedCaches::default()).await
     }
@@ -223,23 +213,16 @@ impl StoreReader {
         if meta.is_striped() {
             return Err(Error::Striped(meta.block));
         }
+        let key = |role: CacheRole| SharedCacheKey::new(role, meta, &[]);
         let ((index, of_index), (footer, of_footer)) = futures::try_join!(
-            self.read_through_shared_cache(
-                shared,
-                SharedCacheKey::new(CacheRole::Index, meta, &[]),
-                self.read_block_index(meta)
-            ),
-            self.read_through_shared_cache(
-                shared,
-                SharedCacheKey::new(CacheRole::Footer, meta, &[]),
-                self.read_footer(meta)
-            ),
+            shared.get_or_read(key(CacheRole::Index), self.read_block_index(meta)),
+            shared.get_or_read(key(CacheRole::Footer), self.read_footer(meta)),
         )?;
         self.metrics.opens.inc();
-        let (block, parts) = (meta.block, (meta.clone(), index.clone(), footer.clone()));
+        let parts = (meta.clone(), index.clone(), footer.clone());
         let parse = move || NativeBlock::parse(parts.0, &parts.1, &parts.2);
         let opened = takt_kit::spawn_blocking(parse).await?;
-        let opened = opened.map_err(|source| Error::Block { block, source })?;
+        let opened = opened.map_err(to_block_error(meta))?;
         // Cache the parts only after parsing them, because a damaged object may be repaired later.
         for (key, bytes) in [(of_index, index), (of_footer, footer)] {
             if let Some(key) = key {
@@ -247,19 +230,6 @@ impl StoreReader {
             }
         }
         Ok(Arc::new(BlockReader::Native(Box::new(opened))))
-    }
-
-    /// Returns the value of `key` from the shared cache. After a miss, returns the result of `read` and the key to cache it under.
-    pub(crate) async fn read_through_shared_cache(
-        &self,
-        shared: &SharedCaches,
-        key: SharedCacheKey,
-        read: impl Future<Output = Result<Bytes, Error>>,
-    ) -> Result<(Bytes, Option<SharedCacheKey>), Error> {
-        if let Some(bytes) = shared.get(&key).await {
-            return Ok((bytes, None));
-        }
-        Ok((read.await?, Some(key)))
     }
 
     async fn read_block_index(&self, meta: &BlockMeta) -> Result<Bytes, Error> {
@@ -289,9 +259,6 @@ impl StoreReader {
         meta: &BlockMeta,
         mut ranges: Vec<Range<u64>>,
     ) -> Result<Vec<Bytes>, Error> {
-        if ranges.is_empty() {
-            return Ok(Vec::new());
-        }
         let path = self.block_object_path(&meta.tenant, meta.block, DATA);
         let stripe = meta.takt.stripe.as_ref();
         let (base, size) = stripe.map_or((0, meta.size), |it| (it.base, it.block_size));

@@ -26,6 +26,7 @@ pub use self::key::{CacheRole, SharedCacheKey};
 pub use self::metrics::Metrics;
 use self::metrics::{CacheReadOutcome, CacheWriteOutcome};
 pub use self::redis::{RedisCredentials, RedisSettings, RedisTopology};
+use crate::Error;
 
 /// Delay between two attempts to connect to a cache.
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
@@ -134,6 +135,18 @@ impl SharedCaches {
             .map_or_else(|why| *why, |_| CacheReadOutcome::Hit);
         cache.metrics.record_read(key.role, outcome);
         read.ok()
+    }
+
+    /// Returns the cached value of `key`. After a miss, returns the result of `read` and the key to cache it under.
+    pub(crate) async fn get_or_read(
+        &self,
+        key: SharedCacheKey,
+        read: impl Future<Output = Result<Bytes, Error>>,
+    ) -> Result<(Bytes, Option<SharedCacheKey>), Error> {
+        if let Some(bytes) = self.get(&key).await {
+            return Ok((bytes, None));
+        }
+        Ok((read.await?, Some(key)))
     }
 
     /// Queues a best-effort write to the cache. Calls `value` only if a cache is configured for the key's role.

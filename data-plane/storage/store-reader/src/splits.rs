@@ -13,8 +13,8 @@ use futures::{FutureExt as _, StreamExt as _, stream};
 use takt_block::partition::{
     IndexPartition, PartitionId, SplitTrace, SplitTraceLists, StripeId, decode_split_traces,
 };
-use takt_block::{BlockMeta, Extent, SplitHints, TraceFilter, TraceMatcher};
-use takt_model::{BlockId, TenantId, TimeRange};
+use takt_block::{BlockMeta, Extent, SplitHints, TraceFilter, TraceMatcher, coalesce_ranges};
+use takt_model::{BlockId, TenantId, TimeRange, UnixNano};
 
 use crate::{Error, IndexPartitions, StoreReader};
 
@@ -109,11 +109,8 @@ impl FoundSplits {
     }
 
     fn add(&mut self, fingerprint: u64, stripe: StripeId) {
-        self.traces
-            .entry(fingerprint)
-            .or_default()
-            .indexed
-            .insert(stripe);
+        let parts = self.traces.entry(fingerprint).or_default();
+        parts.indexed.insert(stripe);
     }
 }
 
@@ -251,11 +248,8 @@ impl<'a> SplitFinder<'a> {
                 false => _ = remaining.insert(meta.block, meta),
             }
         }
-        let (mut heads, mut comparisons, mut bytes) = (
-            stream::iter(heads).buffered(CONCURRENT_READS),
-            Vec::new(),
-            0,
-        );
+        let mut heads = stream::iter(heads).buffered(CONCURRENT_READS);
+        let (mut comparisons, mut bytes) = (Vec::new(), 0);
         while let Some((meta, stripes)) = heads.next().await {
             let stripes = stripes.unwrap_or_else(|error| {
                 self.found.failed_blocks.push((meta.block, error));
@@ -295,20 +289,14 @@ impl<'a> SplitFinder<'a> {
     async fn look_up_distant_parts(&mut self, tenant: &TenantId, remaining: &RemainingBlocks<'_>) {
         let hints = || self.search.new.iter().map(|it| &it.hints);
         let outliers = hashes(hints().map(|it| &it.outliers));
-        let rootless = hashes(
-            hints()
-                .map(|it| &it.rootless)
-                .filter(|_| self.search.scope == SplitScope::All),
-        );
+        let rootless = match self.search.scope {
+            SplitScope::All => hashes(hints().map(|it| &it.rootless)),
+            SplitScope::Duplicated => Vec::new(),
+        };
         // A root span that arrives late can have children in any block that has spans since the root's start time.
         let start = hints().filter_map(|it| it.first_outlier).min();
-        let since = start.map(|start| {
-            TimeRange {
-                start,
-                ..TimeRange::ALL
-            }
-            .widen(SplitHints::MARGIN)
-        });
+        let end = TimeRange::ALL.end;
+        let since = start.map(|start| TimeRange { start, end }.widen(SplitHints::MARGIN));
         let mut overlapping = remaining.clone();
         overlapping.retain(|_, meta| since.is_some_and(|it| meta.may_have_spans_in(it)));
         let (max_nearby, max_rootless) =
@@ -332,20 +320,14 @@ impl<'a> SplitFinder<'a> {
         let (store, partitions) = (self.store, self.search.partitions);
         let (mut lookups, mut bytes) = (Vec::new(), 0);
         for partition in partitions.all().iter().filter(|_| !hashes.is_empty()) {
-            if partitions
-                .live_blocks(partition)
-                .any(|it| blocks.contains_key(&it.block))
-            {
+            let mut live = partitions.live_blocks(partition);
+            if live.any(|it| blocks.contains_key(&it.block)) {
                 bytes += (LOOKUP_BYTES * hashes.len() as u64)
                     .min(RUN_BYTES_PER_TRACE * partition.traces.postings);
                 let lookup = async move {
                     let reader = store.partition_reader(tenant, partition);
-                    (
-                        partition.id,
-                        reader
-                            .find_stripes(partition.traces, hashes, TraceFilter::BITS)
-                            .await,
-                    )
+                    let found = reader.find_stripes(partition.traces, hashes, TraceFilter::BITS);
+                    (partition.id, found.await)
                 };
                 lookups.push(lookup.boxed());
             }
@@ -361,13 +343,11 @@ impl<'a> SplitFinder<'a> {
         let mut lookups = stream::iter(lookups).buffered(concurrency);
         while let Some((partition, found)) = lookups.next().await {
             match found {
-                Ok(found) => {
-                    for (hash, stripe) in found
-                        .into_iter()
-                        .filter(|it| blocks.contains_key(&it.1.block))
-                    {
-                        self.found
-                            .add(TraceFilter::fingerprint_from_hash(hash), stripe);
+                Ok(mut found) => {
+                    found.retain(|(_, stripe)| blocks.contains_key(&stripe.block));
+                    for (hash, stripe) in found {
+                        let fingerprint = TraceFilter::fingerprint_from_hash(hash);
+                        self.found.add(fingerprint, stripe);
                     }
                 }
                 Err(error) => self.found.failed_partitions.push((partition, error)),
@@ -390,14 +370,10 @@ impl<'a> SplitFinder<'a> {
         self.found
             .failed_partitions
             .extend(listed.failed_partitions);
-        for trace in listed.traces {
+        for mut trace in listed.traces {
             if let Some(parts) = self.found.traces.get_mut(&trace.fingerprint) {
-                parts.indexed.extend(
-                    trace
-                        .stripes
-                        .into_iter()
-                        .filter(|it| remaining.contains_key(&it.block)),
-                );
+                trace.stripes.retain(|it| remaining.contains_key(&it.block));
+                parts.indexed.extend(trace.stripes);
             }
         }
     }
@@ -441,16 +417,12 @@ impl NearbyTimes {
 
 /// Joins the time ranges that overlap.
 fn merge_ranges(ranges: impl Iterator<Item = TimeRange>) -> Vec<TimeRange> {
-    let mut ranges = Vec::from_iter(ranges);
-    ranges.sort_unstable_by_key(|range| range.start);
-    ranges.dedup_by(|next, range| {
-        let overlaps = next.start <= range.end;
-        if overlaps {
-            range.end = range.end.max(next.end);
-        }
-        overlaps
+    let merged = coalesce_ranges(ranges.map(|it| it.start.0..it.end.0).collect(), 0);
+    let merged = merged.into_iter().map(|it| TimeRange {
+        start: UnixNano(it.start),
+        end: UnixNano(it.end),
     });
-    ranges
+    merged.collect()
 }
 
 /// Converts the fingerprints in `filters` to trace hashes for a partition lookup. The unknown low bits are zero.

@@ -27,13 +27,13 @@ impl StoreReader {
             return Ok(Arc::new([Arc::new(only)]));
         }
         let key = IndexPartKey::new(&meta.tenant, meta.block.0, meta.stripe_list_range().start);
-        if let Some(CachedIndexPart::Metas(stripes)) = self.caches.get_part(&key) {
+        if let Some(CachedIndexPart::Metas(stripes)) = self.caches.parts.get(&key) {
             return Ok(stripes);
         }
         let stripes = self.read_stripe_list(meta).await?.into_iter();
         let stripes: Arc<[Arc<BlockMeta>]> = stripes.map(Arc::new).collect();
-        self.caches
-            .insert_part(key, CachedIndexPart::Metas(Arc::clone(&stripes)));
+        let part = CachedIndexPart::Metas(Arc::clone(&stripes));
+        self.caches.parts.insert(key, part);
         Ok(stripes)
     }
 
@@ -65,7 +65,7 @@ impl StoreReader {
         let extent = meta.takt.stripe.as_ref().map(|stripe| stripe.filter);
         let offset = extent.map_or(META_OFFSET, |extent| extent.offset);
         let key = IndexPartKey::new(&meta.tenant, meta.block.0, offset);
-        if let Some(CachedIndexPart::Metas(known)) = self.caches.get_part(&key) {
+        if let Some(CachedIndexPart::Metas(known)) = self.caches.parts.get(&key) {
             return Ok(Arc::clone(&known[0]));
         }
         let whole = match extent {
@@ -81,7 +81,7 @@ impl StoreReader {
             },
         };
         let part = CachedIndexPart::Metas(Arc::new([Arc::clone(&whole)]));
-        self.caches.insert_part(key, part);
+        self.caches.parts.insert(key, part);
         Ok(whole)
     }
 
@@ -95,14 +95,14 @@ impl StoreReader {
         }
         // Tempo can rewrite a block under the same ID, so the key includes the size.
         let key = IndexPartKey::new(&meta.tenant, meta.block.0, META_OFFSET - 1 - meta.size);
-        if let Some(CachedIndexPart::Filter(filter)) = self.caches.get_part(&key) {
+        if let Some(CachedIndexPart::Filter(filter)) = self.caches.parts.get(&key) {
             return Ok(filter);
         }
         let opened = self.open_cached(meta).await?;
         let filter =
             takt_kit::spawn_blocking(move || TraceFilter::from_ids(opened.trace_ids())).await?;
-        self.caches
-            .insert_part(key, CachedIndexPart::Filter(filter.clone()));
+        let part = CachedIndexPart::Filter(filter.clone());
+        self.caches.parts.insert(key, part);
         Ok(filter)
     }
 
@@ -115,11 +115,10 @@ impl StoreReader {
         meta: &BlockMeta,
         extents: &[Extent],
     ) -> Result<Vec<Bytes>, Error> {
-        let parts = self
-            .caches
-            .look_up_extents(&meta.tenant, meta.block.0, extents);
-        let missing = self.read_extents(meta, &parts.missing()).await?;
-        Ok(parts.fill_missing(missing))
+        let read = |missing: Vec<Extent>| async move { self.read_extents(meta, &missing).await };
+        self.caches
+            .get_or_read_extents(&meta.tenant, meta.block.0, extents, read)
+            .await
     }
 
     pub(crate) async fn read_extent(
@@ -136,9 +135,6 @@ impl StoreReader {
         meta: &BlockMeta,
         extents: &[Extent],
     ) -> Result<Vec<Bytes>, Error> {
-        if extents.is_empty() {
-            return Ok(Vec::new());
-        }
         let path = self.block_object_path(&meta.tenant, meta.block, INDEX);
         let ranges: Vec<_> = extents.iter().map(Extent::range).collect();
         let parts = self.read_ranges(&path, &ranges).await;

@@ -26,15 +26,14 @@ impl StoreReader {
         if meta.takt.filter.is_some() || meta.block_format() == BlockFormat::Native {
             return Ok(meta.may_contain(trace));
         }
-        let cached = self.caches.get_open_block(meta.stripe_key()).await;
+        let cached = self.caches.opened.get(&meta.stripe_key()).await;
         if let Some(opened) = cached.filter(|it| it.meta().takt.stored >= meta.takt.stored) {
             return Ok(opened.find(trace).is_some());
         }
         let name = bloom_name(bloom::shard_for_trace(trace, bloom::shard_count(meta)));
         let key = SharedCacheKey::new(CacheRole::Index, meta, &[name.as_bytes()]);
-        let (object, missed) = self
-            .read_through_shared_cache(&self.shared, key, self.read_bloom_filter(meta, &name))
-            .await?;
+        let read = self.read_bloom_filter(meta, &name);
+        let (object, missed) = self.shared.get_or_read(key, read).await?;
         // Without a usable bloom filter, the caller opens the block. `verify_block` reports the damage.
         let Ok(may) = bloom::may_contain(&object, trace) else {
             return Ok(true);
@@ -63,10 +62,8 @@ impl StoreReader {
 
     pub(crate) async fn open_vparquet(&self, meta: &BlockMeta) -> Result<Arc<BlockReader>, Error> {
         let read = |ranges| self.read_data_ranges(meta, ranges);
-        let (own, footer) = (
-            meta.clone(),
-            read(vec![VparquetFooter::byte_range(meta)]).await?.concat(),
-        );
+        let footer = read(vec![VparquetFooter::byte_range(meta)]).await?.concat();
+        let own = meta.clone();
         let footer = takt_kit::spawn_blocking(move || VparquetFooter::parse(own, &footer.into()));
         let footer = footer.await?.map_err(to_block_error(meta))?;
         let ranges = footer

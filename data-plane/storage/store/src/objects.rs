@@ -1,40 +1,14 @@
-//! Writes and deletes single objects, including those of the catalogue.
+//! Writes and deletes single objects.
 
 use bytes::Bytes;
 use object_store::path::Path;
-use object_store::{Attributes, ObjectStoreExt as _, PutMode, PutOptions, PutPayload};
-use takt_model::TenantId;
-use takt_store_reader::catalogue::{CatalogueChange, CatalogueIndex};
+use object_store::{Attributes, ObjectStoreExt as _, PutMode, PutPayload};
 use takt_store_reader::object_error;
 use takt_store_reader::objects::retry_request;
 
 use crate::{Error, Store};
 
 impl Store {
-    pub(crate) async fn put_index(
-        &self,
-        tenant: &TenantId,
-        index: &CatalogueIndex,
-    ) -> Result<(), Error> {
-        let (path, bytes) = (self.index_path(tenant), index.to_bytes().into());
-        self.put(path, bytes, Attributes::default()).await
-    }
-
-    /// Stores a catalogue change record. Returns false if a different record already has this number.
-    pub(crate) async fn put_change(
-        &self,
-        tenant: &TenantId,
-        number: u64,
-        change: &CatalogueChange,
-    ) -> Result<bool, Error> {
-        self.put_if_absent(self.change_path(tenant, number), change.to_json())
-            .await
-    }
-
-    pub(crate) async fn delete_change(&self, tenant: &TenantId, number: u64) -> Result<(), Error> {
-        self.delete(&self.change_path(tenant, number)).await
-    }
-
     pub(crate) async fn put(
         &self,
         path: Path,
@@ -53,14 +27,12 @@ impl Store {
     /// request may have stored this object although its response was lost.
     pub(crate) async fn put_if_absent(&self, path: Path, bytes: Vec<u8>) -> Result<bool, Error> {
         self.ensure_writable()?;
-        let options = PutOptions {
-            mode: PutMode::Create,
-            ..PutOptions::default()
-        };
         self.metrics().record_write(bytes.len());
         let create = || async {
             let payload = PutPayload::from(bytes.clone());
-            let stored = self.objects.put_opts(&path, payload, options.clone());
+            let stored = self
+                .objects
+                .put_opts(&path, payload, PutMode::Create.into());
             match stored.await {
                 Ok(_) => Ok(true),
                 Err(conflict @ object_store::Error::AlreadyExists { .. }) => {

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use object_store::path::Path;
 use serde::{Deserialize, Serialize};
 use takt_block::BlockMeta;
 use takt_block::partition::{IndexPartition, PartitionId};
@@ -45,18 +46,13 @@ impl CatalogueChange {
     }
 }
 
-/// The reason why an index object cannot be used.
-#[derive(Debug)]
-pub(crate) enum CatalogueIndexDecodeError {
-    Damaged(String),
-    /// The index has a format version that this build does not support.
-    NewerVersion(String),
-}
-
 /// The stored snapshot of a tenant's list of blocks. Readers apply the later change records on top of it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CatalogueIndex {
+    /// The version (usually the `ETag`) of the object from which the index was read.
+    #[serde(skip)]
+    pub(crate) object_version: String,
     /// The number of the first change that the index does not include.
     pub next_change: u64,
     /// The block ID at which readers start to list new blocks. The index covers all blocks with lower time-ordered IDs.
@@ -101,13 +97,18 @@ impl CatalogueIndex {
         takt_block::to_compressed_json(&with_version(self))
     }
 
-    pub(crate) fn from_bytes(bytes: &[u8]) -> Result<Self, CatalogueIndexDecodeError> {
-        let damaged = |error: std::io::Error| CatalogueIndexDecodeError::Damaged(error.to_string());
-        let text = zstd::decode_all(bytes).map_err(damaged)?;
-        parse_versioned(&text).map_err(|reason| match parse_version(&text) {
-            Ok(VERSION) | Err(_) => CatalogueIndexDecodeError::Damaged(reason),
-            Ok(_) => CatalogueIndexDecodeError::NewerVersion(reason),
-        })
+    /// Decodes the index that is stored at `path`. Returns `None` if it is damaged, and fails if its version is not supported.
+    pub(crate) fn from_bytes(path: &Path, bytes: &[u8]) -> Result<Option<Self>, String> {
+        let reason = match zstd::decode_all(bytes) {
+            Ok(text) => match parse_versioned(&text) {
+                Ok(index) => return Ok(Some(index)),
+                Err(reason) if matches!(parse_version(&text), Ok(VERSION) | Err(_)) => reason,
+                Err(unsupported) => return Err(unsupported),
+            },
+            Err(error) => error.to_string(),
+        };
+        tracing::error!(%path, reason, "the tenant's block index is damaged; listing all of its blocks instead");
+        Ok(None)
     }
 }
 

@@ -71,8 +71,8 @@ pub struct TenantCatalogue {
 struct CatalogueState {
     /// Whether this process wrote a catalogue index that it has not read back yet.
     wrote_index: bool,
-    /// The catalogue index that was read last, with its object version.
-    index: Option<(String, Arc<CatalogueIndex>)>,
+    /// The catalogue index that was read last.
+    index: Option<Arc<CatalogueIndex>>,
     metas: BTreeMap<BlockId, Arc<BlockMeta>>,
     unreadable: BTreeMap<BlockId, String>,
     /// The blocks of `unreadable` for which the request to the store failed, so a retry may succeed.
@@ -246,12 +246,9 @@ impl TenantCatalogue {
     /// Whether the stored catalogue index should be rewritten, or removed blocks or partitions await deletion.
     pub(super) fn needs_cleanup(&self) -> bool {
         let state = self.state.lock();
-        let indexed = state
-            .index
-            .as_ref()
-            .map_or(0, |(_, index)| index.blocks.len());
+        let indexed = state.index.as_ref().map_or(0, |it| it.blocks.len());
         // Detects a block that was stored so late that its ID is below the listing cursor, so other processes' polls would miss it.
-        let is_hidden = |(_, index): &(String, Arc<CatalogueIndex>)| {
+        let is_hidden = |index: &Arc<CatalogueIndex>| {
             let first = state.own.keys().next();
             first.is_some_and(|first| *first < index.listed)
         };
@@ -271,8 +268,8 @@ impl TenantCatalogue {
 
     pub fn apply(&self, number: u64, change: CatalogueChange) {
         let mut state = self.state.lock();
-        state.changes.insert(number, Arc::new(change.clone()));
         state.apply(number, &change);
+        state.changes.insert(number, Arc::new(change));
         self.publish_snapshot(&mut state);
     }
 
@@ -303,7 +300,7 @@ impl TenantCatalogue {
     /// Returns the blocks of the listing that have a `meta.json` but are not in the catalogue, except for tombstones.
     pub fn inactive_blocks(&self, all: &ObjectListing) -> Vec<BlockId> {
         let voids = self.state.lock().voids.clone();
-        let blocks = all.blocks.difference(&voids).copied();
+        let blocks = all.metas.keys().copied().filter(|it| !voids.contains(it));
         blocks.filter(|block| !self.has_block(*block)).collect()
     }
 
@@ -319,6 +316,7 @@ impl TenantCatalogue {
         let unreadable = state.unreadable.iter();
         let unreadable = unreadable.filter(|(block, _)| !state.failed_reads.contains(*block));
         CatalogueIndex {
+            object_version: String::new(),
             next_change: state.next_change,
             listed: failed.map_or(listed, |failed| failed.min(listed)),
             blocks: state

@@ -121,31 +121,20 @@ impl RedisSettings {
         name: &str,
         auth: &RedisCredentials,
     ) -> RedisResult<redis::Client> {
-        type SentinelBuilder = SentinelClientBuilder;
         let sentinels = sentinels.iter().map(|it| it.addr().clone());
-        let mut builder = SentinelBuilder::new(sentinels, name, SentinelServerType::Master)?;
+        let mut builder = SentinelClientBuilder::new(sentinels, name, SentinelServerType::Master)?;
         builder = builder.set_client_to_redis_db(self.db.into());
-        type CredentialSetter = fn(SentinelBuilder, String) -> SentinelBuilder;
-        let texts: [(_, CredentialSetter); 4] = [
-            (
-                &self.credentials.username,
-                SentinelBuilder::set_client_to_redis_username,
-            ),
-            (
-                &self.credentials.password,
-                SentinelBuilder::set_client_to_redis_password,
-            ),
-            (
-                &auth.username,
-                SentinelBuilder::set_client_to_sentinel_username,
-            ),
-            (
-                &auth.password,
-                SentinelBuilder::set_client_to_sentinel_password,
-            ),
-        ];
-        for (text, set) in texts {
-            builder = set_if_some(builder, text.clone(), set);
+        if let Some(username) = &self.credentials.username {
+            builder = builder.set_client_to_redis_username(username);
+        }
+        if let Some(password) = &self.credentials.password {
+            builder = builder.set_client_to_redis_password(password);
+        }
+        if let Some(username) = &auth.username {
+            builder = builder.set_client_to_sentinel_username(username);
+        }
+        if let Some(password) = &auth.password {
+            builder = builder.set_client_to_sentinel_password(password);
         }
         if self.tls {
             builder = builder.set_client_to_redis_tls_mode(TlsMode::Secure);

@@ -95,10 +95,8 @@ impl Catalogue {
         block: BlockId,
     ) -> Result<(), Error> {
         let store = &self.store;
-        let (meta, index) = (
-            store.block_object_path(tenant, block, META),
-            store.index_path(tenant),
-        );
+        let meta = store.block_object_path(tenant, block, META);
+        let index = store.index_path(tenant);
         let (meta, index) =
             tokio::try_join!(store.last_modified(&meta), store.last_modified(&index))?;
         let now = self.clock.now();
@@ -180,20 +178,12 @@ impl Catalogue {
         blocks: &[BlockId],
     ) -> Result<Vec<Arc<BlockMeta>>, Error> {
         self.store.ensure_may_delete_blocks()?;
-        if let Some(foreign) = blocks
-            .iter()
-            .find(|block| !self.store.may_modify_by_id(**block))
-        {
+        if let Some(foreign) = blocks.iter().find(|it| !self.store.may_modify_by_id(**it)) {
             return Err(Error::Foreign(*foreign));
         }
-        let (known, blocks) = (
-            self.tenant_entry(tenant).blocks(),
-            BTreeSet::from_iter(blocks),
-        );
-        let metas = known
-            .metas
-            .iter()
-            .filter(|meta| blocks.contains(&meta.block));
+        let known = self.tenant_entry(tenant).blocks();
+        let blocks = BTreeSet::from_iter(blocks);
+        let metas = known.metas.iter().filter(|it| blocks.contains(&it.block));
         self.store.ensure_modifiable(metas.clone())?;
         Ok(metas.cloned().collect())
     }
@@ -218,13 +208,8 @@ impl Catalogue {
         removes: Vec<BlockId>,
         disposal: BlockDisposal,
     ) -> Result<(), CommitError> {
-        let committed = self.commit_with_partitions(
-            tenant,
-            staged,
-            removes,
-            disposal,
-            PartitionChange::default(),
-        );
+        let indexing = PartitionChange::default();
+        let committed = self.commit_with_partitions(tenant, staged, removes, disposal, indexing);
         committed.await.map(drop)
     }
 
@@ -384,7 +369,8 @@ impl Catalogue {
                 return Ok(false);
             }
             let number = entry.next_change_number();
-            if self.store.put_change(tenant, number, &change).await? {
+            let path = self.store.change_path(tenant, number);
+            if self.store.put_if_absent(path, change.to_json()).await? {
                 entry.apply(number, change);
                 return Ok(true);
             }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use object_store::Attributes;
 use takt_block::BlockMeta;
 use takt_block::partition::PartitionId;
 use takt_model::{BlockId, TenantId, UnixNano};
@@ -130,14 +131,15 @@ impl Catalogue {
             .await?;
         let now = now.min(written.unwrap_or_default());
         let is_old = |at: UnixNano| now.since(at) >= CLEANUP_DELAY;
-        for change in &found.changes {
-            if change.number >= index.next_change || !is_old(change.modified) {
+        for (&number, &modified) in &found.changes {
+            if number >= index.next_change || !is_old(modified) {
                 continue;
             }
             // Also check the time in the record, because the store's clock may have been behind when the record was written.
-            let read = self.store.read_change(tenant, change.number).await;
+            let read = self.store.read_change(tenant, number).await;
             if read.ok().is_none_or(|change| is_old(change.at)) {
-                self.store.delete_change(tenant, change.number).await?;
+                let path = self.store.change_path(tenant, number);
+                self.store.delete(&path).await?;
             }
         }
         let silent = if grace.is_zero() {
@@ -173,15 +175,9 @@ impl Catalogue {
             }
         }
         let partitions = entry.partitions();
-        self.delete_unused_partitions(
-            tenant,
-            &partitions,
-            &found,
-            is_past_grace,
-            begun,
-            &mut tidied,
-        )
-        .await?;
+        tidied.unfinished_partitions = self
+            .delete_unused_partitions(tenant, &partitions, &found, is_past_grace, begun)
+            .await?;
         for id in self.store.delete_temp_files(tenant, silent).await? {
             tidied
                 .unfinished_partitions
@@ -201,7 +197,8 @@ impl Catalogue {
         let found = entry.poll_full(&self.store, tenant).await?;
         entry.mark_polled();
         let index = entry.build_index(now);
-        self.store.put_index(tenant, &index).await?;
+        let (path, bytes) = (self.store.index_path(tenant), index.to_bytes().into());
+        self.store.put(path, bytes, Attributes::default()).await?;
         entry.mark_index_written();
         self.store
             .put_tenant_index(tenant, &index, &found, now)
@@ -210,6 +207,7 @@ impl Catalogue {
     }
 
     /// Deletes retired partitions whose grace period has passed, and uncommitted partitions that were stored before `abandoned`.
+    /// Returns the other uncommitted partitions, with the time at which their upload started.
     async fn delete_unused_partitions(
         &self,
         tenant: &TenantId,
@@ -217,8 +215,8 @@ impl Catalogue {
         found: &ObjectListing,
         is_past_grace: impl Fn(UnixNano) -> bool,
         abandoned: UnixNano,
-        tidied: &mut CleanupReport,
-    ) -> Result<(), Error> {
+    ) -> Result<Vec<(PartitionId, UnixNano)>, Error> {
+        let mut unfinished = Vec::new();
         for (id, object) in &found.partitions {
             let is_over = match state.retired.get(id) {
                 _ if state.contains(*id) => false,
@@ -226,7 +224,7 @@ impl Catalogue {
                 None if object.modified <= abandoned => true,
                 None => {
                     let begun = block_creation_time(BlockId(*id)).min(object.modified);
-                    tidied.unfinished_partitions.push((*id, begun));
+                    unfinished.push((*id, begun));
                     false
                 }
             };
@@ -235,6 +233,6 @@ impl Catalogue {
                 self.store.clear_suspect_partition(*id);
             }
         }
-        Ok(())
+        Ok(unfinished)
     }
 }

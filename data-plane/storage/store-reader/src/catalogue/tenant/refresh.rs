@@ -20,7 +20,7 @@ use crate::{Error, StoreReader, StoredMeta};
 /// The objects that a poll has read, before they are applied to the tenant's state.
 struct PollResult {
     began: Instant,
-    index: Option<(String, Arc<CatalogueIndex>)>,
+    index: Option<Arc<CatalogueIndex>>,
     /// The metadata of listed blocks that are missing from the catalogue index, or were rewritten since.
     newer: BTreeMap<BlockId, StoredMeta>,
     failed_reads: BTreeSet<BlockId>,
@@ -37,7 +37,7 @@ struct FullListing<'a> {
 
 impl FullListing<'_> {
     fn is_meta_deleted(&self, block: BlockId) -> bool {
-        self.known.contains(&block) && !self.names.blocks.contains(&block)
+        self.known.contains(&block) && !self.names.metas.contains_key(&block)
     }
 
     fn is_fully_deleted(&self, block: BlockId) -> bool {
@@ -59,19 +59,19 @@ impl TenantCatalogue {
         let began = Instant::now();
         let index = self.cached_or_stored_index(store, tenant).await?;
         let names = match &index {
-            Some((_, index)) => store.list_objects_since(tenant, index).await?,
+            Some(index) => store.list_objects_since(tenant, index).await?,
             None => store.list_objects(tenant, None).await?,
         };
         if names.is_shared_with_tempo() {
             return everywhere().await;
         }
-        let skipped = index.as_ref().map(|(_, it)| Arc::clone(it));
+        let skipped = index.clone();
         let found = self
             .read_new_objects(store, tenant, index, &names, began)
             .await?;
         let covers = |skipped: Arc<CatalogueIndex>| {
             let index = found.index.as_ref();
-            index.is_some_and(|(_, it)| {
+            index.is_some_and(|it| {
                 it.listed >= skipped.listed && it.next_change >= skipped.next_change
             })
         };
@@ -92,7 +92,7 @@ impl TenantCatalogue {
         let began = Instant::now();
         let index = self.cached_or_stored_index(store, tenant).await?;
         let mut known = self.state.lock().known_blocks();
-        if let Some((_, index)) = &index {
+        if let Some(index) = &index {
             known.extend(index.blocks.iter().map(|meta| meta.block));
             known.extend(index.removed.keys());
         }
@@ -113,12 +113,12 @@ impl TenantCatalogue {
         Ok(names)
     }
 
-    /// Returns the cached catalogue index and its version, or reads them from the store if none is cached.
+    /// Returns the cached catalogue index, or reads it from the store if none is cached.
     async fn cached_or_stored_index(
         &self,
         store: &StoreReader,
         tenant: &TenantId,
-    ) -> Result<Option<(String, Arc<CatalogueIndex>)>, Error> {
+    ) -> Result<Option<Arc<CatalogueIndex>>, Error> {
         let known = self.state.lock().index.clone();
         match known {
             Some(known) => Ok(Some(known)),
@@ -131,14 +131,14 @@ impl TenantCatalogue {
         &self,
         store: &StoreReader,
         tenant: &TenantId,
-        mut index: Option<(String, Arc<CatalogueIndex>)>,
+        mut index: Option<Arc<CatalogueIndex>>,
         names: &ObjectListing,
         began: Instant,
     ) -> Result<PollResult, Error> {
-        if names.index.as_ref() != index.as_ref().map(|(version, _)| version) {
+        if names.index.as_ref() != index.as_ref().map(|it| &it.object_version) {
             index = store.read_catalogue_index(tenant).await?;
         }
-        let next = index.as_ref().map_or(0, |(_, index)| index.next_change);
+        let next = index.as_ref().map_or(0, |index| index.next_change);
         let (mut changes, metas, unreadable) = {
             let state = self.state.lock();
             let mut unreadable = state.unreadable.clone();
@@ -147,7 +147,7 @@ impl TenantCatalogue {
         };
         let voids = self.state.lock().voids.clone();
         changes.retain(|number, _| *number >= next);
-        let numbers = names.changes.iter().map(|change| change.number);
+        let numbers = names.changes.keys().copied();
         let numbers = numbers.filter(|number| *number >= next && !changes.contains_key(number));
         let read = |number| async move {
             let change = store.read_change(tenant, number).await;
@@ -164,40 +164,33 @@ impl TenantCatalogue {
                 (None, None) => voids.contains(&block).then_some(StoredMeta::Void),
             };
             async move {
-                let meta = match known {
-                    Some(known) => known,
-                    None => match store.read_meta(tenant, block).await {
-                        Ok(meta) => meta,
-                        // A failed read of one block's metadata must not keep the other blocks from being listed.
-                        Err(error) => {
-                            return (block, StoredMeta::Unreadable(error.to_string()), true);
-                        }
-                    },
-                };
-                (block, meta, false)
+                match known {
+                    Some(known) => (block, Ok(known)),
+                    None => (block, store.read_meta(tenant, block).await),
+                }
             }
         };
-        let mut newer = names.blocks.clone();
-        if let Some((_, index)) = &index {
-            let indexed = index
-                .blocks
-                .iter()
-                .filter(|meta| !names.has_newer_meta(meta));
-            let indexed = indexed.map(|meta| &meta.block);
-            indexed.chain(index.removed.keys()).for_each(|block| {
+        let mut newer = BTreeSet::from_iter(names.metas.keys().copied());
+        if let Some(index) = &index {
+            let unchanged = index.blocks.iter().filter(|it| !names.has_newer_meta(it));
+            for block in unchanged.map(|it| &it.block).chain(index.removed.keys()) {
                 newer.remove(block);
-            });
+            }
         }
         let reads: Vec<_> = newer.into_iter().rev().map(read).collect();
         let mut reads = stream::iter(reads).buffer_unordered(MAX_READS);
         let (mut newer, mut failed_reads) = (BTreeMap::new(), BTreeSet::new());
         let mut budget = BACKLOG_FILTER_BYTES;
-        while let Some((block, mut meta, has_failed)) = reads.next().await {
+        while let Some((block, meta)) = reads.next().await {
+            // A failed read of one block's metadata must not keep the other blocks from being listed.
+            let mut meta = meta.unwrap_or_else(|error| {
+                failed_reads.insert(block);
+                StoredMeta::Unreadable(error.to_string())
+            });
             if let StoredMeta::Block(meta) = &mut meta {
                 enforce_filter_budget(meta, &mut budget);
             }
             newer.insert(block, meta);
-            failed_reads.extend(has_failed.then_some(block));
         }
         Ok(PollResult {
             began,
@@ -211,18 +204,11 @@ impl TenantCatalogue {
 
     /// Rebuilds the tenant's state from a poll's result, keeping the blocks that this process added in the meantime.
     /// `all` is a listing of all the tenant's objects, if the poll made one. It reveals which blocks were deleted.
-    fn apply_poll(&self, poll_result: PollResult, all: Option<&FullListing<'_>>) {
-        let PollResult {
-            began,
-            index,
-            newer,
-            mut failed_reads,
-            changes,
-            partitions,
-        } = poll_result;
+    fn apply_poll(&self, found: PollResult, all: Option<&FullListing<'_>>) {
+        let (index, mut failed_reads) = (found.index, found.failed_reads);
         let mut state = self.state.lock();
         let before = std::mem::take(&mut *state);
-        if let Some((_, index)) = &index {
+        if let Some(index) = &index {
             state.next_change = index.next_change;
             state.removed.clone_from(&index.removed);
             state.expired.clone_from(&index.expired);
@@ -238,10 +224,8 @@ impl TenantCatalogue {
                 state.metas.insert(meta.block, known);
             }
         }
-        for (block, meta) in newer {
-            let recorded = index
-                .as_ref()
-                .and_then(|(_, it)| it.unreadable_reason(block));
+        for (block, meta) in found.newer {
+            let recorded = index.as_ref().and_then(|it| it.unreadable_reason(block));
             // The next index must list the block too, because nothing else may record that it was active.
             if recorded.is_some() {
                 failed_reads.remove(&block);
@@ -262,7 +246,7 @@ impl TenantCatalogue {
                 }
             }
         }
-        if let Some((_, index)) = &index {
+        if let Some(index) = &index {
             for block in &index.damaged {
                 if state.metas.remove(block).is_some() || state.unreadable.contains_key(block) {
                     let reason = index.unreadable.get(block).cloned();
@@ -275,14 +259,14 @@ impl TenantCatalogue {
         }
         state.index = index;
         state.failed_reads = failed_reads;
-        for (number, change) in &changes {
+        for (number, change) in &found.changes {
             state.apply(*number, change);
         }
-        (state.changes, state.listed_partitions) = (changes, partitions);
+        (state.changes, state.listed_partitions) = (found.changes, found.partitions);
         if let Some(all) = all {
             state.forget_deleted(all);
         }
-        state.retain_local_blocks(before.own, began, all.is_some());
+        state.retain_local_blocks(before.own, found.began, all.is_some());
         self.publish_snapshot(&mut state);
     }
 }
@@ -331,7 +315,7 @@ impl CatalogueState {
         began: Instant,
         saw_all: bool,
     ) {
-        let listed = self.index.as_ref().map(|(_, index)| index.listed);
+        let listed = self.index.as_ref().map(|index| index.listed);
         for (block, (meta, since)) in own {
             let is_hidden = !saw_all && listed.is_some_and(|listed| block < listed);
             let is_unmet = since >= began || is_hidden && since.elapsed() < LISTING_MARGIN;
