@@ -308,7 +308,9 @@ fn put_tag(out: &mut Vec<u8>, field: u32, wire_type: u64) {
     put_varint(out, u64::from(field) << 3 | wire_type);
 }
 
-fn put_varint(out: &mut Vec<u8>, mut value: u64) {
+/// Appends a number as a varint (LEB128), without a tag.
+#[inline]
+pub fn put_varint(out: &mut Vec<u8>, mut value: u64) {
     while value >= 0x80 {
         #[expect(clippy::cast_possible_truncation, reason = "seven bits at a time")]
         out.push((value as u8) | 0x80);

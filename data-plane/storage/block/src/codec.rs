@@ -12,14 +12,8 @@ impl ByteWriter {
         self.0.push(byte);
     }
 
-    pub(crate) fn put_varint(&mut self, mut number: u64) {
-        while number >= 0x80 {
-            #[expect(clippy::cast_possible_truncation, reason = "seven bits at a time")]
-            self.0.push(number as u8 | 0x80);
-            number >>= 7;
-        }
-        #[expect(clippy::cast_possible_truncation, reason = "less than 0x80 here")]
-        self.0.push(number as u8);
+    pub(crate) fn put_varint(&mut self, number: u64) {
+        takt_trace::wire::put_varint(&mut self.0, number);
     }
 
     pub(crate) fn put_usize(&mut self, size: usize) {
@@ -177,13 +171,16 @@ impl<'a> ByteReader<'a> {
     /// Reads `count` dictionary codes, and fails unless all are less than `limit`.
     pub(crate) fn read_codes(&mut self, count: usize, limit: usize) -> Result<Vec<u32>, Error> {
         let codes = self.read_list(count, Self::read_varint32)?;
-        match codes.iter().all(|code| (*code as usize) < limit) {
-            true => Ok(codes),
-            false => {
-                Err(self
-                    .corruption_error("a value refers to a dictionary entry that does not exist"))
-            }
+        self.check_codes(&codes, limit)?;
+        Ok(codes)
+    }
+
+    /// Fails unless all dictionary codes are less than `limit`.
+    pub(crate) fn check_codes(&self, codes: &[u32], limit: usize) -> Result<(), Error> {
+        if codes.iter().all(|code| (*code as usize) < limit) {
+            return Ok(());
         }
+        Err(self.corruption_error("a value refers to a dictionary entry that does not exist"))
     }
 
     pub(crate) fn expect_end(self) -> Result<(), Error> {

@@ -17,8 +17,6 @@ use crate::codec::{ByteReader, ByteWriter};
 use crate::meta::VERSION;
 
 const MAGIC: [u8; 8] = *b"TAKTIDX\n";
-/// Size of the header: magic, version, block ID, data size, tail size, tail CRC and number of sections.
-const HEADER_BYTES: usize = 8 + 4 + 16 + 8 + 8 + 4 + 4;
 /// Size of an entry in the section table: kind, compressed size, uncompressed size and CRC of the compressed bytes.
 const SECTION_ENTRY_BYTES: usize = 4 + 8 + 8 + 4;
 /// The zstd level for index sections. It compresses well and costs a few milliseconds per block.
@@ -140,24 +138,19 @@ impl IndexFile {
             .checked_mul(SECTION_ENTRY_BYTES)
             .ok_or_else(|| input.corruption_error("the index file has too many sections"))?;
         let mut entries = ByteReader::new("header", input.read_raw(table)?);
-        let head = HEADER_BYTES + table;
+        let head = index.len() - input.remaining();
         if u32::from_le_bytes(input.read_array()?) != crc32fast::hash(&index[..head]) {
             return Err(input.corruption_error("its checksum does not match"));
         }
         if version == 0 || version > VERSION {
             return Err(Error::Version(version));
         }
-        let mut at = (head + 4) as u64;
-        let mut stored = Vec::with_capacity(sections);
-        for _ in 0..sections {
-            stored.push(CompressedSection::parse(&mut entries, index, &mut at)?);
-        }
-        match at == index.len() as u64 {
-            true => Ok(Self {
-                header,
-                sections: stored,
-            }),
-            false => Err(input.corruption_error(
+        let sections =
+            (0..sections).map(|_| CompressedSection::parse(&mut entries, &mut input, index));
+        let sections = sections.collect::<Result<_, _>>()?;
+        match input.remaining() {
+            0 => Ok(Self { header, sections }),
+            _ => Err(input.corruption_error(
                 "the sizes of the index sections do not add up to the file size",
             )),
         }
@@ -200,7 +193,12 @@ impl IndexFile {
 }
 
 impl CompressedSection {
-    fn parse(entries: &mut ByteReader<'_>, index: &Bytes, at: &mut u64) -> Result<Self, Error> {
+    /// Reads an entry of the section table from `entries`, and the section's bytes from `input`, which reads `index`.
+    fn parse(
+        entries: &mut ByteReader<'_>,
+        input: &mut ByteReader<'_>,
+        index: &Bytes,
+    ) -> Result<Self, Error> {
         let kind = u32::from_le_bytes(entries.read_array()?);
         let length = u64::from_le_bytes(entries.read_array()?);
         let raw = u64::from_le_bytes(entries.read_array()?);
@@ -209,13 +207,9 @@ impl CompressedSection {
             .iter()
             .find(|section| **section as u32 == kind)
             .map_or("unknown section", |section| section.name());
-        let end = at
-            .checked_add(length)
-            .filter(|end| *end <= index.len() as u64)
-            .ok_or_else(|| Error::corrupt_index(part, "it ends too early"))?;
-        let inside = |offset: u64| usize::try_from(offset).unwrap_or(usize::MAX);
-        let bytes = index.slice(inside(*at)..inside(end));
-        *at = end;
+        let bytes = input.read_raw(usize::try_from(length).unwrap_or(usize::MAX));
+        let bytes = bytes.map_err(|_| Error::corrupt_index(part, "it ends too early"))?;
+        let bytes = index.slice_ref(bytes);
         match crc32fast::hash(&bytes) == crc {
             true => Ok(Self { kind, bytes, raw }),
             false => Err(Error::corrupt_index(part, "its checksum does not match")),

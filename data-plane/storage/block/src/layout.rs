@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use arrow_schema::{DataType, Field, Fields, Schema, SchemaRef};
+use arrow_schema::{DataType, Field, Schema, SchemaRef};
 
 use takt_model::{SpanId, TraceId};
 use takt_trace::{Column, Dict, SpanColumns, SparseColumn};
@@ -269,16 +269,11 @@ impl ColumnLayout {
             }
         }
         for (name, children) in nested {
-            let kind = DataType::List(list_element_field(children.into()));
-            fields.push(Field::new(name, kind, false));
+            let element = Field::new("element", DataType::Struct(children.into()), false);
+            fields.push(Field::new(name, DataType::List(Arc::new(element)), false));
         }
         Arc::new(Schema::new(fields))
     }
-}
-
-/// Returns the Arrow field for an element of the `events` or `links` list.
-pub(crate) fn list_element_field(children: Fields) -> Arc<Field> {
-    Arc::new(Field::new("element", DataType::Struct(children), false))
 }
 
 fn dictionary_type() -> DataType {

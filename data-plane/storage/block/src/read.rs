@@ -202,13 +202,8 @@ impl NativeBlock {
     /// Returns the range of trace numbers that a row group contains.
     #[must_use]
     pub fn row_group_trace_range(&self, group: usize) -> Range<u32> {
-        match (
-            self.group_starts.get(group),
-            self.group_starts.get(group + 1),
-        ) {
-            (Some(first), Some(next)) => first.0..next.0,
-            _ => 0..0,
-        }
+        let ends = self.group_starts.get(group..group + 2);
+        ends.map_or(0..0, |ends| ends[0].0..ends[1].0)
     }
 
     #[must_use]

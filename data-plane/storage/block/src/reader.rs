@@ -22,17 +22,6 @@ pub enum RowSelector {
     Ranges(Vec<Range<u32>>),
 }
 
-impl RowSelector {
-    pub(crate) fn covering_range(&self) -> Option<Range<u32>> {
-        match self {
-            Self::All => None,
-            Self::Ranges(ranges) => {
-                Some(ranges.first().map_or(0, |it| it.start)..ranges.last().map_or(0, |it| it.end))
-            }
-        }
-    }
-}
-
 /// Evaluates the same expression for either variant of `BlockReader`.
 macro_rules! either {
     ($reader:expr, $opened:ident => $call:expr) => {

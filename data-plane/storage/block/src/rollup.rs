@@ -10,14 +10,13 @@ mod keys;
 #[cfg(test)]
 mod tests;
 
-use takt_model::TraceId;
 use takt_trace::rollup::{
     MAX_POWER, PEER_GROUPINGS, Rollup, RollupDetailLevel, ServiceActivity, SpanGroupRollup,
     span_group_sort_key,
 };
-use takt_trace::span_groups::{MAX_EXEMPLARS, MINUTE, SpanExemplar, SpanGroupKey};
+use takt_trace::span_groups::{MINUTE, SpanGroupKey};
 
-use self::keys::{put_exemplar, put_key, read_exemplar, read_key};
+use self::keys::{put_exemplars, put_key, read_exemplars, read_key};
 use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
 use crate::index::tables::{put_dict, read_dict};
@@ -73,11 +72,7 @@ fn encode_counts_payload(rollup: &Rollup) -> Vec<u8> {
     }
     put_variances(&mut out, &rollup.cells);
     for (key, cell) in &rollup.cells {
-        out.put_usize(cell.exemplars.len());
-        for example in &cell.exemplars {
-            out.put_raw(&example.trace.0);
-            put_exemplar(&mut out, example, key);
-        }
+        put_exemplars(&mut out, &cell.exemplars, key);
     }
     out.0
 }
@@ -155,24 +150,6 @@ fn read_variances(
         }
     }
     Ok(())
-}
-
-fn read_exemplars(
-    input: &mut ByteReader<'_>,
-    key: &SpanGroupKey,
-) -> Result<Vec<SpanExemplar<TraceId>>, Error> {
-    let count = input.read_list_length(1)?;
-    if !(1..=MAX_EXEMPLARS).contains(&count) {
-        return Err(input.corruption_error("a cell has no exemplars or too many"));
-    }
-    input.read_list(count, |input| {
-        let trace = TraceId(input.read_array()?);
-        read_exemplar(input, trace, key.minute)?
-            .filter(|it| key.minute_end() - it.start < MINUTE && it.duration < (1 << MAX_POWER))
-            .ok_or_else(|| {
-                input.corruption_error("an exemplar's start or duration is out of range")
-            })
-    })
 }
 
 fn encode_detail_payload(rollup: &Rollup) -> Vec<u8> {

@@ -26,7 +26,7 @@ use crate::meta::{
 };
 use crate::split_hints::future_starts;
 use crate::{Error, SamplingDecisionIndex, SplitHints, TraceFilter, pages};
-use arrays::{ArrayBuilder, LeafNullMask, OutputColumn, attr_table};
+use arrays::{ArrayBuilder, LeafNullMask, OutputColumn};
 use chunks::ColumnChunkWriter;
 pub use schema::AttributeKeyCounts;
 pub use striped::{BytesToAppend, StripedBlockWriter};
@@ -76,15 +76,23 @@ pub fn write_with_group_size(
     let mut writer = StripedBlockWriter::new(spec.clone(), &keys);
     let traces = Vec::from_iter((0..).take(columns.traces.len()));
     let mut parts = Vec::new();
+    let (mut filter, mut hints) = (None, None);
     for group in split_into_row_groups(columns, &traces, group_rows) {
         let is_all = group.len() == traces.len();
         let selected = (!is_all).then(|| reorder::select_traces(columns, group));
-        parts.push(writer.add_stripe(selected.as_ref().unwrap_or(columns), spec.arrived, None)?);
+        let stripe = writer.encode_stripe(selected.as_ref().unwrap_or(columns), spec.arrived)?;
+        if is_all {
+            // The stripe's decisions are not reused, because their codes depend on the order of the traces.
+            filter = stripe.meta.takt.filter.clone();
+            hints = stripe.meta.takt.split_hints.clone();
+        }
+        parts.push(writer.append_stripe(stripe, None)?);
     }
     let only_stripe = writer.only_stripe();
     let (last, mut meta) = writer.finish()?;
     parts.push(last);
     meta.takt.only_stripe = only_stripe;
+    (meta.takt.filter, meta.takt.split_hints) = (filter, hints);
     meta.takt.set_trace_filter(columns);
     let concat = |of: fn(&BytesToAppend) -> &[u8]| Vec::from_iter(parts.iter().map(of)).concat();
     Ok(EncodedBlock {
@@ -138,7 +146,7 @@ fn encode_row_group(
     let index = index::encode_index(
         &header,
         [
-            groups::encode(&[group]),
+            groups::encode(&group),
             traces::encode(columns),
             tables::encode_resources(&columns.resources),
             tables::encode_scopes(&columns.scopes),
@@ -302,12 +310,16 @@ impl BlockMeta {
 }
 
 impl NativeMeta {
-    /// Sets the trace filter, the sampling decisions and the split hints from all spans of a block or stripe.
+    /// Sets the sampling decisions from all spans of a block or stripe, and also the trace filter and split hints if they are unset.
     fn set_trace_filter(&mut self, columns: &SpanColumns) {
-        let filter = TraceFilter::from_ids(&columns.traces.id);
-        self.split_hints = Some(SplitHints::from_spans(columns));
-        self.decisions = SamplingDecisionIndex::from_spans(columns, &filter);
-        self.filter = Some(filter);
+        let ids = &columns.traces.id;
+        let filter = self
+            .filter
+            .get_or_insert_with(|| TraceFilter::from_ids(ids));
+        self.decisions = SamplingDecisionIndex::from_spans(columns, filter);
+        if self.split_hints.is_none() {
+            self.split_hints = Some(SplitHints::from_spans(columns));
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use takt_model::named;
-use takt_trace::KeyColumn;
+use takt_trace::{AttrTable, KeyColumn, SpanColumns};
 
 use super::values::RowWeights;
 use crate::Error;
@@ -27,6 +27,16 @@ impl AttributeScope {
         Self::Event,
         Self::Link,
     ];
+
+    pub(crate) fn attr_table(self, columns: &SpanColumns) -> &AttrTable {
+        match self {
+            Self::Span => &columns.attrs,
+            Self::Resource => &columns.resources.attrs,
+            Self::Instrumentation => &columns.scopes.attrs,
+            Self::Event => &columns.events.attrs,
+            Self::Link => &columns.links.attrs,
+        }
+    }
 }
 
 named! {
@@ -144,9 +154,7 @@ impl ColumnDirectory {
         let mut this = Self::default();
         for keys in &mut this.keys {
             let count = input.read_list_length(2)?;
-            for _ in 0..count {
-                keys.push(read_key(&mut input)?);
-            }
+            *keys = input.read_list(count, read_key)?;
         }
         let codings = input.read_list_length(1)?;
         for _ in 0..codings {
@@ -164,60 +172,20 @@ impl ColumnDirectory {
 fn read_key(input: &mut ByteReader<'_>) -> Result<AttributeKey, Error> {
     let name = input.read_str()?.to_owned();
     let count = input.read_list_length(2)?;
-    let types = (0..count)
-        .map(|_| {
-            let byte = input.read_byte()?;
-            let kind = AttributeType::ALL.get(usize::from(byte & 0x0f));
-            let storage = match byte >> 4 {
-                0 => Some(ValueStorage::Column),
-                1 => Some(ValueStorage::Overflow),
-                _ => None,
-            };
-            match (kind, storage) {
-                (Some(kind), Some(storage)) => Ok(AttributeTypeUsage {
-                    kind: *kind,
-                    count: input.read_varint()?,
-                    storage,
-                }),
-                _ => Err(input.corruption_error("a column has an unknown type")),
-            }
+    let types = input.read_list(count, |input| {
+        let byte = input.read_byte()?;
+        let (kind, storage) = match (AttributeType::ALL.get(usize::from(byte & 0x0f)), byte >> 4) {
+            (Some(kind), 0) => (*kind, ValueStorage::Column),
+            (Some(kind), 1) => (*kind, ValueStorage::Overflow),
+            _ => return Err(input.corruption_error("a column has an unknown type")),
+        };
+        Ok(AttributeTypeUsage {
+            kind,
+            count: input.read_varint()?,
+            storage,
         })
-        .collect::<Result<_, _>>()?;
+    })?;
     Ok(AttributeKey { name, types })
-}
-
-/// A key gets its own column if it occurs in at least one row per `RARE_KEY_DIVISOR` rows, and in at least `RARE_KEY_ROWS` rows.
-/// For rarer keys, the fixed cost of a column (about 600 bytes per row group) exceeds the savings.
-const RARE_KEY_DIVISOR: u64 = 2_000;
-const RARE_KEY_ROWS: u64 = 48;
-/// Average value size above which a rare key still gets its own column, so that queries for other rare keys need not read its values.
-const LONG_VALUE_BYTES: u64 = 1024;
-/// Maximum number of attribute columns per scope. The rarest keys beyond this limit go to the overflow column.
-const MAX_COLUMNS: usize = 512;
-
-/// Assigns the rare keys of a scope with `total` rows to the overflow column, which stores them together as JSON.
-/// `bytes` returns the total length of a key's values, counting every occurrence.
-pub(crate) fn demote_rare_keys(
-    keys: &mut [AttributeKey],
-    total: u64,
-    bytes: impl Fn(&str, AttributeType) -> u64,
-) {
-    let threshold = RARE_KEY_ROWS
-        .max(total / RARE_KEY_DIVISOR)
-        .min(total.div_ceil(2));
-    for key in keys.iter_mut() {
-        for typed in key.types.iter_mut().filter(|typed| typed.count < threshold) {
-            if bytes(&key.name, typed.kind) <= typed.count * LONG_VALUE_BYTES {
-                typed.storage = ValueStorage::Overflow;
-            }
-        }
-    }
-    let types = keys.iter_mut().flat_map(|key| &mut key.types);
-    let mut columns = Vec::from_iter(types.filter(|typed| typed.storage == ValueStorage::Column));
-    columns.sort_by_key(|typed| Reverse(typed.count));
-    for typed in columns.into_iter().skip(MAX_COLUMNS) {
-        typed.storage = ValueStorage::Overflow;
-    }
 }
 
 /// Returns the types that occur in `column`, most frequent first.

@@ -35,24 +35,23 @@ impl RowGroupMeta {
     }
 }
 
-pub(crate) fn encode(groups: &[RowGroupMeta]) -> Vec<u8> {
+/// Encodes the section of a stripe, which has one row group. Only blocks before version 3 list several.
+pub(crate) fn encode(group: &RowGroupMeta) -> Vec<u8> {
     let mut out = ByteWriter::default();
-    out.put_usize(groups.len());
-    for group in groups {
-        out.put_varint(u64::from(group.rows));
-        out.put_varint(u64::from(group.traces));
-        out.put_varint(group.start);
-        out.put_varint(group.end);
-        out.put_varint(group.duration_max);
-        out.put_usize(group.pages.len());
-        for pages in &group.pages {
-            out.put_usize(pages.len());
-            for page in pages {
-                out.put_byte(u8::from(page.has_values));
-            }
-            for page in pages {
-                out.put_raw(&page.crc.to_le_bytes());
-            }
+    out.put_usize(1);
+    out.put_varint(u64::from(group.rows));
+    out.put_varint(u64::from(group.traces));
+    out.put_varint(group.start);
+    out.put_varint(group.end);
+    out.put_varint(group.duration_max);
+    out.put_usize(group.pages.len());
+    for pages in &group.pages {
+        out.put_usize(pages.len());
+        for page in pages {
+            out.put_byte(u8::from(page.has_values));
+        }
+        for page in pages {
+            out.put_raw(&page.crc.to_le_bytes());
         }
     }
     out.0

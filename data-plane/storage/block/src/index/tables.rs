@@ -116,8 +116,12 @@ pub(crate) fn read_dict(input: &mut ByteReader<'_>) -> Result<Dict, Error> {
 
 fn put_codes(out: &mut ByteWriter, codes: &[u32]) {
     out.put_usize(codes.len());
-    for code in codes {
-        out.put_varint(u64::from(*code));
+    put_varints(out, codes);
+}
+
+pub(super) fn put_varints(out: &mut ByteWriter, numbers: &[u32]) {
+    for number in numbers {
+        put_u32(out, *number);
     }
 }
 
@@ -220,14 +224,6 @@ fn read_sparse_codes(
     dict: &Dict,
 ) -> Result<SparseColumn<u32>, Error> {
     let sparse = read_sparse(input, rows, ByteReader::read_varint32)?;
-    match sparse
-        .values
-        .iter()
-        .all(|code| (*code as usize) < dict.len())
-    {
-        true => Ok(sparse),
-        false => {
-            Err(input.corruption_error("a value refers to a dictionary entry that does not exist"))
-        }
-    }
+    input.check_codes(&sparse.values, dict.len())?;
+    Ok(sparse)
 }

@@ -9,7 +9,7 @@ use takt_model::TraceId;
 use takt_trace::columns::build_id_index;
 use takt_trace::{Dict, NO_ROW, SpanColumns, SpanStatusCode, TraceSummary, dict};
 
-use super::tables::{put_dict, read_dict};
+use super::tables::{put_dict, put_varints, read_dict};
 use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
 
@@ -41,10 +41,12 @@ pub(crate) struct TraceSummaries {
     root_name: Vec<u32>,
     names: Dict,
     services: Dict,
-    /// The offset of each trace's first entry in `counts`, followed by the length of `counts`.
+    /// The offset of each trace's first entry in the three lists below, followed by their length.
     counts_at: Vec<u32>,
-    /// The service code, span count and error count for each service of each trace.
-    counts: Vec<(u32, u32, u32)>,
+    /// The code of each service of each trace. `span_counts` and `error_counts` have the same order.
+    service_codes: Vec<u32>,
+    span_counts: Vec<u32>,
+    error_counts: Vec<u32>,
 }
 
 /// Encodes the trace table. In `columns`, the rows of trace `t` must directly follow those of trace `t - 1`.
@@ -85,12 +87,6 @@ pub(crate) fn encode(columns: &SpanColumns) -> Vec<u8> {
     put_roots(&mut out, columns);
     put_service_counts(&mut out, columns, &firsts);
     out.0
-}
-
-fn put_varints(out: &mut ByteWriter, numbers: &[u32]) {
-    for number in numbers {
-        out.put_varint(u64::from(*number));
-    }
 }
 
 fn root_rows(columns: &SpanColumns) -> impl Iterator<Item = (usize, usize)> + '_ {
@@ -187,28 +183,19 @@ impl BlockTraceTable {
             self.pad_for_rootless_traces(input.read_list(roots, ByteReader::read_varint)?);
         let counts_at = read_prefix_sums(&mut input, self.id.len())?;
         let total = counts_at.last().copied().unwrap_or(0) as usize;
-        let mut counts =
-            input.read_list(total, |input| match input.read_varint32()? {
-                service if (service as usize) < services.len() => Ok((service, 0, 0)),
-                _ => Err(input
-                    .corruption_error("a value refers to a dictionary entry that does not exist")),
-            })?;
-        for (_, spans, _) in &mut counts {
-            *spans = input.read_varint32()?;
-        }
-        for (_, _, errors) in &mut counts {
-            *errors = input.read_varint32()?;
-        }
-        input.expect_end()?;
-        Ok(TraceSummaries {
+        let summaries = TraceSummaries {
             root_start,
             root_service,
             root_name,
+            counts_at,
+            service_codes: input.read_codes(total, services.len())?,
+            span_counts: input.read_list(total, ByteReader::read_varint32)?,
+            error_counts: input.read_list(total, ByteReader::read_varint32)?,
             names,
             services,
-            counts_at,
-            counts,
-        })
+        };
+        input.expect_end()?;
+        Ok(summaries)
     }
 
     /// Expands `of_roots`, which has values only for traces with a root span, to one value per trace. The other traces get the default.
@@ -244,10 +231,10 @@ impl BlockTraceTable {
             false => String::new(),
         };
         let counts = heads.counts_at[at] as usize..heads.counts_at[at + 1] as usize;
-        let mut services: Vec<(String, u32, u32)> = heads.counts[counts]
-            .iter()
-            .map(|(code, spans, errors)| (heads.services.text(*code).to_owned(), *spans, *errors))
-            .collect();
+        let mut services = Vec::from_iter(counts.map(|entry| {
+            let name = heads.services.text(heads.service_codes[entry]).to_owned();
+            (name, heads.span_counts[entry], heads.error_counts[entry])
+        }));
         services.sort_unstable();
         TraceSummary {
             id: self.id[at],

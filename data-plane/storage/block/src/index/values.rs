@@ -102,15 +102,9 @@ pub(crate) fn encode(
     for intrinsic in Intrinsic::ALL {
         put_intrinsic(&mut out, columns, intrinsic, rows);
     }
-    let tables = [
-        &columns.attrs,
-        &columns.resources.attrs,
-        &columns.scopes.attrs,
-        &columns.events.attrs,
-        &columns.links.attrs,
-    ];
-    for ((keys, table), rows) in catalogue.keys.iter().zip(tables).zip(rows) {
-        for (key, column) in keys.iter().zip(&table.columns) {
+    for (scope, rows) in AttributeScope::ALL.into_iter().zip(rows) {
+        let keys = catalogue.scope_keys(scope);
+        for (key, column) in keys.iter().zip(&scope.attr_table(columns).columns) {
             for typed in &key.types {
                 match typed.kind {
                     AttributeType::String => {

@@ -59,11 +59,8 @@ pub fn decode_split_traces(bytes: &[u8]) -> Result<Vec<SplitTrace>, Error> {
         let block = blocks.get(input.read_varint32()? as usize);
         let block =
             *block.ok_or_else(|| input.corruption_error("an entry refers to an unlisted block"))?;
-        let fingerprint = input.read_varint32()?;
-        Ok(StripeId {
-            block,
-            number: fingerprint,
-        })
+        let number = input.read_varint32()?;
+        Ok(StripeId { block, number })
     };
     let count = input.read_list_length(3)?;
     let traces = input.read_list(count, |input| {
@@ -85,9 +82,9 @@ mod tests {
 
     #[test]
     fn a_list_is_decoded_as_it_was_encoded_and_a_truncated_one_is_rejected() {
-        let stripe = |block: u128, fingerprint| StripeId {
+        let stripe = |block: u128, number| StripeId {
             block: BlockId(Uuid::from_u128(block)),
-            number: fingerprint,
+            number,
         };
         let traces =
             [(7, true), ((1 << 40) - 1, false)].map(|(fingerprint, has_duplicates)| SplitTrace {

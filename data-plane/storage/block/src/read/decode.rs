@@ -1,5 +1,6 @@
 //! Verifies, decompresses and decodes fetched pages into span columns.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use arrow_array::RecordBatch;
@@ -59,10 +60,8 @@ impl NativeBlock {
             projection,
             stored_parents: &mut stored_parents,
         };
-        reading.fill_columns(
-            &self.required_leaves(group, projection, row_ranges)?,
-            target,
-        )?;
+        let leaves = self.required_leaves(group, projection, row_ranges)?;
+        reading.fill_columns(&leaves, target)?;
         columns::fix_negative_durations(&mut out);
         if by_row {
             let mut stored = stored_parents.into_iter().peekable();
@@ -121,38 +120,6 @@ impl NativeBlock {
         out.scopes = self.scopes.clone();
         out.ends_before = ends_before;
         Ok(out)
-    }
-
-    fn read_record_batch(
-        &self,
-        group: usize,
-        leaves: &[usize],
-        row_ranges: &[Range<u32>],
-        pages: VerifiedPages,
-    ) -> Result<RecordBatch, Error> {
-        let failed = |source| Error::DataDecode { group, source };
-        let ranges = row_ranges
-            .iter()
-            .map(|it| it.start as usize..it.end as usize);
-        let selection =
-            RowSelection::from_consecutive_ranges(ranges, self.groups[group].rows as usize);
-        let count = selection.row_count();
-        let mask = ProjectionMask::leaves(self.parquet.parquet_schema(), leaves.iter().copied());
-        let mut reader =
-            ParquetRecordBatchReaderBuilder::new_with_metadata(pages, self.parquet.clone())
-                .with_row_groups(vec![group])
-                .with_projection(mask)
-                .with_row_selection(selection)
-                // A mask would make the reader decode the pages between the selected rows, which were not fetched.
-                .with_row_selection_policy(RowSelectionPolicy::Selectors)
-                .with_batch_size(count)
-                .build()
-                .map_err(failed)?;
-        match reader.next() {
-            Some(Ok(batch)) if batch.num_rows() == count => Ok(batch),
-            Some(Err(error)) => Err(failed(error.into())),
-            Some(Ok(_)) | None => Err(Error::Footer("a row group has fewer rows than it declares")),
-        }
     }
 }
 
@@ -224,21 +191,44 @@ impl RowGroupReader<'_> {
         &mut self,
         leaves: &[(usize, ColumnPages)],
     ) -> Result<Option<RecordBatch>, Error> {
-        let (opened, mut its, mut checked) = (self.opened, Vec::new(), Vec::new());
-        for (at, pages) in leaves {
-            if matches!(opened.choose_decoder(self.group, *at), PageDecoder::Parquet) {
-                its.push(*at);
-                for (info, page) in pages {
-                    checked.push((
-                        page.bytes.start,
-                        self.verify_and_decompress(*at, *info, page)?,
-                    ));
+        let (opened, group) = (self.opened, self.group);
+        let (mut selected, mut pages) = (Vec::new(), BTreeMap::new());
+        for (at, column_pages) in leaves {
+            if matches!(opened.choose_decoder(group, *at), PageDecoder::Parquet) {
+                selected.push(*at);
+                for (info, page) in column_pages {
+                    let bytes = self.verify_and_decompress(*at, *info, page)?;
+                    pages.insert(page.bytes.start, bytes);
                 }
             }
         }
-        let checked = VerifiedPages::new(opened.meta.size, checked);
-        let batch = || opened.read_record_batch(self.group, &its, self.row_ranges, checked);
-        (!its.is_empty()).then(batch).transpose()
+        if selected.is_empty() {
+            return Ok(None);
+        }
+        let failed = |source| Error::DataDecode { group, source };
+        let ranges = self.row_ranges.iter();
+        let ranges = ranges.map(|it| it.start as usize..it.end as usize);
+        let selection =
+            RowSelection::from_consecutive_ranges(ranges, opened.groups[group].rows as usize);
+        let count = selection.row_count();
+        let mask = ProjectionMask::leaves(opened.parquet.parquet_schema(), selected);
+        let file_size = opened.meta.size;
+        let pages = VerifiedPages { file_size, pages };
+        let mut reader =
+            ParquetRecordBatchReaderBuilder::new_with_metadata(pages, opened.parquet.clone())
+                .with_row_groups(vec![group])
+                .with_projection(mask)
+                .with_row_selection(selection)
+                // A mask would make the reader decode the pages between the selected rows, which were not fetched.
+                .with_row_selection_policy(RowSelectionPolicy::Selectors)
+                .with_batch_size(count)
+                .build()
+                .map_err(failed)?;
+        match reader.next() {
+            Some(Ok(batch)) if batch.num_rows() == count => Ok(Some(batch)),
+            Some(Err(error)) => Err(failed(error.into())),
+            Some(Ok(_)) | None => Err(Error::Footer("a row group has fewer rows than it declares")),
+        }
     }
 
     /// Verifies and decompresses each page of a column, and passes its body to `take`, which returns `None` for a malformed page.

@@ -12,6 +12,7 @@ use parquet::file::metadata::ParquetMetaData;
 use zstd::bulk::Decompressor;
 
 use crate::Error;
+use crate::codec::ByteReader;
 
 /// Marks all columns in `footer` as uncompressed. Also returns which ones are really compressed, by row group and column.
 pub(crate) fn strip_compression_codecs(
@@ -64,14 +65,10 @@ impl PageDecompressor {
         if raw == 0 {
             return Some(out.into());
         }
-        if self.0.is_none() {
-            self.0 = Decompressor::new().ok();
-        }
+        let zstd = self.0.get_or_insert_default();
         let mut cursor = Cursor::new(out);
         cursor.set_position(header as u64);
-        let written = self
-            .0
-            .as_mut()?
+        let written = zstd
             .decompress_to_buffer(&page[header..], &mut cursor)
             .ok()?;
         (written == raw).then(|| cursor.into_inner().into())
@@ -86,18 +83,12 @@ pub(crate) fn page_body(page: &Bytes) -> Option<Bytes> {
 /// Returns the uncompressed and compressed size of a page's body. The page header is a compact Thrift struct
 /// whose first three fields are 32-bit integers: type, uncompressed size and compressed size.
 fn parse_page_sizes(page: &[u8]) -> Option<(usize, usize)> {
-    let mut rest = page;
-    let mut fields = [0; 3];
-    for field in &mut fields {
-        // 0x15 is the Thrift field header for "next field ID, type i32".
-        rest = rest.strip_prefix(&[0x15])?;
-        let length = rest.iter().take(5).position(|byte| *byte < 0x80)? + 1;
-        let zigzag = rest[..length]
-            .iter()
-            .rev()
-            .fold(0_u64, |number, byte| number << 7 | u64::from(byte & 0x7f));
-        *field = usize::try_from(zigzag >> 1).ok()?;
-        rest = &rest[length..];
-    }
-    Some((fields[1], fields[2]))
+    let mut input = ByteReader::new("page", page);
+    let mut field = || {
+        // 0x15 is the Thrift field header for "next field ID, type i32". The value is zigzag-encoded.
+        input.read_byte().ok().filter(|header| *header == 0x15)?;
+        usize::try_from(input.read_varint().ok()? >> 1).ok()
+    };
+    let (_page_type, raw, stored) = (field()?, field()?, field()?);
+    Some((raw, stored))
 }

@@ -1,5 +1,6 @@
 //! Containers for the byte ranges that the caller fetched from `data.parquet`, and for the pages verified from them.
 
+use std::collections::BTreeMap;
 use std::io::Cursor;
 use std::ops::Range;
 
@@ -51,32 +52,16 @@ impl FetchedRanges {
 }
 
 /// Decompressed pages with verified checksums. They are the only input that the Parquet decoder gets.
-#[derive(Debug, Default)]
-pub(crate) struct VerifiedPages {
-    size: u64,
-    /// The file offset and bytes of each page, sorted by offset.
-    pages: Vec<(u64, Bytes)>,
-}
-
-impl VerifiedPages {
-    pub(crate) fn new(size: u64, mut pages: Vec<(u64, Bytes)>) -> Self {
-        pages.sort_unstable_by_key(|page| page.0);
-        Self { size, pages }
-    }
-
-    fn page_at(&self, start: u64) -> ParquetResult<Bytes> {
-        self.pages
-            .binary_search_by_key(&start, |page| page.0)
-            .map(|at| self.pages[at].1.clone())
-            .map_err(|_| {
-                ParquetError::EOF(format!("no Parquet page at offset {start} was fetched"))
-            })
-    }
+#[derive(Debug)]
+pub(super) struct VerifiedPages {
+    pub(super) file_size: u64,
+    /// The bytes of each page, by file offset.
+    pub(super) pages: BTreeMap<u64, Bytes>,
 }
 
 impl Length for VerifiedPages {
     fn len(&self) -> u64 {
-        self.size
+        self.file_size
     }
 }
 
@@ -84,11 +69,13 @@ impl ChunkReader for VerifiedPages {
     type T = Cursor<Bytes>;
 
     fn get_read(&self, start: u64) -> ParquetResult<Self::T> {
-        self.page_at(start).map(Cursor::new)
+        self.get_bytes(start, 0).map(Cursor::new)
     }
 
     /// Returns the whole decompressed page at `start`. Ignores the requested length, which is the page's compressed size.
     fn get_bytes(&self, start: u64, _length: usize) -> ParquetResult<Bytes> {
-        self.page_at(start)
+        self.pages.get(&start).cloned().ok_or_else(|| {
+            ParquetError::EOF(format!("no Parquet page at offset {start} was fetched"))
+        })
     }
 }

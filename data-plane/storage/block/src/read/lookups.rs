@@ -65,7 +65,7 @@ impl NativeBlock {
         scope: AttributeScope,
         key: &str,
     ) -> Result<Option<Vec<&ValueOccurrences>>, Error> {
-        let Some(at) = self.key_position(scope, key) else {
+        let Some(at) = self.keys(scope).iter().position(|it| it.name == key) else {
             return Ok(Some(Vec::new()));
         };
         let mut all = Vec::new();
@@ -124,10 +124,5 @@ impl NativeBlock {
             .decompress_section(IndexSection::Values, &mut Decompressor::default())?;
         let values = DistinctValues::decode(bytes, &self.catalogue, self.groups.len())?;
         Ok(self.values.get_or_init(|| values))
-    }
-
-    fn key_position(&self, scope: AttributeScope, name: &str) -> Option<usize> {
-        let keys = self.catalogue.scope_keys(scope);
-        keys.iter().position(|key| key.name == name)
     }
 }

@@ -1,8 +1,9 @@
 //! Encodes the key and the exemplars (example spans) of each group of spans in a rollup.
 
-use takt_model::SpanId;
+use takt_model::{SpanId, TraceId};
 use takt_trace::Dict;
-use takt_trace::span_groups::{MINUTE, SpanExemplar, SpanGroupKey};
+use takt_trace::rollup::MAX_POWER;
+use takt_trace::span_groups::{MAX_EXEMPLARS, MINUTE, SpanExemplar, SpanGroupKey};
 
 use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
@@ -40,27 +41,39 @@ pub(super) fn read_key(
     })
 }
 
-/// Writes an exemplar's span ID, start time and duration. The caller writes the trace ID.
-pub(super) fn put_exemplar<T>(out: &mut ByteWriter, example: &SpanExemplar<T>, key: &SpanGroupKey) {
-    out.put_raw(&example.span.0);
-    out.put_varint(key.minute_end() - example.start);
-    out.put_varint(example.duration);
+pub(super) fn put_exemplars(
+    out: &mut ByteWriter,
+    exemplars: &[SpanExemplar<TraceId>],
+    key: &SpanGroupKey,
+) {
+    out.put_usize(exemplars.len());
+    for exemplar in exemplars {
+        out.put_raw(&exemplar.trace.0);
+        out.put_raw(&exemplar.span.0);
+        out.put_varint(key.minute_end() - exemplar.start);
+        out.put_varint(exemplar.duration);
+    }
 }
 
-/// Reads an exemplar that [`put_exemplar`] wrote. Returns `None` if the start time is not a valid timestamp.
-pub(super) fn read_exemplar<T>(
+pub(super) fn read_exemplars(
     input: &mut ByteReader<'_>,
-    trace: T,
-    minute: u32,
-) -> Result<Option<SpanExemplar<T>>, Error> {
-    let span = SpanId(input.read_array()?);
-    let (before, duration) = (input.read_varint()?, input.read_varint()?);
-    let end = u64::from(minute).checked_mul(MINUTE);
-    let start = end.and_then(|end| end.checked_sub(before));
-    Ok(start.map(|start| SpanExemplar {
-        trace,
-        span,
-        start,
-        duration,
-    }))
+    key: &SpanGroupKey,
+) -> Result<Vec<SpanExemplar<TraceId>>, Error> {
+    let count = input.read_list_length(1)?;
+    if !(1..=MAX_EXEMPLARS).contains(&count) {
+        return Err(input.corruption_error("a cell has no exemplars or too many"));
+    }
+    input.read_list(count, |input| {
+        let (trace, span) = (TraceId(input.read_array()?), SpanId(input.read_array()?));
+        let (before, duration) = (input.read_varint()?, input.read_varint()?);
+        match key.minute_end().checked_sub(before) {
+            Some(start) if before < MINUTE && duration < (1 << MAX_POWER) => Ok(SpanExemplar {
+                trace,
+                span,
+                start,
+                duration,
+            }),
+            _ => Err(input.corruption_error("an exemplar's start or duration is out of range")),
+        }
+    })
 }

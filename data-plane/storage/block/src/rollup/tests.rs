@@ -1,12 +1,12 @@
 //! Tests of the stored form of rollups.
 
-use takt_model::SpanId;
+use takt_model::{SpanId, TraceId};
 use takt_trace::rollup::{
     ActivityKey, ActivityKind, ActivityMeasures, DurationBucket, DurationHistogram,
     NodeRoleDurations, WeightedCount,
 };
 use takt_trace::services::{Node, NodeKind, SpanWorkKind};
-use takt_trace::span_groups::mix_bits;
+use takt_trace::span_groups::{SpanExemplar, mix_bits};
 
 use super::*;
 

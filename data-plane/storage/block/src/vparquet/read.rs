@@ -124,12 +124,10 @@ impl VparquetFooter {
     pub fn ranges_needed_to_open(&self) -> Result<Vec<Range<u64>>, Error> {
         let tail = self.parquet_metadata_range()?;
         let mut ranges = Vec::new();
-        for group in self.parquet.row_groups() {
+        for group in 0..self.parquet.num_row_groups() {
             for leaf in self.trace_level_columns() {
-                ranges.push(pages::column_chunk_range(
-                    group.column(self.column_indexes[leaf.0]),
-                    tail.start,
-                )?);
+                let column = self.column_chunk(group, leaf);
+                ranges.push(pages::column_chunk_range(column, tail.start)?);
             }
         }
         ranges.push(tail);
@@ -283,10 +281,7 @@ impl VparquetFooter {
             [whole] => whole.clone(),
             parts => parts.concat().into(),
         };
-        let stored = self
-            .parquet
-            .row_group(group)
-            .column(self.column_indexes[leaf.0]);
+        let stored = self.column_chunk(group, leaf);
         let column = catch_parquet_panic(|| {
             let chunk = ColumnChunkMetaData::builder(stored.column_descr_ptr())
                 .set_compression(stored.compression())
@@ -299,13 +294,14 @@ impl VparquetFooter {
         column.map_err(|source| self.column_error(group, leaf, source))
     }
 
+    fn column_chunk(&self, group: usize, leaf: LeafId) -> &ColumnChunkMetaData {
+        let group = self.parquet.row_group(group);
+        group.column(self.column_indexes[leaf.0])
+    }
+
     fn column_error(&self, group: usize, leaf: LeafId, source: ParquetError) -> Error {
-        let column = self
-            .parquet
-            .row_group(group)
-            .column(self.column_indexes[leaf.0]);
         Error::Column {
-            column: column.column_path().string(),
+            column: self.column_chunk(group, leaf).column_path().string(),
             group,
             source,
         }
@@ -375,10 +371,7 @@ impl VparquetBlock {
         let leaves =
             ColumnSelection::from_projection(projection).required_leaves(&self.file.schema);
         let mut ranges = Vec::new();
-        for (group, _, rows) in self
-            .file
-            .row_groups(self.trace_range(group, rows.covering_range())?)
-        {
+        for (group, _, rows) in self.file.row_groups(self.trace_range(group, rows)?) {
             for leaf in &leaves {
                 let pages = self.file.pages_for_rows(group, *leaf, &rows)?;
                 ranges.extend(pages.into_iter().map(|page| page.bytes));
@@ -403,7 +396,7 @@ impl VparquetBlock {
             (SpanColumns::default(), Decoder::default(), Vec::new());
         self.file.for_each_column_batch(
             &needs.required_leaves(schema),
-            self.trace_range(group, rows.covering_range())?,
+            self.trace_range(group, rows)?,
             bytes,
             |table, batch| {
                 request.clear();
@@ -418,15 +411,20 @@ impl VparquetBlock {
         Ok(columns)
     }
 
-    fn trace_range(&self, group: usize, rows: Option<Range<u32>>) -> Result<Range<u32>, Error> {
+    /// Returns the trace numbers from the first to the last selected row of a group.
+    fn trace_range(&self, group: usize, rows: &RowSelector) -> Result<Range<u32>, Error> {
+        if group >= self.group_count() {
+            return Err(Error::NoGroup(group));
+        }
         let all = self.row_group_trace_range(group);
-        match rows {
-            _ if group >= self.group_count() => Err(Error::NoGroup(group)),
-            None => Ok(all),
-            Some(Range { start, end }) if start <= end && end <= all.end - all.start => {
-                Ok(all.start + start..all.start + end)
-            }
-            Some(Range { start, end }) => Err(Error::Rows { group, start, end }),
+        let RowSelector::Ranges(ranges) = rows else {
+            return Ok(all);
+        };
+        let start = ranges.first().map_or(0, |it| it.start);
+        let end = ranges.last().map_or(0, |it| it.end);
+        match start <= end && end <= all.end - all.start {
+            true => Ok(all.start + start..all.start + end),
+            false => Err(Error::Rows { group, start, end }),
         }
     }
 }

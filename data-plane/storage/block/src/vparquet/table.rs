@@ -8,7 +8,7 @@ use parquet::column::writer::ColumnWriter;
 use parquet::data_type::{ByteArray, DataType};
 use parquet::errors::{ParquetError, Result};
 
-use super::schema::{LeafId, ListId, PhysicalType, VparquetSchema};
+use super::schema::{LeafId, ListId, VparquetSchema};
 
 /// A batch of traces as flat value columns plus list offsets. Columns that were not read return empty or zero values.
 #[derive(Debug)]
@@ -157,37 +157,31 @@ impl<'a> ShreddedTable<'a> {
             bytes,
             ends,
         } = std::mem::take(&mut self.leaves[leaf.0]);
-        let spec = &self.schema.leaves[leaf.0];
-        let levels = spec.list.map(|list| &levels[list.0]);
+        let list = self.schema.leaves[leaf.0].list;
+        let levels = list.map(|list| &levels[list.0]);
         let definition = levels.map(|levels| &levels.definition[..]);
         let repetition = levels.map(|levels| &levels.repetition[..]);
         fn convert_all<T>(numbers: &[u64], convert: impl Fn(u64) -> T) -> Vec<T> {
             numbers.iter().copied().map(convert).collect()
         }
-        match (spec.form, column) {
-            (PhysicalType::Bool, ColumnWriter::BoolColumnWriter(it)) => it.write_batch(
-                &convert_all(&numbers, |bits| bits != 0),
-                definition,
-                repetition,
-            ),
-            (PhysicalType::I32 | PhysicalType::U32, ColumnWriter::Int32ColumnWriter(it)) => it
-                .write_batch(
-                    &convert_all(&numbers, |bits| bits as i32),
-                    definition,
-                    repetition,
-                ),
-            (PhysicalType::I64 | PhysicalType::U64, ColumnWriter::Int64ColumnWriter(it)) => it
-                .write_batch(
-                    &convert_all(&numbers, u64::cast_signed),
-                    definition,
-                    repetition,
-                ),
-            (PhysicalType::Double, ColumnWriter::DoubleColumnWriter(it)) => it.write_batch(
-                &convert_all(&numbers, f64::from_bits),
-                definition,
-                repetition,
-            ),
-            (PhysicalType::Bytes | PhysicalType::Text, ColumnWriter::ByteArrayColumnWriter(it)) => {
+        match column {
+            ColumnWriter::BoolColumnWriter(it) => {
+                let values = convert_all(&numbers, |bits| bits != 0);
+                it.write_batch(&values, definition, repetition)
+            }
+            ColumnWriter::Int32ColumnWriter(it) => {
+                let values = convert_all(&numbers, |bits| bits as i32);
+                it.write_batch(&values, definition, repetition)
+            }
+            ColumnWriter::Int64ColumnWriter(it) => {
+                let values = convert_all(&numbers, u64::cast_signed);
+                it.write_batch(&values, definition, repetition)
+            }
+            ColumnWriter::DoubleColumnWriter(it) => {
+                let values = convert_all(&numbers, f64::from_bits);
+                it.write_batch(&values, definition, repetition)
+            }
+            ColumnWriter::ByteArrayColumnWriter(it) => {
                 let bytes = Bytes::from(bytes);
                 let values = (0..ends.len())
                     .map(|at| ByteArray::from(bytes.slice(range_from_end_offsets(&ends, at))));

@@ -10,7 +10,7 @@ use arrow_array::{
 use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder, NullBuffer, OffsetBuffer};
 use arrow_schema::{DataType, Field, SchemaRef};
 use parquet::errors::ParquetError;
-use takt_trace::{Dict, NO_ROW, SpanColumns, SparseColumn};
+use takt_trace::{Dict, KeyColumn, NO_ROW, SpanColumns, SparseColumn};
 
 use super::overflow::JsonColumn;
 use crate::Error;
@@ -40,37 +40,30 @@ impl ArrayBuilder<'_> {
         let columns = self.layout.leaves.chunk_by(in_one);
         for (field, leaves) in self.schema.fields().iter().zip(columns) {
             let at = present.len();
-            if self.codings[at] == ColumnEncoding::Dictionary
-                && leaves[0].parent_list().is_none()
-                && let Some(coded) = self.dictionary_codes(at, &leaves[0])?
-            {
-                let nulls = coded.codes.nulls().cloned();
-                write(field, &OutputColumn::Dictionary(coded))?;
-                present.push(LeafNullMask {
-                    nulls,
-                    elements: None,
-                });
-                continue;
-            }
-            let arrays = (at..).zip(leaves);
-            let arrays: Result<Vec<ArrayRef>, Error> =
-                arrays.map(|(at, leaf)| self.leaf_array(at, leaf)).collect();
-            let mut arrays = arrays?;
-            let nulls: Vec<_> = arrays.iter().map(|array| array.nulls().cloned()).collect();
             let spans = match leaves[0].parent_list() {
-                None => None,
-                Some("events") => Some(&self.columns.events.span),
-                Some(_) => Some(&self.columns.links.span),
-            };
-            let (array, elements) = match spans {
-                None => (arrays.remove(0), None),
-                Some(spans) => {
-                    let list = self.list_array(field, spans, arrays)?;
-                    let elements = list.offsets().clone();
-                    (Arc::new(list) as ArrayRef, Some(elements))
+                Some("events") => &self.columns.events.span,
+                Some(_) => &self.columns.links.span,
+                None => {
+                    let mut column = self.leaf_column(at, &leaves[0])?;
+                    if self.codings[at] == ColumnEncoding::Plain {
+                        column = OutputColumn::Array(column.into_array(&leaves[0].name)?);
+                    }
+                    write(field, &column)?;
+                    present.push(LeafNullMask {
+                        nulls: column.nulls().cloned(),
+                        elements: None,
+                    });
+                    continue;
                 }
             };
-            write(field, &OutputColumn::Array(array))?;
+            let mut arrays = Vec::with_capacity(leaves.len());
+            for (at, leaf) in (at..).zip(leaves) {
+                arrays.push(self.leaf_column(at, leaf)?.into_array(&leaf.name)?);
+            }
+            let nulls: Vec<_> = arrays.iter().map(|array| array.nulls().cloned()).collect();
+            let list = self.list_array(field, spans, arrays)?;
+            let elements = Some(list.offsets().clone());
+            write(field, &OutputColumn::Array(Arc::new(list)))?;
             present.extend(nulls.into_iter().map(|nulls| LeafNullMask {
                 nulls,
                 elements: elements.clone(),
@@ -104,54 +97,47 @@ impl ArrayBuilder<'_> {
         list.map_err(encode)
     }
 
-    fn leaf_array(&self, at: usize, leaf: &LeafColumn) -> Result<ArrayRef, Error> {
-        if let Some(coded) = self.dictionary_codes(at, leaf)? {
-            return coded.to_array(&leaf.name);
-        }
-        match leaf.content {
-            LeafContent::Fixed(scope, fixed) => self.fixed_column_array(scope, fixed),
-            LeafContent::Attr(scope, key, kind) => self.attribute_array(scope, key, kind),
-            LeafContent::Overflow(_) => {
-                Err(Error::Layout("a JSON column does not have a string type"))
-            }
-        }
-    }
-
-    /// Returns the dictionary codes of a text column, or `None` if the leaf is not a text column.
-    fn dictionary_codes(
-        &self,
-        at: usize,
-        leaf: &LeafColumn,
-    ) -> Result<Option<DictionaryColumn<'_>>, Error> {
-        let columns = self.columns;
-        let all = |codes: &[u32], dict| DictionaryColumn::new((codes.to_vec(), None), dict);
-        Ok(Some(match leaf.content {
+    /// Returns the values of the leaf with the index `at`: dictionary codes for a text column, and otherwise an array.
+    fn leaf_column(&self, at: usize, leaf: &LeafColumn) -> Result<OutputColumn<'_>, Error> {
+        Ok(match leaf.content {
+            LeafContent::Fixed(scope, fixed) => self.fixed_column(scope, fixed),
             LeafContent::Overflow(scope) | LeafContent::Attr(scope, _, AttributeType::Other) => {
-                let texts = self.texts[at].as_ref();
-                let texts = texts.ok_or(Error::Layout(
+                let texts = self.texts[at].as_ref().ok_or(Error::Layout(
                     "the values of a JSON column were not encoded before writing",
                 ))?;
-                DictionaryColumn::new(self.to_dense(scope, &texts.codes), &texts.dict)
+                self.text_column(scope, &texts.codes, &texts.dict)
             }
             LeafContent::Attr(scope, key, AttributeType::String) => {
-                let column = &attr_table(columns, scope).columns[key];
-                DictionaryColumn::new(self.to_dense(scope, &column.string), &column.strings)
+                let column = self.key_column(scope, key);
+                self.text_column(scope, &column.string, &column.strings)
             }
-            LeafContent::Fixed(scope, fixed) => match &fixed.source {
-                ColumnSource::Names(codes, dict) => all((codes.of)(columns), (dict.of)(columns)),
-                ColumnSource::OfScope(codes, dict) => {
-                    let (scopes, codes) = (columns.scope.iter(), (codes.of)(columns));
-                    let codes: Vec<u32> = scopes.map(|row| codes[*row as usize]).collect();
-                    DictionaryColumn::new((codes, None), (dict.of)(columns))
-                }
-                ColumnSource::Texts(codes, dict) => {
-                    let codes = self.to_dense(scope, (codes.of)(columns));
-                    DictionaryColumn::new(codes, (dict.of)(columns))
-                }
-                _ => return Ok(None),
-            },
-            LeafContent::Attr(..) => return Ok(None),
-        }))
+            LeafContent::Attr(scope, key, AttributeType::Int) => {
+                let (values, nulls) = self.to_dense(scope, &self.key_column(scope, key).int);
+                OutputColumn::Array(Arc::new(Int64Array::new(values.into(), nulls)))
+            }
+            LeafContent::Attr(scope, key, AttributeType::Float) => {
+                let (values, nulls) = self.to_dense(scope, &self.key_column(scope, key).float);
+                OutputColumn::Array(Arc::new(Float64Array::new(values.into(), nulls)))
+            }
+            LeafContent::Attr(scope, key, AttributeType::Bool) => {
+                let (values, nulls) = self.to_dense(scope, &self.key_column(scope, key).bool);
+                OutputColumn::Array(Arc::new(BooleanArray::new(values.into(), nulls)))
+            }
+        })
+    }
+
+    fn key_column(&self, scope: AttributeScope, key: usize) -> &KeyColumn {
+        &scope.attr_table(self.columns).columns[key]
+    }
+
+    fn text_column<'d>(
+        &self,
+        scope: AttributeScope,
+        codes: &SparseColumn<u32>,
+        dict: &'d Dict,
+    ) -> OutputColumn<'d> {
+        let (codes, nulls) = self.to_dense(scope, codes);
+        OutputColumn::Dictionary(UInt32Array::new(codes.into(), nulls), dict)
     }
 
     fn parent_id_array(&self) -> ArrayRef {
@@ -192,39 +178,9 @@ impl ArrayBuilder<'_> {
         )
     }
 
-    fn attribute_array(
-        &self,
-        scope: AttributeScope,
-        key: usize,
-        kind: AttributeType,
-    ) -> Result<ArrayRef, Error> {
-        let column = &attr_table(self.columns, scope).columns[key];
-        Ok(match kind {
-            AttributeType::Int => {
-                let (values, nulls) = self.to_dense(scope, &column.int);
-                Arc::new(Int64Array::new(values.into(), nulls))
-            }
-            AttributeType::Float => {
-                let (values, nulls) = self.to_dense(scope, &column.float);
-                Arc::new(Float64Array::new(values.into(), nulls))
-            }
-            AttributeType::Bool => {
-                let (values, nulls) = self.to_dense(scope, &column.bool);
-                Arc::new(BooleanArray::new(values.into(), nulls))
-            }
-            AttributeType::String | AttributeType::Other => {
-                return Err(Error::Layout("a string column has a non-string type"));
-            }
-        })
-    }
-
-    fn fixed_column_array(
-        &self,
-        scope: AttributeScope,
-        fixed: &FixedColumn,
-    ) -> Result<ArrayRef, Error> {
+    fn fixed_column(&self, scope: AttributeScope, fixed: &FixedColumn) -> OutputColumn<'_> {
         let columns = self.columns;
-        Ok(match &fixed.source {
+        let array: ArrayRef = match &fixed.source {
             ColumnSource::OfTrace => {
                 let traces = columns.trace.iter();
                 id_array(traces.map(|trace| columns.traces.id[*trace as usize].0))
@@ -240,10 +196,20 @@ impl ArrayBuilder<'_> {
                 let (values, nulls) = self.to_dense(scope, (values.of)(columns));
                 Arc::new(UInt32Array::new(values.into(), nulls))
             }
-            ColumnSource::Names(..) | ColumnSource::OfScope(..) | ColumnSource::Texts(..) => {
-                return Err(Error::Layout("a string column has a non-string type"));
+            ColumnSource::Names(codes, dict) => {
+                let codes = UInt32Array::from((codes.of)(columns).to_vec());
+                return OutputColumn::Dictionary(codes, (dict.of)(columns));
             }
-        })
+            ColumnSource::OfScope(codes, dict) => {
+                let (scopes, codes) = (columns.scope.iter(), (codes.of)(columns));
+                let codes: Vec<u32> = scopes.map(|row| codes[*row as usize]).collect();
+                return OutputColumn::Dictionary(UInt32Array::from(codes), (dict.of)(columns));
+            }
+            ColumnSource::Texts(codes, dict) => {
+                return self.text_column(scope, (codes.of)(columns), (dict.of)(columns));
+            }
+        };
+        OutputColumn::Array(array)
     }
 }
 
@@ -272,16 +238,6 @@ impl LeafNullMask {
     }
 }
 
-pub(crate) fn attr_table(columns: &SpanColumns, scope: AttributeScope) -> &takt_trace::AttrTable {
-    match scope {
-        AttributeScope::Span => &columns.attrs,
-        AttributeScope::Resource => &columns.resources.attrs,
-        AttributeScope::Instrumentation => &columns.scopes.attrs,
-        AttributeScope::Event => &columns.events.attrs,
-        AttributeScope::Link => &columns.links.attrs,
-    }
-}
-
 fn id_array<const N: usize>(ids: impl Iterator<Item = [u8; N]>) -> ArrayRef {
     let bytes = Vec::from_iter(ids).into_flattened();
     let length = i32::try_from(N).expect("ids are short");
@@ -304,43 +260,42 @@ fn parent_row_array(columns: &SpanColumns) -> ArrayRef {
     Arc::new(parents.collect::<UInt32Array>())
 }
 
-/// A dictionary-encoded text column, with one nullable code per row.
-pub(crate) struct DictionaryColumn<'a> {
-    pub(crate) codes: UInt32Array,
-    pub(crate) dict: &'a Dict,
+/// The values of one column, ready to be written to the Parquet file.
+pub(crate) enum OutputColumn<'a> {
+    /// A text column, as one nullable code per row and the dictionary of the codes.
+    Dictionary(UInt32Array, &'a Dict),
+    Array(ArrayRef),
 }
 
-impl<'a> DictionaryColumn<'a> {
-    fn new((codes, nulls): (Vec<u32>, Option<NullBuffer>), dict: &'a Dict) -> Self {
-        Self {
-            codes: UInt32Array::new(codes.into(), nulls),
-            dict,
+impl OutputColumn<'_> {
+    fn nulls(&self) -> Option<&NullBuffer> {
+        match self {
+            Self::Dictionary(codes, _) => codes.nulls(),
+            Self::Array(array) => array.nulls(),
         }
     }
 
-    fn to_array(&self, name: &str) -> Result<ArrayRef, Error> {
-        let mut offsets = Vec::with_capacity(self.dict.len() + 1);
-        let mut bytes = Vec::with_capacity(self.dict.iter().map(<[u8]>::len).sum());
+    fn into_array(self, name: &str) -> Result<ArrayRef, Error> {
+        let (codes, dict) = match self {
+            Self::Dictionary(codes, dict) => (codes, dict),
+            Self::Array(array) => return Ok(array),
+        };
+        let mut offsets = Vec::with_capacity(dict.len() + 1);
+        let mut bytes = Vec::with_capacity(dict.iter().map(<[u8]>::len).sum());
         offsets.push(0_i32);
-        for value in self.dict.iter() {
+        for value in dict.iter() {
             bytes.extend_from_slice(value);
             let end = i32::try_from(bytes.len());
             offsets.push(end.map_err(|_| Error::TooLarge("the strings of a column exceed 2 GiB"))?);
         }
         let values = StringArray::try_new(OffsetBuffer::new(offsets.into()), bytes.into(), None)
             .map_err(|_| Error::NotText(name.to_owned()))?;
-        let keys = self.codes.values().iter().map(|code| code.cast_signed());
-        let keys = Int32Array::new(keys.collect(), self.codes.nulls().cloned());
+        let keys = codes.values().iter().map(|code| code.cast_signed());
+        let keys = Int32Array::new(keys.collect(), codes.nulls().cloned());
         let array = DictionaryArray::try_new(keys, Arc::new(values))
             .map_err(|error| Error::Encode(error.into()))?;
         Ok(Arc::new(array))
     }
-}
-
-/// One top-level column of a row group, ready to be written to the Parquet file.
-pub(crate) enum OutputColumn<'a> {
-    Dictionary(DictionaryColumn<'a>),
-    Array(ArrayRef),
 }
 
 fn expand_rows<T: Copy + Default>(

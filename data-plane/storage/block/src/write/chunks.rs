@@ -25,11 +25,11 @@ use parquet::file::writer::{SerializedPageWriter, SerializedRowGroupWriter, Trac
 use parquet::schema::types::ColumnDescPtr;
 use zstd::bulk::Compressor;
 
-use super::arrays::{DictionaryColumn, OutputColumn};
+use super::arrays::OutputColumn;
 use super::encoding::PAGE_ROWS;
 use crate::codec::ByteWriter;
 
-/// Exclusive limit for `u32` values that are used directly as indexes into the dictionary builder's lookup table.
+/// Exclusive limit for `u32` values that are used directly as indexes into the lookup table of [`dictionary_pages`].
 const MAX_DIRECT_CODE: usize = 1 << 20;
 
 /// Writes columns of one file, with the encoding and the compression that the file's properties select.
@@ -52,17 +52,13 @@ impl ColumnChunkWriter {
         values: &OutputColumn<'_>,
     ) -> Result<bool> {
         let pages = match values {
-            OutputColumn::Dictionary(DictionaryColumn { codes, dict }) => {
+            OutputColumn::Dictionary(codes, dict) => {
                 let text = |code: usize, out: &mut ByteWriter| {
                     let text = dict.text(code as u32);
                     out.put_raw(&(text.len() as u32).to_le_bytes());
                     out.put_raw(text.as_bytes());
                 };
-                Some(dictionary_pages(
-                    column,
-                    codes,
-                    DictionaryBuilder::new(dict.len(), &text),
-                ))
+                Some(dictionary_pages(column, codes, dict.len(), &text))
             }
             OutputColumn::Array(array) if self.properties.dictionary_enabled(column.path()) => {
                 try_dictionary_pages(column, array)
@@ -218,16 +214,12 @@ fn plain_pages(column: &ColumnDescPtr, ids: &FixedSizeBinaryArray) -> Uncompress
 fn try_dictionary_pages(column: &ColumnDescPtr, array: &ArrayRef) -> Option<UncompressedPages> {
     let number = |code: usize, out: &mut ByteWriter| out.put_raw(&(code as u32).to_le_bytes());
     if let Some(numbers) = array.as_primitive_opt::<UInt8Type>() {
-        return Some(dictionary_pages(
-            column,
-            numbers,
-            DictionaryBuilder::new(1 << 8, &number),
-        ));
+        return Some(dictionary_pages(column, numbers, 1 << 8, &number));
     }
     if let Some(numbers) = array.as_primitive_opt::<UInt32Type>() {
         let max = numbers.values().iter().copied().max().unwrap_or(0) as usize;
-        let dictionary = || DictionaryBuilder::new(max + 1, &number);
-        return (max < MAX_DIRECT_CODE).then(|| dictionary_pages(column, numbers, dictionary()));
+        return (max < MAX_DIRECT_CODE)
+            .then(|| dictionary_pages(column, numbers, max + 1, &number));
     }
     let ids = array.as_fixed_size_binary_opt()?;
     // The only dictionary-encoded IDs are trace IDs. A trace's rows are contiguous, so its first row serves as its code.
@@ -240,51 +232,28 @@ fn try_dictionary_pages(column: &ColumnDescPtr, array: &ArrayRef) -> Option<Unco
     });
     let codes: PrimitiveArray<UInt32Type> = codes.collect::<Vec<u32>>().into();
     let id = |code: usize, out: &mut ByteWriter| out.put_raw(ids.value(code));
-    Some(dictionary_pages(
-        column,
-        &codes,
-        DictionaryBuilder::new(ids.len(), &id),
-    ))
+    Some(dictionary_pages(column, &codes, ids.len(), &id))
 }
 
-const UNUSED: u32 = u32::MAX;
-
-/// Builds the dictionary page of a column chunk, renumbering the input codes in order of first use.
-struct DictionaryBuilder<'a> {
-    renamed: Vec<u32>,
-    count: u32,
-    values: ByteWriter,
-    /// Writes the value of an input code in Parquet's `PLAIN` encoding.
-    put: &'a dyn Fn(usize, &mut ByteWriter),
-}
-
-impl<'a> DictionaryBuilder<'a> {
-    /// Creates a builder for input codes below `limit`. `put` writes the value of a code.
-    fn new(limit: usize, put: &'a dyn Fn(usize, &mut ByteWriter)) -> Self {
-        Self {
-            renamed: vec![UNUSED; limit],
-            count: 0,
-            values: ByteWriter::default(),
-            put,
-        }
-    }
-
-    fn remap_code(&mut self, code: usize) -> u32 {
-        let renamed = &mut self.renamed[code];
-        if *renamed == UNUSED {
-            *renamed = self.count;
-            self.count += 1;
-            (self.put)(code, &mut self.values);
-        }
-        *renamed
-    }
-}
-
+/// Builds the dictionary page and the data pages of a column chunk. Renumbers `codes`, which are below `limit`, in order of first use.
+/// `put` writes the value of an input code in Parquet's `PLAIN` encoding.
 fn dictionary_pages<T: ArrowPrimitiveType>(
     column: &ColumnDescPtr,
     codes: &PrimitiveArray<T>,
-    mut dictionary: DictionaryBuilder<'_>,
+    limit: usize,
+    put: &dyn Fn(usize, &mut ByteWriter),
 ) -> UncompressedPages {
+    const UNUSED: u32 = u32::MAX;
+    let (mut renumbered, mut count, mut distinct) = (vec![UNUSED; limit], 0, ByteWriter::default());
+    let mut renumber = |code: usize| {
+        let number = &mut renumbered[code];
+        if *number == UNUSED {
+            *number = count;
+            count += 1;
+            put(code, &mut distinct);
+        }
+        *number
+    };
     let mut used = Vec::with_capacity(PAGE_ROWS);
     let page = |from: usize| {
         let codes = codes.slice(from, PAGE_ROWS.min(codes.len() - from));
@@ -295,14 +264,10 @@ fn dictionary_pages<T: ArrowPrimitiveType>(
         used.clear();
         let values = codes.values();
         match codes.nulls() {
-            None => used.extend(
-                values
-                    .iter()
-                    .map(|code| dictionary.remap_code(code.as_usize())),
-            ),
+            None => used.extend(values.iter().map(|code| renumber(code.as_usize()))),
             Some(nulls) => {
                 let rows = nulls.valid_indices();
-                used.extend(rows.map(|row| dictionary.remap_code(values[row].as_usize())));
+                used.extend(rows.map(|row| renumber(values[row].as_usize())));
             }
         }
         let max = used.iter().copied().max().unwrap_or(0);
@@ -316,8 +281,8 @@ fn dictionary_pages<T: ArrowPrimitiveType>(
     };
     let data = (0..codes.len()).step_by(PAGE_ROWS).map(page).collect();
     let dictionary = Some(DictionaryPage {
-        count: dictionary.count,
-        content: dictionary.values.0,
+        count,
+        content: distinct.0,
     });
     UncompressedPages { dictionary, data }
 }

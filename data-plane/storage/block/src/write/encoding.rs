@@ -7,7 +7,6 @@ use parquet::file::properties::{EnabledStatistics, WriterProperties, WriterVersi
 use parquet::schema::types::ColumnPath;
 use takt_trace::{Column, Dict, SpanColumns, SparseColumn};
 
-use super::arrays::attr_table;
 use super::overflow::JsonColumn;
 use crate::Error;
 use crate::index::column_directory::{AttributeScope, AttributeType, ColumnEncoding};
@@ -62,7 +61,7 @@ fn should_use_dictionary(columns: &SpanColumns, leaf: &LeafColumn) -> bool {
         },
         LeafContent::Overflow(_) => false,
         LeafContent::Attr(scope, key, kind) => {
-            let column = &attr_table(columns, scope).columns[key];
+            let column = &scope.attr_table(columns).columns[key];
             match kind {
                 // Resource and scope values are repeated for every span, so they always get a dictionary.
                 _ if matches!(

@@ -3,7 +3,6 @@
 use serde_json::Value as Json;
 use takt_trace::{AttrTable, Dict, KeyColumn, SpanColumns, SparseColumn, ValueRef};
 
-use super::arrays::attr_table;
 use crate::index::column_directory::{AttributeKey, AttributeType, ColumnDirectory, ValueStorage};
 use crate::json;
 use crate::layout::{ColumnLayout, LeafContent};
@@ -23,10 +22,10 @@ pub(crate) fn build_json_columns(
 ) -> Vec<Option<JsonColumn>> {
     let of = |content| match content {
         LeafContent::Attr(scope, key, AttributeType::Other) => Some(encode_complex_values(
-            &attr_table(columns, scope).columns[key],
+            &scope.attr_table(columns).columns[key],
         )),
         LeafContent::Overflow(scope) => Some(encode_rare_keys(
-            attr_table(columns, scope),
+            scope.attr_table(columns),
             catalogue.scope_keys(scope),
         )),
         LeafContent::Fixed(..) | LeafContent::Attr(..) => None,

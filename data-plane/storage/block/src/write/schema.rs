@@ -8,12 +8,19 @@ use takt_trace::{AttrTable, KeyColumn, SpanColumns};
 use crate::NativeBlock;
 use crate::index::column_directory::{
     AttributeKey, AttributeScope, AttributeType, AttributeTypeUsage, ValueStorage, count_types,
-    demote_rare_keys,
 };
 use crate::index::values::RowWeights;
 
 /// Maximum number of keys that are counted in each scope. Further keys go to the overflow column.
 const MAX_KEYS: usize = 50_000;
+/// A key gets its own column if it occurs in at least one row per `RARE_KEY_DIVISOR` rows, and in at least `RARE_KEY_ROWS` rows.
+/// For rarer keys, the fixed cost of a column (about 600 bytes per row group) exceeds the savings.
+const RARE_KEY_DIVISOR: u64 = 2_000;
+const RARE_KEY_ROWS: u64 = 48;
+/// Average value size above which a rare key still gets its own column, so that queries for other rare keys need not read its values.
+const LONG_VALUE_BYTES: u64 = 1024;
+/// Maximum number of attribute columns per scope. The rarest keys beyond this limit go to the overflow column.
+const MAX_COLUMNS: usize = 512;
 
 /// How often each attribute key and type occurs in the spans of a block that is about to be written.
 #[derive(Debug, Clone, Default)]
@@ -43,7 +50,7 @@ impl AttributeKeyCounts {
         self.spans += columns.len() as u64;
         let weights = RowWeights::by_scope(columns);
         for (scope, weights) in AttributeScope::ALL.into_iter().zip(&weights) {
-            let table = super::attr_table(columns, scope);
+            let table = scope.attr_table(columns);
             let keys = Vec::from_iter(table.iter().map(|(name, column)| AttributeKey {
                 name: name.to_owned(),
                 types: count_types(column, weights),
@@ -74,22 +81,9 @@ impl AttributeKeyCounts {
         }
     }
 
-    /// Returns the attribute keys and types of `scope` that get their own Parquet column.
+    /// Returns the attribute keys and types of `scope` that get their own Parquet column. The overflow column stores the others.
     pub(super) fn keys_with_own_columns(&self, scope: AttributeScope) -> Vec<AttributeKey> {
         let usage = &self.usage[scope as usize];
-        let key = |(name, by_type): (&String, &[KeyUsage; 5])| {
-            let typed = |kind: AttributeType| AttributeTypeUsage {
-                kind,
-                count: by_type[kind as usize].count,
-                storage: ValueStorage::Column,
-            };
-            let mut types: Vec<AttributeTypeUsage> =
-                AttributeType::ALL.into_iter().map(typed).collect();
-            types.retain(|typed| typed.count > 0);
-            types.sort_by_key(|typed| Reverse(typed.count));
-            let name = name.clone();
-            AttributeKey { name, types }
-        };
         let total = match scope {
             AttributeScope::Span | AttributeScope::Resource | AttributeScope::Instrumentation => {
                 self.spans
@@ -100,16 +94,29 @@ impl AttributeKeyCounts {
                 counts.max().unwrap_or(0)
             }
         };
-        let mut keys: Vec<AttributeKey> = usage.iter().map(key).collect();
-        demote_rare_keys(&mut keys, total, |key, kind| {
-            usage[key][kind as usize].bytes
-        });
-        for key in &mut keys {
-            key.types
-                .retain(|typed| typed.storage == ValueStorage::Column);
+        let threshold = RARE_KEY_ROWS
+            .max(total / RARE_KEY_DIVISOR)
+            .min(total.div_ceil(2));
+        let mut columns = Vec::new();
+        for (name, by_type) in usage {
+            for (kind, KeyUsage { count, bytes }) in AttributeType::ALL.into_iter().zip(*by_type) {
+                if count > 0 && (count >= threshold || bytes > count * LONG_VALUE_BYTES) {
+                    columns.push((name, kind, count));
+                }
+            }
         }
-        keys.retain(|key| !key.types.is_empty());
-        keys
+        columns.sort_by_key(|(_, _, count)| Reverse(*count));
+        let mut keys = BTreeMap::<String, Vec<AttributeTypeUsage>>::new();
+        for (name, kind, count) in columns.into_iter().take(MAX_COLUMNS) {
+            let types = keys.entry(name.clone()).or_default();
+            types.push(AttributeTypeUsage {
+                kind,
+                count,
+                storage: ValueStorage::Column,
+            });
+        }
+        let key = |(name, types)| AttributeKey { name, types };
+        keys.into_iter().map(key).collect()
     }
 }
 

@@ -87,13 +87,19 @@ impl StripedBlockWriter {
         arrived: Option<TimeRange>,
         rollup: Option<Vec<u8>>,
     ) -> Result<BytesToAppend, Error> {
-        let EncodedBlock {
-            mut meta,
-            data,
-            index,
-            ..
-        } = self.encode_stripe(columns, arrived)?;
-        let base = self.copy_row_group(&data)?;
+        let stripe = self.encode_stripe(columns, arrived)?;
+        self.append_stripe(stripe, rollup)
+    }
+
+    /// Adds a stripe that [`encode_stripe`](Self::encode_stripe) returned.
+    pub(super) fn append_stripe(
+        &mut self,
+        stripe: EncodedBlock,
+        rollup: Option<Vec<u8>>,
+    ) -> Result<BytesToAppend, Error> {
+        let mut meta = stripe.meta;
+        let base = self.copy_row_group(&stripe.data)?;
+        let tail = &stripe.data[offset_to_usize(meta.parquet_metadata_range().start)..];
         let filter = StoredTraceFilter {
             filter: meta.takt.filter.take(),
             decisions: meta.takt.decisions.take(),
@@ -106,11 +112,8 @@ impl StripedBlockWriter {
                 .map_err(|_| Error::TooLarge("the block has too many stripes"))?,
             base,
             block_size: 0,
-            index: self.append_to_index(&mut out, &index),
-            tail: self.append_to_index(
-                &mut out,
-                &compress(&data[offset_to_usize(meta.parquet_metadata_range().start)..]),
-            ),
+            index: self.append_to_index(&mut out, &stripe.index),
+            tail: self.append_to_index(&mut out, &compress(tail)),
             filter: self.append_to_index(&mut out, &to_compressed_json(&filter)),
             rollup: None,
         }));

@@ -65,10 +65,8 @@ impl<'a> ColumnSelection<'a> {
             Column::IsRoot,
         ];
         let roots = of_roots.iter().any(|column| projection.has(column));
-        let (mut span_keys, mut event_keys, mut link_keys) =
-            (KeySelection::All, KeySelection::All, KeySelection::All);
+        let (mut spans, mut events, mut links) = (Vec::new(), Vec::new(), Vec::new());
         if let Projection::Only(columns) = projection {
-            let (mut spans, mut events, mut links) = (Vec::new(), Vec::new(), Vec::new());
             for column in columns {
                 match column {
                     Column::Attr(key) => spans.push(key.as_str()),
@@ -77,27 +75,17 @@ impl<'a> ColumnSelection<'a> {
                     _ => {}
                 }
             }
-            links.extend(roots.then_some(REFERENCE_TYPE));
-            (span_keys, event_keys, link_keys) = (
-                KeySelection::Only(spans),
-                KeySelection::Only(events),
-                KeySelection::Only(links),
-            );
         }
-        if projection.has(&Column::Attrs) {
-            span_keys = KeySelection::All;
-        }
-        if projection.has(&Column::EventAttrs) {
-            event_keys = KeySelection::All;
-        }
-        if projection.has(&Column::LinkAttrs) {
-            link_keys = KeySelection::All;
-        }
+        links.extend(roots.then_some(REFERENCE_TYPE));
+        let select = |all: Column, keys: Vec<&'a str>| match projection.has(&all) {
+            true => KeySelection::All,
+            false => KeySelection::Only(keys),
+        };
         Self {
             projection,
-            span_keys,
-            event_keys,
-            link_keys,
+            span_keys: select(Column::Attrs, spans),
+            event_keys: select(Column::EventAttrs, events),
+            link_keys: select(Column::LinkAttrs, links),
             roots,
         }
     }

@@ -77,23 +77,16 @@ fn push_generic_value(
     attrs: &AttributeSchema,
     value: &VparquetValue<'_>,
 ) {
-    let (cells, first) = (value.elements(), value.elements().first());
-    for (values, is_its) in [
-        (
-            attrs.texts,
-            matches!(first, Some(RawAttributeValue::String(_))),
-        ),
-        (attrs.ints, matches!(first, Some(RawAttributeValue::Int(_)))),
-        (
-            attrs.doubles,
-            matches!(first, Some(RawAttributeValue::Float(_))),
-        ),
-        (
-            attrs.bools,
-            matches!(first, Some(RawAttributeValue::Bool(_))),
-        ),
-    ] {
-        let cells = if is_its { cells } else { &[] };
+    let cells = value.elements();
+    let used = match cells.first() {
+        Some(RawAttributeValue::String(_)) => attrs.texts,
+        Some(RawAttributeValue::Int(_)) => attrs.ints,
+        Some(RawAttributeValue::Float(_)) => attrs.doubles,
+        Some(RawAttributeValue::Bool(_)) => attrs.bools,
+        Some(RawAttributeValue::Other(_)) | None => attrs.json,
+    };
+    for values in [attrs.texts, attrs.ints, attrs.doubles, attrs.bools] {
+        let cells = if values.leaf == used.leaf { cells } else { &[] };
         table.push_item_count(values.list, cells.len());
         push_values(table, values, cells);
     }
