@@ -28,7 +28,7 @@ use self::sampling_decisions::ReadPurpose;
 pub(crate) use self::scope::VisibleScope;
 use crate::context::RequestContext;
 use crate::error::QueryError;
-use crate::execution::job::{QueryCost, load_columns, trace_ordinals, with_eval_context};
+use crate::execution::job::{load_columns, trace_ordinals, with_eval_context};
 use crate::recent::{RecentSegment, SegmentLocation};
 use crate::sources::QuerySources;
 use crate::stripes::list_stripes;
@@ -308,26 +308,19 @@ async fn filter_block(
     handle: &QueryHandle,
 ) -> Result<Vec<AccessFilteredSpans>, QueryError> {
     let opened = context.store().open_cached(meta).await?;
-    let (mut parts, mut cost) = (Vec::new(), QueryCost::default());
+    let (mut parts, mut bytes) = (Vec::new(), 0);
     for group in 0..opened.group_count() {
         let (mut lease, all) = (handle.new_memory_lease(), &Projection::All);
-        let columns = load_columns(
-            context,
-            &opened,
-            (group, takt_block::RowSelector::All),
-            all,
-            handle,
-            &mut lease,
-            &mut cost,
-        )
-        .await?;
+        let rows = takt_block::RowSelector::All;
+        let columns = load_columns(context, &opened, group, rows, all, handle, &mut lease).await?;
+        bytes += columns.memory() as u64;
         let rules = Arc::clone(rules);
         let work = move |handle: &QueryHandle| filter_columns(&columns, &rules, None, handle);
         parts.push(context.workers().run(handle, work).await?);
     }
     context
         .executor()
-        .record_bytes_read(std::slice::from_ref(&meta.tenant), cost.bytes);
+        .record_bytes_read(std::slice::from_ref(&meta.tenant), bytes);
     Ok(parts)
 }
 

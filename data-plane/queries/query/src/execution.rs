@@ -25,21 +25,20 @@ use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 
-use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use futures::stream::{FuturesOrdered, StreamExt as _};
+use futures::{FutureExt as _, TryFutureExt as _};
 use takt_block::{BlockMeta, TraceFilter};
 use takt_engine::TopTraces;
 use takt_model::{TenantId, TraceId, UnixNano};
-use takt_trace::Segment;
-use takt_trace::TraceSummary;
+use takt_trace::{Segment, TraceSummary};
 
 use self::job::{BlockJob, JobOutput, PartialResult, QueryCost};
 use self::schedule::{ScanAction, ScanSchedule, ScanTask, ScheduleInput};
 use crate::context::RequestContext;
 use crate::error::QueryError;
 use crate::plan::QueryPlan;
-use crate::recent;
+use crate::recent::SegmentLocation;
 use crate::slow_queries::QueryTimer;
 use crate::sources::{QuerySources, list_sources_for_plan};
 use crate::stripes::TraceFingerprint;
@@ -106,7 +105,7 @@ enum CompletedJobKind {
     Live,
     Stored {
         /// The scanned stripe, or `None` if the job read a rollup.
-        place: Option<SpanSourceId>,
+        source: Option<SpanSourceId>,
         /// The latest timestamp that a later job can find. Set only for the last job of a stripe.
         newest_left: Option<UnixNano>,
     },
@@ -236,10 +235,13 @@ impl QueryExecution {
         self.running.partial_reasons()
     }
 
-    /// Returns the sources that may have spans of the traces that a search has found.
+    /// Returns the sources that may have spans of the traces that a search has found: all live segments, and the stripes with hits.
     pub(crate) fn sources_of_hits(&self) -> Vec<SpanSource> {
-        let schedule = self.schedule.as_ref();
-        schedule.map_or_else(Vec::new, |it| it.sources_for_hits(&self.found_in))
+        let all = self.schedule.iter().flat_map(|it| it.sources().all.iter());
+        let sources = (0..).zip(all).filter(|(id, source)| {
+            matches!(source, SpanSource::Live(_)) || self.found_in.contains(id)
+        });
+        sources.map(|(_, source)| source.clone()).collect()
     }
 
     /// Returns the summary of a matching split trace, if the query has assembled that trace.
@@ -254,7 +256,11 @@ impl QueryExecution {
     pub(crate) async fn advance(&mut self) -> Result<bool, QueryError> {
         let mut schedule = match self.schedule.take() {
             Some(schedule) => schedule,
-            None => self.build_schedule().await?,
+            None => {
+                let schedule = Box::pin(ScanSchedule::new(Arc::clone(&self.input))).await?;
+                self.update_progress_from_schedule(&schedule).await?;
+                schedule
+            }
         };
         let started = self.start_jobs(&mut schedule).await;
         self.schedule = Some(schedule);
@@ -265,14 +271,10 @@ impl QueryExecution {
             Some(step) = self.in_flight.next() => step?,
             else => return Ok(false),
         };
-        if let (
-            CompletedJobKind::Stored {
-                place: source_id, ..
-            },
-            PartialResult::Search(hits),
-        ) = (&step.kind, &step.output.result)
+        if let CompletedJobKind::Stored { source, .. } = &step.kind
+            && matches!(&step.output.result, PartialResult::Search(hits) if !hits.is_empty())
         {
-            self.found_in.extend(source_id.filter(|_| !hits.is_empty()));
+            self.found_in.extend(*source);
         }
         self.merge_output(step.output).await?;
         match step.kind {
@@ -362,12 +364,6 @@ impl QueryExecution {
         }
     }
 
-    async fn build_schedule(&mut self) -> Result<ScanSchedule, QueryError> {
-        let schedule = Box::pin(ScanSchedule::new(Arc::clone(&self.input))).await?;
-        self.update_progress_from_schedule(&schedule).await?;
-        Ok(schedule)
-    }
-
     /// Updates the total job count and the memory reservation from the schedule.
     async fn update_progress_from_schedule(
         &mut self,
@@ -399,12 +395,11 @@ impl QueryExecution {
                 self.start_split_trace_job(batch, schedule);
             } else if self.started_live < self.input.sources.recent.len() {
                 self.start_live_job(schedule);
-            } else if let Some((task, skip)) = schedule.next_task() {
-                self.handle_new_split_traces(schedule);
-                self.start_task(task, skip, schedule.newest_unread_time());
             } else if schedule.needs_more_tasks() {
                 Box::pin(schedule.schedule_next_blocks()).await;
                 self.update_progress_from_schedule(schedule).await?;
+            } else if let Some(task) = schedule.next_task() {
+                self.start_task(task, schedule);
             } else {
                 break;
             }
@@ -416,45 +411,31 @@ impl QueryExecution {
     /// finished job, so that it wastes little work.
     fn concurrency(&self) -> usize {
         let max = self.input.context.settings().concurrent_blocks.max(1);
-        match &self.result {
-            MergedResult::Search(best) if best.can_stop_early() => {
-                max.min(2 + 2 * self.progress.completed_jobs as usize)
-            }
-            MergedResult::Search(_) | MergedResult::Merged(_) => max,
+        match self.input.can_stop_early {
+            true => max.min(2 + 2 * self.progress.completed_jobs as usize),
+            false => max,
         }
     }
 
     fn start_live_job(&mut self, schedule: &mut ScanSchedule) {
-        let source_id = SpanSourceId::try_from(self.started_live).expect("a query has few places");
-        let recent = self.input.sources.recent[self.started_live].clone();
+        let source = SpanSourceId::try_from(self.started_live).expect("a query has few sources");
+        let skip = self.take_traces_to_skip(source, schedule);
+        let job = query_recent_segment(Arc::clone(&self.input), self.started_live, skip);
         self.started_live += 1;
         self.started_jobs += 1;
-        let skip = Arc::new(schedule.take_traces_to_skip(source_id));
-        self.handle_new_split_traces(schedule);
-        let (context, plan) = (self.input.context.clone(), Arc::clone(&self.input.plan));
-        let handle = self.input.handle.clone();
-        let live = async move {
-            Ok(CompletedJob {
-                output: query_recent_segment(&context, &recent, plan, skip, &handle).await?,
-                kind: CompletedJobKind::Live,
-            })
-        };
-        self.in_flight.push_back(live.boxed());
+        let kind = CompletedJobKind::Live;
+        let job = job.map_ok(|output| CompletedJob { output, kind });
+        self.in_flight.push_back(job.boxed());
     }
 
-    fn start_task(
-        &mut self,
-        task: ScanTask,
-        skip: Vec<TraceFingerprint>,
-        newest_left: Option<UnixNano>,
-    ) {
-        let (jobs, skip) = (self.job_row_groups(&task), Arc::new(skip));
-        let (source_id, rollup) = match task.work {
-            ScanAction::Scan(source_id) | ScanAction::FindSplits(source_id) => {
-                (Some(source_id), None)
-            }
+    fn start_task(&mut self, task: ScanTask, schedule: &mut ScanSchedule) {
+        let jobs = self.job_row_groups(&task);
+        let (source, rollup) = match task.work {
+            ScanAction::Scan(source) | ScanAction::FindSplits(source) => (Some(source), None),
             ScanAction::Rollup(rollup) => (None, Some(rollup)),
         };
+        let skip = source.map_or_else(Arc::default, |it| self.take_traces_to_skip(it, schedule));
+        let newest_left = schedule.newest_unread_time().unwrap_or(UnixNano::MIN);
         let count = jobs.len();
         self.started_jobs += count;
         for (at, groups) in jobs.into_iter().enumerate() {
@@ -465,18 +446,13 @@ impl QueryExecution {
                 skip: Arc::clone(&skip),
                 rollup: rollup.clone(),
             };
-            let (context, handle) = (self.input.context.clone(), self.input.handle.clone());
-            let newest_left = (at + 1 == count).then(|| newest_left.unwrap_or(UnixNano::MIN));
-            let stored = async move {
-                Ok(CompletedJob {
-                    output: run_block_job(&context, job, &handle).await?,
-                    kind: CompletedJobKind::Stored {
-                        place: source_id,
-                        newest_left,
-                    },
-                })
+            let kind = CompletedJobKind::Stored {
+                source,
+                newest_left: (at + 1 == count).then_some(newest_left),
             };
-            self.in_flight.push_back(stored.boxed());
+            let job = run_block_job(Arc::clone(&self.input), job);
+            let job = job.map_ok(|output| CompletedJob { output, kind });
+            self.in_flight.push_back(job.boxed());
         }
     }
 
@@ -491,18 +467,24 @@ impl QueryExecution {
         split_row_groups(&task.meta, target)
     }
 
-    /// Queues the split traces that the schedule has just reached for evaluation, or defers them until one of their parts matches.
-    fn handle_new_split_traces(&mut self, schedule: &mut ScanSchedule) {
-        let splits = schedule.take_new_split_traces();
-        if !self.input.plan.can_match_trace_fragments() {
-            return self.queue_split_traces(splits);
+    /// Returns the sorted split traces that the scan of `source` must leave out. Queues those that the query reaches for the first
+    /// time for evaluation, or defers them until one of their parts matches.
+    fn take_traces_to_skip(
+        &mut self,
+        source: SpanSourceId,
+        schedule: &mut ScanSchedule,
+    ) -> Arc<Vec<TraceFingerprint>> {
+        let mut new = Vec::new();
+        let skip = schedule.splits.take(source, &mut new);
+        if self.input.plan.can_match_trace_fragments() {
+            // Defer a trace only if the scans cover all of its parts. Otherwise an unread part may be the one that matches.
+            let covered = new.extract_if(.., |(_, sources)| {
+                sources.iter().all(|it| schedule.scan_covers_source(*it))
+            });
+            self.splits.deferred.extend(covered);
         }
-        // Defer a trace only if the scans cover all of its parts. Otherwise an unread part may be the one that matches.
-        let (parts, whole): (Vec<_>, Vec<_>) = splits
-            .into_iter()
-            .partition(|(_, places)| places.iter().all(|it| schedule.scan_covers_source(*it)));
-        self.splits.deferred.extend(parts);
-        self.queue_split_traces(whole);
+        self.queue_split_traces(new);
+        Arc::new(skip)
     }
 
     fn queue_split_traces(&mut self, splits: Vec<SplitTraceSources>) {
@@ -515,14 +497,10 @@ impl QueryExecution {
 
     fn start_split_trace_job(&mut self, batch: Vec<SplitTraceSources>, schedule: &ScanSchedule) {
         self.started_jobs += 1;
-        let (input, sources) = (Arc::clone(&self.input), schedule.sources().clone());
+        let (input, sources) = (Arc::clone(&self.input), Arc::clone(&schedule.sources().all));
         let gathered = async move {
-            let gather = || gather::query_split_traces(&input, sources.sources(), &batch).boxed();
-            let gathered = input.handle.retry_for_memory(gather).await?;
-            Ok(CompletedJob {
-                output: gathered.output,
-                kind: CompletedJobKind::Gathered(gathered.summaries),
-            })
+            let gather = || gather::query_split_traces(&input, &sources, &batch).boxed();
+            input.handle.retry_for_memory(gather).await
         };
         let queue = match &self.result {
             MergedResult::Search(_) => &mut self.splits.in_flight,
@@ -547,35 +525,29 @@ fn split_row_groups(meta: &BlockMeta, target: u64) -> Vec<Range<usize>> {
 }
 
 /// Runs a job on stored spans. If its block cannot be read, returns an empty output and marks the query as partial.
-async fn run_block_job(
-    context: &RequestContext,
-    job: BlockJob,
-    handle: &QueryHandle,
-) -> Result<JobOutput, QueryError> {
-    let (block, nothing) = (job.meta.key(), JobOutput::empty(&job.plan));
+async fn run_block_job(input: Arc<ScheduleInput>, job: BlockJob) -> Result<JobOutput, QueryError> {
+    let (context, handle) = (&input.context, &input.handle);
     let dispatch = &context.executor().state().dispatch;
-    let output = handle
-        .retry_for_memory(|| dispatch.run(context, job.clone(), handle).boxed())
-        .await;
-    Ok(handle
-        .tolerate_block_error(block, output)?
-        .unwrap_or(nothing))
+    let run = || dispatch.run(context, job.clone(), handle).boxed();
+    let output = handle.retry_for_memory(run).await;
+    let output = handle.tolerate_block_error(job.meta.key(), output)?;
+    Ok(output.unwrap_or_else(|| JobOutput::empty(&job.plan)))
 }
 
-/// Evaluates a query on recent spans, in the process that has them.
+/// Evaluates a query on its live segment with the index `at`, in the process that has the segment.
 async fn query_recent_segment(
-    context: &RequestContext,
-    recent: &recent::RecentSegment,
-    plan: Arc<QueryPlan>,
+    input: Arc<ScheduleInput>,
+    at: usize,
     skip: Arc<Vec<TraceFingerprint>>,
-    handle: &QueryHandle,
 ) -> Result<JobOutput, QueryError> {
+    let (context, plan, handle) = (&input.context, &input.plan, &input.handle);
+    let recent = &input.sources.recent[at];
     let query = || match &recent.location {
-        recent::SegmentLocation::Local(segment) => {
-            let (plan, skip) = (Arc::clone(&plan), Arc::clone(&skip));
+        SegmentLocation::Local(segment) => {
+            let (plan, skip) = (Arc::clone(plan), Arc::clone(&skip));
             query_local_segment(context, segment, plan, skip, handle).boxed()
         }
-        recent::SegmentLocation::Remote(remote) => remote.run_query(&plan, &skip, handle).boxed(),
+        SegmentLocation::Remote(remote) => remote.run_query(plan, &skip, handle).boxed(),
     };
     handle.retry_for_memory(query).await
 }

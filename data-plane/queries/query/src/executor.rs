@@ -155,28 +155,18 @@ impl Executor {
     pub fn limits(&self, tenants: &[TenantId]) -> Limits {
         let view = self.view();
         let mut all = tenants.iter().map(|tenant| view.limits(tenant));
-        let mut strictest = all
-            .next()
-            .map_or_else(Limits::default, |first| (**first).clone());
-        for limits in all {
-            strictest.max_bytes_per_trace.0 = stricter_limit(
-                strictest.max_bytes_per_trace.0,
-                limits.max_bytes_per_trace.0,
-            );
-            strictest.max_bytes_per_query.0 = stricter_limit(
-                strictest.max_bytes_per_query.0,
-                limits.max_bytes_per_query.0,
-            );
-            strictest.max_metrics_duration =
-                stricter_limit(strictest.max_metrics_duration, limits.max_metrics_duration);
-            strictest.max_search_duration =
-                stricter_limit(strictest.max_search_duration, limits.max_search_duration);
-            strictest.max_bytes_per_tag_values_query = strictest
+        let mut result = all.next().map_or_else(Limits::default, |it| (**it).clone());
+        for it in all {
+            tighten(&mut result.max_bytes_per_trace.0, it.max_bytes_per_trace.0);
+            tighten(&mut result.max_bytes_per_query.0, it.max_bytes_per_query.0);
+            tighten(&mut result.max_metrics_duration, it.max_metrics_duration);
+            tighten(&mut result.max_search_duration, it.max_search_duration);
+            result.max_bytes_per_tag_values_query = result
                 .max_bytes_per_tag_values_query
-                .min(limits.max_bytes_per_tag_values_query);
-            strictest.left_pad_trace_ids |= limits.left_pad_trace_ids;
+                .min(it.max_bytes_per_tag_values_query);
+            result.left_pad_trace_ids |= it.left_pad_trace_ids;
         }
-        strictest
+        result
     }
 
     /// Checks that all spans of `tenants` are in this cell. Each cell samples separately, so sampling results cover one cell only.
@@ -229,11 +219,9 @@ impl Executor {
     }
 }
 
-/// Returns the lower of two limits, where zero means no limit.
-fn stricter_limit<T: Ord + Default>(a: T, b: T) -> T {
-    match (a == T::default(), b == T::default()) {
-        (true, _) => b,
-        (_, true) => a,
-        (false, false) => a.min(b),
+/// Lowers `limit` to `other` if that is stricter. Zero means no limit.
+fn tighten<T: Ord + Default>(limit: &mut T, other: T) {
+    if other != T::default() && (*limit == T::default() || other < *limit) {
+        *limit = other;
     }
 }

@@ -185,12 +185,7 @@ impl CompiledMetrics {
             return false;
         }
         // Such plans use `nestedSetParent` only to test for root spans, which needs no other span of the trace.
-        if self.access_filter.is_none()
-            && self
-                .plans
-                .iter()
-                .all(MetricsPlan::needs_only_preaggregated_fields)
-        {
+        if self.access_filter.is_none() && self.needs_only_preaggregated_fields() {
             return true;
         }
         self.queries().iter().all(|query| {
@@ -223,7 +218,12 @@ impl CompiledMetrics {
         queries.any(|query| query.pipeline.stages.iter().any(names))
     }
 
-    fn queries(&self) -> Vec<&MetricsQuery> {
+    fn needs_only_preaggregated_fields(&self) -> bool {
+        let mut plans = self.plans.iter();
+        plans.all(MetricsPlan::needs_only_preaggregated_fields)
+    }
+
+    pub(crate) fn queries(&self) -> Vec<&MetricsQuery> {
         let mut queries = Vec::new();
         self.expr.for_each_query(&mut |query| queries.push(query));
         queries
@@ -259,19 +259,15 @@ impl QueryPlan {
         }
     }
 
-    /// Returns the plans of a metrics query, unless it has a label policy or is for a service report.
-    fn unrestricted_metrics_plans(&self) -> Option<&[MetricsPlan]> {
+    /// Returns the metrics plans if all of them can be computed from the rollup of `block`.
+    pub(crate) fn plans_for_rollups(&self, block: &BlockMeta) -> Option<&[MetricsPlan]> {
         let Self::Metrics(metrics) = self else {
             return None;
         };
-        (metrics.access_filter.is_none() && metrics.services.is_none())
-            .then_some(metrics.plans.as_slice())
-    }
-
-    /// Returns the metrics plans if all of them can be computed from the rollup of `block`.
-    pub(crate) fn plans_for_rollups(&self, block: &BlockMeta) -> Option<&[MetricsPlan]> {
-        let plans = self.unrestricted_metrics_plans()?;
-        let starts = block.takt.starts?;
+        if metrics.access_filter.is_some() || metrics.services.is_some() {
+            return None;
+        }
+        let (plans, starts) = (metrics.plans.as_slice(), block.takt.starts?);
         (plans.iter().all(|plan| plan.can_use_rollups(starts))).then_some(plans)
     }
 
@@ -288,12 +284,7 @@ impl QueryPlan {
             // Under a label policy, skip the index: it includes hidden spans, so the amount of data read would reveal their values.
             Self::Metrics(metrics) if metrics.access_filter.is_none() => {
                 match metrics.queries()[..] {
-                    [query]
-                        if !metrics
-                            .plans
-                            .iter()
-                            .all(MetricsPlan::needs_only_preaggregated_fields) =>
-                    {
+                    [query] if !metrics.needs_only_preaggregated_fields() => {
                         required(&query.pipeline)
                     }
                     _ => Vec::new(),

@@ -20,90 +20,26 @@ pub(crate) fn may_match_plan(
     group: usize,
     plan: &QueryPlan,
 ) -> Result<bool, Error> {
+    let pruner = RowGroupPruner { opened, group };
     match plan {
-        QueryPlan::Search(search) => may_match_pipeline(opened, group, &search.pipeline),
+        QueryPlan::Search(search) => pruner.may_match_pipeline(&search.pipeline),
         QueryPlan::List(list) => {
             let filter = list.filter.as_ref();
-            filter.map_or(Ok(true), |filter| may_match_filter(opened, group, filter))
+            filter.map_or(Ok(true), |filter| pruner.may_match_filter(filter))
         }
         // Prune by the label policy only. The index includes hidden spans, so pruning by the query would reveal their values.
         QueryPlan::Metrics(CompiledMetrics {
             access_filter: Some(seen),
             ..
-        }) => may_match_filter(opened, group, seen),
+        }) => pruner.may_match_filter(seen),
         QueryPlan::Metrics(metrics) => {
-            let mut may = false;
-            let mut broken = None;
-            metrics
-                .expr
-                .for_each_query(&mut |query| match may_match_pipeline(
-                    opened,
-                    group,
-                    &query.pipeline,
-                ) {
-                    Ok(passes) => may |= passes,
-                    Err(error) => broken = Some(error),
-                });
-            broken.map_or(Ok(may), Err)
+            let mut may_match = false;
+            for query in metrics.queries() {
+                may_match |= pruner.may_match_pipeline(&query.pipeline)?;
+            }
+            Ok(may_match)
         }
     }
-}
-
-/// Whether every stage of a pipeline may match in the row group. Within a block, a trace never spans several row groups.
-fn may_match_pipeline(
-    opened: &NativeBlock,
-    group: usize,
-    pipeline: &Pipeline,
-) -> Result<bool, Error> {
-    for stage in &pipeline.stages {
-        if let Stage::Spansets(spansets) = stage
-            && !may_match_spansets(opened, group, spansets)?
-        {
-            return Ok(false);
-        }
-    }
-    Ok(true)
-}
-
-fn may_match_spansets(
-    opened: &NativeBlock,
-    group: usize,
-    spansets: &SpansetExpr,
-) -> Result<bool, Error> {
-    Ok(match spansets {
-        SpansetExpr::Filter(filter) => may_match_filter(opened, group, filter)?,
-        SpansetExpr::Without(_) => true,
-        SpansetExpr::Pipeline(pipeline) => may_match_pipeline(opened, group, pipeline)?,
-        SpansetExpr::Binary { op, left, right } => match op {
-            SpansetOp::Or => {
-                may_match_spansets(opened, group, left)?
-                    || may_match_spansets(opened, group, right)?
-            }
-            // A negated relation such as `!>` can match even if no span matches its left side.
-            SpansetOp::Structural {
-                mode: StructuralOpMode::Unrelated,
-                ..
-            } => may_match_spansets(opened, group, right)?,
-            SpansetOp::And
-            | SpansetOp::Structural {
-                mode: StructuralOpMode::Related | StructuralOpMode::Union,
-                ..
-            } => {
-                may_match_spansets(opened, group, left)?
-                    && may_match_spansets(opened, group, right)?
-            }
-        },
-    })
-}
-
-/// Whether a span of the row group may match `filter`.
-///
-/// # Errors
-/// When the index is damaged.
-fn may_match_filter(opened: &NativeBlock, group: usize, filter: &Filter) -> Result<bool, Error> {
-    filter.expr.as_ref().map_or(Ok(true), |expr| {
-        RowGroupPruner { opened, group }.may_match(expr)
-    })
 }
 
 struct RowGroupPruner<'a> {
@@ -112,6 +48,47 @@ struct RowGroupPruner<'a> {
 }
 
 impl RowGroupPruner<'_> {
+    /// Whether every stage of a pipeline may match in the row group. Within a block, a trace never spans several row groups.
+    fn may_match_pipeline(&self, pipeline: &Pipeline) -> Result<bool, Error> {
+        for stage in &pipeline.stages {
+            if let Stage::Spansets(spansets) = stage
+                && !self.may_match_spansets(spansets)?
+            {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn may_match_spansets(&self, spansets: &SpansetExpr) -> Result<bool, Error> {
+        Ok(match spansets {
+            SpansetExpr::Filter(filter) => self.may_match_filter(filter)?,
+            SpansetExpr::Without(_) => true,
+            SpansetExpr::Pipeline(pipeline) => self.may_match_pipeline(pipeline)?,
+            SpansetExpr::Binary { op, left, right } => match op {
+                SpansetOp::Or => {
+                    self.may_match_spansets(left)? || self.may_match_spansets(right)?
+                }
+                // A negated relation such as `!>` can match even if no span matches its left side.
+                SpansetOp::Structural {
+                    mode: StructuralOpMode::Unrelated,
+                    ..
+                } => self.may_match_spansets(right)?,
+                SpansetOp::And
+                | SpansetOp::Structural {
+                    mode: StructuralOpMode::Related | StructuralOpMode::Union,
+                    ..
+                } => self.may_match_spansets(left)? && self.may_match_spansets(right)?,
+            },
+        })
+    }
+
+    /// Whether a span of the row group may match `filter`.
+    fn may_match_filter(&self, filter: &Filter) -> Result<bool, Error> {
+        let expr = filter.expr.as_ref();
+        expr.map_or(Ok(true), |expr| self.may_match(expr))
+    }
+
     fn may_match(&self, expr: &Expr) -> Result<bool, Error> {
         match expr {
             Expr::Static(value) => Ok(*value != Static::Bool(false)),

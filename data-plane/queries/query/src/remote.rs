@@ -23,24 +23,15 @@ use crate::work::QueryHandle;
 pub(crate) const MAX_MESSAGE: usize = 256 << 20;
 
 /// A client for a remote querier.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(crate) struct QuerierClient {
     client: QuerierServiceClient<Channel>,
     authorization: Option<AsciiMetadataValue>,
     timeout: Duration,
-    /// Number of this client's jobs that the querier is running.
-    in_flight: Arc<AtomicUsize>,
+    /// Each running job has a clone, so the reference count gives the number of this client's jobs on the querier.
+    in_flight: Arc<()>,
     /// Number of failed or slow jobs since the querier's last successful response.
-    missed: Arc<AtomicUsize>,
-}
-
-/// Decrements the count of running jobs on drop.
-struct InFlightGuard<'a>(&'a AtomicUsize);
-
-impl Drop for InFlightGuard<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
-    }
+    missed: AtomicUsize,
 }
 
 impl QuerierClient {
@@ -77,13 +68,13 @@ impl QuerierClient {
             authorization: None,
             timeout,
             in_flight: Arc::default(),
-            missed: Arc::default(),
+            missed: AtomicUsize::new(0),
         }
     }
 
     /// Returns the number of running jobs plus recent failures. The querier with the lowest score is preferred.
     pub(crate) fn load_score(&self) -> usize {
-        self.in_flight.load(Ordering::Relaxed) + self.missed.load(Ordering::Relaxed)
+        Arc::strong_count(&self.in_flight) - 1 + self.missed.load(Ordering::Relaxed)
     }
 
     /// Records that a job failed on this querier, or that its hedged duplicate on another querier finished first.
@@ -93,12 +84,11 @@ impl QuerierClient {
 
     pub(crate) async fn run(
         &self,
-        job: BlockJob,
+        job: &BlockJob,
         handle: &QueryHandle,
     ) -> Result<JobOutput, QueryError> {
-        self.in_flight.fetch_add(1, Ordering::Relaxed);
-        let _under_way = InFlightGuard(&self.in_flight);
-        let mut request = Request::new(wire::encode_job(&job));
+        let _in_flight = Arc::clone(&self.in_flight);
+        let mut request = Request::new(wire::encode_job(job));
         request.set_timeout(self.timeout);
         if let Some(header) = &self.authorization {
             request

@@ -16,8 +16,7 @@ use crate::dropped::pending_restore::sources_with_pending_restores;
 use crate::error::QueryError;
 use crate::plan::QueryPlan;
 use crate::recent::{LiveTraceState, RecentSegment, SegmentLocation, snapshot_recent};
-use crate::stripes::widen_by_one_hour;
-use crate::stripes::{IndexPartitionsByTenant, locate_trace};
+use crate::stripes::{IndexPartitionsByTenant, locate_trace, widen_by_one_hour};
 use crate::work::{QueryHandle, RunningQuery};
 
 /// A consistent list of the live segments and blocks that a query reads.
@@ -149,10 +148,9 @@ pub(crate) async fn sources_by_tenant(
         };
         match listed {
             Ok(listed) => {
-                listed
-                    .partial_reason
-                    .into_iter()
-                    .for_each(|reason| handle.mark_partial(reason));
+                if let Some(reason) = listed.partial_reason {
+                    handle.mark_partial(reason);
+                }
                 let unreadable = listed.blocks.unreadable.iter();
                 let near = unreadable.filter(|known| known.created_at >= window.start);
                 near.for_each(|known| running.record_unreadable_meta(tenant, known));
@@ -192,26 +190,19 @@ async fn visible_sources(
     trace_id: Option<TraceId>,
     running: &RunningQuery,
 ) -> Result<QuerySources, QueryError> {
-    let mut scope = None;
-    if !context.has_full_access(tenants) {
-        scope = Some(match trace_id {
-            Some(id) => VisibleScope::Trace(id),
-            None => {
-                Box::pin(VisibleScope::for_window(
-                    context,
-                    &merge_sources(each.clone()),
-                    window,
-                    running.handle(),
-                ))
-                .await?
-            }
-        });
-    }
+    let handle = running.handle();
+    let scope = match trace_id {
+        _ if context.has_full_access(tenants) => None,
+        Some(id) => Some(VisibleScope::Trace(id)),
+        None => {
+            let all = merge_sources(each.clone());
+            Some(Box::pin(VisibleScope::for_window(context, &all, window, handle)).await?)
+        }
+    };
     for (tenant, sources) in tenants.iter().zip(&mut each) {
         match context.access_filter().zip(scope.as_ref()) {
             Some((filter, scope)) => {
-                Box::pin(filter.filter_sources(context, tenant, sources, scope, running.handle()))
-                    .await?
+                Box::pin(filter.filter_sources(context, tenant, sources, scope, handle)).await?
             }
             None if !sources.recent.is_empty() => running.record_recent_spans_read(),
             None => {}

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
-use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
+use futures::{FutureExt as _, TryStreamExt as _};
 use takt_block::partition::{IndexPartition, IndexedBlock, PartitionId, SortedPostingRun};
 use takt_block::{BlockKey, BlockMeta, StripeKey, TraceFilter};
 use takt_model::{BlockFormat, BlockId, TenantId, TimeRange, TraceId};
@@ -12,7 +12,7 @@ use takt_store_reader::splits::TEMPO_MARGIN;
 use takt_store_reader::{Error, IndexPartitions, StoreReader, TenantBlocks};
 
 use crate::error::QueryError;
-use crate::work::{QueryHandle, buffered_in_order};
+use crate::work::{QueryHandle, buffered_in_order, join_in_order};
 
 /// Maximum number of concurrent small reads (a few kilobytes each) from the store.
 pub(crate) const SMALL_READS: usize = 256;
@@ -58,7 +58,7 @@ impl IndexPartitionsByTenant {
 }
 
 /// The result of listing stripes: those that were found, and the blocks whose listing failed.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct StripeListing {
     found: Vec<Arc<BlockMeta>>,
     failed: Vec<(BlockKey, Error)>,
@@ -92,20 +92,16 @@ pub async fn list_stripes(
     keep: &(dyn Fn(&BlockMeta) -> bool + Sync),
 ) -> StripeListing {
     let blocks = Vec::from_iter(blocks.iter().filter(|meta| keep(meta)));
-    let striped = blocks.iter().filter(|meta| meta.is_striped());
-    let heads = striped.map(|meta| store.read_stripes(meta).map(Ok).boxed());
-    let heads = buffered_in_order(heads.collect(), SMALL_READS).collect::<Vec<_>>();
-    let (mut heads, mut stripes) = (heads.await.into_iter().flatten(), StripeListing::default());
-    for meta in blocks {
-        match meta.is_striped().then(|| heads.next()).flatten() {
-            None => stripes.found.push(Arc::clone(meta)),
-            Some(Ok(all)) => stripes
-                .found
-                .extend(all.iter().filter(|it| keep(it)).cloned()),
-            Some(Err(error)) => stripes.failed.push((meta.key(), error)),
+    let lists = blocks.iter().map(|meta| store.read_stripes(meta).boxed());
+    let lists = join_in_order(lists.collect(), SMALL_READS).await;
+    let (mut found, mut failed) = (Vec::new(), Vec::new());
+    for (meta, list) in blocks.into_iter().zip(lists) {
+        match list {
+            Ok(all) => found.extend(all.iter().filter(|it| keep(it)).cloned()),
+            Err(error) => failed.push((meta.key(), error)),
         }
     }
-    stripes
+    StripeListing { found, failed }
 }
 
 /// Loads the missing trace filters of `stripes`, latest arrival first, up to about `max_bytes`. Returns the stripes that were
@@ -155,15 +151,15 @@ pub(crate) async fn locate_trace(
         let lookup = async move {
             let reader = store.partition_reader(tenant, partition);
             let hashes = [TraceFilter::hash(id)];
-            Ok(reader
+            reader
                 .find_stripes(partition.traces, &hashes, SortedPostingRun::TRACE_BITS)
-                .await?)
+                .await
         };
         lookup.boxed()
     });
-    let lookups = buffered_in_order(lookups.collect(), SMALL_READS).collect::<Vec<_>>();
+    let lookups = join_in_order(lookups.collect(), SMALL_READS).await;
     let (mut located, mut failed) = (HashMap::<BlockId, Vec<u32>>::new(), HashSet::new());
-    for (partition, found) in partitions.iter().zip(lookups.await) {
+    for (partition, found) in partitions.iter().zip(lookups) {
         match found {
             Ok(found) => {
                 for (_, stripe) in found {
@@ -194,11 +190,11 @@ pub(crate) async fn locate_trace(
                     .load_meta_with_filter(&meta)
                     .await
                     .map_or(true, may_hold);
-            Ok(is_kept.then_some(meta))
+            is_kept.then_some(meta)
         };
         check.boxed()
     });
-    let checks = buffered_in_order(checks.collect(), FILTER_READS).collect::<Vec<_>>();
-    stripes.found = checks.await.into_iter().flatten().flatten().collect();
+    let checks = join_in_order(checks.collect(), FILTER_READS).await;
+    stripes.found = checks.into_iter().flatten().collect();
     stripes
 }

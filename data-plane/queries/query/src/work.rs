@@ -12,17 +12,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use std::vec::IntoIter;
 
-use futures::future::{BoxFuture, FutureExt as _};
+use futures::future::BoxFuture;
 use futures::stream::{self, Buffered, Iter, StreamExt as _};
 use parking_lot::Mutex;
-use takt_block::BlockKey;
 use takt_engine::metrics::LargestKeptValues;
 use takt_kit::clock::thread_cpu_time;
-use takt_model::TenantId;
 use takt_recent::ReadUsage;
-use takt_store_reader::UnreadableBlock;
-use takt_trace::Segment;
-use takt_trace::SpanColumns;
+use takt_trace::{Segment, SpanColumns};
 use tokio::runtime::Handle;
 use tokio::sync::{RwLock, oneshot};
 use tokio::task::JoinError;
@@ -133,6 +129,12 @@ pub fn buffered_in_order<T>(
     stream::iter(jobs).buffered(concurrency.max(1))
 }
 
+/// Runs up to `concurrency` reads concurrently, and returns the results of all of them in order.
+pub(crate) async fn join_in_order<T>(reads: Vec<BoxFuture<'_, T>>, concurrency: usize) -> Vec<T> {
+    let results = stream::iter(reads).buffered(concurrency.max(1));
+    results.collect().await
+}
+
 /// The future of one job. Boxed, so that a list of jobs has no closure in its type.
 pub type JobFuture<'a, T> = BoxFuture<'a, Result<T, QueryError>>;
 
@@ -229,29 +231,9 @@ impl QueryHandle {
         }
     }
 
-    /// Marks the result as partial, for the given reason.
-    pub fn mark_partial(&self, reason: String) {
-        self.query.partial_reasons.lock().add(reason);
-    }
-
     /// Keeps a memory reservation until the query ends.
     pub fn retain_lease(&self, lease: MemoryLease) {
         self.query.leases.lock().push(lease);
-    }
-
-    /// Returns the value of a successful block read. If the block is unreadable, marks the query as partial and returns `None`.
-    ///
-    /// # Errors
-    /// When `result` is an error that does not concern the block, such as a cancellation.
-    pub(crate) fn tolerate_block_error<T>(
-        &self,
-        block: BlockKey,
-        result: Result<T, QueryError>,
-    ) -> Result<Option<T>, QueryError> {
-        self.query
-            .partial_reasons
-            .lock()
-            .tolerate_block_error(block, result)
     }
 
     /// Returns each attribute's cutoff: the largest value that the `compare()` result can still keep. Cutoffs stay set, and only fall.
@@ -261,25 +243,6 @@ impl QueryHandle {
 
     pub(crate) fn set_largest_kept_values(&self, cutoffs: LargestKeptValues) {
         *self.query.cutoffs.lock() = Arc::new(cutoffs);
-    }
-
-    /// Records that a block cannot be read, which marks the result as partial.
-    pub(crate) fn record_skipped_block(&self, block: BlockKey, error: takt_store_reader::Error) {
-        let _nothing = self.tolerate_block_error::<()>(block, Err(error.into()));
-    }
-
-    /// Wraps `work` on one block as a job that yields `T::default()`, and marks the query as partial, if the block is unreadable.
-    pub(crate) fn job_tolerating_block_errors<'a, T: Default>(
-        &'a self,
-        block: BlockKey,
-        work: impl Future<Output = Result<T, QueryError>> + Send + 'a,
-    ) -> JobFuture<'a, T> {
-        async move {
-            Ok(self
-                .tolerate_block_error(block, work.await)?
-                .unwrap_or_default())
-        }
-        .boxed()
     }
 }
 
@@ -303,28 +266,6 @@ impl RunningQuery {
             query: Arc::new(query),
             is_unattributed: false,
         })
-    }
-
-    /// Records that the query has recent spans, so that it does not fail even if every block is unreadable.
-    pub(crate) fn record_recent_spans_read(&self) {
-        self.0
-            .query
-            .partial_reasons
-            .lock()
-            .record_recent_spans_read();
-    }
-
-    pub(crate) fn record_unreadable_meta(&self, tenant: &TenantId, known: &UnreadableBlock) {
-        let mut missing = self.0.query.partial_reasons.lock();
-        missing.record_unreadable_meta((tenant.clone(), known.block), &known.reason);
-    }
-
-    /// Returns the reasons why the result is partial.
-    ///
-    /// # Errors
-    /// When none of the stored data could be read.
-    pub fn partial_reasons(&self) -> Result<Vec<String>, QueryError> {
-        self.0.query.partial_reasons.lock().to_messages()
     }
 
     pub fn handle(&self) -> &QueryHandle {
@@ -364,11 +305,13 @@ impl Deadline {
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt as _;
     use takt_kit::FairBudget;
+    use takt_model::TenantId;
 
     use super::*;
 
-    fn running() -> RunningQuery {
+    pub(super) fn running() -> RunningQuery {
         let memory = QueryMemory::new(
             &FairBudget::new(1, 0),
             TenantId::for_single_tenant_mode(),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
-use futures::{FutureExt as _, StreamExt as _};
+use futures::FutureExt as _;
 use takt_block::partition::{IndexPartition, PartitionId, SortedPostingRun};
 use takt_block::{BlockKey, BlockMeta, StripeKey};
 use takt_model::TenantId;
@@ -11,7 +11,7 @@ use takt_model::TenantId;
 use crate::context::RequestContext;
 use crate::plan::QueryPlan;
 use crate::stripes::{IndexPartitionsByTenant, SMALL_READS};
-use crate::work::buffered_in_order;
+use crate::work::join_in_order;
 
 /// The stripes that can match according to the value index. In a block that the index does not cover, any stripe can match.
 #[derive(Debug, Default)]
@@ -32,18 +32,15 @@ impl CandidateStripes {
         blocks: &[Arc<BlockMeta>],
         partitions: &IndexPartitionsByTenant,
     ) -> Self {
+        let clauses = plan.required_value_hashes();
+        if clauses.is_empty() {
+            return Self::default();
+        }
         let mut wanted = BTreeMap::<PartitionId, (&TenantId, &Arc<IndexPartition>)>::new();
         for meta in blocks {
             if let Some((partition, _)) = partitions.find_block(meta) {
                 wanted.insert(partition.id, (&meta.tenant, partition));
             }
-        }
-        let clauses = match wanted.is_empty() {
-            true => Vec::new(),
-            false => plan.required_value_hashes(),
-        };
-        if clauses.is_empty() {
-            return Self::default();
         }
         let mut lookups = Vec::new();
         for (tenant, partition) in wanted.values().copied() {
@@ -53,17 +50,15 @@ impl CandidateStripes {
                     let found = reader
                         .find_stripes(partition.values, hashes, SortedPostingRun::VALUE_BITS)
                         .await;
-                    Ok((tenant, partition.id, clause, found))
+                    (tenant, partition.id, clause, found)
                 };
                 lookups.push(lookup.boxed());
             }
         }
         let max_hashes = clauses.iter().map(Vec::len).max().unwrap_or(1);
-        let lookups = buffered_in_order(lookups, SMALL_READS / max_hashes.max(1))
-            .collect::<Vec<_>>()
-            .await;
+        let lookups = join_in_order(lookups, SMALL_READS / max_hashes.max(1)).await;
         let (mut found, mut failed) = (vec![HashSet::new(); clauses.len()], HashSet::new());
-        for (tenant, partition, clause, stripes) in lookups.into_iter().flatten() {
+        for (tenant, partition, clause, stripes) in lookups {
             match stripes {
                 Ok(stripes) => {
                     found[clause].extend(stripes.into_iter().map(|(_, it)| (tenant.clone(), it)))
@@ -110,7 +105,7 @@ impl CandidateStripes {
     }
 
     /// Whether the index lookups covered a block or stripe.
-    pub(super) fn is_covered_by_index(&self, meta: &BlockMeta) -> bool {
+    fn is_covered_by_index(&self, meta: &BlockMeta) -> bool {
         !self.covered.is_empty() && self.covered.contains(&meta.key())
     }
 }

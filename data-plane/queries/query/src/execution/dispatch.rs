@@ -220,7 +220,7 @@ impl JobDispatcher {
         let timeout = context.settings().querier_timeout;
         let querier = QuerierClient::from_channel(peer.channel.clone(), timeout);
         let there = Box::pin(async {
-            let run = async { Ok(querier.run(job.clone(), handle).await) };
+            let run = async { Ok(querier.run(job, handle).await) };
             match peer.call(run).await {
                 Ok(Ok(output)) => Ok(Some(output)),
                 _ => Err(()),
@@ -241,13 +241,13 @@ impl JobDispatcher {
         at: usize,
         handle: &QueryHandle,
     ) -> Result<JobOutput, QueryError> {
-        let first = Box::pin(self.queriers[at].run(job.clone(), handle));
+        let first = Box::pin(self.queriers[at].run(job, handle));
         if self.queriers.len() == 1 {
             return first.await;
         }
         let second = Box::pin(async {
             let other = self.least_loaded_querier(Some(at)).unwrap_or(at);
-            let output = self.queriers[other].run(job.clone(), handle).await;
+            let output = self.queriers[other].run(job, handle).await;
             output.inspect(|_| self.queriers[at].record_failed_or_slow_job())
         });
         self.hedger.run(first, second).await

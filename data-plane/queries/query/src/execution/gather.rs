@@ -8,12 +8,13 @@ use futures::future::try_join_all;
 use futures::{FutureExt as _, TryFutureExt as _, TryStreamExt as _};
 use takt_block::{BlockMeta, RowSelector};
 use takt_model::TimeRange;
-use takt_trace::{Column, Projection, SpanColumns, TraceSummary, reorder};
+use takt_trace::{Column, Projection, SpanColumns, reorder};
 
 use super::job::{self, JobOutput, PartialResult, QueryCost, trace_ordinals};
 use super::schedule::ScheduleInput;
 use super::source_table::{SpanSource, SpanSourceId};
 use super::split_traces::SplitTraceSources;
+use super::{CompletedJob, CompletedJobKind};
 use crate::context::RequestContext;
 use crate::error::QueryError;
 use crate::plan::{CompiledMetrics, QueryPlan};
@@ -31,18 +32,12 @@ const MAX_SINGLE_READS: usize = 4;
 /// Number of sources read concurrently. Each may hold a row group in memory.
 const CONCURRENT_SOURCES: usize = 4;
 
-/// The output of a job on split traces, with the summaries of the traces that a search matched.
-pub(super) struct SplitTraceOutput {
-    pub(super) output: JobOutput,
-    pub(super) summaries: Vec<TraceSummary>,
-}
-
 /// Assembles a batch of split traces, and evaluates the query on them.
 pub(super) async fn query_split_traces(
     input: &ScheduleInput,
     places: &[SpanSource],
     traces: &[SplitTraceSources],
-) -> Result<SplitTraceOutput, QueryError> {
+) -> Result<CompletedJob, QueryError> {
     let (context, plan, handle) = (&input.context, Arc::clone(&input.plan), &input.handle);
     let mut columns = plan
         .columns()
@@ -62,12 +57,8 @@ pub(super) async fn query_split_traces(
             // A rollup has counted each of its block's parts as a whole trace. Subtract those counts.
             let mut correction = PartialResult::empty(&plan);
             for (part, _) in parts.fragments.iter().zip(is_counted).filter(|it| it.1) {
-                correction.merge(negate_counts(job::evaluate_columns(
-                    &plan,
-                    part,
-                    &[],
-                    handle,
-                )?));
+                let counted = job::evaluate_columns(&plan, part, &[], handle)?;
+                correction.merge(negate_counts(counted));
             }
             let mut whole = reorder::join(&parts.fragments);
             if let QueryPlan::Metrics(CompiledMetrics {
@@ -88,24 +79,19 @@ pub(super) async fn query_split_traces(
                 traces: whole.traces.len() as u64,
             };
             drop(parts.fragments);
-            let mut partial_result = job::evaluate_columns(&plan, &whole, &[], handle)?;
-            partial_result.merge(correction);
-            let summaries = match &partial_result {
+            let mut result = job::evaluate_columns(&plan, &whole, &[], handle)?;
+            result.merge(correction);
+            let summaries = match &result {
                 PartialResult::Search(hits) => {
-                    let partial_result = hits.iter().filter_map(|hit| whole.traces.find(hit.trace));
-                    partial_result
-                        .map(|trace| whole.trace_summary(trace))
-                        .collect()
+                    let traces = hits.iter().filter_map(|hit| whole.traces.find(hit.trace));
+                    traces.map(|trace| whole.trace_summary(trace)).collect()
                 }
                 PartialResult::Metrics(_) | PartialResult::List(_) => Vec::new(),
             };
             drop(parts.lease);
-            Ok(SplitTraceOutput {
-                output: JobOutput {
-                    result: partial_result,
-                    cost,
-                },
-                summaries,
+            Ok(CompletedJob {
+                output: JobOutput { result, cost },
+                kind: CompletedJobKind::Gathered(summaries),
             })
         })
         .await
@@ -192,18 +178,16 @@ async fn read_from_source(
             remote.fetch_spans(context, traces, handle).await?
         }
         recent::SegmentLocation::Local(segment) => {
-            let selected = context
-                .workers()
-                .run_on_segment(segment, handle, move |columns, _| {
-                    Ok(reorder::select_traces(
-                        columns,
-                        &trace_ordinals(columns, &traces),
-                    ))
-                });
+            let select = move |all: &SpanColumns, _: &QueryHandle| Ok(select_traces(all, &traces));
+            let selected = context.workers().run_on_segment(segment, handle, select);
             selected.await?
         }
     };
     Ok(vec![spans])
+}
+
+fn select_traces(columns: &SpanColumns, traces: &[TraceFingerprint]) -> SpanColumns {
+    reorder::select_traces(columns, &trace_ordinals(columns, traces))
 }
 
 /// Reads the spans of `traces` from a block.
@@ -214,7 +198,8 @@ pub(crate) async fn read_from_block(
     projection: &Projection,
     handle: &QueryHandle,
 ) -> Result<Vec<SpanColumns>, QueryError> {
-    let opened = context.store().open_cached(meta).await?;
+    let store = context.store();
+    let opened = store.open_cached(meta).await?;
     let mut by_group = BTreeMap::<usize, Vec<Range<u32>>>::new();
     for (_, located) in opened.find_by_fingerprints(traces) {
         by_group
@@ -225,9 +210,7 @@ pub(crate) async fn read_from_block(
     let mut fragments = Vec::new();
     let read = |group, rows| {
         let worker = |decode| context.workers().spawn(handle, decode);
-        context
-            .store()
-            .read_columns(&opened, group, projection, rows, worker)
+        store.read_columns(&opened, group, projection, rows, worker)
     };
     for (group, each) in by_group {
         if each.len() <= MAX_SINGLE_READS {
@@ -237,22 +220,14 @@ pub(crate) async fn read_from_block(
                 .collect();
             let each = try_join_all(each).await?;
             fragments.extend(each.into_iter().map(Arc::unwrap_or_clone));
+        } else if let Some(all) = store.cached_columns(&opened, group, projection).await {
+            fragments.push(select_traces(&all, traces));
+        } else if opened.as_native().is_none() {
+            let all = read(group, RowSelector::All).await?;
+            fragments.push(select_traces(&all, traces));
         } else {
-            let select =
-                |all: Arc<SpanColumns>| reorder::select_traces(&all, &trace_ordinals(&all, traces));
-            fragments.push(
-                match context
-                    .store()
-                    .cached_columns(&opened, group, projection)
-                    .await
-                {
-                    Some(all) => select(all),
-                    None if opened.as_native().is_none() => {
-                        select(read(group, RowSelector::All).await?)
-                    }
-                    None => Arc::unwrap_or_clone(read(group, RowSelector::Ranges(each)).await?),
-                },
-            );
+            let selected = read(group, RowSelector::Ranges(each)).await?;
+            fragments.push(Arc::unwrap_or_clone(selected));
         }
     }
     Ok(fragments)

@@ -16,7 +16,6 @@ use takt_trace::{Projection, SpanColumns};
 use super::prefetch::EncodedRollup;
 use crate::context::RequestContext;
 use crate::error::QueryError;
-
 use crate::plan::{CompiledMetrics, QueryPlan};
 use crate::prune;
 use crate::stripes::TraceFingerprint;
@@ -111,13 +110,6 @@ impl PartialResult {
         }
     }
 
-    /// Consolidates merged metrics. Call it after `merge`, before reading the result.
-    pub(crate) fn normalize(&mut self) {
-        if let Self::Metrics(partials) = self {
-            partials.iter_mut().for_each(PartialMetrics::normalize);
-        }
-    }
-
     /// Merges the result of another job into this one.
     pub(crate) fn merge(&mut self, other: Self) {
         match (self, other) {
@@ -145,14 +137,14 @@ impl PartialResult {
 /// Evaluates a query on in-memory spans, except for the split traces in `skip`. A search that tests spans independently also
 /// returns the skipped traces that match, as hits without spansets, so that the caller can evaluate them as whole traces.
 pub(crate) fn evaluate_columns(
-    question: &QueryPlan,
+    plan: &QueryPlan,
     columns: &SpanColumns,
     skip: &[TraceFingerprint],
     handle: &QueryHandle,
 ) -> Result<PartialResult, QueryError> {
     let skip = skip_bitmap(columns, skip);
-    let mut found = with_eval_context(question.eval_window(), skip.as_ref(), handle, |scope| {
-        Ok(match question {
+    let mut found = with_eval_context(plan.eval_window(), skip.as_ref(), handle, |scope| {
+        Ok(match plan {
             QueryPlan::Search(search) => PartialResult::Search(engine::search(
                 columns,
                 &search.plan,
@@ -163,30 +155,16 @@ pub(crate) fn evaluate_columns(
                 services: Some(counter),
                 ..
             }) => PartialResult::Metrics(vec![counter.count_spans(columns, scope)?]),
-            QueryPlan::Metrics(metrics) => PartialResult::Metrics(
-                metrics
-                    .plans
-                    .iter()
-                    .map(|plan| {
-                        compute_partial_with_cutoffs(
-                            columns,
-                            plan,
-                            scope,
-                            &handle.largest_kept_values(),
-                        )
-                    })
-                    .collect::<Result<_, _>>()?,
-            ),
+            QueryPlan::Metrics(metrics) => {
+                let cutoffs = handle.largest_kept_values();
+                let each = |plan| compute_partial_with_cutoffs(columns, plan, scope, &cutoffs);
+                PartialResult::Metrics(metrics.plans.iter().map(each).collect::<Result<_, _>>()?)
+            }
             QueryPlan::List(list) => PartialResult::List(list.scan_columns(columns, scope)?),
         })
     })?;
     if let PartialResult::Search(hits) = &mut found {
-        hits.extend(match_split_traces(
-            question,
-            columns,
-            skip.as_ref(),
-            handle,
-        )?);
+        hits.extend(match_split_traces(plan, columns, skip.as_ref(), handle)?);
     }
     Ok(found)
 }
@@ -239,11 +217,9 @@ pub(crate) fn with_eval_context<T>(
             }
         },
     });
-    result.map_err(|stopped| match (stopped, refused.take()) {
-        (engine::EvalAborted::OverBudget, Some(failure)) => failure,
-        (engine::EvalAborted::OverBudget | engine::EvalAborted::Cancelled, _) => {
-            QueryError::Cancelled
-        }
+    result.map_err(|stopped| match stopped {
+        engine::EvalAborted::OverBudget => refused.take().unwrap_or(QueryError::Cancelled),
+        engine::EvalAborted::Cancelled => QueryError::Cancelled,
     })
 }
 
@@ -294,7 +270,9 @@ impl BlockJob {
             output.result.merge(of_group.result);
             output.cost += of_group.cost;
         }
-        output.result.normalize();
+        if let PartialResult::Metrics(partials) = &mut output.result {
+            partials.iter_mut().for_each(PartialMetrics::normalize);
+        }
         Ok(output)
     }
 
@@ -392,26 +370,19 @@ impl BlockJob {
             traces: opened.row_group_trace_range(group).len() as u64,
         };
         let is_native = opened.as_native().is_some();
-        let (shows, mut lease) = (
-            self.plan.columns_for_source(is_native),
-            handle.new_memory_lease(),
-        );
+        let shows = self.plan.columns_for_source(is_native);
+        let (store, mut lease) = (context.store(), handle.new_memory_lease());
         let (mut rows, mut parts) = (RowSelector::All, Vec::new());
         // Search the predicate columns first, unless that cannot save a read: the result columns are the same, or are cached.
         if let QueryPlan::Search(search) = &*self.plan
             && let decides = search.plan.predicate_columns()
             && decides != shows
-            && context
-                .store()
-                .cached_columns(opened, group, &shows)
-                .await
-                .is_none()
+            && store.cached_columns(opened, group, &shows).await.is_none()
         {
-            let all = (group, RowSelector::All);
-            let columns = load_columns(
-                context, opened, all, &decides, handle, &mut lease, &mut cost,
-            )
-            .await?;
+            let all = RowSelector::All;
+            let columns =
+                load_columns(context, opened, group, all, &decides, handle, &mut lease).await?;
+            cost.bytes += columns.memory() as u64;
             let job = Arc::clone(self);
             let decide = move |handle: &QueryHandle| job.select_traces(&columns, handle);
             let (best, named) = context.workers().run(handle, decide).await?;
@@ -426,16 +397,9 @@ impl BlockJob {
             }
         }
         let is_all = rows == RowSelector::All;
-        let columns = load_columns(
-            context,
-            opened,
-            (group, rows),
-            &shows,
-            handle,
-            &mut lease,
-            &mut cost,
-        )
-        .await?;
+        let columns =
+            load_columns(context, opened, group, rows, &shows, handle, &mut lease).await?;
+        cost.bytes += columns.memory() as u64;
         let job = Arc::clone(self);
         let show = move |handle: &QueryHandle| {
             let skip = if is_all { &job.skip[..] } else { &[] };
@@ -493,22 +457,18 @@ fn sparse_row_selector(
 pub(crate) async fn load_columns(
     context: &RequestContext,
     opened: &Arc<BlockReader>,
-    (group, rows): (usize, RowSelector),
+    group: usize,
+    rows: RowSelector,
     projection: &Projection,
     handle: &QueryHandle,
     lease: &mut MemoryLease,
-    cost: &mut QueryCost,
 ) -> Result<Arc<SpanColumns>, QueryError> {
+    let store = context.store();
     // Cached columns need no decoding, so the larger estimate below must not make their query fail.
     if rows == RowSelector::All
-        && let Some(columns) = context
-            .store()
-            .cached_columns(opened, group, projection)
-            .await
+        && let Some(columns) = store.cached_columns(opened, group, projection).await
     {
-        let bytes = columns.memory();
-        lease.resize(bytes)?;
-        cost.bytes += bytes as u64;
+        lease.resize(columns.memory())?;
         return Ok(columns);
     }
     let fetched: u64 = opened
@@ -519,12 +479,9 @@ pub(crate) async fn load_columns(
     let room = usize::try_from(fetched).unwrap_or(usize::MAX);
     lease.resize(room.saturating_mul(EXPANSION))?;
     let worker = |decode| context.workers().spawn(handle, decode);
-    let columns = context
-        .store()
+    let columns = store
         .read_columns(opened, group, projection, rows, worker)
         .await?;
-    let bytes = columns.memory();
-    lease.resize(bytes)?;
-    cost.bytes += bytes as u64;
+    lease.resize(columns.memory())?;
     Ok(columns)
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use futures::{FutureExt as _, StreamExt as _};
+use futures::FutureExt as _;
 use takt_block::partition::{PartitionId, StripeId};
 use takt_block::{BlockKey, BlockMeta, SplitHints, TraceFilter};
 use takt_model::{TenantId, TimeRange, UnixNano};
@@ -19,7 +19,7 @@ use crate::error::QueryError;
 use crate::recent::{RecentSegment, SegmentLocation};
 use crate::sources::QuerySources;
 use crate::stripes::{IndexPartitionsByTenant, TraceFingerprint, list_stripes, widen_by_one_hour};
-use crate::work::{QueryHandle, buffered_in_order};
+use crate::work::{QueryHandle, join_in_order};
 
 /// Memory needed per unindexed trace to find split traces: the trace's filter entry, and its entry in a sorted list.
 const BYTES_PER_NEW_TRACE: u64 = FILTER_BYTES_PER_TRACE + 8;
@@ -107,9 +107,9 @@ impl SplitTraceLocator {
             })
     }
 
-    /// Marks the result as partial if a partition could not be read.
-    pub(crate) fn report_unreadable_partitions(&mut self) {
-        for partition in self.unreadable.drain(..) {
+    /// Marks the result as partial if a partition could not be read. Names only the first, because the reasons must fit into a header.
+    pub(crate) fn report_unreadable_partitions(&self) {
+        if let Some(partition) = self.unreadable.first() {
             let reason = format!(
                 "some traces may be incomplete or have spans twice: index partition `{partition}` cannot be read"
             );
@@ -277,13 +277,10 @@ impl SplitTraceLocator {
         let stripes = list_stripes(store, &unlisted, &|_| true)
             .await
             .skip_failed_blocks(handle);
-        let reads = stripes
-            .iter()
-            .map(|it| store.read_new_traces(it).map(Ok).boxed());
-        let reads = buffered_in_order(reads.collect(), self.context.settings().concurrent_blocks);
-        let reads: Vec<_> = reads.collect().await;
+        let reads = stripes.iter().map(|it| store.read_new_traces(it).boxed());
+        let reads = join_in_order(reads.collect(), self.context.settings().concurrent_blocks).await;
         for (stripe, read) in stripes.iter().zip(reads) {
-            match read? {
+            match read {
                 Ok(traces) => {
                     ids.push(self.sources.add(stripe));
                     new.push(traces);
@@ -299,22 +296,12 @@ impl SplitTraceLocator {
         &mut self,
         traces: Vec<(TraceFingerprint, Vec<SpanSourceId>, Vec<StripeId>)>,
     ) -> Vec<SplitTraceSources> {
-        let Some((tenant, _)) = &self.index else {
-            return traces
-                .into_iter()
-                .map(|(trace, sources, _)| (trace, sources))
-                .collect();
-        };
         let blocks = BTreeSet::from_iter(traces.iter().flat_map(|it| &it.2).map(|it| it.block));
-        let blocks = blocks
-            .into_iter()
-            .filter_map(|it| self.blocks.get(&(tenant.clone(), it)));
-        let stripes = list_stripes(
-            self.context.store(),
-            &Vec::from_iter(blocks.cloned()),
-            &|_| true,
-        )
-        .await;
+        let blocks = Vec::from_iter(blocks.into_iter().filter_map(|block| {
+            let (tenant, _) = self.index.as_ref()?;
+            self.blocks.get(&(tenant.clone(), block)).cloned()
+        }));
+        let stripes = list_stripes(self.context.store(), &blocks, &|_| true).await;
         let stripes = stripes.skip_failed_blocks(&self.handle).into_iter();
         let ids: HashMap<StripeId, SpanSourceId> = stripes
             .map(|it| (it.stripe_id(), self.sources.add(&it)))
@@ -328,7 +315,7 @@ impl SplitTraceLocator {
 
     /// Whether all sources are chunks of the same open (not yet flushed) live segment, which never contains duplicate spans.
     fn is_one_open_segment(&self, sources: &[SpanSourceId]) -> bool {
-        let lane = |id: &SpanSourceId| match &self.sources.sources()[*id as usize] {
+        let lane = |id: &SpanSourceId| match &self.sources.all[*id as usize] {
             SpanSource::Live(segment) if segment.block().is_none() => Some(segment.lane),
             SpanSource::Live(_) | SpanSource::Block(_) => None,
         };

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use futures::{FutureExt as _, TryStreamExt as _};
+use futures::{FutureExt as _, TryFutureExt as _, TryStreamExt as _};
 use takt_block::BlockMeta;
 
 use super::candidates::CandidateStripes;
@@ -92,10 +92,10 @@ impl QueryExecution {
                 skip: Arc::default(),
                 rollup: None,
             };
-            let (context, handle) = (self.input.context.clone(), self.input.handle.clone());
+            let input = Arc::clone(&self.input);
             let read = async move {
-                let output = run_block_job(&context, job, &handle).await?;
-                Ok((output, group.span_count(&context).await))
+                let output = run_block_job(Arc::clone(&input), job).await?;
+                Ok((output, group.span_count(&input.context).await))
             };
             reads.push(read.boxed());
         }
@@ -108,15 +108,9 @@ impl QueryExecution {
         visit: impl FnMut(PartialResult) -> Result<(), QueryError>,
     ) -> Result<(), QueryError> {
         let mut reads = Vec::new();
-        for recent in self.input.sources.recent.clone() {
-            let (context, handle) = (self.input.context.clone(), self.input.handle.clone());
-            let plan = Arc::clone(&self.input.plan);
-            let read = async move {
-                let output =
-                    query_recent_segment(&context, &recent, plan, Arc::default(), &handle).await?;
-                Ok((output, 0))
-            };
-            reads.push(read.boxed());
+        for at in 0..self.input.sources.recent.len() {
+            let read = query_recent_segment(Arc::clone(&self.input), at, Arc::default());
+            reads.push(read.map_ok(|output| (output, 0)).boxed());
         }
         self.run_reads(reads, visit).await.map(drop)
     }

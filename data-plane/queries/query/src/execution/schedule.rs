@@ -3,7 +3,7 @@
 //! A block is *expanded* when the query reaches it: the schedule then reads its list of stripes, its split traces and its rollup. The
 //! cost of a search that ends early therefore does not depend on the number of older blocks.
 
-use std::collections::{HashSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use takt_block::BlockMeta;
@@ -14,13 +14,13 @@ use takt_store_reader::splits::SplitScope;
 use super::candidates::CandidateStripes;
 use super::locate::SplitTraceLocator;
 use super::prefetch::{self, EncodedRollup};
-use super::source_table::{SpanSource, SpanSourceId, SpanSourceTable};
+use super::source_table::{SpanSourceId, SpanSourceTable};
 use super::split_traces::{SplitTraceSources, SplitTraceTracker};
 use crate::context::RequestContext;
 use crate::error::QueryError;
 use crate::plan::QueryPlan;
 use crate::sources::QuerySources;
-use crate::stripes::{IndexPartitionsByTenant, TraceFingerprint, list_stripes};
+use crate::stripes::{IndexPartitionsByTenant, list_stripes};
 use crate::work::QueryHandle;
 
 /// Maximum number of blocks that are expanded together.
@@ -62,14 +62,12 @@ pub(super) struct ScanSchedule {
     partitions: IndexPartitionsByTenant,
     candidates: CandidateStripes,
     locator: SplitTraceLocator,
-    splits: SplitTraceTracker,
+    pub(super) splits: SplitTraceTracker,
     /// The blocks whose stripes are not listed yet, newest first.
     unexpanded: VecDeque<Arc<BlockMeta>>,
     batch: usize,
     /// The tasks that are ready to start, newest last.
     ready: Vec<ScanTask>,
-    /// The split traces that `take_new_split_traces` has not returned yet.
-    new_splits: Vec<SplitTraceSources>,
 }
 
 impl ScanSchedule {
@@ -126,7 +124,6 @@ impl ScanSchedule {
             unexpanded: VecDeque::new(),
             batch: if input.can_stop_early { 2 } else { MAX_BATCH },
             ready: Vec::new(),
-            new_splits: Vec::new(),
             input: Arc::clone(&input),
         };
         this.add_split_traces(unlisted?);
@@ -308,27 +305,9 @@ impl ScanSchedule {
         }
     }
 
-    /// Returns the next task and the traces to skip. `None` if none is left, or blocks [must be expanded](Self::needs_more_tasks) first.
-    pub(super) fn next_task(&mut self) -> Option<(ScanTask, Vec<TraceFingerprint>)> {
-        if self.needs_more_tasks() {
-            return None;
-        }
-        let task = self.ready.pop()?;
-        let skip = match task.work {
-            ScanAction::Scan(id) | ScanAction::FindSplits(id) => self.take_traces_to_skip(id),
-            ScanAction::Rollup(_) => Vec::new(),
-        };
-        Some((task, skip))
-    }
-
-    /// Returns the traces that the scan of a source must leave out, in ascending order.
-    pub(super) fn take_traces_to_skip(&mut self, source: SpanSourceId) -> Vec<TraceFingerprint> {
-        self.splits.take(source, &mut self.new_splits)
-    }
-
-    /// Returns the split traces that scans have started to skip since the last call. The query must evaluate each as a whole.
-    pub(super) fn take_new_split_traces(&mut self) -> Vec<SplitTraceSources> {
-        std::mem::take(&mut self.new_splits)
+    /// Returns the newest task that is ready. Call it only if no blocks [must be expanded](Self::needs_more_tasks) first.
+    pub(super) fn next_task(&mut self) -> Option<ScanTask> {
+        self.ready.pop()
     }
 
     /// Whether any match in `source` would be found by a scan. False if the source may match but lies outside the time range.
@@ -339,20 +318,12 @@ impl ScanSchedule {
         })
     }
 
-    /// Returns all live segments, and the stripes whose IDs are in `found_in`.
-    pub(super) fn sources_for_hits(&self, found_in: &HashSet<SpanSourceId>) -> Vec<SpanSource> {
-        let sources = (0..).zip(self.sources().sources());
-        let sources = sources
-            .filter(|(id, source)| matches!(source, SpanSource::Live(_)) || found_in.contains(id));
-        sources.map(|(_, source)| source.clone()).collect()
-    }
-
     /// Returns the approximate memory used, in bytes.
     pub(super) fn memory(&self) -> usize {
         let rollups = self.ready.iter().map(|task| match &task.work {
             ScanAction::Rollup(rollup) => rollup.size(),
             ScanAction::Scan(_) | ScanAction::FindSplits(_) => 0,
         });
-        48 * self.sources().sources().len() + self.splits.memory() + rollups.sum::<usize>()
+        48 * self.sources().all.len() + self.splits.memory() + rollups.sum::<usize>()
     }
 }

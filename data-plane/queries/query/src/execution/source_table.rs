@@ -18,50 +18,35 @@ pub(crate) enum SpanSource {
     Block(Arc<BlockMeta>),
 }
 
-/// The numbered sources of a query. Cheap to clone; a clone does not see sources that are added later.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct SpanSourceTable(Arc<SpanSourceTableInner>);
-
-#[derive(Debug, Clone, Default)]
-struct SpanSourceTableInner {
-    sources: Vec<SpanSource>,
+/// The numbered sources of a query.
+#[derive(Debug)]
+pub(crate) struct SpanSourceTable {
+    /// The sources, by ID. A job that keeps a clone does not see the sources that are added later.
+    pub(super) all: Arc<Vec<SpanSource>>,
     stripes: HashMap<StripeKey, SpanSourceId>,
 }
 
 impl SpanSourceTable {
     /// Creates a table in which the live segments have the first IDs.
     pub(crate) fn new(live: &[RecentSegment]) -> Self {
-        Self(Arc::new(SpanSourceTableInner {
-            sources: live.iter().cloned().map(SpanSource::Live).collect(),
+        Self {
+            all: Arc::new(live.iter().cloned().map(SpanSource::Live).collect()),
             stripes: HashMap::new(),
-        }))
+        }
     }
 
     /// Returns the ID of a stripe, and adds the stripe if it is new.
     pub(crate) fn add(&mut self, stripe: &Arc<BlockMeta>) -> SpanSourceId {
-        let key = stripe.stripe_key();
-        if let Some(source_id) = self.find(&key) {
-            return source_id;
-        }
-        let numbered = Arc::make_mut(&mut self.0);
-        let source_id =
-            SpanSourceId::try_from(numbered.sources.len()).expect("a query has few places");
-        numbered.sources.push(SpanSource::Block(Arc::clone(stripe)));
-        numbered.stripes.insert(key, source_id);
-        source_id
-    }
-
-    fn find(&self, stripe: &StripeKey) -> Option<SpanSourceId> {
-        self.0.stripes.get(stripe).copied()
-    }
-
-    pub(crate) fn sources(&self) -> &[SpanSource] {
-        &self.0.sources
+        *self.stripes.entry(stripe.stripe_key()).or_insert_with(|| {
+            let id = SpanSourceId::try_from(self.all.len()).expect("a query has few sources");
+            Arc::make_mut(&mut self.all).push(SpanSource::Block(Arc::clone(stripe)));
+            id
+        })
     }
 
     /// Returns the metadata of a source's stripe, or `None` for a live segment.
     pub(crate) fn stripe(&self, source_id: SpanSourceId) -> Option<&Arc<BlockMeta>> {
-        match &self.0.sources[source_id as usize] {
+        match &self.all[source_id as usize] {
             SpanSource::Live(_) => None,
             SpanSource::Block(meta) => Some(meta),
         }

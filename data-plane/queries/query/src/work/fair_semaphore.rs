@@ -20,9 +20,8 @@ pub(super) struct FairSemaphore(Arc<Mutex<SemaphoreState>>);
 #[derive(Debug)]
 struct SemaphoreState {
     permits: usize,
-    free: usize,
-    /// Number of permits granted beyond the limit.
-    lent: usize,
+    /// Number of permits in use, including those that are borrowed beyond the limit.
+    granted: usize,
     /// Number of permits that each tenant holds. Tenants without any have no entry.
     in_use: BTreeMap<TenantId, usize>,
     /// The queue of each waiting tenant. Empty queues are removed.
@@ -56,8 +55,7 @@ impl FairSemaphore {
     pub(super) fn new(permits: usize) -> Self {
         Self(Arc::new(Mutex::new(SemaphoreState {
             permits,
-            free: permits,
-            lent: 0,
+            granted: 0,
             in_use: BTreeMap::new(),
             waiting: BTreeMap::new(),
             last: None,
@@ -87,7 +85,8 @@ impl FairSemaphore {
         begin: impl FnOnce(WorkerPermit) + Send + 'static,
     ) -> Option<WaitGuard> {
         let (tenant, mut state) = (budget.tenant(), self.0.lock());
-        if state.try_acquire(tenant) {
+        if state.may_acquire(tenant) {
+            state.record_grant(tenant);
             drop(state);
             begin(self.new_permit(tenant.clone()));
             return None;
@@ -114,59 +113,43 @@ impl FairSemaphore {
 }
 
 impl SemaphoreState {
-    /// Takes a free permit for `tenant`, or lends one if the tenant holds none. Returns whether it succeeded.
-    fn try_acquire(&mut self, tenant: &TenantId) -> bool {
-        if self.free > 0 {
-            self.free -= 1;
-        } else if self.lent < self.permits && !self.in_use.contains_key(tenant) {
-            self.lent += 1;
-        } else {
-            return false;
-        }
+    /// Whether a permit is free, or `tenant` holds none and can borrow one.
+    fn may_acquire(&self, tenant: &TenantId) -> bool {
+        self.granted < self.permits
+            || (self.granted < 2 * self.permits && !self.in_use.contains_key(tenant))
+    }
+
+    fn record_grant(&mut self, tenant: &TenantId) {
+        self.granted += 1;
         *self.in_use.entry(tenant.clone()).or_default() += 1;
-        true
     }
 
     /// Releases a permit of `tenant`. Returns the tenant and waiter that receive it, if any.
     fn release_to_next(&mut self, tenant: &TenantId) -> Option<(TenantId, Waiter)> {
+        self.granted -= 1;
         if let Some(taken) = self.in_use.get_mut(tenant) {
             *taken -= 1;
             if *taken == 0 {
                 self.in_use.remove(tenant);
             }
         }
-        if self.lent > 0 {
-            let next = self.next_tenant(|tenant| !self.in_use.contains_key(tenant));
-            if next.is_none() {
-                self.lent -= 1;
-            }
-            return self.grant_to(next?);
-        }
-        let next = self.next_tenant(|_| true);
-        if next.is_none() {
-            self.free += 1;
-        }
-        self.grant_to(next?)
-    }
-
-    /// Returns the next waiting tenant, in round-robin order, for which `may` is true.
-    fn next_tenant(&self, may: impl Fn(&TenantId) -> bool) -> Option<TenantId> {
-        let after = self.last.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
-        let later = self.waiting.range::<TenantId, _>((after, Bound::Unbounded));
-        let mut round = later.chain(&self.waiting).map(|(tenant, _)| tenant);
-        round.find(|tenant| may(tenant)).cloned()
-    }
-
-    /// Assigns a permit to the next waiter of the tenant `next`, and returns that waiter.
-    fn grant_to(&mut self, next: TenantId) -> Option<(TenantId, Waiter)> {
+        let next = self.next_tenant()?;
         let queue = self.waiting.get_mut(&next)?;
         let call = queue.pop()?;
         if queue.0.is_empty() {
             self.waiting.remove(&next);
         }
-        *self.in_use.entry(next.clone()).or_default() += 1;
+        self.record_grant(&next);
         self.last = Some(next.clone());
         Some((next, call))
+    }
+
+    /// Returns the next waiting tenant, in round-robin order, that may acquire a permit.
+    fn next_tenant(&self) -> Option<TenantId> {
+        let after = self.last.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
+        let later = self.waiting.range::<TenantId, _>((after, Bound::Unbounded));
+        let mut round = later.chain(&self.waiting).map(|(tenant, _)| tenant);
+        round.find(|tenant| self.may_acquire(tenant)).cloned()
     }
 }
 

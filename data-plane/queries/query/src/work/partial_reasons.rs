@@ -5,8 +5,12 @@
 
 use std::collections::BTreeMap;
 
+use futures::FutureExt as _;
 use takt_block::BlockKey;
+use takt_model::TenantId;
+use takt_store_reader::UnreadableBlock;
 
+use super::{JobFuture, QueryHandle, RunningQuery};
 use crate::error::QueryError;
 
 /// Maximum length of a block's error text, which must fit into a response header.
@@ -21,39 +25,32 @@ pub(super) struct PartialResultReasons {
     read_any: bool,
 }
 
-impl PartialResultReasons {
-    /// Records that the query has recent spans, so that it does not fail even if every block is unreadable.
-    pub(super) fn record_recent_spans_read(&mut self) {
-        self.read_any = true;
-    }
-
-    pub(super) fn add(&mut self, reason: String) {
-        if !self.reasons.contains(&reason) {
-            self.reasons.push(reason);
+impl QueryHandle {
+    /// Marks the result as partial, for the given reason.
+    pub fn mark_partial(&self, reason: String) {
+        let mut missing = self.query.partial_reasons.lock();
+        if !missing.reasons.contains(&reason) {
+            missing.reasons.push(reason);
         }
     }
 
-    pub(super) fn record_unreadable_meta(&mut self, block: BlockKey, reason: &str) {
-        let reason = format!(
-            "the metadata of block `{}` cannot be read: {reason}",
-            block.1
-        );
-        self.unlisted.insert(block, reason);
-    }
-
-    /// Returns the value of a successful block read. If the block is unreadable, records the error and returns `None`.
-    pub(super) fn tolerate_block_error<T>(
-        &mut self,
+    /// Returns the value of a successful block read. If the block is unreadable, marks the query as partial and returns `None`.
+    ///
+    /// # Errors
+    /// When `result` is an error that does not concern the block, such as a cancellation.
+    pub(crate) fn tolerate_block_error<T>(
+        &self,
         block: BlockKey,
         result: Result<T, QueryError>,
     ) -> Result<Option<T>, QueryError> {
+        let mut missing = self.query.partial_reasons.lock();
         match result {
             Ok(given) => {
-                self.read_any = true;
+                missing.read_any = true;
                 Ok(Some(given))
             }
             Err(failure) if failure.is_block_error() => {
-                self.unread.entry(block).or_insert_with_key(|(tenant, block)| {
+                missing.unread.entry(block).or_insert_with_key(|(tenant, block)| {
                     tracing::warn!(%tenant, %block, error = &failure as &dyn std::error::Error, "cannot read a block; the query result is partial");
                     failure.to_string()
                 });
@@ -63,17 +60,53 @@ impl PartialResultReasons {
         }
     }
 
-    pub(super) fn to_messages(&self) -> Result<Vec<String>, QueryError> {
-        if self.unread.len() > 1 && !self.read_any {
-            let blocks = self.unread.len();
-            let reason = first_reason(self.unread.values());
+    /// Records that a block cannot be read, which marks the result as partial.
+    pub(crate) fn record_skipped_block(&self, block: BlockKey, error: takt_store_reader::Error) {
+        let _nothing = self.tolerate_block_error::<()>(block, Err(error.into()));
+    }
+
+    /// Wraps `work` on one block as a job that yields `T::default()`, and marks the query as partial, if the block is unreadable.
+    pub(crate) fn job_tolerating_block_errors<'a, T: Default>(
+        &'a self,
+        block: BlockKey,
+        work: impl Future<Output = Result<T, QueryError>> + Send + 'a,
+    ) -> JobFuture<'a, T> {
+        let job = async move {
+            let value = self.tolerate_block_error(block, work.await)?;
+            Ok(value.unwrap_or_default())
+        };
+        job.boxed()
+    }
+}
+
+impl RunningQuery {
+    /// Records that the query has recent spans, so that it does not fail even if every block is unreadable.
+    pub(crate) fn record_recent_spans_read(&self) {
+        self.0.query.partial_reasons.lock().read_any = true;
+    }
+
+    pub(crate) fn record_unreadable_meta(&self, tenant: &TenantId, known: &UnreadableBlock) {
+        let UnreadableBlock { block, reason, .. } = known;
+        let reason = format!("the metadata of block `{block}` cannot be read: {reason}");
+        let mut missing = self.0.query.partial_reasons.lock();
+        missing.unlisted.insert((tenant.clone(), *block), reason);
+    }
+
+    /// Returns the reasons why the result is partial.
+    ///
+    /// # Errors
+    /// When none of the stored data could be read.
+    pub fn partial_reasons(&self) -> Result<Vec<String>, QueryError> {
+        let missing = self.0.query.partial_reasons.lock();
+        let reason = first_reason(missing.unread.values().chain(missing.unlisted.values()));
+        if missing.unread.len() > 1 && !missing.read_any {
+            let blocks = missing.unread.len();
             return Err(QueryError::Unreadable(format!(
                 "none of the {blocks} blocks that the query needs can be read; first error: {reason}"
             )));
         }
-        let mut message = self.reasons.clone();
-        let reason = first_reason(self.unread.values().chain(self.unlisted.values()));
-        match self.unread.len() + self.unlisted.len() {
+        let mut message = missing.reasons.clone();
+        match missing.unread.len() + missing.unlisted.len() {
             0 => {}
             1 => message.push(format!("one block was skipped: {reason}")),
             blocks => message.push(format!(
@@ -95,9 +128,10 @@ fn first_reason<'a>(mut all: impl Iterator<Item = &'a String>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use takt_model::{BlockId, TenantId};
+    use takt_model::{BlockId, UnixNano};
 
     use super::*;
+    use crate::work::tests::running;
 
     fn block(number: u128) -> BlockKey {
         (
@@ -112,30 +146,37 @@ mod tests {
 
     #[test]
     fn one_broken_block_is_left_out_and_said() {
-        let mut missing = PartialResultReasons::default();
+        let query = running();
+        let handle = query.handle();
         assert!(
-            missing
+            handle
                 .tolerate_block_error(block(1), broken())
                 .unwrap()
                 .is_none()
         );
-        let message = missing.to_messages().unwrap();
+        let message = query.partial_reasons().unwrap();
         assert!(
             message[0].starts_with("one block was skipped: x"),
             "{message:?}"
         );
         assert!(message[0].len() < 400, "a reason may be long");
         assert!(
-            missing
+            handle
                 .tolerate_block_error(block(2), Ok(()))
                 .unwrap()
                 .is_some()
         );
-        missing.tolerate_block_error(block(3), broken()).unwrap();
-        missing.record_unreadable_meta(block(4), "odd");
-        assert!(missing.to_messages().unwrap()[0].starts_with("3 blocks were skipped"));
+        handle.tolerate_block_error(block(3), broken()).unwrap();
+        let (tenant, id) = block(4);
+        let known = UnreadableBlock {
+            block: id,
+            created_at: UnixNano::MIN,
+            reason: "odd".into(),
+        };
+        query.record_unreadable_meta(&tenant, &known);
+        assert!(query.partial_reasons().unwrap()[0].starts_with("3 blocks were skipped"));
         assert!(
-            missing
+            handle
                 .tolerate_block_error::<()>(block(5), Err(QueryError::Cancelled))
                 .is_err()
         );
@@ -143,20 +184,21 @@ mod tests {
 
     #[test]
     fn when_no_block_can_be_read_the_store_is_to_blame() {
-        let mut missing = PartialResultReasons::default();
+        let query = running();
+        let handle = query.handle();
         for number in 1..=2 {
-            missing
+            handle
                 .tolerate_block_error(block(number), broken())
                 .unwrap();
         }
         assert!(
-            missing
-                .to_messages()
+            query
+                .partial_reasons()
                 .unwrap_err()
                 .to_string()
                 .contains("none of")
         );
-        missing.record_recent_spans_read();
-        assert!(missing.to_messages().unwrap()[0].starts_with("2 blocks were skipped"));
+        query.record_recent_spans_read();
+        assert!(query.partial_reasons().unwrap()[0].starts_with("2 blocks were skipped"));
     }
 }
