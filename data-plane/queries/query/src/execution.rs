@@ -458,9 +458,16 @@ impl QueryExecution {
 
     /// Returns the row groups of each job of a task.
     fn job_row_groups(&self, task: &ScanTask) -> Vec<Range<usize>> {
+        /// A smaller job would cost more to schedule than it gains.
+        const MIN_JOB_BYTES: u64 = 4 << 20;
+        let settings = self.input.context.settings();
         let target = match task.work {
             ScanAction::FindSplits(_) => return Vec::new(),
-            ScanAction::Scan(_) => self.input.context.settings().target_bytes_per_job,
+            // A job reads its row groups one after another, so a block with several is divided among the workers.
+            ScanAction::Scan(_) => {
+                let share = task.meta.size / settings.workers.max(1) as u64;
+                settings.target_bytes_per_job.min(share.max(MIN_JOB_BYTES))
+            }
             // A rollup covers all row groups.
             ScanAction::Rollup(_) => u64::MAX,
         };

@@ -104,8 +104,8 @@ pub async fn list_stripes(
     StripeListing { found, failed }
 }
 
-/// Loads the missing trace filters of `stripes`, latest arrival first, up to about `max_bytes`. Returns the stripes that were
-/// kept, and those that exceeded the limit.
+/// Loads the missing trace filters of `stripes`, the newest first, up to about `max_bytes`. Returns two lists: the stripes that
+/// need no further loading, and those whose filters exceeded the limit.
 ///
 /// # Errors
 /// When a filter cannot be read.

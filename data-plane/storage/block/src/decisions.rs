@@ -1,4 +1,4 @@
-//! The decision index, which stores the sampling decision of each trace in a block's [`TraceFilter`], using one or two bytes per trace.
+//! The decision index: the sampling decision of each trace of a block, in one or two bytes. It is looked up through the [`TraceFilter`].
 
 use std::collections::HashMap;
 use std::sync::Arc;

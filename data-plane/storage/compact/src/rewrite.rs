@@ -9,7 +9,7 @@ use takt_store::catalogue::CommitError;
 use takt_store::{BlockDisposal, RowGroupSpans};
 use takt_trace::{SpanColumns, reorder};
 
-use crate::plan::MEMORY_FACTOR;
+use crate::plan::{MEMORY_FACTOR, rewrite_memory};
 use crate::{SpanFilterFn, TenantCompactor};
 
 /// The reason why a rewrite of blocks failed.
@@ -79,6 +79,8 @@ impl TenantCompactor<'_> {
         // Sort by arrival, so that deduplication keeps the copy of a span that arrived first.
         in_order.sort_by_key(|meta| meta.arrival_sort_key());
         let max_buffered = self.sizes.memory_bytes as u64 / 2 / MEMORY_FACTOR;
+        // The size in memory of a block from Tempo is unknown.
+        let may_split = matches!(sources, [only] if only.is_written_by_tempo() || rewrite_memory(only) > self.sizes.memory_bytes);
         let (mut buffer, mut staged) = (Vec::<SpanColumns>::new(), Vec::new());
         for source in &in_order {
             let mut groups = store.stream_row_groups(source).await?;
@@ -93,7 +95,7 @@ impl TenantCompactor<'_> {
                 }
                 // Write a full buffer only when more spans follow, because the last block must not be marked as a part.
                 let buffered: usize = buffer.iter().map(SpanColumns::memory).sum();
-                if sources.len() == 1 && buffered as u64 > max_buffered {
+                if may_split && buffered as u64 > max_buffered {
                     let full = std::mem::take(&mut buffer);
                     Box::pin(self.stage_spans(full, sources, options, true, &mut staged)).await?;
                 }

@@ -197,8 +197,11 @@ impl<S: ControlChannel> CompactionWorker<S> {
             Some(Kind::Retention(_)) => self.apply_retention(&tenant, progress).await,
             Some(Kind::Redaction(redaction)) => {
                 let _alone = self.pause_trace_restores(&tenant).await;
-                Box::pin(self.ensure_block_not_replaced(&tenant, &redaction, job.attempt)).await?;
-                Box::pin(self.redact(&tenant, &redaction, progress)).await
+                let check = self.ensure_block_not_replaced(&tenant, &redaction, job.attempt);
+                let checked = Box::pin(check).await;
+                // Run even if the block is gone: a job that an operator retries may still have to delete the replaced copy.
+                let result = Box::pin(self.redact(&tenant, &redaction, progress)).await;
+                checked.and(result)
             }
             Some(Kind::TenantPurge(_)) => {
                 let _alone = self.pause_trace_restores(&tenant).await;

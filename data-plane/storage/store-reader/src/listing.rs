@@ -97,7 +97,7 @@ impl StoreReader {
         self.list_prefix(&dir, offset.as_ref()).await
     }
 
-    /// Lists the blocks and change records that are newer than the catalogue `index`, and all partitions. May include older ones.
+    /// Lists all partitions, and at least the blocks and the records of catalogue changes that were stored after `index`.
     ///
     /// Change records are kept for a day, and a large tenant has thousands. They sort between the blocks and the partitions, so
     /// skipping the old records takes two listings: one of the blocks, and one that starts after those records.

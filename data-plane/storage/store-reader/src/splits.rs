@@ -67,7 +67,7 @@ pub struct SplitSearch<'a> {
     /// The tenant's indexed blocks, whose split traces are already listed in `partitions`.
     pub indexed: &'a [Arc<BlockMeta>],
     pub partitions: &'a IndexPartitions,
-    /// The blocks of `indexed` to compare with the new traces even if they are not close in time.
+    /// Indexed blocks that are searched for parts of all new traces. Other blocks are searched only if they are close in time.
     pub always_compared: BTreeSet<BlockId>,
     pub scope: SplitScope,
     /// Maximum number of bytes to read when searching indexed blocks that are close in time to the new traces.

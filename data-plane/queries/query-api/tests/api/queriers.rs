@@ -148,7 +148,10 @@ async fn a_querier_searches_by_tags_for_an_older_frontend() {
     };
     let request = proto::RunRequest {
         part: Some(proto::Part {
-            meta: fixture.metas(TenantId::SINGLE).await[0].to_json(),
+            meta: fixture.metas(TenantId::SINGLE).await[0]
+                .only_stripe()
+                .unwrap()
+                .to_json(),
             first_group: 0,
             groups: 1,
             skip_traces: split.to_be_bytes().to_vec(),

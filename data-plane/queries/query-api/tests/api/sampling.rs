@@ -72,7 +72,10 @@ async fn a_querier_still_samples_for_an_older_frontend() {
     let address = fixture.serve(Routes::new(service)).await;
     let request = proto::RunRequest {
         part: Some(proto::Part {
-            meta: fixture.metas(TenantId::SINGLE).await[0].to_json(),
+            meta: fixture.metas(TenantId::SINGLE).await[0]
+                .only_stripe()
+                .unwrap()
+                .to_json(),
             groups: 1,
             ..proto::Part::default()
         }),

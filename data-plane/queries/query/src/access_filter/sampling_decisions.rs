@@ -15,7 +15,7 @@ const WEIGHTLESS: &str = "takt=at:0;back:1";
 pub(super) enum ReadPurpose {
     /// The spans are returned to the caller, including their trace state.
     Response,
-    /// The spans are the input of a query, which never returns the trace state but needs each span's weight.
+    /// The spans are the input of a query. Their trace state keeps the sample weight, which metrics need and no response shows.
     Evaluation,
 }
 

@@ -185,8 +185,13 @@ impl JobDispatcher {
                 None => job.clone().run(context, handle).await,
                 Some(at) => self.run_on_querier(job, at, handle).await,
             };
+            // If one querier is short of memory, another may not be.
+            let is_retryable = |failure: &QueryError| {
+                failure.is_retryable()
+                    || self.queriers.len() > 1 && matches!(failure, QueryError::Busy(_))
+            };
             match output {
-                Err(failure) if left > 0 && failure.is_retryable() && handle.should_continue() => {
+                Err(failure) if left > 0 && is_retryable(&failure) && handle.should_continue() => {
                     self.metrics.job_retries.inc();
                     tracing::debug!(block = %job.meta.block, error = &failure as &dyn std::error::Error, "retrying a failed query job");
                     if let Some(at) = at {

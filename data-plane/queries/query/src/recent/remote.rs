@@ -104,7 +104,8 @@ pub(super) async fn peer_snapshot(
             Some(spans) => match decode_peer_spans(context, spans, handle).await {
                 Err(error) if error.is_memory_shortage() => {
                     handle.mark_partial(format!("recent spans are missing: {error}"));
-                    continue;
+                    // Each further segment would wait for memory again.
+                    break;
                 }
                 spans => SegmentLocation::Local(Segment::new(spans.ok()?).with_target_block(block)),
             },

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use takt_trace::{AttrTable, KeyColumn, SpanColumns};
+use takt_trace::{AttrTable, Dict, KeyColumn, SpanColumns};
 
 use crate::NativeBlock;
 use crate::index::column_directory::{
@@ -26,8 +26,10 @@ const MAX_COLUMNS: usize = 512;
 #[derive(Debug, Clone, Default)]
 pub struct AttributeKeyCounts {
     spans: u64,
-    /// The usage of each key, indexed by [`AttributeScope`], key name and [`AttributeType`].
-    usage: [BTreeMap<String, [KeyUsage; 5]>; 5],
+    /// The keys of each [`AttributeScope`], in order of first occurrence. The columns keep the order in which attributes were sent.
+    names: [Dict; 5],
+    /// The usage of each key, indexed by [`AttributeScope`], the key's code in `names` and [`AttributeType`].
+    usage: [Vec<[KeyUsage; 5]>; 5],
 }
 
 /// The number and the total length of the values of one key and type.
@@ -68,10 +70,15 @@ impl AttributeKeyCounts {
         keys: &[AttributeKey],
         bytes: impl Fn(usize, &AttributeTypeUsage) -> u64,
     ) {
-        let known = &mut self.usage[scope as usize];
+        let (names, known) = (
+            &mut self.names[scope as usize],
+            &mut self.usage[scope as usize],
+        );
         for (at, key) in keys.iter().enumerate().filter(|(_, key)| key.has_values()) {
-            if known.len() < MAX_KEYS || known.contains_key(&key.name) {
-                let by_type = known.entry(key.name.clone()).or_default();
+            if names.len() < MAX_KEYS || names.find(key.name.as_bytes()).is_some() {
+                let code = names.intern(key.name.as_bytes()) as usize;
+                known.resize_with(names.len(), Default::default);
+                let by_type = &mut known[code];
                 for typed in &key.types {
                     let usage = &mut by_type[typed.kind as usize];
                     usage.count += typed.count;
@@ -90,7 +97,7 @@ impl AttributeKeyCounts {
             }
             // A block's index does not count events and links, so use the count of the most frequent key as a lower limit.
             AttributeScope::Event | AttributeScope::Link => {
-                let counts = usage.values().flatten().map(|it| it.count);
+                let counts = usage.iter().flatten().map(|it| it.count);
                 counts.max().unwrap_or(0)
             }
         };
@@ -98,24 +105,27 @@ impl AttributeKeyCounts {
             .max(total / RARE_KEY_DIVISOR)
             .min(total.div_ceil(2));
         let mut columns = Vec::new();
-        for (name, by_type) in usage {
+        for (code, by_type) in (0..).zip(usage) {
             for (kind, KeyUsage { count, bytes }) in AttributeType::ALL.into_iter().zip(*by_type) {
                 if count > 0 && (count >= threshold || bytes > count * LONG_VALUE_BYTES) {
-                    columns.push((name, kind, count));
+                    columns.push((code, kind, count));
                 }
             }
         }
         columns.sort_by_key(|(_, _, count)| Reverse(*count));
-        let mut keys = BTreeMap::<String, Vec<AttributeTypeUsage>>::new();
-        for (name, kind, count) in columns.into_iter().take(MAX_COLUMNS) {
-            let types = keys.entry(name.clone()).or_default();
+        let mut keys = BTreeMap::<u32, Vec<AttributeTypeUsage>>::new();
+        for (code, kind, count) in columns.into_iter().take(MAX_COLUMNS) {
+            let types = keys.entry(code).or_default();
             types.push(AttributeTypeUsage {
                 kind,
                 count,
                 storage: ValueStorage::Column,
             });
         }
-        let key = |(name, types)| AttributeKey { name, types };
+        let key = |(code, types)| AttributeKey {
+            name: self.names[scope as usize].text(code).to_owned(),
+            types,
+        };
         keys.into_iter().map(key).collect()
     }
 }

@@ -100,7 +100,7 @@ fn version_3_is_read_and_the_writer_still_makes_it() {
     }
 }
 
-/// How each column is stored.
+/// Returns how each column is stored, sorted, because the order of attribute columns is free.
 fn columns(block: &EncodedBlock) -> Vec<String> {
     let footer = ParquetMetaDataReader::new().parse_and_finish(&block.data);
     let footer = footer.unwrap();
@@ -110,5 +110,7 @@ fn columns(block: &EncodedBlock) -> Vec<String> {
         let packed = column.compression();
         format!("{:?} {packed} {encodings:?}", column.column_descr())
     });
-    columns.collect()
+    let mut columns = Vec::from_iter(columns);
+    columns.sort();
+    columns
 }

@@ -431,6 +431,18 @@ fn a_new_block_has_stripes_and_a_filter_of_all_its_traces() {
 }
 
 #[test]
+fn attributes_keep_the_order_in_which_they_were_sent() {
+    let sent = shop(40);
+    let block = stripe(&sent);
+    let back = read(&opened(&block), &block, &Projection::All);
+    let keys =
+        |spans: &SpanColumns| Vec::from_iter(spans.attrs.iter().map(|(key, _)| key.to_owned()));
+    let frequent = |spans| Vec::from_iter(keys(spans).into_iter().filter(|key| key != "seldom"));
+    assert!(!frequent(&sent).is_sorted());
+    assert_eq!(frequent(&back), frequent(&sent));
+}
+
+#[test]
 fn equally_frequent_keys_get_columns_up_to_the_limit() {
     let one = opentelemetry_proto::tonic::common::v1::any_value::Value::IntValue(1);
     let keys = (0..600).map(|n| crate::spans::pair(&format!("key{n}"), one.clone()));

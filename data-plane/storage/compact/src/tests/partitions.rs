@@ -31,7 +31,7 @@ async fn the_tenant_index_has_no_trace_filter_of_an_indexed_block() {
         let index = zstd::decode_all(&tenant.object("takt/index").await[..]).unwrap();
         String::from_utf8(index)
             .unwrap()
-            .matches("\"filter\":")
+            .matches(r#""filter":""#)
             .count()
     };
     let indexed = tenant.put(0, &spans(0..20, 1)).await;

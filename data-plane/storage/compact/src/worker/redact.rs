@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use takt_block::BlockMeta;
+use takt_block::{BlockMeta, NativeMeta};
 use takt_follower::ControlChannel;
 use takt_lane::quarantine::QuarantineFile;
 use takt_model::{BlockId, TenantId, TimeRange, TraceId, UnixNano};
@@ -39,7 +39,7 @@ struct StoreRedaction<'a, S> {
 }
 
 impl<S: ControlChannel> CompactionWorker<S> {
-    /// Returns a redaction for each store, that of kept traces first. One trace can have parts in both stores.
+    /// Returns one redaction for the store of kept traces, and one for the store of dropped traces. A trace can have parts in both.
     fn store_redactions<'a>(
         &self,
         tenant: &'a TenantId,
@@ -56,7 +56,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
 
     /// Fails if a redaction is limited to one block, and another operation has replaced that block.
     ///
-    /// The control plane reserves the block for the job, so only an earlier merge can have replaced it. After the first attempt,
+    /// The control plane reserves the block for the job, so only an earlier merge or retention can have replaced it. After the first attempt,
     /// the block may be missing because the job itself has rewritten it.
     pub(super) async fn ensure_block_not_replaced(
         &self,
@@ -68,13 +68,19 @@ impl<S: ControlChannel> CompactionWorker<S> {
             return Ok(());
         };
         let listed = self.parts.catalogue.refresh(tenant).await?;
-        let is_merged = (listed.metas.iter())
-            .any(|meta| meta.takt.replaces.len() > 1 && meta.takt.replaces.contains(&block));
+        let is_expired = listed.expired.contains_key(&block);
+        let is_replaced = listed.metas.iter().any(|meta| {
+            let NativeMeta {
+                replaces, origins, ..
+            } = &meta.takt;
+            replaces.contains(&block) && (replaces.len() > 1 || is_expired)
+                || is_expired && origins.contains(&block)
+        });
         let mut may_run = attempt > 1;
         for store in self.store_redactions(tenant, job) {
             may_run = may_run || store.has_block(block).await?;
         }
-        if may_run && !is_merged {
+        if may_run && !is_replaced {
             return Ok(());
         }
         Err(JobError::Permanent(replaced_block_message(block)))
@@ -417,6 +423,9 @@ impl<S: ControlChannel> StoreRedaction<'_, S> {
         traces: &BTreeSet<TraceId>,
     ) -> Result<Vec<TraceId>, takt_store::Error> {
         let (store, mut held) = (self.catalogue().store(), Vec::new());
+        if !traces.iter().any(|trace| meta.may_contain(*trace)) {
+            return Ok(held);
+        }
         for stripe in &*store.read_stripes(meta).await? {
             let stripe = store.load_meta_with_filter(stripe).await?;
             if traces.iter().any(|trace| stripe.may_contain(*trace)) {

@@ -29,8 +29,8 @@ const MAX_READS: usize = 32;
 /// Maximum size of the trace filters of a tenant's unindexed blocks. The others are read from the store on demand. Each compaction
 /// cycle writes the filters to the catalogue index, which every process reads, so they must stay small if indexing falls behind.
 const BACKLOG_FILTER_BYTES: usize = 4 << 20;
-/// How far before the catalogue index's creation time a poll starts to list blocks. Allows for clock skew, and for the delay
-/// between creating a block's ID and storing the block. A block that takes longer is found when the index is rewritten.
+/// A poll lists the blocks whose IDs are at most this much older than the tenant's stored list of blocks. This allows for clock
+/// skew, and for the time needed to store a block. A block that takes longer is found when that list is rewritten.
 pub const LISTING_MARGIN: Duration = Duration::from_secs(900);
 
 /// A snapshot of a tenant's blocks and index partitions.

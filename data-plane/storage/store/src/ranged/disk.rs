@@ -75,7 +75,7 @@ struct RingBufferIndex {
     slots: VecDeque<EvictionQueueEntry>,
     /// The position of the next write. A position modulo the capacity is an offset in the file.
     head: u64,
-    /// Counts invalidations, so that a read in progress cannot cache an object after its deletion.
+    /// One count of invalidations for each group of objects. A read in progress checks it, so as not to cache a deleted object.
     generations: Vec<u64>,
     bytes: Gauge,
 }

@@ -49,7 +49,7 @@ proptest! {
         prop_assume!(!stripes.is_empty());
         let mut keys = AttributeKeyCounts::default();
         for (spans, times) in stripes.iter().zip(counted) {
-            let source = opened(&write(spans, &spec()).unwrap());
+            let source = opened(&crate::spans::stripe(spans));
             (0..times).for_each(|_| keys.add_block(&source));
         }
         assert_round_trip(&stripes, &keys);
