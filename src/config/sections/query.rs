@@ -57,7 +57,7 @@ pub(super) fn read_section(
             max_query_expression_size_bytes: expression.as_usize(),
             max_outstanding_per_tenant: fields.value("max_outstanding_per_tenant", "2000", "Maximum number of queries in progress per tenant. Further queries are rejected with HTTP 429."),
             max_condition_groups_per_tag_query: fields.value("max_condition_groups_per_tag_query", "20", "Limits the complexity of the `q` filter in a query for tag names or values. Takt rewrites the filter as a list of alternatives joined by OR, and rejects the query if there are more than this number."),
-            concurrent_blocks: fields.value("concurrent_blocks", "8", "Number of blocks that one query reads concurrently. A block is read in parts called row groups: the query reads one row group of each block at a time, plus up to three more in total. Higher values hide object store latency; lower values save memory."),
+            concurrent_blocks: fields.value("concurrent_blocks", "8", "Number of parts of blocks (row groups) that one query reads concurrently. Higher values hide object store latency; lower values save memory."),
             workers: fields.value_or(
                 "workers",
                 fields.context().processors,

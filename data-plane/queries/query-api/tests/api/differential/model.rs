@@ -9,6 +9,7 @@ mod placement;
 mod routes;
 mod traffic;
 
+use std::collections::VecDeque;
 use std::ops::Range;
 
 use axum::Router;
@@ -119,10 +120,13 @@ async fn check_seed(seed: u64) -> Vec<String> {
         [&model.executor, &executor].map(|it| api_for_caller(it, is_restricted));
     let may_be_partial = matches!(conditions, Conditions::TinyBudgets | Conditions::Fault);
     let (mut expected, mut found) = (Vec::new(), Vec::new());
-    for request in requests(random, &traffic) {
+    let mut pending = VecDeque::from(requests(random, &traffic));
+    while let Some(request) = pending.pop_front() {
         let (of_model, response) = (request.send(&expected_api).await, request.send(&api).await);
+        pending.extend(request.second_page(&of_model));
+        let is_forbidden = is_restricted && request.label.starts_with("/api/sampling/");
         assert!(
-            matches!(of_model.status, 200 | 404),
+            matches!(of_model.status, 200 | 404) || is_forbidden,
             "{request:?}: {}",
             of_model.text()
         );

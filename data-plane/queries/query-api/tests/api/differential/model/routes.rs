@@ -61,6 +61,12 @@ impl Request {
         }
     }
 
+    /// Returns the request for the second page, if this one is for the first page and `response` names another.
+    pub(super) fn second_page(&self, response: &Asked) -> Option<Self> {
+        let token = response.next_page.as_ref()?;
+        (!self.path.contains("&page=")).then(|| Self::get(format!("{}&page={token}", self.path)))
+    }
+
     pub(super) async fn send(&self, api: &Router) -> Asked {
         match &self.body {
             None => Box::pin(ask_of(api, &self.path)).await,
@@ -143,7 +149,7 @@ pub(super) fn requests(random: &mut Random, traffic: &Traffic) -> Vec<Request> {
     }
     let [one, other] = [(); 2].map(|()| 1 + random.below(usize::try_from(traffic.traces).unwrap()));
     let with_range = [
-        "/api/search?limit=100&tags=name%3Dop1%20status.code%3Derror&".to_owned(),
+        "/api/search?limit=3&tags=name%3Dop1%20status.code%3Derror&".to_owned(),
         format!("/api/v2/find?value=value-{one}&"),
         format!("/api/v2/traces/{one:x}?"),
         "/api/services?".to_owned(),
@@ -168,6 +174,7 @@ pub(super) fn requests(random: &mut Random, traffic: &Traffic) -> Vec<Request> {
     requests.extend(
         [
             format!("/api/traces/{other:x}"),
+            format!("/api/sampling/explain/{one:x}"),
             format!("/api/v2/traces/{one:x}/analysis"),
         ]
         .map(Request::get),
