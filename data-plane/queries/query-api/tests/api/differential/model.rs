@@ -24,7 +24,7 @@ use self::routes::{Request, requests};
 use self::traffic::Traffic;
 use crate::access_filter::for_caller;
 use crate::fixture::{Fixture, Journals, Random, ask_of, pages_of};
-use crate::results::{differences, instant_query, partial_reason};
+use crate::results::{differences, instant_query};
 
 const QUICK_SEEDS: u64 = 4;
 const SEEDS: u64 = 80;
@@ -130,8 +130,7 @@ async fn check_seed(seed: u64) -> Vec<String> {
             "{request:?}: {}",
             of_model.text()
         );
-        let is_marked = response.status > 404 || partial_reason(&response).is_some();
-        if !(may_be_partial && is_marked) {
+        if !(may_be_partial && request.is_marked_incomplete(&response)) {
             expected.push((request.label.clone(), request.comparable(&of_model)));
             found.push((request.label.clone(), request.comparable(&response)));
         }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::traffic::{HOUR, Traffic};
 use crate::access_filter::escaped;
 use crate::fixture::{Asked, Random, ask_of, post_to};
-use crate::results::{comparable, instant_query, range_query, search};
+use crate::results::{comparable, instant_query, partial_reason, range_query, search};
 
 const SEARCHES: &[&str] = &[
     "{ }",
@@ -72,6 +72,14 @@ impl Request {
             None => Box::pin(ask_of(api, &self.path)).await,
             Some(body) => Box::pin(post_to(api, &self.path, body)).await,
         }
+    }
+
+    /// Whether a response is an error or says that it is partial. A sampling explanation says so in its field `missing`.
+    pub(super) fn is_marked_incomplete(&self, response: &Asked) -> bool {
+        let is_explanation = self.path.starts_with("/api/sampling/") && response.status == 200;
+        response.status > 404
+            || partial_reason(response).is_some()
+            || is_explanation && response.json()["missing"][0].is_string()
     }
 
     /// Returns the parts of a response that must not depend on where the spans are stored.
