@@ -60,7 +60,7 @@ impl TraceFilter {
     /// Returns the 64-bit hash of a trace ID. Its first 40 bits are the [fingerprint](Self::fingerprint).
     ///
     /// Trace IDs need not be random. The hash multiplies their halves by odd constants (from the golden ratio and the square root
-    /// of 3), then applies the `SplitMix64` finalizer. Hashes are stored, so this function must never change.
+    /// of 3), then mixes the bits as `SplitMix64` does. Hashes are stored, so this function must never change.
     #[must_use]
     pub fn hash(id: TraceId) -> u64 {
         let (high, low) = id.0.split_at(8);
