@@ -56,6 +56,9 @@ pub struct IndexedBlock {
     /// The location of the rollup's second part, the *detail*: high-resolution duration histograms and the activity of services.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollup_detail: Option<Extent>,
+    /// The location of the list of the block's [rootless traces](crate::SplitHints::rootless), if it has any. Absent in version 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rootless: Option<Extent>,
     /// The range of times and policy versions of the block's sampling decisions, if it has any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decisions: Option<SamplingDecisionBounds>,

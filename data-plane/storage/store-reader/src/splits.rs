@@ -24,9 +24,6 @@ pub const FILTER_BYTES_PER_TRACE: u64 = 5;
 const RUN_BYTES_PER_TRACE: u64 = 8;
 /// Estimated cost, in bytes read, of looking up one trace in a partition.
 const LOOKUP_BYTES: u64 = 4 << 10;
-/// New traces are also compared with the stripes that arrived up to this long after them. Blocks are not indexed in order of
-/// arrival, so such a stripe may have been indexed without being compared with the new traces.
-const LATER_ARRIVALS: Duration = Duration::from_hours(1);
 /// How far before and after a trace Takt searches for its other parts in blocks without a trace filter or index, such as Tempo's.
 pub const TEMPO_MARGIN: Duration = Duration::from_hours(1);
 const CONCURRENT_READS: usize = 32;
@@ -72,7 +69,7 @@ pub struct SplitSearch<'a> {
     pub scope: SplitScope,
     /// Maximum number of bytes to read when searching indexed blocks that are close in time to the new traces.
     pub max_nearby_bytes: u64,
-    /// Maximum number of bytes to read when looking up [rootless traces](SplitHints::rootless) in the partitions.
+    /// Maximum number of bytes to read when looking up new [rootless traces](SplitHints::rootless), and again for the indexed ones.
     pub max_rootless_bytes: u64,
 }
 
@@ -91,7 +88,7 @@ pub struct FoundSplits {
     pub traces: BTreeMap<u64, TraceParts>,
     /// Whether some comparisons were skipped because they would exceed [`SplitSearch::max_nearby_bytes`].
     pub has_skipped_nearby: bool,
-    /// Whether rootless traces were not looked up because that would exceed [`SplitSearch::max_rootless_bytes`].
+    /// Whether rootless traces were not compared because that would exceed [`SplitSearch::max_rootless_bytes`].
     pub has_skipped_rootless: bool,
     pub failed_blocks: Vec<(BlockId, Error)>,
     pub failed_partitions: Vec<(PartitionId, Error)>,
@@ -157,8 +154,8 @@ impl StoreReader {
 
     /// Finds the traces of `search.new` that occur in more than one of its entries, or also in an indexed block.
     ///
-    /// All new traces are compared with the stripes that are close in time. Only very long or late traces (outliers) and rootless
-    /// traces are looked up in the partitions, so the cost depends little on the size of the tenant.
+    /// All new traces are compared with the stripes that are close in time, and with the rootless traces of later blocks. Only very
+    /// long or late traces (outliers) and rootless traces are looked up by ID, so the cost depends little on the size of the tenant.
     pub async fn find_split_traces(&self, search: SplitSearch<'_>) -> FoundSplits {
         let filters = Vec::from_iter(search.new.iter().map(|it| it.filter.clone()));
         let matcher = Arc::new(takt_kit::blocking(move || TraceMatcher::new(&filters)).await);
@@ -170,6 +167,7 @@ impl StoreReader {
         if let Some(tenant) = finder.search.indexed.first().map(|meta| &meta.tenant) {
             let remaining = Box::pin(finder.compare_nearby_stripes(&matcher)).await;
             Box::pin(finder.look_up_distant_parts(tenant, &remaining)).await;
+            Box::pin(finder.compare_later_rootless_traces(tenant, &remaining, &matcher)).await;
             Box::pin(finder.add_listed_parts(tenant, &remaining)).await;
         }
         let mut found = finder.found;
@@ -193,15 +191,25 @@ impl StoreReader {
         blocks: &BTreeSet<BlockId>,
         scope: SplitScope,
     ) -> ListedSplits {
-        let mut extents = BTreeMap::<PartitionId, (&IndexPartition, Vec<Extent>)>::new();
-        for (partition, lists) in blocks
+        let lists = blocks
             .iter()
-            .flat_map(|it| partitions.split_trace_lists(*it))
-        {
+            .flat_map(|it| partitions.split_trace_lists(*it));
+        let lists =
+            lists.filter_map(|(partition, it)| Some((&**partition, scope.list_extent(it)?)));
+        self.read_trace_lists(tenant, lists.collect()).await
+    }
+
+    async fn read_trace_lists(
+        &self,
+        tenant: &TenantId,
+        lists: Vec<(&IndexPartition, Extent)>,
+    ) -> ListedSplits {
+        let mut extents = BTreeMap::<PartitionId, (&IndexPartition, Vec<Extent>)>::new();
+        for (partition, extent) in lists {
             let (_, wanted) = extents
                 .entry(partition.id)
                 .or_insert((partition, Vec::new()));
-            wanted.extend(scope.list_extent(lists));
+            wanted.push(extent);
         }
         let mut reads = Vec::new();
         for (partition, extents) in extents.into_values() {
@@ -293,7 +301,7 @@ impl<'a> SplitFinder<'a> {
             SplitScope::All => hashes(hints().map(|it| &it.rootless)),
             SplitScope::Duplicated => Vec::new(),
         };
-        // A root span that arrives late can have children in any block that has spans since the root's start time.
+        // An outlier's spans, and their duplicates, can be in any block that has spans since its start.
         let start = hints().filter_map(|it| it.first_outlier).min();
         let end = TimeRange::ALL.end;
         let since = start.map(|start| TimeRange { start, end }.widen(SplitHints::MARGIN));
@@ -307,6 +315,50 @@ impl<'a> SplitFinder<'a> {
         self.found.has_skipped_rootless = !self
             .look_up(tenant, &rootless, remaining, max_rootless)
             .await;
+    }
+
+    /// Finds the parts that were indexed before the root of their trace. They arrived after that root had started.
+    async fn compare_later_rootless_traces(
+        &mut self,
+        tenant: &TenantId,
+        remaining: &RemainingBlocks<'_>,
+        matcher: &TraceMatcher,
+    ) {
+        let hints = self.search.new.iter().map(|it| &it.hints);
+        let starts = hints.flat_map(|it| it.periods().map(|it| it.start).chain(it.first_outlier));
+        let Some(start) = starts
+            .min()
+            .filter(|_| self.search.scope == SplitScope::All)
+        else {
+            return;
+        };
+        let (since, mut lists) = (start.minus(SplitHints::MARGIN), Vec::new());
+        for meta in remaining.values() {
+            if meta
+                .takt
+                .arrived
+                .map_or(meta.end, |it| it.end.max(meta.end))
+                >= since
+                && let Some((partition, indexed)) =
+                    self.search.partitions.find_for_block(meta.block)
+            {
+                lists.extend(indexed.rootless.map(|extent| (&**partition, extent)));
+            }
+        }
+        if lists.iter().map(|it| it.1.length).sum::<u64>() > self.search.max_rootless_bytes {
+            self.found.has_skipped_rootless = true;
+            return;
+        }
+        let listed = self.store.read_trace_lists(tenant, lists).await;
+        self.found
+            .failed_partitions
+            .extend(listed.failed_partitions);
+        for trace in listed.traces {
+            if matcher.sources(trace.fingerprint).next().is_some() {
+                let parts = self.found.traces.entry(trace.fingerprint).or_default();
+                parts.indexed.extend(trace.stripes);
+            }
+        }
     }
 
     /// Looks up `hashes` in the partitions that index `blocks`. Returns false, and reads nothing, if that would exceed `max_bytes`.
@@ -380,38 +432,22 @@ impl<'a> SplitFinder<'a> {
 }
 
 /// The time ranges in which the new traces ran or arrived, widened by a margin. Selects the stripes to compare.
-struct NearbyTimes {
-    periods: Vec<TimeRange>,
-    arrivals: Vec<TimeRange>,
-}
+struct NearbyTimes(Vec<TimeRange>);
 
 impl NearbyTimes {
     fn new(new: &[NewTraces]) -> Self {
-        let arrivals = || new.iter().filter_map(|it| it.arrived);
-        let periods = new
+        let times = new
             .iter()
-            .flat_map(|it| it.hints.periods())
-            .chain(arrivals());
-        let with_later = |it: TimeRange| TimeRange {
-            end: it.end.plus(LATER_ARRIVALS),
-            ..it
-        };
-        Self {
-            periods: merge_ranges(periods.map(|it| it.widen(SplitHints::MARGIN))),
-            arrivals: merge_ranges(arrivals().map(with_later)),
-        }
+            .flat_map(|it| it.hints.periods().chain(it.arrived));
+        Self(merge_ranges(times.map(|it| it.widen(SplitHints::MARGIN))))
     }
 
     fn includes(&self, meta: &BlockMeta) -> bool {
-        let arrived_in = |time: &TimeRange| {
-            meta.takt
-                .arrived
-                .is_some_and(|it| time.overlaps(it.start, it.end))
-        };
-        self.periods
-            .iter()
-            .any(|it| meta.may_have_spans_in(*it) || arrived_in(it))
-            || self.arrivals.iter().any(arrived_in)
+        let arrived = meta.takt.arrived;
+        self.0.iter().any(|time| {
+            meta.may_have_spans_in(*time)
+                || arrived.is_some_and(|it| time.overlaps(it.start, it.end))
+        })
     }
 }
 

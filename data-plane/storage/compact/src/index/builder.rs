@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use takt_block::partition::{
     ComparisonCoverage, IndexPartition, IndexedBlock, Posting, PostingRunWriter,
-    SamplingDecisionBounds, SortedPostingRun, StripeId,
+    SamplingDecisionBounds, SortedPostingRun, SplitTrace, StripeId, encode_split_traces,
 };
 use takt_block::{BlockMeta, Extent, SplitHints, TraceFilter, rollup};
 use takt_model::BlockId;
@@ -29,6 +29,8 @@ const SPANS_PER_CELL: usize = 64;
 /// Looser size limit, in spans per cell, for a stripe's rollup that is only merged into its block's rollup, where many cells coincide.
 const SPANS_PER_SHARED_CELL: usize = 16;
 const EXTRA_CELLS: usize = 16;
+/// Number of [`BlockSections`].
+const SECTIONS: usize = 3;
 /// Maximum number of attempts to write and commit a partition, when other jobs index blocks concurrently.
 const ATTEMPTS: usize = 4;
 /// Timeout for writing the partition of uploaded but uncommitted blocks. After 15 minutes such blocks count as abandoned.
@@ -115,16 +117,16 @@ struct SourcePartition {
     stripes: Arc<[Option<u32>]>,
 }
 
-enum BlockRollup {
-    /// A newly computed rollup: the encoded counts, then the encoded detail. The detail, or both, may be absent.
-    New(Vec<Vec<u8>>),
-    Stored(Arc<IndexPartition>, Vec<Extent>),
+/// The sections that a partition has for one block: the rollup's counts, its detail, and the list of rootless traces.
+enum BlockSections {
+    New([Option<Vec<u8>>; SECTIONS]),
+    Stored(Arc<IndexPartition>, [Option<Extent>; SECTIONS]),
 }
 
 /// A block that the new partition indexes.
 struct AddedBlock {
     meta: Arc<BlockMeta>,
-    rollup: BlockRollup,
+    sections: BlockSections,
     /// The range of the block's sampling decisions, if it has any.
     decisions: Option<SamplingDecisionBounds>,
 }
@@ -199,20 +201,40 @@ impl<'a> IndexPartitionBuilder<'a> {
         let max_cells = std::mem::take(&mut self.max_cells);
         let all = self.rollup.replace(Rollup::default());
         let all = all.filter(|it| it.span_group_count() <= max_cells);
+        let rootless = self.encode_rootless_traces(meta.block);
         let encode = move || {
             let detail = all
                 .as_ref()
                 .filter(|it| it.detail == RollupDetailLevel::Full);
             let counts = all.as_ref().map(rollup::encode);
-            Vec::from_iter(counts.into_iter().chain(detail.map(rollup::encode_detail)))
+            [counts, detail.map(rollup::encode_detail), rootless]
         };
         let encoded = takt_kit::blocking(encode).await;
         let decisions = SamplingDecisionBounds::union(self.new_decisions.drain(..));
         self.add_block(AddedBlock {
             meta,
-            rollup: BlockRollup::New(encoded),
+            sections: BlockSections::New(encoded),
             decisions,
         });
+    }
+
+    /// Encodes the list of the rootless traces in the block that is being added, unless it has none.
+    fn encode_rootless_traces(&self, block: BlockId) -> Option<Vec<u8>> {
+        let (first, mut traces) = (self.next_stripe_number(), Vec::new());
+        for (stripe, new) in self.new_traces.iter().filter(|it| it.0 >= first) {
+            let number = stripe - first;
+            traces.extend(
+                new.hints
+                    .rootless
+                    .fingerprints()
+                    .map(|fingerprint| SplitTrace {
+                        fingerprint,
+                        has_duplicates: false,
+                        stripes: vec![StripeId { block, number }],
+                    }),
+            );
+        }
+        (!traces.is_empty()).then(|| encode_split_traces(&Vec::from_iter(&traces)))
     }
 
     /// Adds the blocks of an existing partition that are still active in `blocks`. The commit then replaces that partition.
@@ -225,11 +247,10 @@ impl<'a> IndexPartitionBuilder<'a> {
             let first = self.next_stripe_number();
             stripes.extend((0..indexed.stripes).map(|at| is_live.then_some(first + at)));
             if is_live {
-                let extents =
-                    Vec::from_iter(indexed.rollup.into_iter().chain(indexed.rollup_detail));
+                let extents = [indexed.rollup, indexed.rollup_detail, indexed.rootless];
                 self.add_block(AddedBlock {
                     meta: Arc::clone(metas[&indexed.block]),
-                    rollup: BlockRollup::Stored(Arc::clone(partition), extents),
+                    sections: BlockSections::Stored(Arc::clone(partition), extents),
                     decisions: indexed.decisions,
                 });
             }
@@ -326,14 +347,14 @@ impl<'a> IndexPartitionBuilder<'a> {
         let active = blocks.metas.iter().map(|meta| meta.block);
         let staged = replacement.staged.iter().map(|meta| meta.block);
         let active: std::collections::HashSet<BlockId> = active.chain(staged).collect();
-        let is_as_added = |AddedBlock { meta, rollup, .. }: &AddedBlock| {
+        let is_as_added = |AddedBlock { meta, sections, .. }: &AddedBlock| {
             let now = blocks
                 .partitions
                 .find_for_block(meta.block)
                 .map(|(it, _)| it.id);
-            match rollup {
-                BlockRollup::New(_) => now.is_none() && active.contains(&meta.block),
-                BlockRollup::Stored(partition, _) => now == Some(partition.id),
+            match sections {
+                BlockSections::New(_) => now.is_none() && active.contains(&meta.block),
+                BlockSections::Stored(partition, _) => now == Some(partition.id),
             }
         };
         !self.blocks.is_empty() && self.blocks.iter().all(is_as_added)
@@ -394,7 +415,7 @@ impl<'a> IndexPartitionBuilder<'a> {
         };
         if let Some(comparison) = comparison {
             Box::pin(comparison.write_split_trace_lists(&mut upload, &mut partition)).await?;
-            partition.blocks = Box::pin(self.write_rollups(&mut upload)).await?;
+            partition.blocks = Box::pin(self.write_block_sections(&mut upload)).await?;
         }
         let object = upload.finish().await?;
         (partition.size, partition.crc) = (object.length, object.crc);
@@ -478,18 +499,21 @@ impl<'a> IndexPartitionBuilder<'a> {
         postings.map_err(|source| reader.report_damage(source))
     }
 
-    /// Writes the counts of all blocks' rollups, then all their details, so that one request can read the counts of many blocks.
-    async fn write_rollups(&self, upload: &mut ObjectUpload) -> Result<Vec<IndexedBlock>, Error> {
-        let mut extents = vec![[None; 2]; self.blocks.len()];
-        for part in 0..2 {
+    /// Writes the first section of all blocks, then the second and so on, so that one request can read a section of many blocks.
+    async fn write_block_sections(
+        &self,
+        upload: &mut ObjectUpload,
+    ) -> Result<Vec<IndexedBlock>, Error> {
+        let mut extents = vec![[None; SECTIONS]; self.blocks.len()];
+        for part in 0..SECTIONS {
             for (at, added) in self.blocks.iter().enumerate() {
-                extents[at][part] = match &added.rollup {
-                    BlockRollup::New(parts) if part < parts.len() => {
-                        Some(upload.write(&parts[part]).await?)
+                extents[at][part] = match &added.sections {
+                    BlockSections::New(sections) if let Some(bytes) = &sections[part] => {
+                        Some(upload.write(bytes).await?)
                     }
-                    BlockRollup::Stored(partition, stored) if part < stored.len() => {
+                    BlockSections::Stored(partition, stored) if let Some(extent) = stored[part] => {
                         let reader = self.store.partition_reader(self.job.tenant, partition);
-                        let bytes = reader.read_extents(&stored[part..=part]).await?;
+                        let bytes = reader.read_extents(&[extent]).await?;
                         Some(upload.write(&bytes[0]).await?)
                     }
                     _ => None,
@@ -497,7 +521,7 @@ impl<'a> IndexPartitionBuilder<'a> {
             }
         }
         let mut blocks = Vec::new();
-        for (added, [rollup, rollup_detail]) in self.blocks.iter().zip(extents) {
+        for (added, [rollup, rollup_detail, rootless]) in self.blocks.iter().zip(extents) {
             let meta = &added.meta;
             blocks.push(IndexedBlock {
                 block: meta.block,
@@ -505,6 +529,7 @@ impl<'a> IndexPartitionBuilder<'a> {
                 traces: meta.traces,
                 rollup,
                 rollup_detail,
+                rootless,
                 decisions: added.decisions,
                 is_removed: false,
             });

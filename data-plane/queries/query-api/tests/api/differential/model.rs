@@ -33,7 +33,7 @@ const THREADS: u8 = 4;
 /// The conditions under which a seed's queries run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Conditions {
-    /// Queries compare every trace with all others. The index job may still follow hints, because the blocks are tiny.
+    /// Queries and the index job compare every trace with all others.
     SmallTenant,
     /// Too many traces to compare all, so split traces are found by their hints.
     LargeTenant,

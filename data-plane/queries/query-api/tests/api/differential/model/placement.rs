@@ -13,8 +13,13 @@ pub(super) async fn store(random: &mut Random, stores: &[&Fixture], traffic: &Tr
         start: UnixNano::from_secs(start),
         end: UnixNano::from_secs(end),
     };
-    let maintenance =
-        fixture.maintenance(TenantId::SINGLE, stripes_of([2, 6, 20][random.below(3)]));
+    // The index job compares all traces of a tenant that has fewer than 16 for each one that fits into a stripe.
+    let stripe_traces = if traffic.has_second_roots {
+        20
+    } else {
+        [2, 6, 20][random.below(3)]
+    };
+    let maintenance = fixture.maintenance(TenantId::SINGLE, stripes_of(stripe_traces));
     if traffic.is_large {
         let arrival = traffic.start - 5 * HOUR;
         fixture.send_at(&traffic.history(), traffic.now).await;

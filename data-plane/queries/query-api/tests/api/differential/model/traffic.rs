@@ -44,8 +44,8 @@ pub(super) struct Traffic {
     pub(super) traces: u64,
     pub(super) is_sampled: bool,
     pub(super) is_large: bool,
-    /// Whether the traffic avoids the case that hints cannot find (ADR 112): a distant part that begins with a root or a server span.
-    follows_hints: bool,
+    /// Whether a trace may have a second root. Only the comparison of all traces finds a distant one (ADR 112).
+    pub(super) has_second_roots: bool,
     spans: Vec<SentSpan>,
     /// In the order of their arrival.
     pub(super) exports: Vec<Export>,
@@ -60,10 +60,7 @@ impl Traffic {
             traces: 8 + random.below(40) as u64,
             is_sampled: random.below(4) == 0,
             is_large: conditions == Conditions::LargeTenant,
-            follows_hints: matches!(
-                conditions,
-                Conditions::LargeTenant | Conditions::TinyBudgets
-            ),
+            has_second_roots: conditions == Conditions::SmallTenant,
             spans: Vec::new(),
             exports: Vec::new(),
         };
@@ -151,8 +148,7 @@ impl Traffic {
         }
         if !is_skewed && random.below(3) == 0 {
             let delay = seconds + [1, 400, 2 * HOUR][random.below(3)];
-            // A small tenant also finds a second root.
-            let parent = Some(1).filter(|_| self.follows_hints || random.below(4) > 0);
+            let parent = Some(1).filter(|_| !self.has_second_roots || random.below(4) > 0);
             plan.push((5, parent, "mail", CONSUMER, delay, 1500));
             plan.extend((random.below(2) == 0).then_some((
                 6,
@@ -176,7 +172,7 @@ impl Traffic {
                 0
             },
         );
-        let (has_root, mut last_arrival) = (is_skewed || random.below(8) > 0, 0);
+        let has_root = is_skewed || random.below(8) > 0;
         for (id, parent, service, kind, offset, millis) in self.plan_trace(random, trace, is_skewed)
         {
             // Without its root, a trace begins with a server span whose caller is not traced.
@@ -200,16 +196,8 @@ impl Traffic {
             if self.is_sampled {
                 it = it.state(state);
             }
-            let lateness = [0, 0, 0, 3, 40, 1500][random.below(6)];
-            let mut arrival = start + offset + millis / 1000 + lateness;
-            if self.follows_hints {
-                arrival = match id {
-                    5 | 6 => arrival.max(last_arrival),
-                    _ if is_skewed => start + lateness.min(40),
-                    _ => arrival,
-                };
-            }
-            last_arrival = arrival.max(last_arrival);
+            let lateness = [0, 0, 0, 0, 3, 40, 1500, 3 * HOUR][random.below(8)];
+            let arrival = start + offset + millis / 1000 + lateness;
             self.spans.push(SentSpan {
                 span: it,
                 trace,
