@@ -36,7 +36,7 @@ pub(super) fn read_section(
             "trace_index_bytes",
             server.memory_divided_by(32),
             "a 32nd of `server.max_memory`",
-            "Limit for one query on finding the traces whose spans are in several places and that the index does not list yet. It applies to memory, 13 bytes for each unindexed trace, and to the bytes that the query reads for this. Beyond it, results are marked as partial.",
+            "Limit for one query on finding the traces whose spans are in several places and that the index does not list yet. It applies to memory, 15 bytes for each unindexed trace, and to the bytes that the query reads for this. Beyond it, results are marked as partial.",
         );
         let seen = fields.value_or(
             "seen_cache_bytes",

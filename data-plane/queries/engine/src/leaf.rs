@@ -364,7 +364,11 @@ fn filter_by_code(
     match codes.single_row() {
         _ if codes.is_empty() => Ok(Bitmap::zeros(rows.len())),
         Some(only) => guard.filter_by_value(rows, column, |code| code == only),
-        None => guard.filter_by_value(rows, column, |code| codes.contains(code)),
+        None => {
+            // A byte for each code is faster to test than a bit.
+            let table = Vec::from_iter(index_range(codes.len()).map(|code| codes.contains(code)));
+            guard.filter_by_value(rows, column, |code| table[code as usize])
+        }
     }
 }
 

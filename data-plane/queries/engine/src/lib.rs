@@ -49,7 +49,8 @@ pub use metrics::{
 };
 pub use projection::{predicate_columns, tag_columns};
 pub use search::{
-    SearchPlan, SearchPlanError, filter_spans, hits_without_spans, search, top_traces,
+    SearchPlan, SearchPlanError, filter_spans, hits_without_spans, matching_traces, search,
+    top_traces,
 };
 pub use tag_search::tag_search_query;
 pub use tags::{

@@ -30,7 +30,7 @@ mod narrow;
 mod operators;
 mod partial;
 mod quantile;
-mod referenced_fields;
+pub(crate) mod referenced_fields;
 mod rollup;
 mod sampling;
 mod series;
@@ -38,7 +38,10 @@ mod step_values;
 mod sum;
 pub(crate) mod weight;
 
-pub use accumulate::{compute_partial_metrics, compute_partial_with_cutoffs};
+pub use accumulate::{
+    COUNTED_CHUNK_ROWS, compute_partial_metrics, compute_partial_with_cutoffs,
+    compute_partial_without_exemplars, select_exemplars,
+};
 pub use compare::{
     AttributeCounts, ComparisonCounts, LargestKeptValues, SortableValueKey, TRACE_BUCKETS,
     ValueCount,
@@ -227,23 +230,55 @@ impl MetricsPlan {
     /// Like [`columns`](Self::columns). A source that always fills [`Column::Parent`] may not need to read span IDs.
     #[must_use]
     pub fn columns_for_source(&self, has_parent_rows: bool) -> Projection {
+        let mut columns = self.columns_without_exemplars(has_parent_rows);
+        if self.max_exemplars() > 0 {
+            columns = columns.union(Projection::only([Column::SpanId]));
+            for field in self.exemplar_fields() {
+                columns = columns.union(crate::tag_columns(field, None));
+            }
+        }
+        columns
+    }
+
+    /// Like [`columns_for_source`](Self::columns_for_source), for [`compute_partial_without_exemplars`].
+    #[must_use]
+    pub fn columns_without_exemplars(&self, has_parent_rows: bool) -> Projection {
         let mut columns = matching::predicate_columns(&self.query.pipeline)
             .union(Projection::only([Column::Start]));
         if let MetricsFunction::Compare(compare) = &self.query.function {
             columns = columns.union(compare::columns(compare, has_parent_rows));
         }
-        let mut fields = self.fields_read();
-        if self.max_exemplars() > 0 {
-            columns = columns.union(Projection::only([Column::SpanId]));
-            fields.extend(self.exemplar_fields());
-        }
-        for field in fields {
+        for field in self.fields_read() {
             columns = columns.union(crate::tag_columns(field, None));
         }
         if self.options.extrapolate {
             columns = columns.union(Projection::only([Column::Rest]));
         }
         columns
+    }
+
+    /// Whether the groups depend on more of a span's duration than its power of two.
+    #[must_use]
+    pub fn needs_exact_durations(&self) -> bool {
+        let (query, duration) = (&self.query, Field::intrinsic(Intrinsic::Duration));
+        let is_by_power = matches!(
+            query.function,
+            MetricsFunction::QuantileOverTime(..) | MetricsFunction::HistogramOverTime(_)
+        ) && !self.uses_fine_buckets();
+        matches!(query.function, MetricsFunction::Compare(_))
+            || measured_field(&query.function) == Some(&duration) && !is_by_power
+            || query.by.contains(&duration)
+            || matching::predicate_columns(&query.pipeline).has(&Column::Duration)
+    }
+
+    /// Whether the groups depend on the IDs of traces.
+    #[must_use]
+    pub fn needs_trace_ids(&self) -> bool {
+        let id = Field::intrinsic(Intrinsic::TraceId);
+        matches!(self.query.function, MetricsFunction::Compare(_))
+            || self.sample_fraction().is_some()
+            || self.fields_read().contains(&&id)
+            || referenced_fields::refers_to(&self.query.pipeline, &id)
     }
 
     /// Whether spans of any step decide which series there are, so that no sample is sure before all are counted.
@@ -318,8 +353,9 @@ impl MetricsPlan {
         exemplar_slots(self.max_exemplars(), self.interval.steps())
     }
 
-    /// How many examples may be shown.
-    fn max_exemplars(&self) -> usize {
+    /// Returns the maximum number of exemplars in the result.
+    #[must_use]
+    pub fn max_exemplars(&self) -> usize {
         match self.query.function {
             MetricsFunction::Compare(_) => 0,
             _ if self.interval.is_instant() => 0,

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 
 use takt_policy::trace_state::span_weight;
 use takt_trace::{Column, Projection, SpanColumns, Value};
-use takt_traceql::{Filter, Order, Pipeline};
+use takt_traceql::{Field, Filter, Intrinsic, Order, Pipeline};
 
 use crate::bitmap::Bitmap;
 use crate::evaluator::ColumnEvaluator;
 use crate::guard::{EvalAborted, EvalContext};
 use crate::hit::{SearchOptions, SpanHit, SpansetHit, TraceHit, sort_key, sort_key_from_value};
+use crate::metrics::referenced_fields::refers_to;
 use crate::pipeline::{self, PipelineStep, compile_steps, has_multi_spanset_operand};
 use crate::projection;
 use crate::result_fields::ResultFields;
@@ -26,6 +27,7 @@ pub struct SearchPlan {
     predicate_columns: Projection,
     result_columns: Projection,
     shows_probability: bool,
+    needs_trace_ids: bool,
 }
 
 /// Why a query that is TraceQL has no answer.
@@ -51,6 +53,7 @@ impl SearchPlan {
             predicate_columns,
             result_columns,
             shows_probability: false,
+            needs_trace_ids: refers_to(pipeline, &Field::intrinsic(Intrinsic::TraceId)),
         }
     }
 
@@ -75,6 +78,12 @@ impl SearchPlan {
     #[must_use]
     pub fn result_columns(&self) -> Projection {
         self.result_columns.clone()
+    }
+
+    /// Whether the pipeline refers to the IDs of traces.
+    #[must_use]
+    pub fn needs_trace_ids(&self) -> bool {
+        self.needs_trace_ids
     }
 
     /// Whether nothing matches, whatever the spans are.
@@ -126,6 +135,27 @@ pub fn top_traces(
     )
 }
 
+/// Returns the ordinals of all matching traces, in ascending order. With an unbounded time range, it needs no times of traces.
+///
+/// # Errors
+/// When the caller cancels the evaluation or denies it memory.
+pub fn matching_traces(
+    columns: &SpanColumns,
+    plan: &SearchPlan,
+    scope: &EvalContext<'_>,
+) -> Result<Vec<u32>, EvalAborted> {
+    let search = ColumnEvaluator::new(columns, scope);
+    traces_with_rows(
+        &search,
+        &plan.matching_rows(&search, search.rows_in_scope(scope)?)?,
+    )
+}
+
+fn traces_with_rows(search: &ColumnEvaluator<'_>, rows: &Bitmap) -> Result<Vec<u32>, EvalAborted> {
+    let whole = SpansetTable::one_per_trace(search.columns, Bitmap::zeros(0));
+    Ok(whole.sets_containing(rows, search)?.iter().collect())
+}
+
 /// Of the traces that have any of `rows`.
 fn select_top_traces(
     search: &ColumnEvaluator<'_>,
@@ -133,8 +163,7 @@ fn select_top_traces(
     options: &SearchOptions,
 ) -> Result<Vec<u32>, EvalAborted> {
     let columns = search.columns;
-    let whole = SpansetTable::one_per_trace(columns, Bitmap::zeros(0));
-    let mut traces: Vec<u32> = whole.sets_containing(rows, search)?.iter().collect();
+    let mut traces = traces_with_rows(search, rows)?;
     if let Some((key, last)) = options.after {
         let (table, order) = (&columns.traces, options.order);
         let last = sort_key_from_value(order, key, last);

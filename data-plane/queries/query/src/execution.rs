@@ -18,6 +18,7 @@ pub(crate) mod prefetch;
 mod row_groups;
 mod schedule;
 mod source_table;
+mod span_scan;
 mod split_traces;
 pub(crate) mod wire;
 
@@ -156,9 +157,10 @@ impl QueryExecution {
         tenants: &[TenantId],
         plan: QueryPlan,
     ) -> Result<Self, QueryError> {
-        let plan = Arc::new(plan);
         let timer = (context.executor().metrics().slowest).start_timer(tenants, &plan);
         let listed = list_sources_for_plan(context, tenants, &plan).await?;
+        let blocks = listed.0.blocks_that_may_match(&plan);
+        let plan = Arc::new(plan.with_exemplar_pages_for(&blocks));
         Ok(Self::from_sources(context, tenants, plan, listed, timer))
     }
 

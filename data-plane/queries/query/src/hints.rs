@@ -16,8 +16,11 @@ pub(crate) const REPORT_START: &str = "takt_report_start";
 pub(crate) const REPORT_SERVICE: &str = "takt_report_service";
 pub(crate) const REPORT_NAMESPACE: &str = "takt_report_namespace";
 pub(crate) const REPORT_ENVIRONMENT: &str = "takt_report_environment";
+/// Limits the number of pages of each stripe from which a scan takes exemplars.
+pub(crate) const EXEMPLAR_PAGES: &str = "takt_exemplar_pages";
 /// The hints that only the frontend may set. It removes them from the queries of clients.
-const INTERNAL: [&str; 5] = [
+const INTERNAL: [&str; 6] = [
+    EXEMPLAR_PAGES,
     RANKING,
     REPORT_START,
     REPORT_SERVICE,

@@ -1,21 +1,26 @@
 //! Query plans: a query is compiled once, and then evaluated on every source.
 
+use std::sync::Arc;
+
 use takt_block::BlockMeta;
 use takt_engine::{MetricsOptions, MetricsPlan, SearchOptions, SearchPlan, SteppedTimeRange};
 use takt_model::{TimeRange, UnixNano};
 use takt_store_reader::splits::SplitScope;
 use takt_trace::Projection;
 use takt_traceql::{
-    Field, FieldKind, Filter, Intrinsic, MetricsExpr, MetricsFunction, MetricsQuery, Pipeline,
-    Query, QueryBody, SpansetExpr, Stage, Static,
+    Field, FieldKind, Filter, Hint, Intrinsic, MetricsExpr, MetricsFunction, MetricsQuery,
+    Pipeline, Query, QueryBody, SpansetExpr, Stage, Static,
 };
 
 use crate::context::RequestContext;
 use crate::error::{InvalidRequest, QueryError};
-use crate::hints::{EXTRAPOLATE, RANKING};
+use crate::hints::{EXEMPLAR_PAGES, EXTRAPOLATE, RANKING};
 use crate::services::ServiceSpanCounter;
 use crate::tags::{TagListQuery, TagListTarget};
 use crate::work::QueryHandle;
+
+/// Approximate number of pages from which a query takes exemplars, unless it reads more stripes than that.
+const EXEMPLAR_PAGES_PER_QUERY: u64 = 32;
 
 /// Parses TraceQL, and returns the query with the parser's warnings.
 pub(crate) fn parse_query(text: &str) -> Result<(Query, Vec<String>), QueryError> {
@@ -48,12 +53,15 @@ pub(crate) struct CompiledMetrics {
     /// Canonical TraceQL.
     pub(crate) text: String,
     pub(crate) expr: MetricsExpr,
+    hints: Vec<Hint>,
     /// The caller's label policy as a span filter, if any. It is also prepended to every pipeline.
     pub(crate) access_filter: Option<Filter>,
     /// One plan for each metrics query of the expression, from left to right.
     pub(crate) plans: Vec<MetricsPlan>,
     pub(crate) interval: SteppedTimeRange,
     pub(crate) options: MetricsOptions,
+    /// Maximum number of pages of each stripe from which a scan takes exemplars.
+    pub(crate) exemplar_pages: usize,
     /// The span counter of a service report. If set, it evaluates the spans instead of `plans`.
     pub(crate) services: Option<Box<ServiceSpanCounter>>,
 }
@@ -153,9 +161,14 @@ impl CompiledMetrics {
             text: query.to_string(),
             access_filter: None,
             expr: expr.clone(),
+            hints: query.hints.clone(),
             plans,
             interval,
             options,
+            exemplar_pages: match query.hint(EXEMPLAR_PAGES) {
+                Some(Static::Int(pages @ 1..)) => usize::try_from(*pages).unwrap_or(usize::MAX),
+                _ => usize::MAX,
+            },
             services: ServiceSpanCounter::from_query(query, interval, options).map(Box::new),
         })
     }
@@ -170,10 +183,12 @@ impl CompiledMetrics {
         Some(Self {
             text: self.text.clone(),
             expr: self.expr.clone(),
+            hints: self.hints.clone(),
             access_filter: self.access_filter.clone(),
             plans: compile_metrics_plans(&self.expr, interval, options).ok()?,
             interval,
             options,
+            exemplar_pages: self.exemplar_pages,
             services: None,
         })
     }
@@ -231,6 +246,52 @@ impl CompiledMetrics {
 }
 
 impl QueryPlan {
+    /// Divides a metrics query's pages for exemplars among the stripes of `blocks`. A hint passes the share on to queriers.
+    pub(crate) fn with_exemplar_pages_for(mut self, blocks: &[Arc<BlockMeta>]) -> Self {
+        let window = self.window();
+        if let Self::Metrics(metrics) = &mut self
+            && metrics.plans.iter().any(|it| it.max_exemplars() > 0)
+        {
+            // Assume that a block's stripes are spread evenly over its time range.
+            let stripes_in_window = |meta: &Arc<BlockMeta>| {
+                let overlap = meta
+                    .end
+                    .min(window.end)
+                    .since(meta.start.max(window.start))
+                    .as_secs()
+                    + 1;
+                (u64::from(meta.groups) * overlap)
+                    .div_ceil(meta.end.since(meta.start).as_secs() + 1)
+            };
+            // A power of two changes rarely, which keeps the cached outputs of jobs usable.
+            let stripes = blocks
+                .iter()
+                .map(stripes_in_window)
+                .sum::<u64>()
+                .next_power_of_two();
+            let pages = u16::try_from(EXEMPLAR_PAGES_PER_QUERY / stripes).map_or(1, |it| it.max(1));
+            metrics.hints.push(Hint {
+                name: EXEMPLAR_PAGES.to_owned(),
+                value: Static::Int(pages.into()),
+            });
+            let query = Query {
+                body: QueryBody::Metrics(metrics.expr.clone()),
+                order: None,
+                hints: metrics.hints.clone(),
+            };
+            (metrics.text, metrics.exemplar_pages) = (query.to_string(), pages.into());
+        }
+        self
+    }
+
+    /// Returns the plan of each metrics query of the expression, or none for another kind of query.
+    pub(crate) fn metrics_plans(&self) -> &[MetricsPlan] {
+        match self {
+            Self::Metrics(metrics) => &metrics.plans,
+            Self::Search(_) | Self::List(_) => &[],
+        }
+    }
+
     /// Returns the query's time range.
     pub(crate) fn window(&self) -> TimeRange {
         match self {

@@ -1,7 +1,7 @@
 //! Uses a block's index to skip row groups that cannot match. False positives are possible, false negatives are not.
 
 use takt_block::{
-    AttributeScope as Place, Error, Intrinsic as Stored, NativeBlock, ValueOccurrences,
+    AttributeScope as Place, BlockMeta, Error, Intrinsic as Stored, NativeBlock, ValueOccurrences,
 };
 use takt_trace::Value;
 use takt_traceql::{
@@ -20,7 +20,11 @@ pub(crate) fn may_match_plan(
     group: usize,
     plan: &QueryPlan,
 ) -> Result<bool, Error> {
-    let pruner = RowGroupPruner { opened, group };
+    let max_duration = opened.group_duration_max(group);
+    let pruner = RowGroupPruner {
+        values: Some((opened, group)),
+        max_duration,
+    };
     match plan {
         QueryPlan::Search(search) => pruner.may_match_pipeline(&search.pipeline),
         QueryPlan::List(list) => {
@@ -42,9 +46,30 @@ pub(crate) fn may_match_plan(
     }
 }
 
+/// Whether a block or stripe may have the longest span of a matching trace. Uses only the metadata.
+pub(crate) fn has_long_enough_span(meta: &BlockMeta, plan: &QueryPlan) -> bool {
+    let Some(max_duration) = meta.takt.max_duration else {
+        return true;
+    };
+    let pruner = RowGroupPruner {
+        values: None,
+        max_duration,
+    };
+    let may_match = |pipeline| pruner.may_match_pipeline(pipeline).unwrap_or(true);
+    match plan {
+        QueryPlan::Search(search) => may_match(&search.pipeline),
+        QueryPlan::Metrics(metrics) if metrics.access_filter.is_none() => metrics
+            .queries()
+            .into_iter()
+            .any(|it| may_match(&it.pipeline)),
+        QueryPlan::Metrics(_) | QueryPlan::List(_) => true,
+    }
+}
+
 struct RowGroupPruner<'a> {
-    opened: &'a NativeBlock,
-    group: usize,
+    /// The block and row group whose lists of values to use, if the block is open.
+    values: Option<(&'a NativeBlock, usize)>,
+    max_duration: u64,
 }
 
 impl RowGroupPruner<'_> {
@@ -176,7 +201,7 @@ impl RowGroupPruner<'_> {
     }
 
     fn may_match_duration(&self, op: BinaryOp, literal: &Static) -> bool {
-        let longest = i64::try_from(self.opened.group_duration_max(self.group)).unwrap_or(i64::MAX);
+        let longest = i64::try_from(self.max_duration).unwrap_or(i64::MAX);
         match (op, literal) {
             (BinaryOp::Gt, Static::Duration(min)) => longest > *min,
             (BinaryOp::Ge | BinaryOp::Eq, Static::Duration(min)) => longest >= *min,
@@ -186,16 +211,15 @@ impl RowGroupPruner<'_> {
 
     /// Whether `passes` accepts any value of `field` in the row group. True if the index does not list the field's values.
     fn may_contain(&self, field: &Field, passes: &dyn Fn(&Value) -> bool) -> Result<bool, Error> {
-        if field.parent {
+        let Some((opened, group)) = self.values.filter(|_| !field.parent) else {
             return Ok(true);
-        }
-        let here = |counted: &ValueOccurrences| {
-            counted.occurs_in_group(self.group) && passes(&counted.value)
         };
+        let here =
+            |counted: &ValueOccurrences| counted.occurs_in_group(group) && passes(&counted.value);
         match &field.kind {
             FieldKind::Attribute(scope, key) => {
                 for place in index_scopes(*scope) {
-                    let values = self.opened.distinct_values(*place, key)?;
+                    let values = opened.distinct_values(*place, key)?;
                     if values.is_none_or(|values| values.into_iter().any(here)) {
                         return Ok(true);
                     }
@@ -206,7 +230,7 @@ impl RowGroupPruner<'_> {
                 let Some(stored) = indexed_intrinsic(*intrinsic) else {
                     return Ok(true);
                 };
-                let values = self.opened.intrinsic_values(stored)?;
+                let values = opened.intrinsic_values(stored)?;
                 Ok(values.is_none_or(|values| values.iter().any(here)))
             }
         }

@@ -34,16 +34,21 @@ pub(crate) struct SlowQueryLog(Arc<Mutex<Vec<(Instant, SlowQuery)>>>);
 pub(crate) struct QueryTimer {
     slowest: SlowQueryLog,
     tenants: Vec<TenantId>,
-    plan: Arc<QueryPlan>,
+    /// The canonical TraceQL. Tag lists have none, and are not recorded.
+    text: Option<String>,
     began: Instant,
 }
 
 impl SlowQueryLog {
-    pub(crate) fn start_timer(&self, tenants: &[TenantId], plan: &Arc<QueryPlan>) -> QueryTimer {
+    pub(crate) fn start_timer(&self, tenants: &[TenantId], plan: &QueryPlan) -> QueryTimer {
         QueryTimer {
             slowest: self.clone(),
             tenants: tenants.to_vec(),
-            plan: Arc::clone(plan),
+            text: match plan {
+                QueryPlan::Search(search) => Some(search.text.clone()),
+                QueryPlan::Metrics(metrics) => Some(metrics.text.clone()),
+                QueryPlan::List(_) => None,
+            },
             began: Instant::now(),
         }
     }
@@ -75,13 +80,10 @@ impl SlowQueryLog {
 
 impl Drop for QueryTimer {
     fn drop(&mut self) {
-        let text = match &*self.plan {
-            QueryPlan::Search(search) => &search.text,
-            QueryPlan::Metrics(metrics) => &metrics.text,
-            QueryPlan::List(_) => return,
-        };
-        self.slowest
-            .record(&self.tenants, text, self.began.elapsed());
+        if let Some(text) = &self.text {
+            self.slowest
+                .record(&self.tenants, text, self.began.elapsed());
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! A regular expression that must match the whole text.
 
 use regex::Regex;
+use regex_syntax::hir::{Hir, HirKind};
 use takt_model::re2::Re2Expression;
 
 /// A compiled regular expression in RE2 syntax, anchored at both ends. `.` also matches a line break.
@@ -9,6 +10,8 @@ use takt_model::re2::Re2Expression;
 pub struct Pattern {
     text: String,
     regex: Regex,
+    /// A substring of every matching text, or an empty string. Searching for it is much faster than running `regex`.
+    required: String,
     charged_bytes: usize,
 }
 
@@ -59,9 +62,13 @@ impl Pattern {
             match read.compile_anchored(bytes) {
                 Ok(regex) => {
                     let text = text.to_owned();
+                    // Parsing large character classes again would cost more than it gains.
+                    let required =
+                        (read.wide_class_count() == 0).then(|| required_substring(&regex));
                     return (
                         Ok(Self {
                             text,
+                            required: required.flatten().unwrap_or_default(),
                             regex,
                             charged_bytes,
                         }),
@@ -81,12 +88,49 @@ impl Pattern {
 
     #[must_use]
     pub fn is_match(&self, text: &str) -> bool {
-        self.regex.is_match(text)
+        text.contains(&self.required) && self.regex.is_match(text)
     }
+}
+
+/// Returns the longest literal of an expression that is a concatenation, such as `deadlock` in `.*deadlock.*`.
+fn required_substring(regex: &Regex) -> Option<String> {
+    let HirKind::Concat(parts) = regex_syntax::parse(regex.as_str()).ok()?.into_kind() else {
+        return None;
+    };
+    let literals = parts
+        .into_iter()
+        .map(Hir::into_kind)
+        .filter_map(|part| match part {
+            HirKind::Literal(literal) => String::from_utf8(literal.0.into()).ok(),
+            _ => None,
+        });
+    literals.max_by_key(String::len)
 }
 
 impl PartialEq for Pattern {
     fn eq(&self, other: &Self) -> bool {
         self.text == other.text
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_substring_of_every_match_is_required() {
+        for (expression, required, matching) in [
+            (".*deadlock.*", "deadlock", "a deadlock\n"),
+            ("a.*longer.b", "longer", "alonger-b"),
+            ("GET /(cart|shop)s?", "GET /", "GET /shop"),
+            ("cart|shop", "", "shop"),
+            ("(?i)cart.*", "", "CART"),
+            ("(?:cart)?x*", "", ""),
+            (r"\Q.*\E.", ".*", ".*é"),
+        ] {
+            let pattern = Pattern::new(expression).unwrap();
+            assert_eq!(pattern.required, required, "{expression}");
+            assert!(pattern.is_match(matching), "{expression}");
+        }
     }
 }

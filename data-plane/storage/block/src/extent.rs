@@ -6,6 +6,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::Error;
+use crate::zstd_pool::with_decompressor;
 
 /// Maximum decompressed size of an extent. Limits the memory that corrupt data can make a reader allocate.
 const MAX_DECOMPRESSED: usize = 1 << 30;
@@ -60,7 +61,7 @@ pub(crate) fn decompress(part: &'static str, stored: &[u8]) -> Result<Vec<u8>, E
     let size = zstd::zstd_safe::get_frame_content_size(stored);
     let size = size.ok().flatten().and_then(|it| usize::try_from(it).ok());
     size.filter(|size| *size <= MAX_DECOMPRESSED)
-        .and_then(|size| zstd::bulk::decompress(stored, size).ok())
+        .and_then(|size| with_decompressor(|zstd| zstd.decompress(stored, size)).ok())
         .ok_or_else(|| Error::corrupt_index(part, "it cannot be decompressed"))
 }
 

@@ -10,11 +10,12 @@ pub(crate) mod values;
 
 use bytes::Bytes;
 use takt_model::{BlockId, named};
-use zstd::bulk::Decompressor;
+use zstd::bulk::Compressor;
 
-use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
 use crate::meta::VERSION;
+use crate::zstd_pool::with_decompressor;
+use crate::{Error, Extent};
 
 const MAGIC: [u8; 8] = *b"TAKTIDX\n";
 /// Size of an entry in the section table: kind, compressed size, uncompressed size and CRC of the compressed bytes.
@@ -53,12 +54,30 @@ pub(crate) struct IndexHeader {
     pub(crate) tail_crc: u32,
 }
 
-/// Compresses `sections`, given in the order of [`IndexSection::ALL`], and assembles the `index` object.
-pub(crate) fn encode_index(header: &IndexHeader, sections: [Vec<u8>; 7]) -> Result<Bytes, Error> {
+/// The parts of an index that can be read without the rest, with their offsets from the start of the index.
+#[derive(Debug)]
+pub(crate) struct SectionExtents {
+    pub(crate) resources: Extent,
+    pub(crate) scopes: Extent,
+    pub(crate) trace_ids: Vec<Extent>,
+}
+
+/// Compresses `sections`, given in the order of [`IndexSection::ALL`], and assembles the `index` object. The trace table starts a new
+/// zstd frame at each of the offsets `id_chunks`, which are the boundaries of its chunks of IDs.
+pub(crate) fn encode_index(
+    header: &IndexHeader,
+    sections: [Vec<u8>; 7],
+    id_chunks: &[usize],
+) -> Result<(Bytes, SectionExtents), Error> {
     let too_large = |_| Error::TooLarge("an index section cannot be compressed");
-    let stored = (IndexSection::ALL.iter().zip(&sections))
-        .map(|(section, raw)| compress_section(*section, raw).map_err(too_large))
-        .collect::<Result<Vec<_>, _>>()?;
+    let mut zstd = Compressor::default();
+    let compress = |(section, raw): (&IndexSection, &Vec<u8>)| match section {
+        IndexSection::Traces => compress_section(&mut zstd, TRACES_LEVEL, raw, id_chunks),
+        _ => compress_section(&mut zstd, LEVEL, raw, &[]),
+    };
+    let frames = IndexSection::ALL.iter().zip(&sections).map(compress);
+    let frames = frames.collect::<Result<Vec<_>, _>>().map_err(too_large)?;
+    let stored = Vec::from_iter(frames.iter().map(|frames| frames.concat()));
     let mut out = ByteWriter::default();
     out.put_raw(&MAGIC);
     out.put_raw(&header.version.to_le_bytes());
@@ -75,28 +94,58 @@ pub(crate) fn encode_index(header: &IndexHeader, sections: [Vec<u8>; 7]) -> Resu
     }
     let crc = crc32fast::hash(&out.0);
     out.put_raw(&crc.to_le_bytes());
-    for stored in &stored {
-        out.put_raw(stored);
-    }
-    Ok(out.0.into())
+    let mut append = |frame: &Vec<u8>| {
+        let extent = Extent::from_bytes(out.0.len() as u64, frame);
+        out.put_raw(frame);
+        extent
+    };
+    let extents = Vec::from_iter(
+        frames
+            .iter()
+            .map(|frames| Vec::from_iter(frames.iter().map(&mut append))),
+    );
+    let frames_of = |section: IndexSection| &extents[section as usize - 1];
+    let id_frames = frames_of(IndexSection::Traces)
+        .iter()
+        .take(id_chunks.len())
+        .skip(1);
+    let extents = SectionExtents {
+        resources: frames_of(IndexSection::Resources)[0],
+        scopes: frames_of(IndexSection::Scopes)[0],
+        trace_ids: id_frames.copied().collect(),
+    };
+    Ok((out.0.into(), extents))
 }
 
-/// Compresses a section into one zstd frame. Appends a skippable frame as padding if the compression ratio exceeds the readers' limit.
-fn compress_section(section: IndexSection, raw: &[u8]) -> std::io::Result<Vec<u8>> {
+/// Compresses a section into zstd frames, with a new one at each of the offsets `cuts`. Appends a skippable frame as padding if the
+/// compression ratio exceeds the readers' limit.
+fn compress_section(
+    zstd: &mut Compressor<'_>,
+    level: i32,
+    raw: &[u8],
+    cuts: &[usize],
+) -> std::io::Result<Vec<Vec<u8>>> {
     const SKIPPABLE: u32 = 0x184d_2a50;
-    let level = match section {
-        IndexSection::Traces => TRACES_LEVEL,
-        _ => LEVEL,
-    };
-    let mut out = zstd::bulk::compress(raw, level)?;
-    if raw.len() > max_decompressed_size(out.len()) {
-        let padding = raw.len().div_ceil(MAX_RATIO) - out.len();
-        let length = u32::try_from(padding).map_err(std::io::Error::other)?;
-        out.extend_from_slice(&SKIPPABLE.to_le_bytes());
-        out.extend_from_slice(&length.to_le_bytes());
-        out.resize(out.len() + padding, 0);
+    zstd.set_compression_level(level)?;
+    let (mut frames, mut start) = (Vec::new(), 0);
+    for end in cuts.iter().copied().chain([raw.len()]) {
+        frames.push(zstd.compress(&raw[start..end])?);
+        start = end;
     }
-    Ok(out)
+    let size = frames.iter().map(Vec::len).sum();
+    if raw.len() > max_decompressed_size(size) {
+        let padding = raw.len().div_ceil(MAX_RATIO) - size;
+        let length = u32::try_from(padding).map_err(std::io::Error::other)?;
+        frames.push(
+            [
+                &SKIPPABLE.to_le_bytes()[..],
+                &length.to_le_bytes(),
+                &vec![0; padding],
+            ]
+            .concat(),
+        );
+    }
+    Ok(frames)
 }
 
 /// Returns the largest decompressed size that readers accept for a section of `stored` compressed bytes.
@@ -170,18 +219,14 @@ impl IndexFile {
         found.map_or(0, |stored| usize::try_from(stored.raw).unwrap_or(0))
     }
 
-    pub(crate) fn decompress_section(
-        &self,
-        section: IndexSection,
-        zstd: &mut Decompressor<'_>,
-    ) -> Result<Vec<u8>, Error> {
+    pub(crate) fn decompress_section(&self, section: IndexSection) -> Result<Vec<u8>, Error> {
         let damaged = |reason| Error::corrupt_index(section.name(), reason);
         let stored = self.find(section).ok_or_else(|| damaged("it is missing"))?;
         let size = usize::try_from(stored.raw)
             .ok()
             .filter(|size| *size <= max_decompressed_size(stored.bytes.len()))
             .ok_or_else(|| damaged("the section declares an uncompressed size that is too large for its compressed size"))?;
-        let raw = zstd.decompress(&stored.bytes, size);
+        let raw = with_decompressor(|zstd| zstd.decompress(&stored.bytes, size));
         let raw = raw.map_err(|_| damaged("the section cannot be decompressed"))?;
         match raw.len() as u64 == stored.raw {
             true => Ok(raw),
@@ -231,7 +276,7 @@ mod tests {
         };
         let mut sections: [Vec<u8>; 7] = Default::default();
         sections[IndexSection::Values as usize - 1] = section;
-        encode_index(&header, sections).unwrap()
+        encode_index(&header, sections, &[]).unwrap().0
     }
 
     #[test]
@@ -245,7 +290,7 @@ mod tests {
             let index = sealed(vec![7; size]);
             let back = IndexFile::parse(&index)
                 .unwrap()
-                .decompress_section(IndexSection::Values, &mut Decompressor::default());
+                .decompress_section(IndexSection::Values);
             assert_eq!(back.unwrap(), vec![7; size]);
         }
     }
@@ -258,7 +303,7 @@ mod tests {
         values.raw = 40 << 20;
         assert_eq!(
             sealed
-                .decompress_section(IndexSection::Values, &mut Decompressor::default())
+                .decompress_section(IndexSection::Values)
                 .unwrap_err()
                 .to_string(),
             "the index is damaged in `values`: the section declares an uncompressed size that is too large for its compressed size"

@@ -14,7 +14,8 @@
 //! - A reader fetches only what its query needs: [`NativeBlock::byte_ranges`] lists the bytes, and [`NativeBlock::decode`] reads them.
 //! - Blocks of every released version stay readable. `tests/corpus` has one of each.
 //!
-//! A block consists of [stripes](StripeLocation), and a [`partition`] indexes several blocks.
+//! A block consists of [stripes](StripeLocation), and a [`partition`] indexes several blocks. Queries on single spans
+//! read a stripe through its [`ScanIndex`].
 //!
 //! Start reading at [`write`](write()), then [`NativeBlock`] and [`BlockReader`].
 
@@ -32,11 +33,13 @@ pub mod partition;
 mod read;
 mod reader;
 pub mod rollup;
+mod scan;
 mod split_hints;
 mod stripe;
 mod trace_matcher;
 pub mod vparquet;
 mod write;
+mod zstd_pool;
 
 pub use decisions::{
     SamplingDecisionIndex, SamplingVerdict, StoredSamplingDecision, TraceCompleteness,
@@ -53,8 +56,9 @@ pub use meta::{
     covering_range,
 };
 pub use pages::coalesce_ranges;
-pub use read::{ColumnReusePlan, FetchedRanges, NativeBlock, TraceLocation};
+pub use read::{ColumnReusePlan, FetchedRanges, NativeBlock, ScanRead, ScanRequest, TraceLocation};
 pub use reader::{BlockReader, RowSelector};
+pub use scan::ScanIndex;
 pub use split_hints::SplitHints;
 pub use stripe::{OnlyStripe, StripeLocation};
 pub use trace_matcher::TraceMatcher;

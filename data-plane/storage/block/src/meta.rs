@@ -194,6 +194,9 @@ pub struct NativeMeta {
     /// The range of start times of the spans that start after the block's end, because their sender's clock was ahead.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "range")]
     pub future_starts: Option<TimeRange>,
+    /// The duration of the longest span, in nanoseconds. Absent in blocks from earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_duration: Option<u64>,
     /// The time range of *stray* traces, whose timestamps are more than a day before their arrival.
     /// It is stored separately so that one wrong clock does not stretch the block's time range over years.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "range")]

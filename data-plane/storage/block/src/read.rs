@@ -9,6 +9,7 @@ mod fetch;
 mod lookups;
 mod projection;
 mod reuse;
+mod scan;
 mod times;
 mod values;
 
@@ -20,7 +21,6 @@ use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::file::metadata::ParquetMetaData;
 use takt_model::{TimeRange, TraceId};
 use takt_trace::{ResourceTable, ScopeTable, SparseColumn};
-use zstd::bulk::Decompressor;
 
 use crate::index::column_directory::ColumnDirectory;
 use crate::index::groups::{self, RowGroupMeta};
@@ -32,6 +32,7 @@ use crate::meta::BlockMeta;
 use crate::{Error, pages};
 pub use fetch::FetchedRanges;
 pub use reuse::ColumnReusePlan;
+pub use scan::{ScanRead, ScanRequest};
 
 /// An open native block: the parsed index and Parquet footer. The caller fetches the data pages.
 #[derive(Debug)]
@@ -73,8 +74,7 @@ impl NativeBlock {
     pub fn parse(meta: BlockMeta, index: &Bytes, footer: &Bytes) -> Result<Self, Error> {
         let index_file = IndexFile::parse(index)?;
         check::check_index_and_footer(&meta, &index_file, footer)?;
-        let mut zstd = Decompressor::default();
-        let mut unpack = |section| index_file.decompress_section(section, &mut zstd);
+        let unpack = |section| index_file.decompress_section(section);
         let groups = groups::decode(&unpack(IndexSection::Groups)?)?;
         let traces = BlockTraceTable::decode(&unpack(IndexSection::Traces)?)?;
         let resources = tables::decode_resources(&unpack(IndexSection::Resources)?)?;

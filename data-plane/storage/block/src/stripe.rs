@@ -24,6 +24,9 @@ pub struct StripeLocation {
     pub tail: Extent,
     /// The location of the stripe's trace filter and sampling decisions.
     pub filter: Extent,
+    /// The location of the stripe's [scan index](crate::ScanIndex). Absent in blocks from earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scan: Option<Extent>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollup: Option<Extent>,
 }

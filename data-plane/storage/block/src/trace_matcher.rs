@@ -3,25 +3,47 @@
 use crate::TraceFilter;
 
 const SOURCE_BITS: u32 = u64::BITS - TraceFilter::BITS;
+/// Maximum size of the bit set of prefixes, for each trace.
+const BITS_PER_TRACE: usize = 16;
 
-/// Finds the traces that occur in several sources, such as blocks, by merging their trace filters. Uses eight bytes per trace.
+/// Finds the traces that occur in several sources, such as blocks, by merging their trace filters.
 #[derive(Debug)]
 pub struct TraceMatcher {
     /// Sorted entries, each with a trace's fingerprint in the high bits and the index of its source in the low bits.
     entries: Vec<u64>,
+    /// A bit for the leading bits of each fingerprint. It rules out most other traces without a search in `entries`.
+    prefixes: Vec<u64>,
 }
 
 impl TraceMatcher {
+    /// Maximum memory for each trace.
+    pub const BYTES_PER_TRACE: usize = size_of::<u64>() + BITS_PER_TRACE / 8;
+
     /// Creates a matcher from the trace filter of each source. There must be fewer than 16 million sources.
     #[must_use]
     pub fn new(sources: &[TraceFilter]) -> Self {
-        let count = sources.iter().map(|it| it.fingerprints().len()).sum();
+        let count: usize = sources.iter().map(|it| it.fingerprints().len()).sum();
         let mut entries = Vec::with_capacity(count);
         for (source, filter) in (0..).zip(sources) {
             entries.extend(filter.fingerprints().map(|it| it << SOURCE_BITS | source));
         }
         entries.sort_unstable();
-        Self { entries }
+        let prefixes = vec![0; 1 << (count * BITS_PER_TRACE / 64).max(1).ilog2()];
+        let mut this = Self { entries, prefixes };
+        for at in 0..count {
+            let (word, bit) = this.prefix_bit(this.entries[at] >> SOURCE_BITS);
+            this.prefixes[word] |= bit;
+        }
+        this
+    }
+
+    /// Returns the word of `prefixes` for a fingerprint, and its bit in that word.
+    fn prefix_bit(&self, fingerprint: u64) -> (usize, u64) {
+        let prefix = fingerprint >> (TraceFilter::BITS - 6 - self.prefixes.len().ilog2());
+        (
+            usize::try_from(prefix / 64).expect("less than the length"),
+            1 << (prefix % 64),
+        )
     }
 
     /// Returns the fingerprints that are in more than one source, in ascending order.
@@ -39,6 +61,10 @@ impl TraceMatcher {
     pub fn shared_with(&self, other: &TraceFilter) -> Vec<u64> {
         let mut rest = &self.entries[..];
         let is_shared = |fingerprint: &u64| {
+            let (word, bit) = self.prefix_bit(*fingerprint);
+            if self.prefixes[word] & bit == 0 {
+                return false;
+            }
             // Both lists are sorted, so the next match is usually near the previous one.
             let (key, mut step) = (fingerprint << SOURCE_BITS, 1);
             while rest.get(step).is_some_and(|entry| *entry < key) {

@@ -24,10 +24,12 @@ use crate::layout::ColumnLayout;
 use crate::meta::{
     BlockMeta, BlockSpec, NativeMeta, UNSTRIPED_VERSION, VERSION, covering_range, format_name,
 };
+use crate::scan::write::ScanIndexBuilder;
 use crate::split_hints::future_starts;
 use crate::{Error, SamplingDecisionIndex, SplitHints, TraceFilter, pages};
 use arrays::{ArrayBuilder, LeafNullMask, OutputColumn};
 use chunks::ColumnChunkWriter;
+pub(crate) use encoding::PAGE_ROWS;
 pub use schema::AttributeKeyCounts;
 pub use striped::{BytesToAppend, StripedBlockWriter};
 
@@ -80,13 +82,14 @@ pub fn write_with_group_size(
     for group in split_into_row_groups(columns, &traces, group_rows) {
         let is_all = group.len() == traces.len();
         let selected = (!is_all).then(|| reorder::select_traces(columns, group));
-        let stripe = writer.encode_stripe(selected.as_ref().unwrap_or(columns), spec.arrived)?;
+        let (stripe, scan) =
+            writer.encode_with_scan_index(selected.as_ref().unwrap_or(columns), spec.arrived)?;
         if is_all {
             // The stripe's decisions are not reused, because their codes depend on the order of the traces.
             filter = stripe.meta.takt.filter.clone();
             hints = stripe.meta.takt.split_hints.clone();
         }
-        parts.push(writer.append_stripe(stripe, None)?);
+        parts.push(writer.append_stripe(stripe, scan, None)?);
     }
     let only_stripe = writer.only_stripe();
     let (last, mut meta) = writer.finish()?;
@@ -119,13 +122,13 @@ pub(crate) fn split_into_row_groups<'a>(
     traces.split_inclusive(is_last).collect()
 }
 
-/// Encodes clustered spans as a Parquet file with one row group, and builds its index.
+/// Encodes clustered spans as a Parquet file with one row group, and builds its index and scan index.
 fn encode_row_group(
     columns: &SpanColumns,
     mut catalogue: ColumnDirectory,
     weights: &[values::RowWeights; 5],
     spec: &BlockSpec,
-) -> Result<EncodedBlock, Error> {
+) -> Result<(EncodedBlock, ScanIndexBuilder), Error> {
     let layout = ColumnLayout::new(&catalogue, VERSION);
     let texts = overflow::build_json_columns(columns, &catalogue, &layout);
     catalogue.codings = encoding::choose_encodings(columns, &layout, &texts);
@@ -143,26 +146,33 @@ fn encode_row_group(
         tail_crc: crc32fast::hash(&data[offset_to_usize(tail)..]),
     };
     let group = build_row_group_meta(columns, &footer, tail, &data, &present)?;
-    let index = index::encode_index(
+    let (trace_table, id_chunks) = traces::encode(columns);
+    let (index, sections) = index::encode_index(
         &header,
         [
             groups::encode(&group),
-            traces::encode(columns),
+            trace_table,
             tables::encode_resources(&columns.resources),
             tables::encode_scopes(&columns.scopes),
             catalogue.encode(),
             values::encode(columns, &catalogue, weights),
             tables::encode_end_time_corrections(&columns.ends_before),
         ],
+        &id_chunks,
     )?;
+    let scan = ScanIndexBuilder::new(columns, (&catalogue, &layout), (&data, &footer), sections)?;
     let mut meta = BlockMeta::from_spans(columns, spec, &data, &index, 1)?;
     (meta.takt.version, meta.takt.tail_size) = (VERSION, header.tail_size);
-    Ok(EncodedBlock {
-        meta,
-        data,
-        index,
-        blooms: Vec::new(),
-    })
+    let blooms = Vec::new();
+    Ok((
+        EncodedBlock {
+            meta,
+            data,
+            index,
+            blooms,
+        },
+        scan,
+    ))
 }
 
 /// Encodes a Parquet file with one row group. Also returns the null mask of each leaf column.
@@ -297,6 +307,7 @@ impl BlockMeta {
                     .zip(starts().max())
                     .map(|(start, end)| TimeRange { start, end }),
                 future_starts: future_starts(columns),
+                max_duration: columns.duration.iter().copied().max(),
                 strays,
                 replaces: spec.replaces.clone(),
                 expires: spec.expires,
@@ -353,6 +364,6 @@ fn trace_time_ranges(
     }
 }
 
-fn offset_to_usize(offset: u64) -> usize {
+pub(crate) fn offset_to_usize(offset: u64) -> usize {
     usize::try_from(offset).unwrap_or(usize::MAX)
 }

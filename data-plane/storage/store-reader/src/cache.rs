@@ -74,12 +74,15 @@ impl CachedIndexPart {
     }
 }
 
-/// The in-memory caches of a reader. Opened blocks get a quarter of the capacity, and index parts an eighth. Decoded columns
-/// and `column_sets`, which indexes them, get the rest.
+pub(crate) type PartCache = moka::sync::Cache<IndexPartKey, CachedIndexPart>;
+
+/// The in-memory caches of a reader. Opened blocks get a quarter of the capacity, and index parts and the compressed columns of scans
+/// an eighth each. Decoded columns and `column_sets`, which indexes them, get the rest.
 #[derive(Debug, Clone)]
 pub(crate) struct ReadCaches {
     pub(crate) opened: Cache<StripeKey, Arc<BlockReader>>,
-    pub(crate) parts: moka::sync::Cache<IndexPartKey, CachedIndexPart>,
+    pub(crate) parts: PartCache,
+    pub(crate) scans: PartCache,
     pub(crate) columns: Cache<ColumnCacheKey, Arc<SpanColumns>>,
     column_sets: moka::sync::Cache<RowGroupKey, ColumnSets>,
 }
@@ -90,16 +93,18 @@ impl ReadCaches {
             .max_capacity(bytes / 4)
             .weigher(|_, opened: &Arc<BlockReader>| cache_weight(opened.memory()))
             .build();
-        let parts = moka::sync::Cache::builder()
-            .eviction_policy(EvictionPolicy::lru())
-            .max_capacity(bytes / 8)
-            .weigher(|_, part: &CachedIndexPart| cache_weight(part.memory()))
-            .build();
+        let [parts, scans] = [(); 2].map(|()| {
+            moka::sync::Cache::builder()
+                .eviction_policy(EvictionPolicy::lru())
+                .max_capacity(bytes / 8)
+                .weigher(|_, part: &CachedIndexPart| cache_weight(part.memory()))
+                .build()
+        });
         // Use LRU, because the latest queries are the most likely to be repeated, as by a dashboard or a refined search.
         // The default frequency-based policy would keep yesterday's columns and reject today's.
         let columns = Cache::builder()
             .eviction_policy(EvictionPolicy::lru())
-            .max_capacity(bytes - bytes / 4 - bytes / 8 - bytes / 64)
+            .max_capacity(bytes / 2 - bytes / 64)
             .weigher(
                 |(_, _, rows, set): &ColumnCacheKey, columns: &Arc<SpanColumns>| {
                     let rows = match rows {
@@ -120,6 +125,7 @@ impl ReadCaches {
         Self {
             opened,
             parts,
+            scans,
             columns,
             column_sets,
         }
@@ -136,23 +142,8 @@ impl ReadCaches {
     where
         F: Future<Output = Result<Vec<Bytes>, Error>>,
     {
-        let key = |at: usize| IndexPartKey::new(tenant, object, extents[at].offset);
-        let (mut all, mut missing) = (vec![Bytes::new(); extents.len()], Vec::new());
-        for (at, slot) in all.iter_mut().enumerate() {
-            match self.parts.get(&key(at)) {
-                Some(CachedIndexPart::Bytes(bytes)) => *slot = bytes,
-                _ => missing.push(at),
-            }
-        }
-        let requested = Vec::from_iter(missing.iter().map(|at| extents[*at]));
-        let fetched = read(requested).await?;
-        for (at, bytes) in missing.into_iter().zip(fetched) {
-            // A slice would keep the whole response in memory.
-            all[at] = Bytes::copy_from_slice(&bytes);
-            let part = CachedIndexPart::Bytes(all[at].clone());
-            self.parts.insert(key(at), part);
-        }
-        Ok(all)
+        let key = |offset| IndexPartKey::new(tenant, object, offset);
+        get_or_read_extents(&self.parts, key, extents, read).await
     }
 
     pub(crate) fn clear(&self) {
@@ -175,6 +166,36 @@ impl ReadCaches {
         });
         entry.into_value().split_off(1)
     }
+}
+
+/// Like [`ReadCaches::get_or_read_extents`], for any cache. `key` returns the key of the extent at an offset.
+pub(crate) async fn get_or_read_extents<F>(
+    cache: &PartCache,
+    key: impl Fn(u64) -> IndexPartKey,
+    extents: &[Extent],
+    read: impl FnOnce(Vec<Extent>) -> F,
+) -> Result<Vec<Bytes>, Error>
+where
+    F: Future<Output = Result<Vec<Bytes>, Error>>,
+{
+    let (mut all, mut missing) = (vec![Bytes::new(); extents.len()], Vec::new());
+    for (at, slot) in all.iter_mut().enumerate() {
+        match cache.get(&key(extents[at].offset)) {
+            Some(CachedIndexPart::Bytes(bytes)) => *slot = bytes,
+            _ => missing.push(at),
+        }
+    }
+    let requested = Vec::from_iter(missing.iter().map(|at| extents[*at]));
+    let fetched = read(requested).await?;
+    for (at, bytes) in missing.into_iter().zip(fetched) {
+        // A slice would keep the whole response in memory.
+        all[at] = Bytes::copy_from_slice(&bytes);
+        cache.insert(
+            key(extents[at].offset),
+            CachedIndexPart::Bytes(all[at].clone()),
+        );
+    }
+    Ok(all)
 }
 
 /// Estimates the memory of a set of columns. A `BTreeSet` node has 11 slots and is at least about half full.

@@ -24,6 +24,7 @@ pub mod objects;
 mod partitions;
 mod ranges;
 mod read;
+mod scan;
 pub mod shared;
 pub mod splits;
 mod stripes;

@@ -14,7 +14,7 @@ takt_kit::metrics! {
         read_bytes: Counter,
         #[metric("takt_store_written_bytes", "Bytes written to the object store")]
         written_bytes: Counter,
-        #[metric("takt_store_blocks_opened", "Blocks opened by reading their index and footer")]
+        #[metric("takt_store_blocks_opened", "Blocks or stripes whose index or scan index was read")]
         pub opens: Counter,
         #[metric("takt_store_polls", "Polls of the object store for blocks written by other processes")]
         pub(crate) polls: Counter,

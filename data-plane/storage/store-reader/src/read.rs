@@ -62,7 +62,7 @@ impl StoreReader {
         if meta.block_format() != BlockFormat::Native {
             self.verify_blooms(&opened).await?;
         }
-        // Verify the trace filter but not the rollup. Queries read the spans if a rollup is damaged, so it needs no quarantine.
+        // Verify the trace filter but not the rollup or the scan index. Queries can do without those, so they need no quarantine.
         if let Some(stripe) = &meta.takt.stripe {
             self.read_extent(meta, stripe.filter).await?;
         }

@@ -8,7 +8,7 @@ use takt_traceql::MetricsFunction;
 
 use super::MetricsPlan;
 use super::aggregate_rows::aggregate_rows;
-use super::batch::MatchedRowBatch;
+use super::batch::{MatchedRowBatch, for_each_batch};
 use super::compare::{self, LargestKeptValues};
 use super::confidence;
 use super::exemplar::ExemplarCollector;
@@ -19,12 +19,15 @@ use super::kernel::{
 };
 use super::matching;
 use super::measure::MeasuredColumn;
-use super::partial::PartialMetrics;
+use super::partial::{ExemplarCandidate, PartialMetrics};
 use super::sampling;
 use super::weight::RowWeights;
 use crate::Bitmap;
 use crate::evaluator::ColumnEvaluator;
 use crate::{EvalAborted, EvalContext};
+
+/// Number of rows for which [`compute_partial_without_exemplars`] returns one count.
+pub const COUNTED_CHUNK_ROWS: usize = super::batch::ROWS;
 
 /// What these spans contribute to a metrics query.
 ///
@@ -51,9 +54,68 @@ pub fn compute_partial_with_cutoffs(
     scope: &EvalContext<'_>,
     cutoffs: &LargestKeptValues,
 ) -> Result<PartialMetrics, EvalAborted> {
+    Ok(scan(columns, plan, scope, cutoffs, ScanOutput::All)?.0)
+}
+
+/// Like [`compute_partial_metrics`], but without exemplars. Also returns the number of counted spans in each chunk of
+/// [`COUNTED_CHUNK_ROWS`] rows, from which the caller can choose where to look for exemplars.
+/// `columns` needs only [`MetricsPlan::columns_without_exemplars`].
+///
+/// # Errors
+/// As [`compute_partial_metrics`].
+pub fn compute_partial_without_exemplars(
+    columns: &SpanColumns,
+    plan: &MetricsPlan,
+    scope: &EvalContext<'_>,
+) -> Result<(PartialMetrics, Vec<u64>), EvalAborted> {
+    scan(
+        columns,
+        plan,
+        scope,
+        &LargestKeptValues::default(),
+        ScanOutput::Groups,
+    )
+}
+
+/// Returns only the exemplars of [`compute_partial_metrics`].
+///
+/// # Errors
+/// As [`compute_partial_metrics`].
+pub fn select_exemplars(
+    columns: &SpanColumns,
+    plan: &MetricsPlan,
+    scope: &EvalContext<'_>,
+) -> Result<Vec<ExemplarCandidate>, EvalAborted> {
+    Ok(scan(
+        columns,
+        plan,
+        scope,
+        &LargestKeptValues::default(),
+        ScanOutput::Exemplars,
+    )?
+    .0
+    .exemplars)
+}
+
+/// The parts of a partial result that a scan computes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ScanOutput {
+    All,
+    Groups,
+    Exemplars,
+}
+
+/// Returns the partial result and, for [`ScanOutput::Groups`], the number of counted spans in each chunk of rows.
+fn scan(
+    columns: &SpanColumns,
+    plan: &MetricsPlan,
+    scope: &EvalContext<'_>,
+    cutoffs: &LargestKeptValues,
+    output: ScanOutput,
+) -> Result<(PartialMetrics, Vec<u64>), EvalAborted> {
     let mut partial = plan.empty_partial();
     if columns.is_empty() {
-        return Ok(partial);
+        return Ok((partial, Vec::new()));
     }
     let scope = EvalContext {
         window: TimeRange::ALL,
@@ -76,10 +138,28 @@ pub fn compute_partial_with_cutoffs(
             .uses_sampling_weights()
             .then(|| RowWeights::new(columns)),
     };
-    let mut examples = ExemplarCollector::new(&run)?;
-    run.fill_partial(&mut |batch| examples.offer(batch, &run), &mut partial)?;
-    examples.write_to_partial(&run, &mut partial)?;
-    if plan.sample_fraction().is_some() || plan.uses_sampling_weights() {
+    let mut counted = Vec::new();
+    if output == ScanOutput::Groups {
+        let steps = plan.interval.step_mapper().steps();
+        counted.resize(columns.len().div_ceil(COUNTED_CHUNK_ROWS), 0);
+        let mut count = |batch: &MatchedRowBatch| {
+            let in_interval = batch.steps.iter().filter(|step| **step < steps);
+            counted[batch.rows[0] as usize / COUNTED_CHUNK_ROWS] = in_interval.count() as u64;
+        };
+        run.fill_partial(&mut count, &mut partial)?;
+    } else {
+        let mut examples = ExemplarCollector::new(&run)?;
+        match output {
+            ScanOutput::Exemplars => for_each_batch(&run, |batch| {
+                examples.offer(batch, &run);
+                Ok(())
+            })?,
+            _ => run.fill_partial(&mut |batch| examples.offer(batch, &run), &mut partial)?,
+        }
+        examples.write_to_partial(&run, &mut partial)?;
+    }
+    let is_estimate = plan.sample_fraction().is_some() || plan.uses_sampling_weights();
+    if is_estimate && output != ScanOutput::Exemplars {
         let clusters = sampling::count_matches_per_trace(&run, &mut partial.sampling)?;
         if let (Some(weights), Some(_)) = (&mut run.weights, plan.options.bound) {
             let heaviest = &mut partial.sampling.max_weight;
@@ -92,7 +172,7 @@ pub fn compute_partial_with_cutoffs(
             confidence::attach_variances(&mut partial, variances);
         }
     }
-    Ok(partial)
+    Ok((partial, counted))
 }
 
 /// One plan over one set of columns.

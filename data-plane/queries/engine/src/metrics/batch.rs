@@ -5,7 +5,7 @@ use super::interval::TimeToStepMapper;
 use crate::EvalAborted;
 
 /// Rows of one batch at most; a multiple of 64.
-const ROWS: usize = 4096;
+pub(super) const ROWS: usize = 4096;
 /// Batches between two questions to the caller.
 const CHECK_INTERVAL: usize = 16;
 

@@ -36,6 +36,14 @@ impl SteppedTimeRange {
         self.start + (step as u64 + 1) * self.step
     }
 
+    /// Whether every step begins and ends on a whole second.
+    #[must_use]
+    pub fn has_whole_seconds(&self) -> bool {
+        [self.start, self.end, self.step]
+            .iter()
+            .all(|it| it.is_multiple_of(1_000_000_000))
+    }
+
     pub(super) fn is_valid(&self) -> bool {
         self.step > 0
             && self.start < self.end

@@ -19,6 +19,12 @@ pub(super) fn for_each_field<'a>(pipeline: &'a Pipeline, visit: &mut impl FnMut(
     }
 }
 
+pub(crate) fn refers_to(pipeline: &Pipeline, field: &Field) -> bool {
+    let mut found = false;
+    for_each_field(pipeline, &mut |it| found |= it == field);
+    found
+}
+
 fn visit_spansets<'a>(spansets: &'a SpansetExpr, visit: &mut impl FnMut(&'a Field)) {
     match spansets {
         SpansetExpr::Filter(filter) | SpansetExpr::Without(filter) => {

@@ -9,7 +9,7 @@ use takt_trace::rollup::{
 };
 use takt_trace::span_groups::{MAX_EXEMPLARS, SpanGroupKey};
 
-use super::accumulate::compute_partial_metrics;
+use super::accumulate::select_exemplars;
 use super::minute_counts::fill_groups_from_counts;
 use super::partial::PartialMetrics;
 use super::sampling::SamplingStats;
@@ -55,7 +55,7 @@ pub fn accumulate_rollup(
         // Each example can also add a trace, which takes about as much memory as a row.
         partial.exemplars =
             with_reserved_row_memory(scope, cells.len() * MAX_EXEMPLARS * 2, |scope| {
-                Ok(compute_partial_metrics(&rollup.exemplar_rows(&cells), plan, scope)?.exemplars)
+                select_exemplars(&rollup.exemplar_rows(&cells), plan, scope)
             })?;
     }
     // Rows with a weight of 0 stay: like their spans in a scan, they count towards the limit on groups.

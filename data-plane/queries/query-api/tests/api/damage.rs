@@ -253,7 +253,9 @@ async fn a_damaged_head_or_stripe_makes_results_partial() {
         assert!(found + affected >= orders, "{damage:?}: found {found}");
 
         let sum = instant_query("{ } | sum_over_time(duration)", "start=3000&end=9000");
-        assert!(is_partial(&sum).await, "{damage:?}");
+        // A scan needs neither the stripe's index nor its footer.
+        let is_needed = matches!(damage, BlockDamage::Head | BlockDamage::StripeData);
+        assert_eq!(is_partial(&sum).await, is_needed, "{damage:?}");
 
         // A lookup is partial only if its trace is in the damaged part.
         let mut partial_lookups = 0;

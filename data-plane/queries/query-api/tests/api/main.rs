@@ -22,6 +22,7 @@ mod queriers;
 mod queries;
 mod results;
 mod sampling;
+mod scans;
 mod service_model;
 mod services;
 mod streams;

@@ -1,4 +1,4 @@
-//! Uses the value index to find the stripes that a query can match.
+//! Uses the value index, and the duration of each stripe's longest span, to find the stripes that a query can match.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -10,12 +10,14 @@ use takt_model::TenantId;
 
 use crate::context::RequestContext;
 use crate::plan::QueryPlan;
+use crate::prune::has_long_enough_span;
 use crate::stripes::{IndexPartitionsByTenant, SMALL_READS};
 use crate::work::join_in_order;
 
 /// The stripes that can match according to the value index. In a block that the index does not cover, any stripe can match.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct CandidateStripes {
+    plan: Arc<QueryPlan>,
     covered: HashSet<BlockKey>,
     /// The stripes that satisfy the most selective condition. Every matching trace has a span in one of them.
     anchors: HashSet<StripeKey>,
@@ -28,13 +30,13 @@ impl CandidateStripes {
     /// Looks up the values that the query requires, in the partitions of `blocks`. Blocks of unreadable partitions count as not covered.
     pub(super) async fn find(
         context: &RequestContext,
-        plan: &QueryPlan,
+        plan: &Arc<QueryPlan>,
         blocks: &[Arc<BlockMeta>],
         partitions: &IndexPartitionsByTenant,
     ) -> Self {
         let clauses = plan.required_value_hashes();
         if clauses.is_empty() {
-            return Self::default();
+            return Self::from_clauses(plan, Vec::new());
         }
         let mut wanted = BTreeMap::<PartitionId, (&TenantId, &Arc<IndexPartition>)>::new();
         for meta in blocks {
@@ -66,7 +68,7 @@ impl CandidateStripes {
                 Err(_) => _ = failed.insert(partition),
             }
         }
-        let mut this = Self::from_clauses(found);
+        let mut this = Self::from_clauses(plan, found);
         for (tenant, partition) in wanted.values().filter(|(_, it)| !failed.contains(&it.id)) {
             let indexed = partitions.0[*tenant].live_blocks(partition);
             (this.covered).extend(indexed.map(|it| (TenantId::clone(tenant), it.block)));
@@ -74,7 +76,7 @@ impl CandidateStripes {
         this
     }
 
-    fn from_clauses(mut clauses: Vec<HashSet<StripeKey>>) -> Self {
+    fn from_clauses(plan: &Arc<QueryPlan>, mut clauses: Vec<HashSet<StripeKey>>) -> Self {
         clauses.sort_by_key(|stripes| std::cmp::Reverse(stripes.len()));
         let anchors = clauses.pop().unwrap_or_default();
         let mut matches = anchors.clone();
@@ -83,6 +85,7 @@ impl CandidateStripes {
             .iter()
             .map(|(tenant, it)| (tenant.clone(), it.block));
         Self {
+            plan: Arc::clone(plan),
             covered: HashSet::new(),
             anchor_blocks: blocks.collect(),
             anchors,
@@ -93,6 +96,8 @@ impl CandidateStripes {
     /// Whether a block or stripe may satisfy the query's most selective condition. A trace's other spans may be elsewhere.
     pub(super) fn may_match_rarest_clause(&self, meta: &BlockMeta) -> bool {
         match meta.is_striped() {
+            // Only one condition may decide, because a split trace can satisfy each in a different stripe.
+            _ if self.covered.is_empty() => has_long_enough_span(meta, &self.plan),
             _ if !self.is_covered_by_index(meta) => true,
             true => self.anchor_blocks.contains(&meta.key()),
             false => self.anchors.contains(&meta.stripe_key()),
@@ -101,7 +106,8 @@ impl CandidateStripes {
 
     /// Whether a stripe may satisfy all of the query's conditions with its own spans alone.
     pub(super) fn may_match(&self, stripe: &BlockMeta) -> bool {
-        !self.is_covered_by_index(stripe) || self.matches.contains(&stripe.stripe_key())
+        (!self.is_covered_by_index(stripe) || self.matches.contains(&stripe.stripe_key()))
+            && has_long_enough_span(stripe, &self.plan)
     }
 
     /// Whether the index lookups covered a block or stripe.

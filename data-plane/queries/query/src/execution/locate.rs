@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 use takt_block::partition::{PartitionId, StripeId};
-use takt_block::{BlockKey, BlockMeta, SplitHints, TraceFilter};
+use takt_block::{BlockKey, BlockMeta, SplitHints, TraceFilter, TraceMatcher};
 use takt_model::{TenantId, TimeRange, UnixNano};
 use takt_store_reader::IndexPartitions;
 use takt_store_reader::splits::{
@@ -21,8 +21,8 @@ use crate::sources::QuerySources;
 use crate::stripes::{IndexPartitionsByTenant, TraceFingerprint, list_stripes, widen_by_one_hour};
 use crate::work::{QueryHandle, join_in_order};
 
-/// Memory needed per unindexed trace to find split traces: the trace's filter entry, and its entry in a sorted list.
-const BYTES_PER_NEW_TRACE: u64 = FILTER_BYTES_PER_TRACE + 8;
+/// Memory needed per unindexed trace to find split traces: the trace's filter entry, and its part of the matcher.
+const BYTES_PER_NEW_TRACE: u64 = FILTER_BYTES_PER_TRACE + TraceMatcher::BYTES_PER_TRACE as u64;
 /// Unindexed traces are compared with all indexed stripes if the stripes' filters fit in `trace_index_bytes` divided by this number.
 const FULL_COMPARISON_DIVISOR: u64 = 4;
 
@@ -163,7 +163,9 @@ impl SplitTraceLocator {
         let (ids, new) = Box::pin(self.read_new_traces(unlisted, &indexed, max_bytes)).await?;
         let traces: usize = new.iter().map(|it| it.filter.fingerprints().len()).sum();
         let mut lease = handle.without_query_memory_limit().new_memory_lease();
-        lease.resize_waiting(traces * size_of::<u64>()).await?;
+        lease
+            .resize_waiting(traces * TraceMatcher::BYTES_PER_TRACE)
+            .await?;
         let indexed_bytes =
             FILTER_BYTES_PER_TRACE * indexed.iter().map(|it| it.traces).sum::<u64>();
         let compares_all =

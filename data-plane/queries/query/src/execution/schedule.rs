@@ -19,6 +19,7 @@ use super::split_traces::{SplitTraceSources, SplitTraceTracker};
 use crate::context::RequestContext;
 use crate::error::QueryError;
 use crate::plan::QueryPlan;
+use crate::prune::has_long_enough_span;
 use crate::sources::QuerySources;
 use crate::stripes::{IndexPartitionsByTenant, list_stripes};
 use crate::work::QueryHandle;
@@ -106,8 +107,13 @@ impl ScanSchedule {
             window,
         );
         let blocks = sources.blocks_that_may_match(plan);
+        let can_match = !sources.recent.is_empty()
+            || sources
+                .blocks
+                .iter()
+                .any(|it| has_long_enough_span(it, plan));
         let find_unlisted = async {
-            match plan.needs_split_traces_within(TimeRange::ALL) {
+            match can_match && plan.needs_split_traces_within(TimeRange::ALL) {
                 true => locator.find_unlisted().await,
                 false => Ok(Vec::new()),
             }

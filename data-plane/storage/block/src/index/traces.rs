@@ -12,6 +12,7 @@ use takt_trace::{Dict, NO_ROW, SpanColumns, SpanStatusCode, TraceSummary, dict};
 use super::tables::{put_dict, put_varints, read_dict};
 use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
+use crate::scan::IDS_PER_CHUNK;
 
 /// Typical encoded size of one trace, used to preallocate the section's buffer.
 const USUAL_TRACE_BYTES: usize = 56;
@@ -49,13 +50,16 @@ pub(crate) struct TraceSummaries {
     error_counts: Vec<u32>,
 }
 
-/// Encodes the trace table. In `columns`, the rows of trace `t` must directly follow those of trace `t - 1`.
-pub(crate) fn encode(columns: &SpanColumns) -> Vec<u8> {
+/// Encodes the trace table. Also returns the offsets of the start of its IDs, and of the end of each chunk of IDs.
+/// In `columns`, the rows of trace `t` must directly follow those of trace `t - 1`.
+pub(crate) fn encode(columns: &SpanColumns) -> (Vec<u8>, Vec<usize>) {
     let traces = &columns.traces;
     let mut out = ByteWriter(Vec::with_capacity(USUAL_TRACE_BYTES * traces.len()));
     out.put_usize(traces.len());
-    for id in &traces.id {
-        out.put_raw(&id.0);
+    let mut id_chunks = vec![out.0.len()];
+    for ids in traces.id.chunks(IDS_PER_CHUNK) {
+        ids.iter().for_each(|id| out.put_raw(&id.0));
+        id_chunks.push(out.0.len());
     }
     put_varints(&mut out, &traces.spans);
     let firsts: Vec<u32> = traces
@@ -86,7 +90,7 @@ pub(crate) fn encode(columns: &SpanColumns) -> Vec<u8> {
     }
     put_roots(&mut out, columns);
     put_service_counts(&mut out, columns, &firsts);
-    out.0
+    (out.0, id_chunks)
 }
 
 fn root_rows(columns: &SpanColumns) -> impl Iterator<Item = (usize, usize)> + '_ {

@@ -14,7 +14,7 @@ use takt_model::SpanId;
 use takt_trace::{Column, NO_ROW, Projection, SpanColumns, SparseColumn};
 
 use super::columns::SpanColumnFiller;
-use super::decompress::{PageDecompressor, page_body};
+use super::decompress::{decompress_page, page_body};
 use super::dictionary::DictionaryDecoder;
 use super::fetch::{FetchedRanges, VerifiedPages};
 use super::projection::ColumnPages;
@@ -46,12 +46,11 @@ impl NativeBlock {
         let by_row = self.must_derive_parent_ids(projection);
         let projection = &*self.projection_with_dependencies(projection);
         let mut out = self.columns_from_index(group, projection, row_ranges)?;
-        let mut reading = RowGroupReader {
+        let reading = RowGroupReader {
             opened: self,
             group,
             row_ranges,
             bytes,
-            unpacker: PageDecompressor::default(),
         };
         let mut stored_parents = Vec::new();
         let target = SpanColumnFiller {
@@ -136,12 +135,11 @@ struct RowGroupReader<'a> {
     group: usize,
     row_ranges: &'a [Range<u32>],
     bytes: &'a FetchedRanges,
-    unpacker: PageDecompressor,
 }
 
 impl RowGroupReader<'_> {
     fn fill_columns(
-        &mut self,
+        &self,
         leaves: &[(usize, ColumnPages)],
         mut target: SpanColumnFiller<'_>,
     ) -> Result<(), Error> {
@@ -188,7 +186,7 @@ impl RowGroupReader<'_> {
 
     /// Decodes the `leaves` that have no custom decoder with the `parquet` crate. Returns `None` if there are no such leaves.
     fn read_record_batch(
-        &mut self,
+        &self,
         leaves: &[(usize, ColumnPages)],
     ) -> Result<Option<RecordBatch>, Error> {
         let (opened, group) = (self.opened, self.group);
@@ -233,7 +231,7 @@ impl RowGroupReader<'_> {
 
     /// Verifies and decompresses each page of a column, and passes its body to `take`, which returns `None` for a malformed page.
     fn for_each_page(
-        &mut self,
+        &self,
         leaf: usize,
         pages: &ColumnPages,
         mut take: impl FnMut(&PageLocation, Bytes) -> Option<()>,
@@ -253,7 +251,7 @@ impl RowGroupReader<'_> {
     }
 
     fn verify_and_decompress(
-        &mut self,
+        &self,
         leaf: usize,
         info: PageInfo,
         page: &PageLocation,
@@ -263,7 +261,7 @@ impl RowGroupReader<'_> {
             return Err(self.page_error(leaf, page, "the checksum of a page does not match"));
         }
         let is_packed = self.opened.compressed[self.group][leaf];
-        let plain = self.unpacker.decompress(stored, is_packed);
+        let plain = decompress_page(stored, is_packed);
         plain.ok_or_else(|| self.page_error(leaf, page, "a page cannot be decompressed"))
     }
 

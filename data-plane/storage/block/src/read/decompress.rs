@@ -1,7 +1,6 @@
 //! Decompresses Parquet pages before they reach the Parquet decoder.
 //!
-//! The decoder creates zstd contexts for every column. Each creation queries the CPU's features, which causes a VM exit in a
-//! virtual machine: 12 us each, and half the time of a point read in total. This module uses one context per read instead.
+//! The decoder would create zstd contexts for every column, which took half the time of a point read.
 //! The decoder gets metadata that declares no compression, and pages with their original header and a decompressed body.
 
 use std::io::Cursor;
@@ -9,10 +8,10 @@ use std::io::Cursor;
 use bytes::Bytes;
 use parquet::basic::Compression;
 use parquet::file::metadata::ParquetMetaData;
-use zstd::bulk::Decompressor;
 
 use crate::Error;
 use crate::codec::ByteReader;
+use crate::zstd_pool::with_decompressor;
 
 /// Marks all columns in `footer` as uncompressed. Also returns which ones are really compressed, by row group and column.
 pub(crate) fn strip_compression_codecs(
@@ -45,34 +44,25 @@ pub(crate) fn strip_compression_codecs(
 const MIN_DECOMPRESSED_LIMIT: usize = 256 << 20;
 const MAX_RATIO: usize = 1_000;
 
-/// Decompresses the pages of one read with a single, lazily created zstd context.
-#[derive(Default)]
-pub(crate) struct PageDecompressor(Option<Decompressor<'static>>);
-
-impl PageDecompressor {
-    /// Returns the page, with its body decompressed if `packed` is true. Returns `None` if the body does not match the page header.
-    pub(crate) fn decompress(&mut self, page: Bytes, packed: bool) -> Option<Bytes> {
-        let (raw, stored) = parse_page_sizes(&page)?;
-        let header = page.len().checked_sub(stored)?;
-        if !packed {
-            return (raw == stored).then_some(page);
-        }
-        if raw > MIN_DECOMPRESSED_LIMIT.max(stored.saturating_mul(MAX_RATIO)) {
-            return None;
-        }
-        let mut out = Vec::with_capacity(header + raw);
-        out.extend_from_slice(&page[..header]);
-        if raw == 0 {
-            return Some(out.into());
-        }
-        let zstd = self.0.get_or_insert_default();
-        let mut cursor = Cursor::new(out);
-        cursor.set_position(header as u64);
-        let written = zstd
-            .decompress_to_buffer(&page[header..], &mut cursor)
-            .ok()?;
-        (written == raw).then(|| cursor.into_inner().into())
+/// Returns the page, with its body decompressed if `packed` is true. Returns `None` if the body does not match the page header.
+pub(crate) fn decompress_page(page: Bytes, packed: bool) -> Option<Bytes> {
+    let (raw, stored) = parse_page_sizes(&page)?;
+    let header = page.len().checked_sub(stored)?;
+    if !packed {
+        return (raw == stored).then_some(page);
     }
+    if raw > MIN_DECOMPRESSED_LIMIT.max(stored.saturating_mul(MAX_RATIO)) {
+        return None;
+    }
+    let mut out = Vec::with_capacity(header + raw);
+    out.extend_from_slice(&page[..header]);
+    if raw == 0 {
+        return Some(out.into());
+    }
+    let mut cursor = Cursor::new(out);
+    cursor.set_position(header as u64);
+    let written = with_decompressor(|zstd| zstd.decompress_to_buffer(&page[header..], &mut cursor));
+    (written.ok()? == raw).then(|| cursor.into_inner().into())
 }
 
 /// Returns the body of a decompressed page, without its header.

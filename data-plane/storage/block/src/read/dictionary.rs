@@ -33,7 +33,7 @@ impl DictionaryDecoder {
         Self {
             is_nullable,
             rows: Vec::with_capacity(if is_nullable { rows } else { 0 }),
-            codes: Vec::with_capacity(rows),
+            codes: Vec::with_capacity(rows + 8),
             ..Self::default()
         }
     }
@@ -59,6 +59,15 @@ impl DictionaryDecoder {
             decode_non_null_rows(levels, rows.end - rows.start, present)?;
             count = present.len();
         }
+        let first = ranges_in_page(rows, selection).next();
+        if first.is_some_and(|it| it.len() == rows.len()) {
+            // All rows are selected, so the codes need no scratch buffer.
+            self.rows
+                .extend(present.iter().map(|row| row + self.rows_read));
+            self.rows_read += rows.end - rows.start;
+            return decode_codes(content, count, &mut self.codes);
+        }
+        codes.clear();
         decode_codes(content, count, codes)?;
         for some in ranges_in_page(rows, selection) {
             let mut positions = some.start as usize..some.end as usize;
@@ -212,31 +221,49 @@ fn decode_non_null_rows(levels: &[u8], rows: u32, out: &mut Vec<u32>) -> Option<
     })
 }
 
-/// Decodes `count` dictionary codes into `out`. The first byte of `content` is their bit width.
-#[expect(clippy::cast_possible_truncation, reason = "the mask has 32 bits")]
+/// Appends `count` dictionary codes to `out`. The first byte of `content` is their bit width.
 fn decode_codes(content: &[u8], count: usize, out: &mut Vec<u32>) -> Option<()> {
-    out.clear();
     if count == 0 {
         return Some(());
     }
     let (width, content) = content.split_first().filter(|(width, _)| **width <= 32)?;
-    let (width, mask) = (usize::from(*width), (1_u64 << width) - 1);
+    let width = usize::from(*width);
+    // A constant width turns the shifts into constants, and lets the compiler use vector instructions.
+    macro_rules! unpack_for_width {
+        ($($known:literal)+) => {
+            match width {
+                $($known => |bytes, _, out| unpack(bytes, $known, out),)+
+                _ => unpack,
+            }
+        };
+    }
+    let unpack: fn(&[u8], usize, &mut [[u32; 8]]) = unpack_for_width!(1 2 3 4 5 6 7 8 9 10 11 12);
     for_each_run(content, width, count, |run, length| {
-        let end = out.len() + length;
+        let start = out.len();
         match run {
-            RleRun::Repeated(number) => out.resize(end, number),
+            RleRun::Repeated(number) => out.resize(start + length, number),
             RleRun::BitPacked(bytes) => {
-                for eight in 0..length.div_ceil(8) {
-                    let bytes: [u8; 40] = zero_pad(&bytes[eight * width..]);
-                    out.extend_from_slice(&std::array::from_fn::<_, 8, _>(|at| {
-                        let word = u64::from_le_bytes(zero_pad(&bytes[at * width / 8 % 32..]));
-                        (word >> (at * width % 8) & mask) as u32
-                    }));
-                }
-                out.truncate(end);
+                out.resize(start + length.next_multiple_of(8), 0);
+                unpack(bytes, width, out[start..].as_chunks_mut().0);
+                out.truncate(start + length);
             }
         }
     })
+}
+
+/// Fills `out` with integers of `width` bits, which `bytes` has in groups of eight.
+#[expect(clippy::cast_possible_truncation, reason = "the mask has 32 bits")]
+#[expect(clippy::inline_always, reason = "each caller passes a constant width")]
+#[inline(always)]
+fn unpack(bytes: &[u8], width: usize, out: &mut [[u32; 8]]) {
+    let mask = (1_u64 << width) - 1;
+    for (group, numbers) in out.iter_mut().enumerate() {
+        let bytes: [u8; 40] = zero_pad(&bytes[group * width..]);
+        for (at, number) in numbers.iter_mut().enumerate() {
+            let word = u64::from_le_bytes(zero_pad(&bytes[at * width / 8 % 32..]));
+            *number = (word >> (at * width % 8) & mask) as u32;
+        }
+    }
 }
 
 /// Returns the first `N` bytes, padded with zeros if the slice is shorter.

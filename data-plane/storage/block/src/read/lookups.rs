@@ -1,7 +1,6 @@
 //! Lookups that need only the index: attribute keys, distinct values with their counts per row group, and trace summaries.
 
 use takt_trace::TraceSummary;
-use zstd::bulk::Decompressor;
 
 use super::NativeBlock;
 use crate::Error;
@@ -100,9 +99,7 @@ impl NativeBlock {
         if let Some(heads) = self.summaries.get() {
             return Ok(self.traces.summary(heads, trace));
         }
-        let section = self
-            .index
-            .decompress_section(IndexSection::Traces, &mut Decompressor::default())?;
+        let section = self.index.decompress_section(IndexSection::Traces)?;
         let heads = self.traces.decode_summaries(&section)?;
         Ok(self
             .traces
@@ -119,9 +116,7 @@ impl NativeBlock {
         if let Some(values) = self.values.get() {
             return Ok(values);
         }
-        let bytes = self
-            .index
-            .decompress_section(IndexSection::Values, &mut Decompressor::default())?;
+        let bytes = self.index.decompress_section(IndexSection::Values)?;
         let values = DistinctValues::decode(bytes, &self.catalogue, self.groups.len())?;
         Ok(self.values.get_or_init(|| values))
     }

@@ -141,7 +141,7 @@ impl NativeBlock {
 /// The pages of one column, each with its metadata from the index and its location.
 pub(super) type ColumnPages = Vec<(PageInfo, pages::PageLocation)>;
 
-fn is_leaf_projected(
+pub(super) fn is_leaf_projected(
     content: LeafContent,
     projection: &Projection,
     catalogue: &ColumnDirectory,

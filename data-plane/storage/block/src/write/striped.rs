@@ -19,6 +19,7 @@ use crate::extent::{compress, to_compressed_json};
 use crate::index::column_directory::{AttributeKey, AttributeScope, ColumnDirectory};
 use crate::index::values::RowWeights;
 use crate::meta::VERSION;
+use crate::scan::write::ScanIndexBuilder;
 use crate::stripe::{OnlyStripe, StoredTraceFilter};
 use crate::{
     BlockMeta, BlockSpec, Error, Extent, NativeMeta, StripeLocation, covering_range, pages,
@@ -87,14 +88,15 @@ impl StripedBlockWriter {
         arrived: Option<TimeRange>,
         rollup: Option<Vec<u8>>,
     ) -> Result<BytesToAppend, Error> {
-        let stripe = self.encode_stripe(columns, arrived)?;
-        self.append_stripe(stripe, rollup)
+        let (stripe, scan) = self.encode_with_scan_index(columns, arrived)?;
+        self.append_stripe(stripe, scan, rollup)
     }
 
-    /// Adds a stripe that [`encode_stripe`](Self::encode_stripe) returned.
+    /// Adds a stripe that [`Self::encode_with_scan_index`] returned.
     pub(super) fn append_stripe(
         &mut self,
         stripe: EncodedBlock,
+        scan: ScanIndexBuilder,
         rollup: Option<Vec<u8>>,
     ) -> Result<BytesToAppend, Error> {
         let mut meta = stripe.meta;
@@ -106,15 +108,17 @@ impl StripedBlockWriter {
             hints: meta.takt.split_hints.take(),
         };
         let mut out = Vec::new();
+        let index = self.append_to_index(&mut out, &stripe.index);
         meta.takt.is_filter_omitted = true;
         meta.takt.stripe = Some(Box::new(StripeLocation {
             number: u32::try_from(self.stripes.len())
                 .map_err(|_| Error::TooLarge("the block has too many stripes"))?,
             base,
             block_size: 0,
-            index: self.append_to_index(&mut out, &stripe.index),
+            index,
             tail: self.append_to_index(&mut out, &compress(tail)),
             filter: self.append_to_index(&mut out, &to_compressed_json(&filter)),
+            scan: Some(scan.finish(index, |bytes| self.append_to_index(&mut out, bytes))),
             rollup: None,
         }));
         self.stripes.push(meta);
@@ -167,6 +171,14 @@ impl StripedBlockWriter {
         columns: &SpanColumns,
         arrived: Option<TimeRange>,
     ) -> Result<EncodedBlock, Error> {
+        Ok(self.encode_with_scan_index(columns, arrived)?.0)
+    }
+
+    pub(super) fn encode_with_scan_index(
+        &self,
+        columns: &SpanColumns,
+        arrived: Option<TimeRange>,
+    ) -> Result<(EncodedBlock, ScanIndexBuilder), Error> {
         if columns.is_empty() {
             return Err(Error::Empty);
         }
@@ -252,6 +264,7 @@ impl StripedBlockWriter {
                 future_starts: covering_range(
                     stripes.iter().filter_map(|it| it.takt.future_starts),
                 ),
+                max_duration: stripes.iter().filter_map(|it| it.takt.max_duration).max(),
                 strays,
                 replaces: self.spec.replaces,
                 expires: self.spec.expires,

@@ -1,6 +1,7 @@
 //! What goes into a block comes back: requests -> columns -> block -> columns, compared span for span.
 
 mod reuse;
+mod scan;
 mod striped;
 
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;

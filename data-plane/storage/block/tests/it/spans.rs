@@ -1,5 +1,7 @@
 //! Requests for tests, and spans as plain values to compare.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
@@ -13,12 +15,13 @@ use proptest::prelude::*;
 use prost::Message as _;
 use takt_block::{
     AttributeKeyCounts, BlockMeta, BlockSpec, EncodedBlock, Error, Extent, FetchedRanges,
-    JournalRange, NativeBlock, RowSelector, StripeLocation, StripedBlockWriter, rollup,
+    JournalRange, NativeBlock, RowSelector, ScanIndex, ScanRequest, StripeLocation,
+    StripedBlockWriter, rollup,
 };
 use takt_model::{BlockId, TenantId};
 use takt_trace::decode::{DecodeLimits, Decoder};
 use takt_trace::rollup::Rollup;
-use takt_trace::{AttrTable, Projection, SpanColumns, reorder};
+use takt_trace::{AttrTable, Column, Projection, SpanColumns, reorder};
 
 pub(crate) fn spec() -> BlockSpec {
     let block = BlockId(uuid::Uuid::from_u128(7));
@@ -105,6 +108,7 @@ pub(crate) struct ReadStripe {
     pub(crate) opened: NativeBlock,
     pub(crate) spans: SpanColumns,
     pub(crate) rollup: Option<Rollup>,
+    pub(crate) scan: Option<Arc<ScanIndex>>,
 }
 
 pub(crate) fn head(block: &EncodedBlock) -> &[u8] {
@@ -123,7 +127,27 @@ pub(crate) fn read_stripes(block: &EncodedBlock) -> Result<Vec<ReadStripe>, Erro
             block.data.slice(usize::try_from(stripe.base).unwrap()..),
         );
         let rollup = stripe.rollup.map(|it| rollup::decode(&extent(block, it)?));
+        let scan = stripe
+            .scan
+            .map(|it| ScanIndex::parse(&meta, &extent(block, it)?));
+        let scan = scan.transpose()?.flatten().map(Arc::new);
+        if let Some(scan) = &scan {
+            let coarse = ScanRequest {
+                projection: Projection::only([Column::Start, Column::Duration]),
+                is_start_coarse: true,
+                is_duration_coarse: true,
+                has_trace_ids: false,
+            };
+            let read = scan.plan(
+                &coarse,
+                Vec::from_iter(std::iter::once(0..scan.span_count())),
+            )?;
+            for part in read.unwrap().index_extents() {
+                extent(block, part)?;
+            }
+        }
         stripes.push(ReadStripe {
+            scan,
             meta: meta.with_stored_filter(&extent(block, stripe.filter)?)?,
             spans: opened.decode(0, &Projection::All, &RowSelector::All, &data)?,
             rollup: rollup.transpose()?,

@@ -67,10 +67,11 @@ fn block(number: usize) -> EncodedBlock {
     .unwrap()
 }
 
-/// One kind of damage after the other, each time elsewhere; `None` takes the object away.
-fn damaged(bytes: &Bytes, number: usize) -> Option<Bytes> {
+/// One kind of damage after the other, each time elsewhere; `None` takes the object away. The damage does not start in `spared`.
+fn damaged(bytes: &Bytes, number: usize, spared: std::ops::Range<u64>) -> Option<Bytes> {
     let mut damaged = bytes.to_vec();
-    let at = number * 7919 % damaged.len();
+    let mut offsets = (number * 7919..).map(|at| at % bytes.len());
+    let at = offsets.find(|at| !spared.contains(&(*at as u64))).unwrap();
     match number % 5 {
         0 => damaged[at] ^= 1 << (number % 8),
         1 => damaged.truncate(at),
@@ -101,7 +102,14 @@ async fn each_damaged_block_is_named_with_its_place_and_the_rest_is_served() {
             0 => ("data.parquet", &block.data),
             _ => ("index", &block.index),
         };
-        match damaged(bytes, number / 2) {
+        // Queries can do without the scan index, so its damage is not reported.
+        let stripe = block.meta.only_stripe().unwrap().takt.stripe.unwrap();
+        let scan_parts = stripe.filter.range().end..stripe.scan.unwrap().range().end;
+        match damaged(
+            bytes,
+            number / 2,
+            if name == "index" { scan_parts } else { 0..0 },
+        ) {
             Some(bytes) => drop(objects.put(&dir.join(name), bytes.into()).await.unwrap()),
             None => objects.delete(&dir.join(name)).await.unwrap(),
         }

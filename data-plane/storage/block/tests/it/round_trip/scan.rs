@@ -1,0 +1,232 @@
+//! A read through the scan index returns the same values as a read of the opened stripe.
+
+use std::ops::Range;
+
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
+use opentelemetry_proto::tonic::trace::v1::Span;
+use proptest::prelude::*;
+use takt_block::{AttributeKeyCounts, EncodedBlock, FetchedRanges, ScanRead, ScanRequest};
+use takt_trace::{Column, Projection, SpanColumns};
+
+use crate::spans::{
+    ReadStripe, decoded, extent, of_service, pair, read_stripes, request, write_striped,
+};
+
+const SECOND: u64 = 1_000_000_000;
+const FIELDS: [Column; 10] = [
+    Column::SpanId,
+    Column::Start,
+    Column::Duration,
+    Column::Name,
+    Column::Kind,
+    Column::Status,
+    Column::StatusMessage,
+    Column::Resource,
+    Column::Scope,
+    Column::Rest,
+];
+
+fn exact(columns: impl IntoIterator<Item = Column>) -> ScanRequest {
+    ScanRequest {
+        projection: Projection::only(columns),
+        is_start_coarse: false,
+        is_duration_coarse: false,
+        has_trace_ids: true,
+    }
+}
+
+/// Writes `spans` as the second stripe of a block, so that its offsets are not those of the objects.
+fn second_stripe(spans: &SpanColumns) -> (EncodedBlock, ReadStripe) {
+    let mut keys = AttributeKeyCounts::default();
+    (0..48).for_each(|_| keys.add_spans(spans));
+    let block = write_striped(&[spans.clone(), spans.clone()], &keys);
+    let stripe = read_stripes(&block).unwrap().pop().unwrap();
+    (block, stripe)
+}
+
+fn plan(stripe: &ReadStripe, request: &ScanRequest, rows: &[Range<u32>]) -> Option<ScanRead> {
+    stripe
+        .scan
+        .as_ref()
+        .unwrap()
+        .plan(request, rows.to_vec())
+        .unwrap()
+}
+
+/// Decodes a read from only the bytes that it names.
+fn decode(block: &EncodedBlock, stripe: &ReadStripe, read: &ScanRead) -> SpanColumns {
+    let base = stripe.meta.takt.stripe.as_ref().unwrap().base;
+    let data = EncodedBlock {
+        index: block.data.slice(usize::try_from(base).unwrap()..),
+        ..block.clone()
+    };
+    let [index, data] =
+        [(block, read.index_extents()), (&data, read.data_extents())].map(|(object, extents)| {
+            let ranges = Vec::from_iter(extents.iter().map(takt_block::Extent::range));
+            FetchedRanges::new(
+                &ranges,
+                extents.iter().map(|it| extent(object, *it).unwrap()),
+            )
+        });
+    read.decode(&index, &data).unwrap()
+}
+
+/// Returns the value of one column in one row, with the ID of the row's trace.
+fn value(spans: &SpanColumns, column: &Column, row: u32) -> String {
+    let at = row as usize;
+    let value = match column {
+        Column::SpanId => format!("{:?}", spans.span_id[at]),
+        Column::Start => spans.start[at].to_string(),
+        Column::Duration => spans.duration[at].to_string(),
+        Column::Name => spans.names.text(spans.name[at]).to_owned(),
+        Column::Kind => spans.kind[at].to_string(),
+        Column::Status => spans.status[at].to_string(),
+        Column::StatusMessage => format!(
+            "{:?}",
+            spans
+                .status_message
+                .get(row)
+                .map(|it| spans.messages.text(it))
+        ),
+        Column::Resource => format!("{} {}", spans.resource[at], spans.service(row)),
+        Column::Scope => spans
+            .scopes
+            .names
+            .text(spans.scopes.name[spans.scope[at] as usize])
+            .to_owned(),
+        Column::Rest => format!(
+            "{:?}",
+            spans
+                .trace_state
+                .get(row)
+                .map(|it| spans.trace_states.text(it))
+        ),
+        Column::Attr(key) => format!("{:?}", spans.attrs.get(row, key)),
+        other => unreachable!("a scan cannot read {other:?}"),
+    };
+    format!("{} {value}", spans.traces.id[spans.trace[at] as usize])
+}
+
+/// Compares each column that a scan can read with the opened stripe, and returns how many those are.
+fn compare_columns(block: &EncodedBlock, stripe: &ReadStripe, rows: &[Range<u32>]) -> usize {
+    let keys = stripe
+        .spans
+        .attrs
+        .keys
+        .iter()
+        .map(|key| Column::Attr(String::from_utf8(key.to_vec()).unwrap()));
+    let reads = FIELDS
+        .into_iter()
+        .chain(keys)
+        .filter_map(|column| Some((plan(stripe, &exact([column.clone()]), rows)?, column)));
+    let compare = |(read, column): &(ScanRead, Column)| {
+        let scanned = decode(block, stripe, read);
+        let found = (0..)
+            .take(scanned.len())
+            .map(|row| value(&scanned, column, row));
+        let expected = rows
+            .iter()
+            .cloned()
+            .flatten()
+            .map(|row| value(&stripe.spans, column, row));
+        assert_eq!(
+            Vec::from_iter(found),
+            Vec::from_iter(expected),
+            "{column:?}"
+        );
+    };
+    reads.inspect(compare).count()
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(32))]
+
+    #[test]
+    fn any_spans_are_scanned_as_they_are_read(request in request()) {
+        let spans = decoded(&[request]);
+        prop_assume!(!spans.is_empty());
+        let (block, stripe) = second_stripe(&spans);
+        let rows = 0..u32::try_from(spans.len()).unwrap();
+        prop_assert!(compare_columns(&block, &stripe, &[rows]) >= 7);
+    }
+}
+
+/// Returns 9,000 spans in 900 traces, which fill three pages and four chunks of IDs.
+fn many_spans() -> SpanColumns {
+    let span = |n: u64| {
+        let start = 1_790_000_000 * SECOND + n * SECOND / 20;
+        let mut attributes = vec![pair("order", Any::StringValue(format!("order-{n}")))];
+        if n.is_multiple_of(3) {
+            attributes.push(pair("route", Any::StringValue(format!("/{}", n % 700))));
+            attributes.push(pair("code", Any::IntValue(200 + (n % 7).cast_signed())));
+        }
+        let span = Span {
+            trace_id: u128::from(n / 10 + 1).to_be_bytes().to_vec(),
+            span_id: (n + 1).to_be_bytes().to_vec(),
+            name: format!("op{}", n % 37),
+            kind: i32::try_from(n % 6).unwrap(),
+            start_time_unix_nano: start,
+            end_time_unix_nano: start + n * n,
+            attributes,
+            ..Span::default()
+        };
+        of_service(
+            ["web", "cart", "mail"][usize::try_from(n % 3).unwrap()],
+            span,
+        )
+    };
+    decoded(&[ExportTraceServiceRequest {
+        resource_spans: (0..9000).map(span).collect(),
+    }])
+}
+
+#[test]
+fn a_scan_reads_any_rows_of_several_pages() {
+    let (block, stripe) = second_stripe(&many_spans());
+    let all = [0..4096, 4096..9000];
+    for rows in [&all[..], &[5..17, 8192..9000], &[4090..4100, 4101..4102]] {
+        assert_eq!(
+            compare_columns(&block, &stripe, rows),
+            FIELDS.len() + 2,
+            "{rows:?}"
+        );
+    }
+    for column in [
+        Column::Attr("order".to_owned()),
+        Column::Events,
+        Column::IsRoot,
+    ] {
+        assert!(plan(&stripe, &exact([column]), &all).is_none());
+    }
+
+    let times = exact([Column::Start, Column::Duration]);
+    let one_page = plan(&stripe, &times, &[4100..4200, 4300..4400]).unwrap();
+    assert_eq!(
+        (
+            one_page.data_extents().len(),
+            one_page.index_extents().len()
+        ),
+        (2, 1)
+    );
+
+    let coarse = ScanRequest {
+        is_start_coarse: true,
+        is_duration_coarse: true,
+        has_trace_ids: false,
+        ..times
+    };
+    let read = plan(&stripe, &coarse, &all).unwrap();
+    assert!(read.data_extents().is_empty());
+    let rounded = |spans: &SpanColumns| {
+        let seconds = spans
+            .start
+            .iter()
+            .map(|it| (it / SECOND, it.div_ceil(SECOND)));
+        Vec::from_iter(seconds.zip(spans.duration.iter().map(|it| it.next_power_of_two())))
+    };
+    assert_eq!(
+        rounded(&decode(&block, &stripe, &read)),
+        rounded(&stripe.spans)
+    );
+}
