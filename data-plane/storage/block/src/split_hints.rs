@@ -13,6 +13,8 @@ use crate::{TraceFilter, covering_range};
 const MAX_OUTLIERS: usize = 256;
 /// Traces count as outliers if fewer than this many start in the same interval of length [`SplitHints::MARGIN`].
 const MIN_TRACES_PER_INTERVAL: usize = 64;
+/// Maximum number of ancestors that are followed to find the top of a trace. The limit also ends a cycle of parents.
+const MAX_ANCESTORS: usize = 16;
 
 /// A summary of the traces in a block or live segment, used to narrow the search for their spans in other blocks and segments.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -105,11 +107,21 @@ fn is_rootless(spans: &SpanColumns, trace: u32) -> bool {
     if spans.traces.root[trace as usize] != NO_ROW {
         return false;
     }
-    let rows = spans.trace_rows(trace).map(|row| row as usize);
-    let first = rows
-        .map(|row| (spans.start[row], spans.kind[row] != SpanKind::SERVER.0))
-        .min();
-    first.is_some_and(|(_, is_not_server)| is_not_server)
+    let rows = || spans.trace_rows(trace).map(|row| row as usize);
+    let is_server = |row: usize| spans.kind[row] == SpanKind::SERVER.0;
+    let first = rows().min_by_key(|row| (spans.start[*row], !is_server(*row)));
+    // If its clock is behind, a server span can start before its caller. The trace then begins with an ancestor of that span.
+    let parent = |child: &usize| {
+        rows().find(|row| row != child && spans.span_id[*row] == spans.parent_id[*child])
+    };
+    first.is_some_and(|first| {
+        let top = || {
+            std::iter::successors(Some(first), parent)
+                .take(MAX_ANCESTORS)
+                .last()
+        };
+        !is_server(first) || !top().is_some_and(is_server)
+    })
 }
 
 /// Returns the range of start times of the spans that start after all traces have ended, because a sender's clock was ahead.
@@ -120,4 +132,38 @@ pub(crate) fn future_starts(spans: &SpanColumns) -> Option<TimeRange> {
         start: UnixNano(*start),
         end: UnixNano(*start),
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use takt_model::{SpanId, TraceId};
+
+    use super::*;
+
+    /// Whether a trace is rootless, given the ID, parent, kind and start of each span.
+    fn is_rootless_with(rows: &[(u8, u8, SpanKind, u64)]) -> bool {
+        let mut spans = SpanColumns::default();
+        spans.traces.find_or_insert(TraceId([1; 16]));
+        for (row, (id, parent, kind, start)) in (0..).zip(rows) {
+            (spans.traces.last_row[0], spans.traces.spans[0]) = (row, row + 1);
+            spans.span_id.push(SpanId([*id; 8]));
+            spans.parent_id.push(SpanId([*parent; 8]));
+            spans.kind.push(kind.0);
+            spans.start.push(*start);
+        }
+        is_rootless(&spans, 0)
+    }
+
+    #[test]
+    fn a_part_begins_with_its_top_span_even_if_a_descendant_starts_earlier() {
+        let (client, server) = (SpanKind::CLIENT, SpanKind::SERVER);
+        assert!(is_rootless_with(&[(2, 1, client, 10), (3, 2, server, 11)]));
+        assert!(is_rootless_with(&[(2, 1, client, 10), (3, 2, server, 9)]));
+        assert!(!is_rootless_with(&[
+            (2, 1, server, 10),
+            (3, 2, client, 11),
+            (4, 3, server, 9)
+        ]));
+        assert!(!is_rootless_with(&[(2, 3, server, 10), (3, 2, server, 11)]));
+    }
 }

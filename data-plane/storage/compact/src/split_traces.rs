@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use takt_block::partition::{SplitTrace, StripeId};
+use takt_block::partition::{ComparisonCoverage, SplitTrace, StripeId};
 use takt_block::{BlockMeta, SplitHints, TraceFilter, covering_range};
 use takt_model::{BlockId, TraceId};
 use takt_store::splits::{NewTraces, SplitScope, SplitSearch, TEMPO_MARGIN};
@@ -123,16 +123,21 @@ impl TenantSplitTraces {
         loose: Arc<SpanColumns>,
     ) -> Result<Self, Error> {
         let partitions = Arc::clone(&stored.partitions);
-        let is_listed = |block: BlockId| {
+        let is_listed = |block: BlockId| partitions.lists_split_traces_of(block);
+        // Deleting spans cannot be undone, so only the lists of a full comparison are trusted.
+        let is_compared = |block: BlockId| {
             let partition = partitions.find_for_block(block);
-            partitions.lists_split_traces_of(block)
-                && partition.is_some_and(|it| !it.0.may_lack_split_traces())
+            partition.is_some_and(|it| it.0.compared == ComparisonCoverage::All)
         };
+        let relies_on_hints = partitions
+            .all()
+            .iter()
+            .any(|it| it.compared == ComparisonCoverage::Overlapping);
         let (mut stripes, mut new) = (Vec::new(), Vec::new());
         for meta in targets {
             for stripe in &*store.read_stripes(meta).await? {
                 let mut traces = store.read_new_traces(stripe).await?;
-                if is_listed(meta.block) {
+                if is_listed(meta.block) && !relies_on_hints {
                     // Clear the hints: the partitions' lists already locate the parts of these traces in other indexed blocks.
                     (traces.hints, traces.arrived) = (SplitHints::default(), None);
                 } else {
@@ -155,7 +160,9 @@ impl TenantSplitTraces {
         let is_near =
             |meta: &BlockMeta| times.is_some_and(|it| meta.overlaps(it.widen(TEMPO_MARGIN)));
         let target_ids = BTreeSet::from_iter(targets.iter().map(|it| it.block));
+        let are_all_compared = loose.is_empty() && targets.iter().all(|it| is_compared(it.block));
         let mut others = stored.metas.clone();
+        others.retain(|it| !(relies_on_hints && are_all_compared && is_compared(it.block)));
         others.retain(|it| {
             !target_ids.contains(&it.block)
                 && (is_listed(it.block) || !it.is_written_by_tempo() || is_near(it))

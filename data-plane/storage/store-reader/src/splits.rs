@@ -196,13 +196,16 @@ impl StoreReader {
             .flat_map(|it| partitions.split_trace_lists(*it));
         let lists =
             lists.filter_map(|(partition, it)| Some((&**partition, scope.list_extent(it)?)));
-        self.read_trace_lists(tenant, lists.collect()).await
+        self.read_trace_lists(tenant, lists.collect(), &|_| true)
+            .await
     }
 
+    /// Reads lists of traces, and keeps the traces whose fingerprint `is_wanted`.
     async fn read_trace_lists(
         &self,
         tenant: &TenantId,
         lists: Vec<(&IndexPartition, Extent)>,
+        is_wanted: &(dyn Fn(u64) -> bool + Sync),
     ) -> ListedSplits {
         let mut extents = BTreeMap::<PartitionId, (&IndexPartition, Vec<Extent>)>::new();
         for (partition, extent) in lists {
@@ -216,16 +219,20 @@ impl StoreReader {
             let reader = self.partition_reader(tenant, partition);
             let read = async move {
                 let lists = reader.read_extents_cached(&extents).await?;
-                let lists: Result<Vec<_>, _> =
-                    lists.iter().map(|it| decode_split_traces(it)).collect();
-                lists.map_err(|it| reader.report_damage(it))
+                let mut wanted = Vec::new();
+                for list in lists {
+                    let traces =
+                        decode_split_traces(&list).map_err(|it| reader.report_damage(it))?;
+                    wanted.extend(traces.into_iter().filter(|it| is_wanted(it.fingerprint)));
+                }
+                Ok(wanted)
             };
             reads.push(read.map(|lists| (partition.id, lists)).boxed());
         }
         let mut listed = ListedSplits::default();
         for (partition, lists) in join_all(reads).await {
             match lists {
-                Ok(lists) => listed.traces.extend(lists.into_iter().flatten()),
+                Ok(lists) => listed.traces.extend(lists),
                 Err(error) => listed.failed_partitions.push((partition, error)),
             }
         }
@@ -324,7 +331,13 @@ impl<'a> SplitFinder<'a> {
         remaining: &RemainingBlocks<'_>,
         matcher: &TraceMatcher,
     ) {
-        let hints = self.search.new.iter().map(|it| &it.hints);
+        // Rootless traces were already looked up by ID.
+        let with_roots = self
+            .search
+            .new
+            .iter()
+            .filter(|it| it.hints.rootless != it.filter);
+        let hints = with_roots.map(|it| &it.hints);
         let starts = hints.flat_map(|it| it.periods().map(|it| it.start).chain(it.first_outlier));
         let Some(start) = starts
             .min()
@@ -349,15 +362,14 @@ impl<'a> SplitFinder<'a> {
             self.found.has_skipped_rootless = true;
             return;
         }
-        let listed = self.store.read_trace_lists(tenant, lists).await;
+        let is_new = |trace| matcher.sources(trace).next().is_some();
+        let listed = self.store.read_trace_lists(tenant, lists, &is_new).await;
         self.found
             .failed_partitions
             .extend(listed.failed_partitions);
         for trace in listed.traces {
-            if matcher.sources(trace.fingerprint).next().is_some() {
-                let parts = self.found.traces.entry(trace.fingerprint).or_default();
-                parts.indexed.extend(trace.stripes);
-            }
+            let parts = self.found.traces.entry(trace.fingerprint).or_default();
+            parts.indexed.extend(trace.stripes);
         }
     }
 

@@ -366,6 +366,27 @@ async fn partitions_find_split_traces_when_a_query_has_no_memory_to_compare_stri
 }
 
 #[tokio::test]
+async fn a_result_is_partial_if_unindexed_blocks_are_too_large_to_compare() {
+    let fixture = Fixture::open(Settings {
+        trace_index_bytes: 1,
+        ..Settings::default()
+    });
+    for part in [span("a", 1), span("a", 2).under(1)] {
+        fixture
+            .store_spans(takt_model::TenantId::SINGLE, &[part])
+            .await;
+    }
+    let response = fixture.get(&crate::results::search("{ } > { }", "")).await;
+    assert!(
+        response
+            .partial
+            .unwrap()
+            .contains("`query.trace_index_bytes`")
+    );
+    fixture.close().await;
+}
+
+#[tokio::test]
 async fn rollups_answer_like_spans_and_count_no_copy_twice() {
     // Roots in one request, their children in the other; enough of each kind in a minute for a block to count them.
     let requests = [1, 2].map(|id| {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use takt_block::partition::{ComparisonCoverage, StripeId};
 use takt_block::{BlockMeta, SplitHints, TraceFilter};
 use takt_model::TimeRange;
 use takt_store::BlockDisposal;
@@ -111,15 +112,22 @@ async fn assert_only_trace_two_has_two_spans(tenant: &Tenant, targets: &[Arc<Blo
 }
 
 #[tokio::test]
-async fn a_new_part_is_joined_with_the_distant_parts_of_its_neighbour() {
+async fn a_selector_sees_a_second_root_that_the_hints_have_missed() {
     let tenant = Tenant::new();
-    let distant = tenant.put_indexed(0, &spans(0..3, 1)).await;
-    let neighbour = tenant.put_indexed(5, &spans(2..3, 2)).await;
+    let targets = [tenant.put_indexed(0, &spans(0..200, 1)).await];
+    tenant.put_indexed(5, &spans(2..3, 1)).await;
+    let newest = Arc::clone(&tenant.blocks().await.partitions.all()[1]);
+    assert!(newest.compared == ComparisonCoverage::Overlapping && newest.splits.is_empty());
+    assert_only_trace_two_has_two_spans(&tenant, &targets).await;
+}
+
+/// Returns the indexed stripes in which the search finds trace 2, for a new part of it with these hints.
+async fn parts_of_trace_two(tenant: &Tenant, hints: SplitHints) -> BTreeSet<StripeId> {
     let (blocks, catalogue) = (tenant.blocks().await, tenant.catalogue());
     let search = SplitSearch {
         new: vec![NewTraces {
             filter: TraceFilter::from_ids(&[trace_id(2)]),
-            hints: SplitHints::new(neighbour.time_ranges(), TraceFilter::default()),
+            hints,
             arrived: None,
         }],
         indexed: &blocks.metas,
@@ -130,10 +138,58 @@ async fn a_new_part_is_joined_with_the_distant_parts_of_its_neighbour() {
         max_rootless_bytes: u64::MAX,
     };
     let found = Box::pin(catalogue.store().find_split_traces(search)).await;
-    let parts = &found.traces[&TraceFilter::fingerprint(trace_id(2))];
+    found
+        .traces
+        .into_values()
+        .flat_map(|it| it.indexed)
+        .collect()
+}
+
+#[tokio::test]
+async fn a_new_part_is_joined_with_the_distant_parts_of_its_neighbour() {
+    let tenant = Tenant::new();
+    let distant = tenant.put_indexed(0, &spans(0..3, 1)).await;
+    let neighbour = tenant.put_indexed(5, &spans(2..3, 2)).await;
+    let hints = SplitHints::new(neighbour.time_ranges(), TraceFilter::default());
     assert_eq!(
-        parts.indexed,
-        BTreeSet::from([distant.stripe_id(), neighbour.stripe_id()])
+        parts_of_trace_two(&tenant, hints).await,
+        [distant.stripe_id(), neighbour.stripe_id()].into()
+    );
+}
+
+#[tokio::test]
+async fn a_new_root_is_joined_with_a_distant_child_that_was_indexed_first() {
+    let tenant = Tenant::new();
+    tenant.put_indexed(3, &spans(7..9, 2)).await;
+    let child = tenant.put_indexed(5, &spans(1..3, 2)).await;
+    let hints = SplitHints::from_spans(&tenant.columns(0, &spans(2..3, 1)));
+    assert_eq!(
+        parts_of_trace_two(&tenant, hints.clone()).await,
+        [child.stripe_id()].into()
+    );
+    tenant
+        .take(&IndexStep::Merge(
+            tenant.blocks().await.partitions.all().to_vec(),
+        ))
+        .await;
+    assert_eq!(
+        parts_of_trace_two(&tenant, hints).await,
+        [child.stripe_id()].into()
+    );
+}
+
+#[tokio::test]
+async fn a_late_retry_is_joined_with_its_original() {
+    let tenant = Tenant::new();
+    let original = tenant.put_indexed(0, &spans(0..3, 1)).await;
+    let retry = tenant.columns(0, &spans(2..3, 1));
+    let hints = SplitHints::from_spans(&reorder::join(&[
+        retry,
+        tenant.columns(5, &spans(10..30, 1)),
+    ]));
+    assert_eq!(
+        parts_of_trace_two(&tenant, hints).await,
+        [original.stripe_id()].into()
     );
 }
 
