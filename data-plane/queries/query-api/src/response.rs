@@ -114,9 +114,9 @@ pub(crate) fn encode_tag_values(
     response: &QueryResponse<SearchTagValuesV2Response>,
 ) -> Result<EncodedResponse, QueryError> {
     match form {
-        ResponseFormat::Llm => Ok(with_partial_result_header(
+        ResponseFormat::Llm => Ok(with_headers(
             serialize_json(form, &llm::tag_values(&response.message))?,
-            &response.partial_reasons,
+            metadata_headers(response),
         )),
         ResponseFormat::Json | ResponseFormat::Protobuf | ResponseFormat::Outline => {
             encode_message(form, response)
