@@ -156,12 +156,20 @@ pub(super) fn format_explanation(body: &Value) -> String {
 /// Returns a warning that the results are estimates, or an empty string if the backtest evaluated all spans.
 fn estimate_warning(body: &Value) -> String {
     let share = format_percent(body).filter(|share| share != "100 %");
-    share.map_or_else(String::new, |share| {
+    let sampled = share.map_or_else(String::new, |share| {
         format!(
             "these are estimates: {share} of the spans were evaluated (time intervals: {}), and all counts except patterns were scaled up\n\
              events outside those intervals, such as an incident, are not included; use `--spans 0` to evaluate all spans\n",
             u64_field(body, "stretches")
         )
+    });
+    let missing = body["missing"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_str);
+    missing.fold(sampled, |text, reason| {
+        text + "the result is partial: " + reason + "\n"
     })
 }
 

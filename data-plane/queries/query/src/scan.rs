@@ -1,9 +1,11 @@
 //! Lower-level reads for the crates above this one, `takt-analysis` and `takt-sampling-ops`.
 
 mod comparison;
+mod split_traces;
 mod traces;
 
 pub use self::comparison::{SpanComparisonQuery, SpanComparisonRun};
+pub use self::split_traces::SplitTraceReader;
 pub use self::traces::{TraceReader, TraceTimes};
 pub use crate::dropped::overlap::{PartlyKeptTrace, is_recent, partly_kept_stripe_traces};
 pub use crate::dropped::restore_reason::RestoreReason;

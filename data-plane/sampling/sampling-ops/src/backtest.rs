@@ -1,6 +1,7 @@
 //! Evaluates policy sets on past traces, both kept and dropped (ADR 71).
 //!
-//! Traces are read oldest first and decided along the way, so only a few minutes of them are in memory.
+//! Split traces are assembled first. The others are read oldest first and decided along the way, so only a few minutes of them are in
+//! memory.
 
 mod slices;
 
@@ -9,11 +10,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{FutureExt as _, TryStreamExt as _};
-use takt_block::BlockMeta;
-use takt_model::{TenantId, TimeRange, TraceId, UnixNano};
+use takt_block::{BlockMeta, StripeKey};
+use takt_model::{BlockFormat, TenantId, TimeRange, TraceId, UnixNano};
 use takt_policy::trace_state::{self, RecordedDecision};
-use takt_query::scan::{list_sources, list_stripes, recorded_sampling_decisions};
-use takt_query::work::{MemoryLease, QueryHandle, buffered_in_order};
+use takt_query::scan::{
+    QuerySources, SplitTraceReader, list_sources, list_stripes, recorded_sampling_decisions,
+};
+use takt_query::work::{MemoryLease, QueryHandle, RunningQuery, buffered_in_order};
 use takt_query::{Executor, InvalidRequest, QueryError, RequestContext};
 use takt_sampling::{Backtest, BacktestOutcome, TailPolicySet};
 use takt_trace::Segment;
@@ -24,7 +27,7 @@ use slices::{SourceExtent, TimeSlice, choose_slices};
 
 /// Number of spans that a backtest reads by default.
 pub const DEFAULT_BACKTEST_SPANS: u64 = 4_000_000;
-/// Time after the start of a trace during which a backtest expects more of its spans in later blocks. `SHORT_WAIT`
+/// Time after the start of a trace during which a backtest expects more of its spans in the other dataset. `SHORT_WAIT`
 /// applies instead while the undecided traces use more than `WAITING_BYTES` of memory.
 const WAIT: Duration = Duration::from_mins(5);
 const SHORT_WAIT: Duration = Duration::from_secs(15);
@@ -63,6 +66,8 @@ pub(crate) struct BacktestResult {
     /// The number of traces that were left out because they were decided so long ago that dropped traces of the same
     /// age have expired.
     pub(crate) stale: u64,
+    /// The reasons why traces may be missing or incomplete.
+    pub(crate) missing: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -78,12 +83,23 @@ struct BacktestRun {
     heap: usize,
 }
 
+/// The kept or the dropped traces of a tenant.
+struct Dataset {
+    context: RequestContext,
+    sources: QuerySources,
+    segments: Vec<Segment>,
+    stripes: Vec<Arc<BlockMeta>>,
+    running: RunningQuery,
+}
+
 /// A live segment or a stripe (part of a block) that a backtest reads. `dataset` says whether it stores kept or dropped
 /// traces.
 struct BacktestSource<'a> {
     extent: SourceExtent,
     dataset: &'a RequestContext,
     spans: SourceSpans<'a>,
+    /// The dataset's split traces, which are not read from this source.
+    splits: Option<Arc<SplitTraceReader>>,
 }
 
 enum SourceSpans<'a> {
@@ -113,13 +129,25 @@ pub(crate) async fn run_backtest<T: Send + 'static>(
     {
         let (sources, running) = list_sources(&place, tenants, window, None).await?;
         let segments = sources.fetch_segments(&place, running.handle()).await?;
-        running.partial_reasons()?;
         let is_in_window = |meta: &BlockMeta| meta.overlaps(window);
         let stripes = Box::pin(list_stripes(place.store(), &sources.blocks, &is_in_window)).await;
-        datasets.push((place, segments, stripes.into_result()?, running));
+        let stripes = stripes.into_result()?;
+        datasets.push(Dataset {
+            context: place,
+            sources,
+            segments,
+            stripes,
+            running,
+        });
     }
     let (mut inputs, mut stored) = (Vec::new(), Vec::new());
-    for (place, segments, blocks, _) in &datasets {
+    for Dataset {
+        context: place,
+        segments,
+        stripes: blocks,
+        ..
+    } in &datasets
+    {
         inputs.extend(
             segments
                 .iter()
@@ -147,8 +175,11 @@ pub(crate) async fn run_backtest<T: Send + 'static>(
         classes: HashMap::new(),
         heap: 0,
     };
-    let handle = datasets[0].3.handle();
+    let handle = datasets[0].running.handle();
     let mut lease = handle.new_memory_lease();
+    for dataset in &datasets {
+        run = Box::pin(dataset.add_split_traces(run, &mut inputs, &projection, &mut lease)).await?;
+    }
     for input in &inputs {
         let before = input.extent.time_range().start.minus(run.wait_time());
         let decide = move |handle: &QueryHandle| run.decide_before(before, handle);
@@ -157,8 +188,14 @@ pub(crate) async fn run_backtest<T: Send + 'static>(
             .read_into(run, &projection, handle, &mut lease)
             .await?;
     }
-    let end =
-        move |handle: &QueryHandle| Ok(report(&run.decide_before(UnixNano::MAX, handle)?.into()));
+    let mut missing = Vec::new();
+    for dataset in &datasets {
+        missing.extend(dataset.running.partial_reasons()?);
+    }
+    let end = move |handle: &QueryHandle| {
+        let result = run.decide_before(UnixNano::MAX, handle)?.into();
+        Ok(report(&BacktestResult { missing, ..result }))
+    };
     context.workers().run(handle, end).await
 }
 
@@ -195,6 +232,53 @@ fn select_slices(
     slices
 }
 
+impl Dataset {
+    /// Adds the whole split traces that have a part in one of this dataset's `inputs`, and makes those inputs skip them.
+    async fn add_split_traces(
+        &self,
+        mut run: BacktestRun,
+        inputs: &mut [BacktestSource<'_>],
+        projection: &Projection,
+        lease: &mut MemoryLease,
+    ) -> Result<BacktestRun, QueryError> {
+        let (context, handle) = (&self.context, self.running.handle());
+        let own = Vec::from_iter(
+            inputs
+                .iter_mut()
+                .filter(|it| std::ptr::eq(it.dataset, context)),
+        );
+        let stripes = own.iter().filter_map(|it| it.stripe_key()).collect();
+        let splits =
+            Arc::new(SplitTraceReader::find(context, &self.sources, &stripes, handle).await?);
+        for input in own {
+            input.splits = Some(Arc::clone(&splits));
+        }
+        let is_native = self
+            .stripes
+            .iter()
+            .all(|it| it.block_format() == BlockFormat::Native);
+        let projection = if is_native {
+            projection
+        } else {
+            &Projection::All
+        };
+        for batch in 0..splits.batch_count() {
+            let whole = splits
+                .read_batch(context, batch, projection, handle)
+                .await?;
+            let add = |columns: &SpanColumns, handle: &QueryHandle| {
+                Ok(run.add_spans(columns, None, handle))
+            };
+            run = context
+                .workers()
+                .run_on_segment(&whole, handle, add)
+                .await?;
+            lease.resize(run.memory_bytes())?;
+        }
+        Ok(run)
+    }
+}
+
 impl<'a> BacktestSource<'a> {
     fn from_segment(dataset: &'a RequestContext, segment: &'a Segment) -> Option<Self> {
         let columns = segment.columns();
@@ -202,6 +286,7 @@ impl<'a> BacktestSource<'a> {
             extent: SourceExtent::new(&columns.traces.start, columns.len() as u64)?,
             dataset,
             spans: SourceSpans::Live(segment),
+            splits: None,
         })
     }
 
@@ -217,7 +302,15 @@ impl<'a> BacktestSource<'a> {
             extent,
             dataset,
             spans: SourceSpans::Stored(meta),
+            splits: None,
         }))
+    }
+
+    fn stripe_key(&self) -> Option<StripeKey> {
+        match self.spans {
+            SourceSpans::Live(_) => None,
+            SourceSpans::Stored(meta) => Some(meta.stripe_key()),
+        }
     }
 
     async fn read_into(
@@ -231,8 +324,9 @@ impl<'a> BacktestSource<'a> {
         let opened = match self.spans {
             SourceSpans::Stored(meta) => &store.open_cached(meta).await?,
             SourceSpans::Live(segment) => {
-                let add = |columns: &SpanColumns, handle: &QueryHandle| {
-                    Ok(run.add_spans(columns, handle))
+                let splits = self.splits.clone();
+                let add = move |columns: &SpanColumns, handle: &QueryHandle| {
+                    Ok(run.add_spans(columns, splits.as_deref(), handle))
                 };
                 let run = workers.run_on_segment(segment, handle, add).await?;
                 return lease.resize(run.memory_bytes()).map(|()| run);
@@ -250,7 +344,9 @@ impl<'a> BacktestSource<'a> {
             );
             let columns = columns.await?;
             lease.resize(run.memory_bytes() + columns.memory())?;
-            let add = move |handle: &QueryHandle| Ok(run.add_spans(&columns, handle));
+            let splits = self.splits.clone();
+            let add =
+                move |handle: &QueryHandle| Ok(run.add_spans(&columns, splits.as_deref(), handle));
             run = workers.run(handle, add).await?;
         }
         Ok(run)
@@ -322,6 +418,7 @@ impl From<BacktestRun> for BacktestResult {
                 1.0
             },
             stale: run.stale,
+            missing: Vec::new(),
         }
     }
 }
@@ -365,12 +462,21 @@ impl TraceClass {
 }
 
 impl BacktestRun {
-    fn add_spans(mut self, columns: &SpanColumns, handle: &QueryHandle) -> Self {
+    /// Adds the traces of `columns`, except those in `skip`.
+    fn add_spans(
+        mut self,
+        columns: &SpanColumns,
+        skip: Option<&SplitTraceReader>,
+        handle: &QueryHandle,
+    ) -> Self {
         let mut within = Vec::new();
         for (ordinal, start) in (0..).zip(columns.traces.start.iter().copied().map(UnixNano)) {
             let Some(slice) = self.slices.iter().position(|it| it.times.contains(start)) else {
                 continue;
             };
+            if skip.is_some_and(|it| it.contains(columns.traces.id[ordinal as usize])) {
+                continue;
+            }
             let recorded = recorded_sampling_decisions(columns, ordinal).next();
             // Skip the copy of a restored trace, because the original is still among the dropped traces.
             if recorded.is_some_and(|recorded| recorded.restored.is_some()) {

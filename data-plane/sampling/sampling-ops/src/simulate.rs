@@ -91,6 +91,9 @@ pub struct BacktestReport {
     /// The fraction of spans that the backtest read. The spans were read in `stretches` separate time slices.
     share: f64,
     stretches: usize,
+    /// The reasons why traces may be missing or incomplete.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    missing: Vec<String>,
 }
 
 /// Reports what the policies in `set`, an encoded `PolicySet`, would have kept. `within` has the time range and a limit
@@ -216,6 +219,7 @@ impl BacktestReport {
             policies: policies.collect(),
             share: backtest.fraction_read,
             stretches: backtest.slice_count(),
+            missing: backtest.missing.clone(),
         })
     }
 }

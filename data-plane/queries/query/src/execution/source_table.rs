@@ -22,7 +22,7 @@ pub(crate) enum SpanSource {
 #[derive(Debug)]
 pub(crate) struct SpanSourceTable {
     /// The sources, by ID. A job that keeps a clone does not see the sources that are added later.
-    pub(super) all: Arc<Vec<SpanSource>>,
+    pub(crate) all: Arc<Vec<SpanSource>>,
     stripes: HashMap<StripeKey, SpanSourceId>,
 }
 
