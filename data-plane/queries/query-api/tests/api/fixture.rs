@@ -775,6 +775,15 @@ pub(crate) async fn post_to(pages: &Router, path: &str, body: &Value) -> Asked {
     answer(pages.clone(), request.unwrap()).await
 }
 
+/// Posts an empty body to a frontend over HTTP.
+pub(crate) async fn post_nothing_to(pages: &Router, path: &str) -> Asked {
+    answer(
+        pages.clone(),
+        Request::post(path).body(Body::empty()).unwrap(),
+    )
+    .await
+}
+
 async fn answer(router: Router, request: Request<Body>) -> Asked {
     let response = router.oneshot(request).await.unwrap();
     let (head, body) = response.into_parts();

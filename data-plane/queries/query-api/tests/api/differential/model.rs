@@ -7,22 +7,25 @@
 
 mod placement;
 mod routes;
+mod streams;
 mod traffic;
 
 use std::collections::VecDeque;
 use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
 
-use axum::Router;
+use axum::{Extension, Router};
 use serde_json::Value;
 use takt_model::TenantId;
-use takt_policy::access_filter::{Redaction, VisibilityRule};
+use takt_policy::access_filter::{AccessFilter, Redaction, VisibilityRule};
 use takt_policy::selector::Selector;
 use takt_query::{Executor, QuerierService, Settings};
+use takt_query_api::StreamingService;
 use tonic::service::Routes;
 
 use self::routes::{Request, requests};
 use self::traffic::Traffic;
-use crate::access_filter::for_caller;
 use crate::fixture::{Fixture, Journals, Random, ask_of, pages_of};
 use crate::results::{differences, instant_query};
 
@@ -116,8 +119,7 @@ async fn check_seed(seed: u64) -> Vec<String> {
     let executor = Box::pin(start_executor(random, &stores, conditions, journals)).await;
 
     let is_restricted = random.below(4) == 0;
-    let [expected_api, api] =
-        [&model.executor, &executor].map(|it| api_for_caller(it, is_restricted));
+    let [expected_api, api] = [&model.executor, &executor].map(|it| Api::new(it, is_restricted));
     let may_be_partial = matches!(conditions, Conditions::TinyBudgets | Conditions::Fault);
     let (mut expected, mut found) = (Vec::new(), Vec::new());
     let mut pending = VecDeque::from(requests(random, &traffic));
@@ -145,11 +147,11 @@ async fn check_seed(seed: u64) -> Vec<String> {
 
 /// Checks the model's own results against the generated spans.
 async fn check_model(model: &Fixture, traffic: &Traffic) {
-    let (api, (start, end)) = (pages_of(&model.executor), traffic.whole_range());
+    let (api, (start, end)) = (Api::new(&model.executor, false), traffic.whole_range());
     for (filter, expected) in traffic.expected_counts() {
         let query = format!("{filter} | count_over_time() with (extrapolate=false)");
         let result = ask_of(
-            &api,
+            &api.http,
             &instant_query(&query, &format!("start={start}&end={end}")),
         )
         .await
@@ -170,6 +172,7 @@ async fn start_executor(
     journals: Option<Journals>,
 ) -> Executor {
     let (placed, mut settings) = (stores[0], Settings::default());
+    settings.stream_every = Duration::ZERO;
     match conditions {
         Conditions::SmallTenant => {}
         Conditions::LargeTenant => {
@@ -195,13 +198,41 @@ async fn start_executor(
     }
 }
 
-fn api_for_caller(executor: &Executor, is_restricted: bool) -> Router {
-    if !is_restricted {
-        return pages_of(executor);
+/// The HTTP and gRPC APIs of an executor, for one caller.
+struct Api {
+    http: Router,
+    streams: StreamingService,
+    filter: Option<Arc<AccessFilter>>,
+}
+
+impl Api {
+    fn new(executor: &Executor, is_restricted: bool) -> Self {
+        let rule = VisibilityRule {
+            allow: vec![Selector::parse(r#"{ resource.team = "red" }"#).unwrap()],
+            deny: Vec::new(),
+        };
+        let rules = [(TenantId::for_single_tenant_mode(), vec![rule])].into();
+        let filter = is_restricted.then(|| {
+            Arc::new(AccessFilter {
+                rules,
+                redaction: Redaction::default(),
+            })
+        });
+        let http = filter.iter().fold(pages_of(executor), |http, it| {
+            http.layer(Extension(Arc::clone(it)))
+        });
+        Self {
+            http,
+            streams: StreamingService::new(executor.clone()),
+            filter,
+        }
     }
-    let rule = VisibilityRule {
-        allow: vec![Selector::parse(r#"{ resource.team = "red" }"#).unwrap()],
-        deny: Vec::new(),
-    };
-    for_caller(executor, vec![rule], Redaction::default())
+
+    fn grpc_request<T>(&self, message: T) -> tonic::Request<T> {
+        let mut request = tonic::Request::new(message);
+        if let Some(filter) = &self.filter {
+            request.extensions_mut().insert(Arc::clone(filter));
+        }
+        request
+    }
 }

@@ -1,11 +1,13 @@
 //! The requests of one seed: some for each read route, with random time ranges.
 
-use axum::Router;
 use serde_json::{Value, json};
+use takt_wire::tempopb::{QueryRangeRequest, SearchRequest};
 
+use super::Api;
+use super::streams::StreamedQuery;
 use super::traffic::{HOUR, Traffic};
 use crate::access_filter::escaped;
-use crate::fixture::{Asked, Random, ask_of, post_to};
+use crate::fixture::{Asked, Random, ask_of, post_nothing_to, post_to};
 use crate::results::{comparable, instant_query, partial_reason, range_query, search};
 
 const SEARCHES: &[&str] = &[
@@ -42,7 +44,15 @@ const TAG_LISTS: &[&str] = &[
 pub(super) struct Request {
     pub(super) label: String,
     path: String,
-    body: Option<Value>,
+    method: Method,
+}
+
+#[derive(Debug)]
+enum Method {
+    Get,
+    /// A POST request with an optional JSON body.
+    Post(Option<Value>),
+    Stream(StreamedQuery),
 }
 
 impl Request {
@@ -50,7 +60,7 @@ impl Request {
         Self {
             label: path.clone(),
             path,
-            body: None,
+            method: Method::Get,
         }
     }
 
@@ -67,19 +77,21 @@ impl Request {
         (!self.path.contains("&page=")).then(|| Self::get(format!("{}&page={token}", self.path)))
     }
 
-    pub(super) async fn send(&self, api: &Router) -> Asked {
-        match &self.body {
-            None => Box::pin(ask_of(api, &self.path)).await,
-            Some(body) => Box::pin(post_to(api, &self.path, body)).await,
+    pub(super) async fn send(&self, api: &Api) -> Asked {
+        match &self.method {
+            Method::Get => Box::pin(ask_of(&api.http, &self.path)).await,
+            Method::Post(None) => Box::pin(post_nothing_to(&api.http, &self.path)).await,
+            Method::Post(Some(body)) => Box::pin(post_to(&api.http, &self.path, body)).await,
+            Method::Stream(query) => Box::pin(query.send(api)).await,
         }
     }
 
-    /// Whether a response is an error or says that it is partial. A sampling explanation says so in its field `missing`.
+    /// Whether a response is an error or says that it is partial. The sampling routes say so in fields named `missing`.
     pub(super) fn is_marked_incomplete(&self, response: &Asked) -> bool {
-        let is_explanation = self.path.starts_with("/api/sampling/") && response.status == 200;
+        let is_sampling = self.path.starts_with("/api/sampling/") && response.status == 200;
         response.status > 404
             || partial_reason(response).is_some()
-            || is_explanation && response.json()["missing"][0].is_string()
+            || is_sampling && response.text().contains(r#""missing":[""#)
     }
 
     /// Returns the parts of a response that must not depend on where the spans are stored.
@@ -87,8 +99,23 @@ impl Request {
         if response.status != 200 {
             return json!(response.status);
         }
-        let is_trace = self.body.is_none() && !self.path.contains("/analysis");
+        let is_trace = matches!(self.method, Method::Get) && !self.path.contains("/analysis");
         let mut result = comparable(if is_trace { &self.path } else { "" }, response);
+        // The size of a trace includes the retried spans that only a merge or a query has removed.
+        if self.path.contains("/simulate") {
+            for volume in ["seen", "kept", "now"] {
+                result["body"][volume]["bytes"].take();
+            }
+        }
+        // A decision says whether its trace is complete only if the indexes can tell.
+        for trace in result["body"]
+            .get_mut("traces")
+            .and_then(Value::as_array_mut)
+            .into_iter()
+            .flatten()
+        {
+            trace.as_object_mut().unwrap().remove("complete");
+        }
         normalize(&mut result);
         result
     }
@@ -121,8 +148,13 @@ fn normalize(value: &mut Value) {
 
 /// Returns a range of whole minutes: everything, a part of the traffic, the present, or the time of the clocks that are ahead.
 fn time_range(random: &mut Random, traffic: &Traffic) -> String {
+    let (start, end) = seconds(random, traffic);
+    format!("start={start}&end={end}")
+}
+
+fn seconds(random: &mut Random, traffic: &Traffic) -> (u64, u64) {
     let minute = traffic.now.as_secs() / 60 * 60;
-    let (start, end) = match random.below(8) {
+    match random.below(8) {
         0 | 1 => traffic.whole_range(),
         2 => (minute + HOUR, minute + 3 * HOUR),
         3 => (minute - HOUR, minute + HOUR),
@@ -130,8 +162,32 @@ fn time_range(random: &mut Random, traffic: &Traffic) -> String {
             let start = traffic.start + 60 * random.below(200) as u64;
             (start, start + 60 * [2, 20, 60, 120][random.below(4)])
         }
-    };
-    format!("start={start}&end={end}")
+    }
+}
+
+/// Returns a search and a metrics query for the streaming API.
+fn streamed_requests(random: &mut Random, traffic: &Traffic) -> [Request; 2] {
+    const SECOND: u64 = 1_000_000_000;
+    let (start, end) = seconds(random, traffic);
+    let search = StreamedQuery::Search(SearchRequest {
+        query: random.of(SEARCHES).to_owned(),
+        start: start.try_into().unwrap(),
+        end: end.try_into().unwrap(),
+        limit: [3, 100][random.below(2)],
+        ..SearchRequest::default()
+    });
+    let range = StreamedQuery::Range(QueryRangeRequest {
+        query: random.of(METRICS).to_owned(),
+        start: start * SECOND,
+        end: end * SECOND,
+        step: 600 * SECOND,
+        ..QueryRangeRequest::default()
+    });
+    [search, range].map(|query| Request {
+        label: format!("{query:?}"),
+        path: String::new(),
+        method: Method::Stream(query),
+    })
 }
 
 pub(super) fn requests(random: &mut Random, traffic: &Traffic) -> Vec<Request> {
@@ -161,7 +217,7 @@ pub(super) fn requests(random: &mut Random, traffic: &Traffic) -> Vec<Request> {
         format!("/api/v2/find?value=value-{one}&"),
         format!("/api/v2/traces/{one:x}?"),
         "/api/services?".to_owned(),
-        "/api/services?service=cart&".to_owned(),
+        "/api/services?service=cart&points=12&".to_owned(),
         format!("/api/services?q={}&", escaped(r#"{ name != "op4" }"#)),
         format!(
             "/api/differences?q=%7B%7D&selection={}&",
@@ -183,13 +239,26 @@ pub(super) fn requests(random: &mut Random, traffic: &Traffic) -> Vec<Request> {
         [
             format!("/api/traces/{other:x}"),
             format!("/api/sampling/explain/{one:x}"),
+            format!("/api/sampling/decisions?ids={one:x},{other:x}"),
             format!("/api/v2/traces/{one:x}/analysis"),
         ]
         .map(Request::get),
     );
     requests.push(Request {
-        body: Some(json!({ "base": { "traceId": format!("{one:x}") }, "compare": { "traceId": format!("{other:x}") } })),
+        method: Method::Post(Some(json!({ "base": { "traceId": format!("{one:x}") }, "compare": { "traceId": format!("{other:x}") } }))),
         ..Request::get("/api/v2/traces/diff".to_owned())
     });
+    // A backtest rejects sampled traffic, whose recorded decisions are older than the dropped traces.
+    if !traffic.is_sampled {
+        let path = format!(
+            "/api/sampling/simulate?spans=0&{}",
+            time_range(random, traffic)
+        );
+        requests.push(Request {
+            method: Method::Post(None),
+            ..Request::get(path)
+        });
+    }
+    requests.extend(streamed_requests(random, traffic));
     requests
 }

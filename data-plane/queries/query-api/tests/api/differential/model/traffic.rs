@@ -57,7 +57,7 @@ impl Traffic {
         let mut this = Self {
             now,
             start: (now.as_secs() / HOUR - 12) * HOUR,
-            traces: 8 + random.below(40) as u64,
+            traces: 8 + random.below(24) as u64,
             is_sampled: random.below(4) == 0,
             is_large: conditions == Conditions::LargeTenant,
             has_second_roots: conditions == Conditions::SmallTenant,
