@@ -252,7 +252,8 @@ impl SpanScan<'_> {
             Ok((result, columns.memory()))
         };
         let (result, bytes) = self.context.workers().run(self.handle, run).await?;
-        self.cost.bytes += bytes as u64;
+        // The read for exemplars repeats columns of the first one, so only the larger counts.
+        self.cost.bytes = self.cost.bytes.max(bytes as u64);
         Ok(result)
     }
 }
