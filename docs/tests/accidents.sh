@@ -44,7 +44,7 @@ finds() { await "$1" search; }
 has_problem() { await "takt_problems.kind=\"$1\". 1" curl "$TAKT_ENDPOINT/metrics"; }
 has_no_problem() { await "takt_problems.kind=\"$1\". 0" curl "$TAKT_ENDPOINT/metrics"; }
 owns_store() { has_no_problem store_ownership; }
-set_retention() { takt ctl overrides change --tenant single-tenant --set "compaction.block_retention=$1"; }
+set_retention() { takt ctl overrides change --tenant single-tenant --set "compaction.block_retention=$1" "${@:2}"; }
 
 is_complete() {
 	if grep -i '^x-takt-partial' <<<"$(search)"; then return 1; fi
@@ -67,6 +67,7 @@ finds_all() {
 backed_up() {
 	local revision
 	revision=$(sed -n 's/^  revision: //p' | tail -n 1)
+	[[ $revision ]] || return
 	# shellcheck disable=SC2317 # `await` calls it.
 	has_revision() { (($(takt store status --config takt.yaml | sed -n 's/.*includes revision //p') >= revision)) && echo yes; }
 	await yes has_revision
@@ -97,12 +98,12 @@ lose_disk() {
 	rm -r takt-data
 }
 
-# start_on_old_disk COMMAND…: the disk lacks the change that COMMAND makes.
+# start_on_old_disk COMMAND…: the disk lacks the change that COMMAND makes, and the backup has it.
 start_on_old_disk() {
 	interrupt
 	cp -a takt-data old-disk
 	start
-	"$@"
+	"$@" -o yaml | backed_up
 	interrupt
 	rm -r takt-data
 	mv old-disk takt-data
