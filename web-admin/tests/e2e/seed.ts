@@ -81,6 +81,9 @@ export async function seed(endpoint: string, token: string, count = 300): Promis
   });
   const drafts = new Map<string, Invoice[]>();
   await forEachConcurrently(all, 8, async ({ tenant }) => {
+    await waitForDrafts(billing, tenant, 2);
+    // The server leaves last month open for the first three days of this one. Closing a closed month changes nothing.
+    await ledger.closePeriod({ tenant, period: third });
     drafts.set(tenant, await waitForDrafts(billing, tenant, 3));
   });
   for (const period of [first, second]) {
