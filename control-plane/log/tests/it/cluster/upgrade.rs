@@ -27,12 +27,7 @@ async fn a_build_with_a_new_level_comes_and_goes_while_commands_flow() {
     cluster.restart(1, NEW).await;
     cluster.restart(2, NEW).await;
     // Halfway through the upgrade, a node of the new build sends a snapshot to a node of the old build.
-    let listener = Place::new(4).start(&[]).await;
-    let first = cluster.led_by(1).await;
-    first.add_member(&listener.place.address).await.unwrap();
-    listener.log.read_state().await.unwrap();
-    let beginning = listener.log.state_at(Revision(1)).await;
-    assert!(matches!(beginning, Err(PastStateError::Trimmed { .. })));
+    let listener = cluster.add_learner_from_snapshot().await;
 
     // Roll back to the old build, which must read the files that the new build wrote.
     cluster.restart(1, OLD).await;
@@ -112,6 +107,27 @@ impl Cluster {
         self.nodes.push(place.start(&[]).await);
         self.serve();
         self.commands(20).await;
+    }
+
+    /// Adds a learner that node 1 initializes with a snapshot. The leader purges its log in the background, so on a busy machine the
+    /// first learner may get the whole log instead.
+    async fn add_learner_from_snapshot(&self) -> Node {
+        let mut node = 4;
+        loop {
+            let learner = Place::new(node).start(&[]).await;
+            let first = self.led_by(1).await;
+            first.add_member(&learner.place.address).await.unwrap();
+            learner.log.read_state().await.unwrap();
+            let beginning = learner.log.state_at(Revision(1)).await;
+            if matches!(beginning, Err(PastStateError::Trimmed { .. })) {
+                return learner;
+            }
+            assert!(node < 10, "no learner has received a snapshot");
+            first.remove_member(NodeId(node)).await.unwrap();
+            learner.stop().await;
+            self.commands(20).await;
+            node += 1;
+        }
     }
 
     async fn led_by(&self, node: u64) -> &LogHandle {
