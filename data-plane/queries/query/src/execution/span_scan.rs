@@ -263,8 +263,8 @@ fn fetched_bytes(read: &ScanRead) -> u64 {
     extents.map(|it| it.length).sum()
 }
 
-/// Chooses up to `max` pages, in ascending order, given the number of `matches` in each. If more pages have matches, each match has
-/// the same chance to be in a chosen page.
+/// Chooses up to `max` pages, in ascending order, given the number of `matches` in each. If more pages have matches, a page's
+/// probability is proportional to its matches, up to 1.
 fn choose_pages(matches: &[u64], max: usize, seed: u64) -> Vec<usize> {
     let mut pages = Vec::from_iter((0..matches.len()).filter(|page| matches[*page] > 0));
     if pages.len() > max {

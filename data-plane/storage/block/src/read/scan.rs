@@ -22,7 +22,7 @@ use crate::{Error, Extent, ScanIndex};
 /// The data that a scan needs from a stripe.
 #[derive(Debug, Clone)]
 pub struct ScanRequest {
-    /// Of [`Column::Rest`], a scan reads only the trace state.
+    /// The columns to read. [`Column::Rest`] selects only the trace state.
     pub projection: Projection,
     /// Whether start times are compared only with whole seconds.
     pub is_start_coarse: bool,
