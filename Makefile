@@ -218,7 +218,7 @@ bench-control: ## measures the control plane with long histories, large logs and
 	cargo build --locked --release --workspace --bin takt-bench-control
 	$(CARGO_TARGET_DIR)/release/takt-bench-control $(BENCH_ARGS)
 
-bench-growth: $(BENCH_PYTHON) ## measures what first queries read from 100 million traces, and scans against DuckDB; BEFORE=BINARY compares costs; BINARY=FILE uses an existing binary; BENCH_ARGS=--help lists the steps
+bench-growth: $(BENCH_PYTHON) ## measures what first queries read from 100 million traces, scans against DuckDB, and everyday queries against ClickHouse; BEFORE=BINARY compares costs; BINARY=FILE uses an existing binary; BENCH_ARGS=--help lists the steps
 	$(if $(BINARY),,cargo build --locked --release --workspace --bin takt)
 	$(TOOLS)/bench-python/bin/python tests/bench-growth --takt $(or $(BINARY),$(CARGO_TARGET_DIR)/release/takt) --dir $(CARGO_TARGET_DIR)/bench-growth $(if $(BEFORE),--before $(BEFORE)) $(BENCH_ARGS)
 

@@ -7,11 +7,13 @@ steps:
   growth    compares the queries on a tenth of the traces with the queries on all of them
   price     compares stored bytes, CPU time and repeated queries with the binary in --before
   scans     compares first scans of 1.8 million shop spans with DuckDB
+  dashboards
+            compares ten everyday queries on the store of `scans` with ClickHouse
   simulate  runs `query` with a catalogue and indexes that are extended to --simulated-traces; not part of `all`
   differences
             times the first ranking of differences in 100 million spans, and compare() against --before if that
             is set; not part of `all`
-  all       runs query, services, growth for both data sets, scans, and price if --before is set
+  all       runs query, services, growth for both data sets, scans, dashboards, and price if --before is set
 
 Stores are kept in --dir, and a step fills the stores that are missing. `all` also replaces the stores that a
 different build has filled. The exit status is 1 if a result is wrong or a limit is exceeded.
@@ -25,6 +27,7 @@ import sys
 from pathlib import Path
 
 from compare import print_growth, print_price
+from dashboards import compare_dashboards
 from differences import measure_first_ranking, measure_speedup
 from fill import DATASETS, FillOptions, Store, fill, print_fill
 from measure import Measurement, QueryOptions, measure_all, measure_each, print_queries
@@ -38,7 +41,7 @@ from takt import BenchmarkError, Binary
 DEFAULT_TRACES = {"two-span": 100_000_000, "shop": 10 * SCAN_TRACES}
 # Each of these is about 100 million spans.
 DIFFERENCES_TRACES = {"two-span": 50_000_000, "shop": 5_560_000}
-STEPS = ["fill", "query", "services", "growth", "price", "scans", "simulate", "differences", "all"]
+STEPS = ["fill", "query", "services", "growth", "price", "scans", "dashboards", "simulate", "differences", "all"]
 
 
 def count(text: str) -> int:
@@ -80,7 +83,7 @@ def parse_arguments() -> argparse.Namespace:
     add("--quiet-cycles", type=count, default=4, metavar="N", help="idle cycles that end maintenance (default: 4)")
     add("--age", type=int, default=0, metavar="MINUTES", help="age of the newest spans (default: under a minute)")
     add = parser.add_argument_group("querying").add_argument
-    add("--only", default="", metavar="REGEX", help="selects queries by name, except in `scans`")
+    add("--only", default="", metavar="REGEX", help="selects queries by name, except in `scans` and `dashboards`")
     add("--repeats", type=int, default=5, metavar="N", help="runs for each median (default: 5)")
     add("--simulated-traces", type=count, default="10G", metavar="N", help="total for `simulate` (default: 10G)")
     add("--verbose", action="store_true", help="prints every S3 request with its range and chain depth")
@@ -165,10 +168,11 @@ class Benchmark:
         if step in ("growth", "all"):
             for name in DATASETS if step == "all" else [data]:
                 self.growth(name, sizes[name])
-        if step in ("scans", "all"):
-            traces = self.arguments.traces if step == "scans" and self.arguments.traces else SCAN_TRACES
-            store = self.store(self.binary, "shop", traces)
-            compare_scans(self.binary, store, max(1, self.arguments.repeats), self.report)
+        for name, compare in (("scans", compare_scans), ("dashboards", compare_dashboards)):
+            if step in (name, "all"):
+                traces = self.arguments.traces if step == name and self.arguments.traces else SCAN_TRACES
+                store = self.store(self.binary, "shop", traces)
+                compare(self.binary, store, max(1, self.arguments.repeats), self.report)
         if step == "simulate":
             store = self.store(self.binary, data, sizes[data])
             simulate(self.binary, store, self.arguments.simulated_traces, self.query_options, self.report)

@@ -52,19 +52,20 @@ def decode_search(body: Json) -> Result:
     return {trace["traceID"].zfill(32): rank for rank, trace in enumerate(body.get("traces", []), 1)}
 
 
-def sample_key(service: str, second: int, bucket: int | None = None) -> str:
-    return f"{service} at {second}" + ("" if bucket is None else f" up to 2^{bucket} ns")
+def sample_key(group: str, second: int, bucket: int | None = None) -> str:
+    return f"{group} at {second}" + ("" if bucket is None else f" up to 2^{bucket} ns")
 
 
 def decode_series(body: Json) -> Result:
-    """Returns the samples that are not zero."""
+    """Returns the samples that are not zero. The query must group by one attribute."""
     samples = {}
     for series in body.get("series", []):
         labels = {label["key"]: next(iter(label["value"].values())) for label in series["labels"]}
+        (group,) = (value for key, value in labels.items() if key.startswith(("resource.", "span.")))
         bucket = round(math.log2(labels["__bucket"] * SECOND)) if "__bucket" in labels else None
         for sample in series.get("samples", []):
             if value := float(sample.get("value", 0)):
-                samples[sample_key(labels["resource.service.name"], int(sample["timestampMs"]) // 1000, bucket)] = value
+                samples[sample_key(group, int(sample["timestampMs"]) // 1000, bucket)] = value
     return samples
 
 

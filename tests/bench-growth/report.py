@@ -50,3 +50,10 @@ class Report:
             return f"{show(value)} ≤ {show(limit)}"
         self.fail(f"{what}: {show(value)} exceeds the limit of {show(limit)}")
         return f"{show(value)} > {show(limit)} FAIL"
+
+    def at_least(self, what: str, value: float, minimum: float, show: Callable[[float], str] = str) -> str:
+        """Checks a value against its minimum, and returns a table cell with both."""
+        if value >= minimum:
+            return f"{show(value)} ≥ {show(minimum)}"
+        self.fail(f"{what}: {show(value)} is below the minimum of {show(minimum)}")
+        return f"{show(value)} < {show(minimum)} FAIL"

@@ -4,7 +4,8 @@ import os
 import statistics
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -13,13 +14,14 @@ import duckdb
 
 from dataset import SECOND, Dataset
 from fill import Store
-from queries import BY_SERVICE, Result, decode_series, find_problem, sample_key
+from queries import BY_SERVICE, SEARCH_LIMIT, Result, decode_series, find_problem, sample_key
 from report import Report, milliseconds, print_table, ratio
-from takt import Binary, Json, Response, Settings, running, url
+from takt import Binary, Json, Response, Settings, Takt, running, url
 
 # 34 repetitions of the shop corpus, which have 1.8 million spans.
 SCAN_TRACES = 102_000
-USER_ID = "u-0000012"
+# This user has ten traces in each repetition, so the search reaches its limit from three repetitions on.
+USER_ID = "u-0000001"
 # The steps are not whole minutes, so that Takt cannot use precomputed aggregates.
 RATE_STEP, HISTOGRAM_STEP = 59, 3599
 
@@ -34,10 +36,18 @@ class Scan:
     key: Callable[..., str]
 
 
+def match_key(trace_id: str, span_id: str, start: int, duration: int) -> str:
+    return f"span {trace_id}/{span_id} at {start} for {duration} ns"
+
+
 def decode_matches(body: Json) -> Result:
-    """Returns the number of matching spans in each trace."""
-    traces = body.get("traces", [])
-    return {trace["traceID"].zfill(32): sum(spans["matched"] for spans in trace["spanSets"]) for trace in traces}
+    """Returns the rank of each matching span's trace, counted from 1."""
+    ranks = {}
+    for rank, trace in enumerate(body.get("traces", []), 1):
+        for span in (span for spans in trace["spanSets"] for span in spans["spans"]):
+            start, duration = int(span["startTimeUnixNano"]), int(span.get("durationNanos", 0))
+            ranks[match_key(trace["traceID"].zfill(32), span["spanID"].zfill(16), start, duration)] = rank
+    return ranks
 
 
 def scans(dataset: Dataset) -> list[Scan]:
@@ -64,14 +74,22 @@ def scans(dataset: Dataset) -> list[Scan]:
                 from read_parquet($files) where duration_nano >= 2 group by all""",
             sample_key,
         ),
-        # The limit is above the number of matches, so neither engine can stop early.
+        # With `spss=0`, Takt returns all matching spans of each trace.
         Scan(
-            "search by user ID",
-            url("/api/search", q=f'{{ span.app.user_id = "{USER_ID}" }}', limit=dataset.traces // 100),
+            f"newest {SEARCH_LIMIT} traces of a user",
+            url("/api/search", q=f'{{ span.app.user_id = "{USER_ID}" }}', limit=SEARCH_LIMIT, spss=0),
             decode_matches,
-            f"""select trace_id, count(*) from read_parquet($files)
-                where "span.app.user_id" = '{USER_ID}' group by all""",
-            bytes.hex,
+            f"""with matches as materialized (
+                    select trace_id, span_id, start_time_unix_nano, duration_nano
+                    from read_parquet($files) where "span.app.user_id" = '{USER_ID}'
+                ), newest as (
+                    select trace_id, row_number() over (order by min(start_time_unix_nano) desc) as rank
+                    from read_parquet($files) semi join matches using (trace_id)
+                    group by trace_id order by rank limit {SEARCH_LIMIT}
+                )
+                select lower(hex(trace_id)), lower(hex(span_id)), start_time_unix_nano, duration_nano, rank
+                from matches join newest using (trace_id)""",
+            match_key,
         ),
     ]
 
@@ -84,12 +102,19 @@ def run_duckdb(scan: Scan, files: list[str], threads: int) -> tuple[float, list[
         return time.monotonic() - started, rows
 
 
-def run_takt(scan: Scan, binary: Binary, store: Store, threads: int) -> Response:
-    settings: Settings = {"storage.local.path": str(store.objects), "storage.read_only": True, "query.workers": threads}
+@contextmanager
+def reading(binary: Binary, store: Store, settings: Settings) -> Iterator[Takt]:
+    """Starts a new Takt process that reads the store's local files and does not change them."""
+    storage: Settings = {"storage.local.path": str(store.objects), "storage.read_only": True}
     with (
         tempfile.TemporaryDirectory(dir=store.directory, prefix="scan-") as directory,
-        running(binary, Path(directory), settings) as takt,
+        running(binary, Path(directory), storage | settings) as takt,
     ):
+        yield takt
+
+
+def run_takt(scan: Scan, binary: Binary, store: Store, threads: int) -> Response:
+    with reading(binary, store, {"query.workers": threads}) as takt:
         return takt.get(scan.path)
 
 

@@ -173,6 +173,11 @@ class Takt:
                 self.known_peak = max(self.known_peak, int(found[1]) * 1024)
         return self.known_peak
 
+    def bytes_read(self) -> int:
+        """Returns the bytes that the process has read with system calls, including those from the page cache."""
+        counters = dict(line.split(": ") for line in Path(f"/proc/{self.process.pid}/io").read_text().splitlines())
+        return int(counters["rchar"])
+
     def get(self, path: str) -> Response:
         return call(self.http_port, path)
 
