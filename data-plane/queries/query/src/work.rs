@@ -6,7 +6,9 @@ mod admission;
 mod fair_semaphore;
 mod memory;
 mod partial_reasons;
+mod threads;
 
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -58,23 +60,26 @@ impl WorkerPool {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, JoinError> {
         let (budget, handle) = (handle.query.memory.budget_handle(), handle.clone());
-        let (start, started) = oneshot::channel();
+        let (finish, finished) = oneshot::channel();
         let runtime = Handle::current();
         let _request = self.0.acquire_with_callback(budget, move |turn| {
-            let thread = runtime.spawn_blocking(move || {
-                let _working = CpuTimeGuard {
-                    began: thread_cpu_time(),
-                    handle,
-                    _turn: turn,
-                };
-                work()
+            threads::run(&runtime, move || {
+                let began = thread_cpu_time();
+                let result = catch_unwind(AssertUnwindSafe(work));
+                handle.add_cpu_time(thread_cpu_time().saturating_sub(began));
+                // Dropping the last handle bills the query, which must not happen after the caller has its result.
+                drop(handle);
+                threads::release_to_same_thread(turn);
+                let _cancelled = finish.send(result);
             });
-            let _cancelled = start.send(thread);
         });
-        started
-            .await
-            .expect("a request is kept until it is granted")
-            .await
+        let failure = match finished.await {
+            Ok(Ok(result)) => return Ok(result),
+            Ok(Err(panic)) => panic,
+            Err(_) => Box::new("the runtime is shutting down"),
+        };
+        // Only a task can create a `JoinError`.
+        takt_kit::spawn_blocking(|| resume_unwind(failure)).await
     }
 
     /// Like [`spawn`](Self::spawn), but skips `work` if the query has ended. `work` should check `should_continue` and stop early.
@@ -103,21 +108,6 @@ impl WorkerPool {
         let segment = segment.clone();
         self.run(handle, move |handle| work(segment.columns(), handle))
             .await
-    }
-}
-
-/// Held by a worker thread. On drop, adds the thread's CPU time to the query and releases the worker permit.
-#[derive(Debug)]
-struct CpuTimeGuard {
-    began: Duration,
-    handle: QueryHandle,
-    _turn: WorkerPermit,
-}
-
-impl Drop for CpuTimeGuard {
-    fn drop(&mut self) {
-        self.handle
-            .add_cpu_time(thread_cpu_time().saturating_sub(self.began));
     }
 }
 
@@ -354,6 +344,25 @@ mod tests {
         let message = tokio::time::timeout(Duration::from_secs(30), message).await;
         assert_eq!(message.expect("no deadlock").unwrap(), "message");
         assert_eq!(piece.await.unwrap(), "piece");
+    }
+
+    #[tokio::test]
+    async fn waiting_jobs_run_on_one_thread_even_after_a_panic() {
+        let (workers, running) = (WorkerPool::new(1), running());
+        let busy = workers.acquire_permit(running.handle()).await;
+        let job = |panics: bool| {
+            workers.spawn(running.handle(), move || {
+                assert!(!panics, "this job fails");
+                std::thread::current().id()
+            })
+        };
+        let mut jobs = futures::future::join_all([false, true, false, false].map(job));
+        assert!(futures::poll!(&mut jobs).is_pending());
+        drop(busy);
+        let mut threads = jobs.await;
+        assert!(threads.remove(1).unwrap_err().is_panic());
+        let threads = Vec::from_iter(threads.into_iter().map(Result::unwrap));
+        assert_eq!(threads, [threads[0]; 3]);
     }
 
     #[tokio::test(start_paused = true)]
