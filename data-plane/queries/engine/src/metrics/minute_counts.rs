@@ -1,7 +1,7 @@
 //! Decides which metrics queries can be computed from span counts by minute, and computes their groups from such counts.
 
 use takt_model::TimeRange;
-use takt_trace::span_groups::{MAX_EXEMPLARS, MINUTE, SERVICE};
+use takt_trace::span_groups::{MINUTE, SERVICE};
 use takt_trace::{Column, SpanColumns};
 use takt_traceql::{Field, Intrinsic, MetricsFunction, SpansetExpr, Stage};
 
@@ -48,12 +48,7 @@ impl MetricsPlan {
             false => is_whole(start) && is_whole(step),
         };
         let ends = is_whole(end) || end / MINUTE >= starts.end.0.div_ceil(MINUTE);
-        let has_examples = self.exemplar_slots().1 <= MAX_EXEMPLARS;
-        begins
-            && ends
-            && has_examples
-            && self.sample_fraction().is_none()
-            && self.needs_only_preaggregated_fields()
+        begins && ends && self.sample_fraction().is_none() && self.needs_only_preaggregated_fields()
     }
 }
 

@@ -31,7 +31,8 @@ impl MetricsPlan {
     }
 }
 
-/// Returns the groups and exemplars that [`crate::compute_partial_metrics`] returns for the spans of a rollup.
+/// Returns the groups and exemplars that [`crate::compute_partial_metrics`] returns for the spans of a rollup. If the plan
+/// wants more than [`MAX_EXEMPLARS`] for each step, they are the best of those that the rollup has.
 ///
 /// The plan must [fit](MetricsPlan::can_use_rollups), and the scope must not skip traces. A
 /// [precise](MetricsPlan::uses_fine_buckets) plan needs a rollup with its detail. If the plan weighs spans,

@@ -129,8 +129,7 @@ fn plans_that_rollups_cannot_answer_do_not_use_them() {
         (WITHIN - HOUR + 1, WITHIN + HOUR, MINUTE),
         (WITHIN - HOUR, WITHIN + 1, MINUTE),
         (WITHIN - HOUR, WITHIN + HOUR, MINUTE * 3 / 2),
-        // More than two examples in a step; an instant with spans at its very start.
-        (WITHIN, WITHIN + 10 * MINUTE, MINUTE),
+        // An instant query with spans at its very start.
         (WITHIN, WITHIN + HOUR, HOUR),
     ] {
         let plan = plan("{ } | rate()", interval, 10);
@@ -229,6 +228,31 @@ fn merged_rollups_give_the_result_of_a_scan() {
             }
         }
         assert!(groups > 100, "only {groups} groups with seed {seed}");
+    }
+}
+
+#[test]
+fn a_query_with_few_steps_takes_its_exemplars_from_all_cells() {
+    let (spans, scope) = (spans(), EvalContext::new(TimeRange::ALL, &|| true));
+    let plan = plan(
+        "{ } | rate() by (kind)",
+        (WITHIN, WITHIN + 10 * MINUTE, MINUTE),
+        10,
+    );
+    assert!(plan.can_use_rollups(starts(&spans)));
+    let counted = accumulate_rollup(&merged(&spans, 1), &plan, &scope).unwrap();
+    let scanned = compute_partial_metrics(&spans, &plan, &scope).unwrap();
+    assert_eq!(counted.groups, scanned.groups);
+    let in_first_step = counted.exemplars.iter().filter(|it| it.slot == 0);
+    assert!((3..=10).contains(&in_first_step.count()));
+    for exemplar in &counted.exemplars {
+        assert!(
+            spans
+                .span_id
+                .iter()
+                .zip(&spans.start)
+                .any(|it| it == (&exemplar.span, &exemplar.time))
+        );
     }
 }
 

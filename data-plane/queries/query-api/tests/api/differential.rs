@@ -63,7 +63,7 @@ const PAGED_SEARCHES: &[&str] = &[
     "{ span.code = 500 } | order by duration desc",
 ];
 
-/// Rollups answer a query with whole minutes, if it has enough steps for its exemplars.
+/// Rollups answer a query with whole minutes. With this many steps, they also give the exemplars of a scan.
 const WHOLE_MINUTES: &str = "start=3000&end=9000&step=60";
 const RATE: &str = "{ } | rate() by (resource.service.name)";
 const WEIGHTED_COUNT: &str = "{ } | count_over_time() by (status) with (extrapolate=true)";
