@@ -64,6 +64,16 @@ impl TopTraces {
         self.order == NEWEST_FIRST
     }
 
+    /// Estimates how many more sources are needed to reach the limit, if the traces so far came from `sources`. Returns `None` if
+    /// there are no traces yet, or already enough.
+    #[must_use]
+    pub fn estimate_sources_to_fill(&self, sources: usize) -> Option<usize> {
+        let found = self.traces.len();
+        (1..self.limit)
+            .contains(&found)
+            .then(|| (self.limit - found).saturating_mul(sources).div_ceil(found))
+    }
+
     /// Whether no source that ends at `end` can change which traces are the best.
     #[must_use]
     pub fn can_skip_sources_before(&self, end: UnixNano) -> bool {
@@ -199,6 +209,20 @@ mod tests {
 
     fn ids(hits: &[TraceHit]) -> Vec<u8> {
         hits.iter().map(|hit| hit.trace.0[0]).collect()
+    }
+
+    #[test]
+    fn the_traces_so_far_predict_how_many_sources_fill_the_result() {
+        let mut top = best(5, NEWEST_FIRST);
+        let estimates = (1..=6).map(|trace| {
+            let estimate = top.estimate_sources_to_fill(3);
+            top.add_hits(vec![hit(trace, 1, &[1])]);
+            estimate
+        });
+        assert_eq!(
+            Vec::from_iter(estimates),
+            [None, Some(12), Some(5), Some(2), Some(1), None]
+        );
     }
 
     fn order() -> impl Strategy<Value = Order> {

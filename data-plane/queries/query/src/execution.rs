@@ -397,6 +397,8 @@ impl QueryExecution {
                 self.start_split_trace_job(batch, schedule);
             } else if self.started_live < self.input.sources.recent.len() {
                 self.start_live_job(schedule);
+            } else if self.expects_to_stop_before(schedule) {
+                break;
             } else if schedule.needs_more_tasks() {
                 Box::pin(schedule.schedule_next_blocks()).await;
                 self.update_progress_from_schedule(schedule).await?;
@@ -409,13 +411,29 @@ impl QueryExecution {
         Ok(())
     }
 
+    /// Whether a search will probably end when its running jobs have finished, because the other stripes are too old for its result.
+    fn expects_to_stop_before(&self, schedule: &ScanSchedule) -> bool {
+        let (MergedResult::Search(best), Some(newest)) =
+            (&self.result, schedule.newest_unread_time())
+        else {
+            return false;
+        };
+        !self.in_flight.is_empty() && best.can_skip_sources_before(newest)
+    }
+
     /// Returns the maximum number of concurrent jobs. A search that may stop early starts with two, and adds two for each
-    /// finished job, so that it wastes little work.
+    /// finished job, so that it wastes little work. While it lacks traces, it runs only as many jobs as should find them.
     fn concurrency(&self) -> usize {
         let max = self.input.context.settings().concurrent_blocks.max(1);
-        match self.input.can_stop_early {
-            true => max.min(2 + 2 * self.progress.completed_jobs as usize),
-            false => max,
+        let finished = self.progress.completed_jobs as usize;
+        match &self.result {
+            MergedResult::Search(best) if self.input.can_stop_early => {
+                let expected = best
+                    .estimate_sources_to_fill(finished)
+                    .map_or(max, |it| it.max(2));
+                max.min(2 + 2 * finished).min(expected)
+            }
+            MergedResult::Search(_) | MergedResult::Merged(_) => max,
         }
     }
 
