@@ -46,6 +46,23 @@ impl Bitmap {
         self.words.iter().map(|w| w.count_ones() as usize).sum()
     }
 
+    /// Returns the number of rows within `range`.
+    #[must_use]
+    pub fn count_in(&self, range: Range<usize>) -> usize {
+        let words = range.start / WORD..range.end.div_ceil(WORD);
+        let below = |at: usize, end: usize| {
+            u64::MAX.unbounded_shr(
+                u32::try_from((WORD * (at + 1)).saturating_sub(end)).unwrap_or(u32::MAX),
+            )
+        };
+        words
+            .map(|at| {
+                (self.words[at] & below(at, range.end) & !below(at, range.start)).count_ones()
+                    as usize
+            })
+            .sum()
+    }
+
     #[must_use]
     pub fn contains(&self, row: u32) -> bool {
         self.words[row as usize / 64] & (1 << (row % 64)) != 0
@@ -244,6 +261,7 @@ mod tests {
             prop_assert_eq!(result(Bitmap::subtract), a.difference(&b).copied().collect());
             prop_assert_eq!((mine.count(), mine.is_empty()), (a.len(), a.is_empty()));
             prop_assert!((0..200).all(|row| mine.contains(row) == a.contains(&row)));
+            prop_assert!((0..=130).all(|row| [0, 1, 70].iter().all(|rows| mine.count_in(row as usize..(row + rows) as usize) == a.range(row..row + rows).count())));
             prop_assert!((0..=200).all(|row| mine.next_set_bit(row) == a.range(row..).next().copied()));
             prop_assert_eq!(mine.single_row(), (a.len() == 1).then(|| *a.first().expect("one")));
         }

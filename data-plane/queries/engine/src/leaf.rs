@@ -431,6 +431,18 @@ fn match_string_dict(texts: &Dict, test: &Predicate, guard: &ResourceGuard<'_>) 
             }
             Ok(codes)
         }
+        // One search of all entries is much faster than a search of each, and usually finds nothing if the text is rare.
+        Predicate::Match {
+            negated: false,
+            pattern,
+        } if memchr::memmem::find(
+            texts.concatenated(),
+            pattern.required_substring().as_bytes(),
+        )
+        .is_none() =>
+        {
+            Ok(Bitmap::zeros(texts.len()))
+        }
         test => match_dict_entries(texts, guard, |bytes| {
             test.matches(FieldValue::Str(
                 std::str::from_utf8(bytes).unwrap_or_default(),

@@ -16,6 +16,7 @@ mod aggregate;
 mod array;
 mod bitmap;
 mod bounded_set;
+mod column_filters;
 mod evaluator;
 mod group;
 mod guard;
@@ -40,8 +41,10 @@ mod value;
 
 pub use bitmap::Bitmap;
 pub use bounded_set::BoundedSet;
+pub use column_filters::column_filters;
 pub use guard::{EvalAborted, EvalContext};
 pub use hit::{NEWEST_FIRST, SearchOptions, SpanHit, SpansetHit, TraceHit};
+pub use metrics::referenced_fields::for_each_field;
 pub use metrics::{
     CompensatedSum, ConfidenceBound, Exemplar, ExemplarCandidate, GroupStepValues, MetricsGroup,
     MetricsOptions, MetricsPlan, PartialMetrics, SamplingStats, Series, SteppedTimeRange,
@@ -49,8 +52,7 @@ pub use metrics::{
 };
 pub use projection::{predicate_columns, tag_columns};
 pub use search::{
-    SearchPlan, SearchPlanError, filter_spans, hits_without_spans, matching_traces, search,
-    top_traces,
+    SearchPlan, SearchPlanError, filter_spans, has_match, hits_without_spans, search, top_traces,
 };
 pub use tag_search::tag_search_query;
 pub use tags::{

@@ -39,8 +39,8 @@ mod sum;
 pub(crate) mod weight;
 
 pub use accumulate::{
-    COUNTED_CHUNK_ROWS, compute_partial_metrics, compute_partial_with_cutoffs,
-    compute_partial_without_exemplars, select_exemplars,
+    compute_partial_metrics, compute_partial_with_cutoffs, compute_partial_without_exemplars,
+    select_exemplars,
 };
 pub use compare::{
     AttributeCounts, ComparisonCounts, LargestKeptValues, SortableValueKey, TRACE_BUCKETS,
@@ -307,8 +307,9 @@ impl MetricsPlan {
         }
     }
 
-    /// What spans are grouped by and measured of them.
-    fn fields_read(&self) -> Vec<&Field> {
+    /// Returns the fields that the query groups by or measures.
+    #[must_use]
+    pub fn fields_read(&self) -> Vec<&Field> {
         let by = self.query.by.iter();
         by.chain(measured_field(&self.query.function)).collect()
     }

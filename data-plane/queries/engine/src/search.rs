@@ -135,20 +135,19 @@ pub fn top_traces(
     )
 }
 
-/// Returns the ordinals of all matching traces, in ascending order. With an unbounded time range, it needs no times of traces.
+/// Whether any span matches. With an unbounded time range, it needs no times of traces.
 ///
 /// # Errors
 /// When the caller cancels the evaluation or denies it memory.
-pub fn matching_traces(
+pub fn has_match(
     columns: &SpanColumns,
     plan: &SearchPlan,
     scope: &EvalContext<'_>,
-) -> Result<Vec<u32>, EvalAborted> {
+) -> Result<bool, EvalAborted> {
     let search = ColumnEvaluator::new(columns, scope);
-    traces_with_rows(
-        &search,
-        &plan.matching_rows(&search, search.rows_in_scope(scope)?)?,
-    )
+    Ok(!plan
+        .matching_rows(&search, search.rows_in_scope(scope)?)?
+        .is_empty())
 }
 
 fn traces_with_rows(search: &ColumnEvaluator<'_>, rows: &Bitmap) -> Result<Vec<u32>, EvalAborted> {

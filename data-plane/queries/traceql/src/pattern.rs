@@ -86,6 +86,12 @@ impl Pattern {
         &self.text
     }
 
+    /// Returns a substring of every matching text. It may be empty.
+    #[must_use]
+    pub fn required_substring(&self) -> &str {
+        &self.required
+    }
+
     #[must_use]
     pub fn is_match(&self, text: &str) -> bool {
         text.contains(&self.required) && self.regex.is_match(text)

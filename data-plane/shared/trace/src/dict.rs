@@ -208,6 +208,12 @@ impl Dict {
         })
     }
 
+    /// Returns the bytes of all entries, without separators.
+    #[must_use]
+    pub fn concatenated(&self) -> &[u8] {
+        &self.bytes
+    }
+
     /// Bytes held on the heap.
     #[must_use]
     pub fn memory(&self) -> usize {

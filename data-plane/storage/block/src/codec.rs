@@ -128,6 +128,22 @@ impl<'a> ByteReader<'a> {
             .map_err(|_| self.corruption_error("a stored number is too large for its field"))
     }
 
+    /// Skips `count` varints, eight bytes at a time.
+    pub(crate) fn skip_varints(&mut self, mut count: usize) -> Result<(), Error> {
+        while count >= 8
+            && let Some((word, rest)) = self.rest.split_first_chunk()
+        {
+            // Each varint has one byte without the continuation bit. The multiplication adds up their flags.
+            let last_bytes = !u64::from_le_bytes(*word) >> 7 & 0x0101_0101_0101_0101;
+            count -= (last_bytes.wrapping_mul(0x0101_0101_0101_0101) >> 56) as usize;
+            self.rest = rest;
+        }
+        while count > 0 {
+            count -= usize::from(self.read_byte()? < 0x80);
+        }
+        Ok(())
+    }
+
     #[inline]
     pub(crate) fn read_zigzag(&mut self) -> Result<i64, Error> {
         let number = self.read_varint()?;
@@ -209,6 +225,20 @@ mod tests {
                 );
             }
         }
+    }
+
+    #[test]
+    fn any_number_of_varints_can_be_skipped() {
+        let numbers =
+            Vec::from_iter((0..100_u32).map(|at| u64::MAX >> (at * at % 64) >> (at / 50 * 60)));
+        let mut out = ByteWriter::default();
+        numbers.iter().for_each(|it| out.put_varint(*it));
+        for count in 0..=numbers.len() {
+            let mut input = ByteReader::new("test", &out.0);
+            input.skip_varints(count).unwrap();
+            assert_eq!(input.read_varint().ok(), numbers.get(count).copied());
+        }
+        assert!(ByteReader::new("test", &out.0).skip_varints(101).is_err());
     }
 
     #[test]

@@ -57,6 +57,17 @@ pub(crate) fn compress(raw: &[u8]) -> Vec<u8> {
     compressed.expect("compressing into memory does not fail")
 }
 
+/// Compresses bytes that have few distinct values but no long repetitions. Decoding Huffman codes is much faster than short matches.
+pub(crate) fn compress_symbols(raw: &[u8]) -> Vec<u8> {
+    use zstd::zstd_safe::CParameter::{HashLog, MinMatch};
+    let compressed = zstd::bulk::Compressor::new(1).and_then(|mut zstd| {
+        zstd.set_parameter(MinMatch(7))?;
+        zstd.set_parameter(HashLog(6))?;
+        zstd.compress(raw)
+    });
+    compressed.expect("compressing into memory does not fail")
+}
+
 pub(crate) fn decompress(part: &'static str, stored: &[u8]) -> Result<Vec<u8>, Error> {
     let size = zstd::zstd_safe::get_frame_content_size(stored);
     let size = size.ok().flatten().and_then(|it| usize::try_from(it).ok());

@@ -50,13 +50,17 @@ pub use filter::TraceFilter;
 pub use index::column_directory::{
     AttributeKey, AttributeScope, AttributeType, AttributeTypeUsage,
 };
+pub use index::traces::BlockTraceTable;
 pub use index::values::{Intrinsic, ValueOccurrences};
 pub use meta::{
     BlockKey, BlockMeta, BlockSpec, FORMAT, JournalRange, NativeMeta, StripeKey, VERSION,
     covering_range,
 };
 pub use pages::coalesce_ranges;
-pub use read::{ColumnReusePlan, FetchedRanges, NativeBlock, ScanRead, ScanRequest, TraceLocation};
+pub use read::{
+    ColumnReusePlan, ColumnScan, FetchedRanges, NativeBlock, ScanRead, ScanRequest, ScannedSpans,
+    TraceLocation,
+};
 pub use reader::{BlockReader, RowSelector};
 pub use scan::ScanIndex;
 pub use split_hints::SplitHints;

@@ -1,12 +1,14 @@
 //! Opens a native block from its metadata, index and Parquet footer, and reads selected columns of its row groups.
 
 mod check;
+mod column_scan;
 mod columns;
 mod decode;
 mod decompress;
 mod dictionary;
 mod fetch;
 mod lookups;
+mod passing_codes;
 mod projection;
 mod reuse;
 mod scan;
@@ -24,12 +26,13 @@ use takt_trace::{ResourceTable, ScopeTable, SparseColumn};
 
 use crate::index::column_directory::ColumnDirectory;
 use crate::index::groups::{self, RowGroupMeta};
-use crate::index::traces::{BlockTraceTable, TraceSummaries};
+use crate::index::traces::BlockTraceTable;
 use crate::index::values::DistinctValues;
 use crate::index::{IndexFile, IndexSection, tables};
 use crate::layout::ColumnLayout;
 use crate::meta::BlockMeta;
 use crate::{Error, pages};
+pub use column_scan::{ColumnScan, ScannedSpans};
 pub use fetch::FetchedRanges;
 pub use reuse::ColumnReusePlan;
 pub use scan::{ScanRead, ScanRequest};
@@ -42,7 +45,7 @@ pub struct NativeBlock {
     groups: Vec<RowGroupMeta>,
     /// The first trace number and first row of each row group, followed by the total numbers of traces and rows.
     group_starts: Vec<(u32, u32)>,
-    traces: BlockTraceTable,
+    traces: Arc<BlockTraceTable>,
     resources: ResourceTable,
     scopes: ScopeTable,
     /// End time corrections for the spans that do not end at `start + duration`, by row of the block. See `SpanColumns::ends_before`.
@@ -53,7 +56,6 @@ pub struct NativeBlock {
     parquet: ArrowReaderMetadata,
     compressed: Vec<Vec<bool>>,
     values: OnceLock<DistinctValues>,
-    summaries: OnceLock<TraceSummaries>,
 }
 
 /// The position of a trace within a block.
@@ -77,7 +79,7 @@ impl NativeBlock {
         let unpack = |section| index_file.decompress_section(section);
         let groups = groups::decode(&unpack(IndexSection::Groups)?)?;
         let traces = BlockTraceTable::decode(&unpack(IndexSection::Traces)?)?;
-        let resources = tables::decode_resources(&unpack(IndexSection::Resources)?)?;
+        let resources = tables::decode_resources(&unpack(IndexSection::Resources)?, |_| true)?;
         let scopes = tables::decode_scopes(&unpack(IndexSection::Scopes)?)?;
         let ends_before = if index_file.has_section(IndexSection::Ends) {
             tables::decode_end_time_corrections(&unpack(IndexSection::Ends)?, traces.row_count())?
@@ -99,7 +101,7 @@ impl NativeBlock {
             meta,
             index: index_file,
             groups,
-            traces,
+            traces: Arc::new(traces),
             resources,
             scopes,
             ends_before,
@@ -108,7 +110,6 @@ impl NativeBlock {
             parquet,
             compressed,
             values: OnceLock::new(),
-            summaries: OnceLock::new(),
         })
     }
 
@@ -126,8 +127,7 @@ impl NativeBlock {
     pub fn memory(&self) -> usize {
         let pages: usize = self.groups.iter().flat_map(|group| &group.pages).count();
         let schema = self.parquet.parquet_schema().num_columns();
-        self.traces
-            .memory(self.index.decompressed_size(IndexSection::Traces))
+        self.traces.memory()
             + self.resources.attrs.memory()
             + self.scopes.attrs.memory()
             + self.ends_before.memory()
@@ -164,6 +164,11 @@ impl NativeBlock {
         self.groups
             .get(group)
             .map_or(u64::MAX, |group| group.duration_max)
+    }
+
+    #[must_use]
+    pub fn trace_table(&self) -> &Arc<BlockTraceTable> {
+        &self.traces
     }
 
     /// Returns the IDs of all traces, indexed by trace number.

@@ -1,7 +1,7 @@
 //! A stripe's *scan index* lets a query on single spans read columns without the trace table and the Parquet footer (ADR 113).
 //!
 //! It lists where the pages of the span columns are, and refers to two *coarse* columns, with rounded start times and durations.
-//! `docs/developers/block-format.md` specifies the bytes, and [`ScanRead`](crate::ScanRead) decodes the columns.
+//! `docs/developers/block-format.md` specifies the bytes, and [`ColumnScan`](crate::ColumnScan) decodes the columns.
 
 pub(crate) mod coarse;
 pub(crate) mod write;
@@ -112,6 +112,30 @@ impl ScanIndex {
         }))
     }
 
+    /// Estimates the memory in bytes that the scan index uses.
+    #[must_use]
+    pub fn memory(&self) -> usize {
+        /// A leaf's entries in the column directory and the layout, without its name.
+        const LEAF_BYTES: usize = 256;
+        3 * self.bytes.len() + LEAF_BYTES * self.columns.len() + size_of_val(&self.trace_sizes[..])
+    }
+
+    /// Returns the number of each trace that has some of the ascending `rows`, and how many of them it has.
+    pub(crate) fn traces_with(&self, mut rows: &[u32]) -> Vec<(u32, u32)> {
+        let (mut found, mut first_row, mut first_trace) = (Vec::new(), 0, 0);
+        for &(spans, traces) in &self.trace_sizes {
+            let end = first_row + spans * traces;
+            while let Some(row) = rows.first().filter(|row| **row < end) {
+                let within = (row - first_row) / spans;
+                let taken = take_rows_below(&mut rows, first_row + (within + 1) * spans);
+                #[expect(clippy::cast_possible_truncation, reason = "at most `spans`")]
+                found.push((first_trace + within, taken.len() as u32));
+            }
+            (first_row, first_trace) = (end, first_trace + traces);
+        }
+        found
+    }
+
     /// Returns the location of a leaf column, or `None` if a scan cannot read it.
     pub(crate) fn column(&self, leaf: usize) -> Result<Option<StoredColumn>, Error> {
         match &self.bytes[self.columns[leaf].clone()] {
@@ -119,6 +143,20 @@ impl ScanIndex {
             bytes => StoredColumn::decode(bytes, self.rows).map(Some),
         }
     }
+}
+
+/// Removes the rows that are below `end` from the front of the ascending `rows`, and returns them.
+#[inline]
+pub(crate) fn take_rows_below<'a>(rows: &mut &'a [u32], end: u32) -> &'a [u32] {
+    // If the rows have no gaps, one comparison finds their number.
+    let max = rows.first().map_or(0, |first| end.saturating_sub(*first)) as usize;
+    let count = match rows.get(max.wrapping_sub(1)) {
+        Some(last) if *last < end => max,
+        _ => rows.iter().take_while(|row| **row < end).count(),
+    };
+    let taken;
+    (taken, *rows) = rows.split_at(count);
+    taken
 }
 
 impl IndexParts {

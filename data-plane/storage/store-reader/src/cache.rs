@@ -8,7 +8,9 @@ use bytes::Bytes;
 use moka::future::Cache;
 use moka::policy::EvictionPolicy;
 use takt_block::partition::FetchedPostingBuckets;
-use takt_block::{BlockMeta, BlockReader, Extent, RowSelector, StripeKey, TraceFilter};
+use takt_block::{
+    BlockMeta, BlockReader, BlockTraceTable, Extent, RowSelector, ScanIndex, StripeKey, TraceFilter,
+};
 use takt_model::TenantId;
 use takt_trace::{Column, SpanColumns};
 use uuid::Uuid;
@@ -60,6 +62,8 @@ pub(crate) enum CachedIndexPart {
     Metas(Arc<[Arc<BlockMeta>]>),
     /// A trace filter that was computed for a block that stores none.
     Filter(TraceFilter),
+    Traces(Arc<BlockTraceTable>),
+    Scan(Arc<ScanIndex>),
 }
 
 impl CachedIndexPart {
@@ -67,6 +71,8 @@ impl CachedIndexPart {
         let held = match self {
             Self::Bytes(bytes) => bytes.len(),
             Self::Filter(filter) => filter.memory(),
+            Self::Traces(table) => table.memory(),
+            Self::Scan(index) => index.memory(),
             Self::Bucket(bucket) => bucket.data.len(),
             Self::Metas(metas) => metas.iter().map(|it| META_BYTES + it.memory()).sum(),
         };
@@ -188,8 +194,8 @@ where
     let requested = Vec::from_iter(missing.iter().map(|at| extents[*at]));
     let fetched = read(requested).await?;
     for (at, bytes) in missing.into_iter().zip(fetched) {
-        // A slice would keep the whole response in memory.
-        all[at] = Bytes::copy_from_slice(&bytes);
+        // A slice would keep the whole response in memory. Bytes that have their own buffer are not copied.
+        all[at] = Vec::from(bytes).into_boxed_slice().into();
         cache.insert(
             key(extents[at].offset),
             CachedIndexPart::Bytes(all[at].clone()),

@@ -19,9 +19,9 @@ use crate::{DATA, Error, INDEX, StoreReader, object_error};
 /// Maximum size of one request when computing an object's checksum. A request for a whole large object would time out.
 const VERIFY_REQUEST_BYTES: u64 = 8 << 20;
 
-/// A CPU-bound closure that decodes fetched bytes into span columns.
-pub type DecodeTask = Box<dyn FnOnce() -> DecodeResult + Send>;
-pub type DecodeResult = Result<SpanColumns, takt_block::Error>;
+/// A CPU-bound closure that decodes fetched bytes.
+pub type DecodeTask<T = SpanColumns> = Box<dyn FnOnce() -> DecodeResult<T> + Send>;
+pub type DecodeResult<T = SpanColumns> = Result<T, takt_block::Error>;
 
 impl StoreReader {
     /// Reads a whole block without the caches, and verifies every checksum.
@@ -70,7 +70,7 @@ impl StoreReader {
         let reader = Arc::clone(&opened);
         let heads = move || {
             let index = reader.as_native().filter(|it| !it.trace_ids().is_empty());
-            index.map(|it| it.trace_summary(0)).transpose()
+            index.map(|it| it.trace_table().summaries(&[0])).transpose()
         };
         let heads = takt_kit::spawn_blocking(heads).await?;
         heads.map_err(to_block_error(meta)).map(|_| opened)
@@ -232,7 +232,7 @@ impl StoreReader {
         Ok(Arc::new(BlockReader::Native(Box::new(opened))))
     }
 
-    async fn read_block_index(&self, meta: &BlockMeta) -> Result<Bytes, Error> {
+    pub(crate) async fn read_block_index(&self, meta: &BlockMeta) -> Result<Bytes, Error> {
         if let Some(stripe) = &meta.takt.stripe {
             return self.read_extent(meta, stripe.index).await;
         }

@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
-use takt_block::{BlockMeta, Extent, FetchedRanges, ScanIndex, ScanRead};
+use takt_block::{BlockMeta, BlockTraceTable, Extent, FetchedRanges, ScanIndex, ScanRead};
+use tokio::task::JoinError;
 
-use crate::cache::{IndexPartKey, get_or_read_extents};
+use crate::cache::{CachedIndexPart, IndexPartKey, get_or_read_extents};
+use crate::shared::{CacheRole, SharedCacheKey};
 use crate::stripes::to_block_error;
-use crate::{Error, StoreReader};
+use crate::{DecodeResult, DecodeTask, Error, StoreReader};
 
 /// Marks the cache keys of parts of `data.parquet`, whose offsets overlap with those of `index`.
 const IN_DATA: u64 = 1 << 63;
@@ -23,17 +25,64 @@ impl StoreReader {
         let Some(extent) = stripe.takt.stripe.as_ref().and_then(|it| it.scan) else {
             return Ok(None);
         };
-        let key = |offset| IndexPartKey::new(&stripe.tenant, stripe.block.0, offset);
-        let read = |missing: Vec<Extent>| async move {
-            self.metrics.opens.inc_by(missing.len() as u64);
-            self.read_extents(stripe, &missing).await
-        };
-        let stored = get_or_read_extents(&self.caches.scans, key, &[extent], read).await?;
-        let index = ScanIndex::parse(stripe, &stored[0]).map_err(to_block_error(stripe))?;
-        Ok(index.map(Arc::new))
+        let key = IndexPartKey::new(&stripe.tenant, stripe.block.0, extent.offset);
+        if let Some(CachedIndexPart::Scan(index)) = self.caches.scans.get(&key) {
+            return Ok(Some(index));
+        }
+        self.metrics.opens.inc();
+        let stored = self.read_extent(stripe, extent).await?;
+        let index = ScanIndex::parse(stripe, &stored)
+            .map_err(to_block_error(stripe))?
+            .map(Arc::new);
+        if let Some(index) = &index {
+            self.caches
+                .scans
+                .insert(key, CachedIndexPart::Scan(Arc::clone(index)));
+        }
+        Ok(index)
     }
 
-    /// Returns the verified parts of `index` and of `data.parquet` that [`ScanRead::decode`] needs.
+    /// Returns the trace table of a stripe, without opening the stripe. Returns `None` for a block that has no stripes.
+    /// `worker` runs the decoding on a thread that may block.
+    ///
+    /// # Errors
+    /// When the stripe's index is unreadable or damaged.
+    pub async fn read_trace_table<F>(
+        &self,
+        stripe: &BlockMeta,
+        worker: impl FnOnce(DecodeTask<BlockTraceTable>) -> F,
+    ) -> Result<Option<Arc<BlockTraceTable>>, Error>
+    where
+        F: Future<Output = Result<DecodeResult<BlockTraceTable>, JoinError>>,
+    {
+        let Some(location) = &stripe.takt.stripe else {
+            return Ok(None);
+        };
+        if let Some(opened) = self.caches.opened.get(&stripe.stripe_key()).await {
+            return Ok(opened.as_native().map(|it| Arc::clone(it.trace_table())));
+        }
+        let key = IndexPartKey::new(&stripe.tenant, stripe.block.0, location.index.offset);
+        if let Some(CachedIndexPart::Traces(table)) = self.caches.scans.get(&key) {
+            return Ok(Some(table));
+        }
+        let shared_key = SharedCacheKey::new(CacheRole::Index, stripe, &[]);
+        let (index, to_share) = self
+            .shared
+            .get_or_read(shared_key, self.read_block_index(stripe))
+            .await?;
+        let (meta, bytes) = (stripe.clone(), index.clone());
+        let table = worker(Box::new(move || BlockTraceTable::parse(&meta, &bytes))).await?;
+        let table = Arc::new(table.map_err(to_block_error(stripe))?);
+        if let Some(key) = to_share {
+            self.shared.put(key, || index);
+        }
+        self.caches
+            .scans
+            .insert(key, CachedIndexPart::Traces(Arc::clone(&table)));
+        Ok(Some(table))
+    }
+
+    /// Returns the verified parts of `index` and of `data.parquet` that a [`ColumnScan`](takt_block::ColumnScan) needs.
     ///
     /// # Errors
     /// When a part is unreadable or damaged.

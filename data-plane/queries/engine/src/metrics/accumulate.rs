@@ -26,9 +26,6 @@ use crate::Bitmap;
 use crate::evaluator::ColumnEvaluator;
 use crate::{EvalAborted, EvalContext};
 
-/// Number of rows for which [`compute_partial_without_exemplars`] returns one count.
-pub const COUNTED_CHUNK_ROWS: usize = super::batch::ROWS;
-
 /// What these spans contribute to a metrics query.
 ///
 /// `columns` must have what [`MetricsPlan::columns`] names. The scope's window does not matter: spans
@@ -57,9 +54,8 @@ pub fn compute_partial_with_cutoffs(
     Ok(scan(columns, plan, scope, cutoffs, ScanOutput::All)?.0)
 }
 
-/// Like [`compute_partial_metrics`], but without exemplars. Also returns the number of counted spans in each chunk of
-/// [`COUNTED_CHUNK_ROWS`] rows, from which the caller can choose where to look for exemplars.
-/// `columns` needs only [`MetricsPlan::columns_without_exemplars`].
+/// Like [`compute_partial_metrics`], but without exemplars. Also returns the counted rows, from which the caller can choose where to
+/// look for exemplars. `columns` needs only [`MetricsPlan::columns_without_exemplars`].
 ///
 /// # Errors
 /// As [`compute_partial_metrics`].
@@ -67,7 +63,7 @@ pub fn compute_partial_without_exemplars(
     columns: &SpanColumns,
     plan: &MetricsPlan,
     scope: &EvalContext<'_>,
-) -> Result<(PartialMetrics, Vec<u64>), EvalAborted> {
+) -> Result<(PartialMetrics, Bitmap), EvalAborted> {
     scan(
         columns,
         plan,
@@ -105,17 +101,17 @@ enum ScanOutput {
     Exemplars,
 }
 
-/// Returns the partial result and, for [`ScanOutput::Groups`], the number of counted spans in each chunk of rows.
+/// Returns the partial result and the matching rows. For [`ScanOutput::Groups`], those exclude the rows outside the interval.
 fn scan(
     columns: &SpanColumns,
     plan: &MetricsPlan,
     scope: &EvalContext<'_>,
     cutoffs: &LargestKeptValues,
     output: ScanOutput,
-) -> Result<(PartialMetrics, Vec<u64>), EvalAborted> {
+) -> Result<(PartialMetrics, Bitmap), EvalAborted> {
     let mut partial = plan.empty_partial();
     if columns.is_empty() {
-        return Ok((partial, Vec::new()));
+        return Ok((partial, Bitmap::zeros(0)));
     }
     let scope = EvalContext {
         window: TimeRange::ALL,
@@ -138,15 +134,20 @@ fn scan(
             .uses_sampling_weights()
             .then(|| RowWeights::new(columns)),
     };
-    let mut counted = Vec::new();
+    let mut outside = search.empty_bitmap();
     if output == ScanOutput::Groups {
         let steps = plan.interval.step_mapper().steps();
-        counted.resize(columns.len().div_ceil(COUNTED_CHUNK_ROWS), 0);
-        let mut count = |batch: &MatchedRowBatch| {
-            let in_interval = batch.steps.iter().filter(|step| **step < steps);
-            counted[batch.rows[0] as usize / COUNTED_CHUNK_ROWS] = in_interval.count() as u64;
+        let mut find_outside = |batch: &MatchedRowBatch| {
+            if batch.steps.contains(&steps) {
+                let rows = batch
+                    .rows
+                    .iter()
+                    .zip(&batch.steps)
+                    .filter(|(_, step)| **step == steps);
+                rows.for_each(|(row, _)| outside.insert(*row));
+            }
         };
-        run.fill_partial(&mut count, &mut partial)?;
+        run.fill_partial(&mut find_outside, &mut partial)?;
     } else {
         let mut examples = ExemplarCollector::new(&run)?;
         match output {
@@ -172,7 +173,8 @@ fn scan(
             confidence::attach_variances(&mut partial, variances);
         }
     }
-    Ok((partial, counted))
+    run.rows.subtract(&outside);
+    Ok((partial, run.rows))
 }
 
 /// One plan over one set of columns.

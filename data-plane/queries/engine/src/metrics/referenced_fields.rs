@@ -4,7 +4,8 @@ use takt_traceql::{
     Aggregate, Field, FieldKind, Intrinsic, Pipeline, ScalarExpr, SpansetExpr, Stage,
 };
 
-pub(super) fn for_each_field<'a>(pipeline: &'a Pipeline, visit: &mut impl FnMut(&'a Field)) {
+/// Calls `visit` with each field that a pipeline refers to.
+pub fn for_each_field<'a>(pipeline: &'a Pipeline, visit: &mut impl FnMut(&'a Field)) {
     for stage in &pipeline.stages {
         match stage {
             Stage::Spansets(spansets) => visit_spansets(spansets, visit),

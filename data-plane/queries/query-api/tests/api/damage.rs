@@ -248,12 +248,17 @@ async fn a_damaged_head_or_stripe_makes_results_partial() {
         };
 
         let all = search("{ duration > 5ms }", "&limit=100");
-        assert!(is_partial(&all).await, "{damage:?}");
+        // A search on single spans does not need the stripe's footer.
+        let is_needed = !matches!(damage, BlockDamage::StripeFooter);
+        assert_eq!(is_partial(&all).await, is_needed, "{damage:?}");
         let found = trace_ids(&process.get(&all).await).len() as u64;
-        assert!(found + affected >= orders, "{damage:?}: found {found}");
+        let missing = affected * u64::from(is_needed);
+        assert!(found + missing >= orders, "{damage:?}: found {found}");
+        let whole_traces = search("{ duration > 5ms } | count() > 0", "&limit=100");
+        assert!(is_partial(&whole_traces).await, "{damage:?}");
 
         let sum = instant_query("{ } | sum_over_time(duration)", "start=3000&end=9000");
-        // A scan needs neither the stripe's index nor its footer.
+        // A metrics query on single spans needs neither the stripe's index nor its footer.
         let is_needed = matches!(damage, BlockDamage::Head | BlockDamage::StripeData);
         assert_eq!(is_partial(&sum).await, is_needed, "{damage:?}");
 

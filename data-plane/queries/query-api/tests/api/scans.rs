@@ -64,6 +64,8 @@ async fn a_scan_gives_the_results_of_live_spans_without_opening_the_stripe() {
         r#"{ span.route = "/1" } | quantile_over_time(duration, .5, .99) by (resource.service.name)"#,
         "{ duration > 4s } | avg_over_time(duration) by (span.route)",
         "{ status = error } | rate() by (trace:id)",
+        r#"{ span.absent = nil && span.route =~ "/[12]" && resource.service.name = "web" } | rate() by (status)"#,
+        r#"({ span.route = "/1" && status = error } | rate()) / ({ span.route = "/1" } | rate())"#,
     ] {
         // The spans start on whole seconds, so some are exactly at the ends of steps.
         let steps =
@@ -82,14 +84,21 @@ async fn a_scan_gives_the_results_of_live_spans_without_opening_the_stripe() {
         }
     }
 
-    let errors = search(
+    for query in [
+        "{ }",
         r#"{ status = error && span.route != "/1" }"#,
-        &format!("&{RANGE}"),
-    );
-    assert_eq!(
-        trace_ids(&first_query(&stored, &errors).await.0),
-        trace_ids(&live.get(&errors).await)
-    );
+        r#"{ resource.service.name = "cart" && duration > 4900ms } | select(span.route)"#,
+        r#"{ status = error || span.route = "/3" } | order by duration desc"#,
+    ] {
+        let path = search(query, &format!("&{RANGE}"));
+        let (found, _) = first_query(&stored, &path).await;
+        assert_eq!(trace_ids(&found).len(), 20, "{query}");
+        assert_eq!(
+            found.json()["traces"],
+            live.get(&path).await.json()["traces"],
+            "{query}"
+        );
+    }
 
     let count = "{ status = error } | rate() by (span.route) with (exemplars=false)";
     let (_, bytes) = first_query(&stored, &range_query(count, &format!("{RANGE}&step=60s"))).await;

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use futures::FutureExt as _;
-use takt_block::{BlockMeta, BlockReader, FetchedRanges, RowSelector, TraceFilter};
+use takt_block::{BlockMeta, BlockReader, RowSelector, TraceFilter};
 use takt_engine::metrics::{accumulate_rollup, compute_partial_with_cutoffs};
 use takt_engine::{
     self as engine, Bitmap, EvalContext, MetricsPlan, PartialMetrics, SearchOptions, SearchPlan,
@@ -13,10 +13,9 @@ use takt_engine::{
 };
 use takt_model::{TimeRange, TraceId};
 use takt_trace::{Projection, SpanColumns};
-use takt_traceql::{Filter, Pipeline};
 
 use super::prefetch::EncodedRollup;
-use super::span_scan::{self, ScanOutcome};
+use super::span_scan;
 use crate::context::RequestContext;
 use crate::error::QueryError;
 use crate::plan::{CompiledMetrics, QueryPlan};
@@ -268,24 +267,17 @@ impl BlockJob {
             return context.workers().run(handle, count).await;
         }
         let job = Arc::new(self);
-        let scanned = span_scan::scan(&job, context, handle).boxed().await?;
-        if let ScanOutcome::Finished(output) = scanned {
+        if let Some(output) = span_scan::scan(&job, context, handle).boxed().await? {
             return Ok(output);
         }
         let opened = context.store().open_cached(&job.meta).await?;
-        if let ScanOutcome::Matches(traces, cost) = scanned {
-            let read = job.scan_row_group(context, &opened, 0, Some(traces), handle);
-            let mut output = read.boxed().await?;
-            output.cost.bytes += cost.bytes;
-            return Ok(output);
-        }
         let mut output = JobOutput::empty(&job.plan);
         if let Some(listed) = job.tags_from_index(context, &opened, handle).await? {
             output.result = PartialResult::List(listed);
             return Ok(output);
         }
         for group in job.prune_row_groups(context, &opened, handle).await? {
-            let scan = job.scan_row_group(context, &opened, group, None, handle);
+            let scan = job.scan_row_group(context, &opened, group, handle);
             let of_group = scan.boxed().await?;
             output.result.merge(of_group.result);
             output.cost += of_group.cost;
@@ -377,13 +369,12 @@ impl BlockJob {
         self.plan.can_match_trace_fragments() && !self.skip.is_empty() && here()
     }
 
-    /// Evaluates the query on a row group. `matches` has the numbers of the traces that a search matches, if they are already known.
+    /// Evaluates the query on a row group.
     async fn scan_row_group(
         self: &Arc<Self>,
         context: &RequestContext,
         opened: &Arc<BlockReader>,
         group: usize,
-        matches: Option<Vec<u32>>,
         handle: &QueryHandle,
     ) -> Result<JobOutput, QueryError> {
         let mut cost = QueryCost {
@@ -396,12 +387,8 @@ impl BlockJob {
         let (store, mut lease) = (context.store(), handle.new_memory_lease());
         let (mut rows, mut parts) = (RowSelector::All, Vec::new());
         let job = Arc::clone(self);
-        let selected = if let Some(traces) = matches {
-            let opened = Arc::clone(opened);
-            let rank = move |handle: &QueryHandle| job.rank_traces(&opened, &traces, handle);
-            Some(context.workers().run(handle, rank).await?)
         // Search the predicate columns first, unless that cannot save a read: the result columns are the same, or are cached.
-        } else if let QueryPlan::Search(search) = &*self.plan
+        if let QueryPlan::Search(search) = &*self.plan
             && let decides = search.plan.predicate_columns()
             && decides != shows
             && store.cached_columns(opened, group, &shows).await.is_none()
@@ -410,12 +397,8 @@ impl BlockJob {
             let columns =
                 load_columns(context, opened, group, all, &decides, handle, &mut lease).await?;
             cost.bytes += columns.memory() as u64;
-            let decide = move |handle: &QueryHandle| job.select_traces(&columns, None, handle);
-            Some(context.workers().run(handle, decide).await?)
-        } else {
-            None
-        };
-        if let Some((best, named)) = selected {
+            let decide = move |handle: &QueryHandle| job.select_traces(&columns, handle);
+            let (best, named) = context.workers().run(handle, decide).await?;
             if best.is_empty() {
                 return Ok(JobOutput {
                     result: PartialResult::Search(named),
@@ -442,46 +425,16 @@ impl BlockJob {
         Ok(JobOutput { result, cost })
     }
 
-    /// Like [`select_traces`](Self::select_traces), for a stripe whose matching `traces` are known. Reads only its trace table.
-    fn rank_traces(
-        &self,
-        opened: &BlockReader,
-        traces: &[u32],
-        handle: &QueryHandle,
-    ) -> Result<(Vec<u32>, Vec<TraceHit>), QueryError> {
-        let index = opened
-            .as_native()
-            .filter(|it| it.trace_ids().len() as u64 == self.meta.traces);
-        let index = index.ok_or(takt_block::Error::Traces(
-            "their number does not match the metadata",
-        ))?;
-        let rows = RowSelector::Ranges(traces.iter().map(|it| index.locate(*it).rows).collect());
-        let columns = index.decode(0, &Projection::only([]), &rows, &FetchedRanges::default())?;
-        let mut lease = handle.new_memory_lease();
-        lease.resize(columns.memory())?;
-        let any_span = SearchPlan::new(&Pipeline::from_filter(Filter { expr: None }));
-        let (best, split) = self.select_traces(&columns, Some(&any_span), handle)?;
-        Ok((
-            best.into_iter().map(|it| traces[it as usize]).collect(),
-            split,
-        ))
-    }
-
     /// Runs a search on the predicate columns only. Returns the ordinals of the top-ranked traces, and hits for matching split traces.
-    /// `condition` replaces the search's own.
-    fn select_traces(
+    pub(super) fn select_traces(
         &self,
         columns: &SpanColumns,
-        condition: Option<&SearchPlan>,
         handle: &QueryHandle,
     ) -> Result<(Vec<u32>, Vec<TraceHit>), QueryError> {
         let QueryPlan::Search(search) = &*self.plan else {
             return Ok(Default::default());
         };
-        let (condition, skip) = (
-            condition.unwrap_or(&search.plan),
-            skip_bitmap(columns, &self.skip),
-        );
+        let (condition, skip) = (&search.plan, skip_bitmap(columns, &self.skip));
         let best = with_eval_context(search.window, skip.as_ref(), handle, |scope| {
             engine::top_traces(columns, condition, scope, &search.options)
         })?;

@@ -1,10 +1,10 @@
 //! Loads the summary of each search result: the root, duration and services of the whole trace.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::{FutureExt as _, TryStreamExt as _};
-use takt_block::{BlockMeta, BlockReader, NativeBlock, TraceFilter};
+use takt_block::{BlockMeta, BlockReader, TraceFilter};
 use takt_engine::TraceHit;
 use takt_model::{TimeRange, TraceId, UnixNano};
 use takt_trace::{Column, Projection, TraceSummary};
@@ -73,28 +73,27 @@ pub(crate) async fn load_summaries(
     Ok(summaries)
 }
 
-/// Maximum number of summaries looked up on the async task. Larger batches run on a worker thread.
-const MAX_INLINE_LOOKUPS: usize = 1_000;
-
 async fn summaries_from_block(
     context: &RequestContext,
     meta: &Arc<BlockMeta>,
     ids: Arc<Vec<TraceId>>,
     handle: &QueryHandle,
 ) -> Result<Vec<TraceSummary>, QueryError> {
-    let opened = context.store().open_cached(meta).await?;
-    let Some(has_heads) = opened.as_native().map(NativeBlock::has_decoded_summaries) else {
-        return summaries_from_spans(context, meta, &opened, &ids, handle).await;
+    let worker = |decode| context.workers().spawn(handle, decode);
+    let table = match context.store().read_trace_table(meta, worker).await? {
+        Some(table) => table,
+        None => {
+            let opened = context.store().open_cached(meta).await?;
+            match opened.as_native() {
+                Some(native) => Arc::clone(native.trace_table()),
+                None => return summaries_from_spans(context, meta, &opened, &ids, handle).await,
+            }
+        }
     };
-    let look = move |ids: &[TraceId]| -> Result<Vec<TraceSummary>, QueryError> {
-        let found = ids.iter().filter_map(|id| opened.find(*id));
-        let known = found.filter_map(|place| Some(opened.as_native()?.trace_summary(place.trace)));
-        Ok(known.collect::<Result<_, _>>()?)
+    let work = move |_: &QueryHandle| {
+        let numbers = BTreeSet::from_iter(ids.iter().filter_map(|id| table.find(*id)));
+        Ok(table.summaries(&Vec::from_iter(numbers))?)
     };
-    if has_heads && ids.len() <= MAX_INLINE_LOOKUPS {
-        return look(&ids);
-    }
-    let work = move |_: &QueryHandle| look(&ids);
     context.workers().run(handle, work).await
 }
 

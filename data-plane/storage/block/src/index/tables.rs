@@ -16,12 +16,16 @@ pub(crate) fn encode_resources(table: &ResourceTable) -> Vec<u8> {
     out.0
 }
 
-pub(crate) fn decode_resources(bytes: &[u8]) -> Result<ResourceTable, Error> {
+/// Decodes the resource table with those attributes whose keys are `wanted`.
+pub(crate) fn decode_resources(
+    bytes: &[u8],
+    wanted: impl Fn(&[u8]) -> bool,
+) -> Result<ResourceTable, Error> {
     let mut input = ByteReader::new("resources", bytes);
     let services = read_dict(&mut input)?;
     let service = read_codes(&mut input, services.len())?;
     let rows = service.len();
-    let attrs = read_attrs(&mut input, rows)?;
+    let attrs = read_attrs(&mut input, rows, wanted)?;
     let dropped_attributes = read_sparse(&mut input, rows, ByteReader::read_varint32)?;
     let schema_urls = read_dict(&mut input)?;
     let schema_url = read_sparse_codes(&mut input, rows, &schema_urls)?;
@@ -61,7 +65,7 @@ pub(crate) fn decode_scopes(bytes: &[u8]) -> Result<ScopeTable, Error> {
             "the number of instrumentation scope names does not match the number of scope versions",
         ));
     }
-    let attrs = read_attrs(&mut input, rows)?;
+    let attrs = read_attrs(&mut input, rows, |_| true)?;
     let dropped_attributes = read_sparse(&mut input, rows, ByteReader::read_varint32)?;
     let schema_urls = read_dict(&mut input)?;
     let schema_url = read_sparse_codes(&mut input, rows, &schema_urls)?;
@@ -147,10 +151,43 @@ fn put_attrs(out: &mut ByteWriter, table: &AttrTable) {
     }
 }
 
-fn read_attrs(input: &mut ByteReader<'_>, rows: usize) -> Result<AttrTable, Error> {
-    let keys = read_dict(input)?;
-    let columns = input.read_list(keys.len(), |input| read_column(input, rows))?;
+fn read_attrs(
+    input: &mut ByteReader<'_>,
+    rows: usize,
+    wanted: impl Fn(&[u8]) -> bool,
+) -> Result<AttrTable, Error> {
+    let (mut keys, mut columns) = (Dict::default(), Vec::new());
+    for key in read_dict(input)?.iter() {
+        if wanted(key) {
+            keys.push(key);
+            columns.push(read_column(input, rows)?);
+        } else {
+            skip_column(input)?;
+        }
+    }
     Ok(AttrTable { keys, columns })
+}
+
+/// Passes over what [`read_column`] reads.
+fn skip_column(input: &mut ByteReader<'_>) -> Result<(), Error> {
+    let skip_dict = |input: &mut ByteReader<'_>| {
+        (0..input.read_list_length(1)?).try_for_each(|_| input.read_length_prefixed().map(drop))
+    };
+    // The values of a sparse column are varints, unless they have a `size`.
+    let skip_sparse = |input: &mut ByteReader<'_>, size: Option<usize>| {
+        let count = input.read_list_length(2)?;
+        input.skip_varints(count)?;
+        match size {
+            Some(size) => input.read_raw(count * size).map(drop),
+            None => input.skip_varints(count),
+        }
+    };
+    skip_dict(input)?;
+    for size in [None, None, Some(size_of::<f64>()), Some(1)] {
+        skip_sparse(input, size)?;
+    }
+    skip_dict(input)?;
+    skip_sparse(input, None)
 }
 
 fn read_column(input: &mut ByteReader<'_>, rows: usize) -> Result<KeyColumn, Error> {

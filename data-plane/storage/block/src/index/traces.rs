@@ -2,23 +2,27 @@
 //!
 //! Traces are numbered in row order, so a trace's first row is the total number of spans in the traces before it.
 
+use std::ops::Range;
 use std::sync::OnceLock;
 
+use bytes::Bytes;
 use hashbrown::HashTable;
 use takt_model::TraceId;
 use takt_trace::columns::build_id_index;
-use takt_trace::{Dict, NO_ROW, SpanColumns, SpanStatusCode, TraceSummary, dict};
+use takt_trace::{NO_ROW, SpanColumns, SpanStatusCode, TraceSummary, TraceTable, dict};
 
-use super::tables::{put_dict, put_varints, read_dict};
-use crate::Error;
+use super::tables::{put_dict, put_varints};
+use super::{IndexFile, IndexSection};
 use crate::codec::{ByteReader, ByteWriter};
 use crate::scan::IDS_PER_CHUNK;
+use crate::{BlockMeta, Error};
 
 /// Typical encoded size of one trace, used to preallocate the section's buffer.
 const USUAL_TRACE_BYTES: usize = 56;
 
+/// The traces of a stripe, or of a block without stripes, indexed by their numbers.
 #[derive(Debug)]
-pub(crate) struct BlockTraceTable {
+pub struct BlockTraceTable {
     pub(crate) id: Vec<TraceId>,
     /// The first row of each trace within the block, followed by the total number of rows.
     pub(crate) first: Vec<u32>,
@@ -29,25 +33,8 @@ pub(crate) struct BlockTraceTable {
     pub(crate) bytes: Vec<u64>,
     /// Maps a trace ID to its position in this table. Built on the first lookup, since scans and merges do not need it.
     by_id: OnceLock<HashTable<u32>>,
-    /// The byte offset of the [`TraceSummaries`] in the uncompressed section.
-    summaries_offset: usize,
-}
-
-/// The root span and per-service span counts of each trace. Decoded lazily, because only search results need them.
-#[derive(Debug)]
-pub(crate) struct TraceSummaries {
-    /// The start time of each root span, relative to the start of its trace.
-    root_start: Vec<u64>,
-    root_service: Vec<u32>,
-    root_name: Vec<u32>,
-    names: Dict,
-    services: Dict,
-    /// The offset of each trace's first entry in the three lists below, followed by their length.
-    counts_at: Vec<u32>,
-    /// The code of each service of each trace. `span_counts` and `error_counts` have the same order.
-    service_codes: Vec<u32>,
-    span_counts: Vec<u32>,
-    error_counts: Vec<u32>,
+    /// The root span and the span counts by service of each trace. Only search results need them, for a few traces.
+    encoded_summaries: Vec<u8>,
 }
 
 /// Encodes the trace table. Also returns the offsets of the start of its IDs, and of the end of each chunk of IDs.
@@ -145,6 +132,21 @@ fn put_service_counts(out: &mut ByteWriter, columns: &SpanColumns, firsts: &[u32
 }
 
 impl BlockTraceTable {
+    /// Reads only the trace table from the bytes at [`StripeLocation::index`](crate::StripeLocation::index).
+    ///
+    /// # Errors
+    /// When the bytes are damaged, or do not match `stripe`.
+    pub fn parse(stripe: &BlockMeta, index: &Bytes) -> Result<Self, Error> {
+        let section = IndexFile::parse(index)?.decompress_section(IndexSection::Traces)?;
+        let table = Self::decode(&section)?;
+        match (table.len() as u64, u64::from(table.row_count()))
+            == (stripe.traces, stripe.takt.spans)
+        {
+            true => Ok(table),
+            false => Err(Error::Traces("their number does not match the metadata")),
+        }
+    }
+
     pub(crate) fn decode(section: &[u8]) -> Result<Self, Error> {
         let mut input = ByteReader::new("traces", section);
         let count = input.read_list_length(16)?;
@@ -164,7 +166,7 @@ impl BlockTraceTable {
         let root = read_roots(&mut input, &first)?;
         Ok(Self {
             bytes: input.read_list(count, ByteReader::read_varint)?,
-            summaries_offset: section.len() - input.remaining(),
+            encoded_summaries: input.read_raw(input.remaining())?.to_vec(),
             by_id: OnceLock::new(),
             id,
             first,
@@ -172,44 +174,6 @@ impl BlockTraceTable {
             end,
             root,
         })
-    }
-
-    /// Decodes the trace summaries from the end of `section`, which must be the section that this table was decoded from.
-    pub(crate) fn decode_summaries(&self, section: &[u8]) -> Result<TraceSummaries, Error> {
-        let mut input = ByteReader::new("traces", section);
-        input.read_raw(self.summaries_offset)?;
-        let roots = self.root.iter().filter(|root| **root != NO_ROW).count();
-        let names = read_dict(&mut input)?;
-        let root_name = self.pad_for_rootless_traces(input.read_codes(roots, names.len())?);
-        let services = read_dict(&mut input)?;
-        let root_service = self.pad_for_rootless_traces(input.read_codes(roots, services.len())?);
-        let root_start =
-            self.pad_for_rootless_traces(input.read_list(roots, ByteReader::read_varint)?);
-        let counts_at = read_prefix_sums(&mut input, self.id.len())?;
-        let total = counts_at.last().copied().unwrap_or(0) as usize;
-        let summaries = TraceSummaries {
-            root_start,
-            root_service,
-            root_name,
-            counts_at,
-            service_codes: input.read_codes(total, services.len())?,
-            span_counts: input.read_list(total, ByteReader::read_varint32)?,
-            error_counts: input.read_list(total, ByteReader::read_varint32)?,
-            names,
-            services,
-        };
-        input.expect_end()?;
-        Ok(summaries)
-    }
-
-    /// Expands `of_roots`, which has values only for traces with a root span, to one value per trace. The other traces get the default.
-    fn pad_for_rootless_traces<T: Default>(&self, of_roots: Vec<T>) -> Vec<T> {
-        let mut of_roots = of_roots.into_iter();
-        let each = self.root.iter().map(|root| match *root {
-            NO_ROW => T::default(),
-            _ => of_roots.next().unwrap_or_default(),
-        });
-        each.collect()
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -220,42 +184,131 @@ impl BlockTraceTable {
         self.first.last().copied().unwrap_or(0)
     }
 
-    pub(crate) fn find(&self, id: TraceId) -> Option<u32> {
+    /// Returns the number of the trace with this ID.
+    #[must_use]
+    pub fn find(&self, id: TraceId) -> Option<u32> {
         self.by_id
             .get_or_init(|| build_id_index(&self.id))
             .find(dict::hash(&id.0), |trace| self.id[*trace as usize] == id)
             .copied()
     }
 
-    pub(crate) fn summary(&self, heads: &TraceSummaries, trace: u32) -> TraceSummary {
-        let at = trace as usize;
-        let known = self.root[at] != NO_ROW;
-        let text = |dict: &Dict, code: u32| match known {
-            true => dict.text(code).to_owned(),
-            false => String::new(),
-        };
-        let counts = heads.counts_at[at] as usize..heads.counts_at[at + 1] as usize;
-        let mut services = Vec::from_iter(counts.map(|entry| {
-            let name = heads.services.text(heads.service_codes[entry]).to_owned();
-            (name, heads.span_counts[entry], heads.error_counts[entry])
-        }));
-        services.sort_unstable();
-        TraceSummary {
-            id: self.id[at],
-            start: self.start[at],
-            end: self.end[at],
-            root_service: text(&heads.services, heads.root_service[at]),
-            root_name: text(&heads.names, heads.root_name[at]),
-            root_start: known.then(|| self.start[at].wrapping_add(heads.root_start[at])),
-            services,
-        }
+    /// Sets the IDs and times in `out` to those of the traces with the given `numbers`.
+    ///
+    /// # Panics
+    /// When the table has no such trace.
+    pub fn fill_ids_and_times(&self, numbers: &[u32], out: &mut TraceTable) {
+        let numbers = || numbers.iter().map(|it| *it as usize);
+        out.id = numbers().map(|at| self.id[at]).collect();
+        out.start = numbers().map(|at| self.start[at]).collect();
+        out.end = numbers().map(|at| self.end[at]).collect();
     }
 
-    /// Estimates the memory used by the table and its decoded summaries, given the size of the uncompressed section.
-    pub(crate) fn memory(&self, section: usize) -> usize {
-        self.id.len() * (16 + 4 + 8 + 8 + 4 + 8 + 5)
-            + 4 * section.saturating_sub(self.summaries_offset)
+    /// Returns the summaries of the traces with the given numbers, which must ascend.
+    ///
+    /// # Errors
+    /// When the summaries are damaged.
+    ///
+    /// # Panics
+    /// When the table has no such trace.
+    pub fn summaries(&self, numbers: &[u32]) -> Result<Vec<TraceSummary>, Error> {
+        let numbers = Vec::from_iter(numbers.iter().map(|it| *it as usize));
+        let summary = |at: &usize| TraceSummary {
+            id: self.id[*at],
+            start: self.start[*at],
+            end: self.end[*at],
+            ..TraceSummary::default()
+        };
+        let mut summaries = Vec::from_iter(numbers.iter().map(summary));
+        let mut input = ByteReader::new("traces", &self.encoded_summaries);
+
+        // Only the traces with a root span have entries in the first three lists.
+        let (roots, total) = entries_of(
+            &numbers,
+            self.root.iter().map(|root| usize::from(*root != NO_ROW)),
+        );
+        let names = read_texts(&mut input)?;
+        let root_names = read_entries(&mut input, &roots, total)?;
+        let services = read_texts(&mut input)?;
+        let root_services = read_entries(&mut input, &roots, total)?;
+        let root_starts = read_entries(&mut input, &roots, total)?;
+        let with_roots = summaries
+            .iter_mut()
+            .zip(&roots)
+            .filter(|(_, entries)| !entries.is_empty());
+        for (at, (summary, _)) in with_roots.enumerate() {
+            summary.root_name = text_at(&names, root_names[at])?;
+            summary.root_service = text_at(&services, root_services[at])?;
+            summary.root_start = Some(summary.start.wrapping_add(root_starts[at]));
+        }
+
+        let sizes = input.read_list(self.len(), ByteReader::read_varint32)?;
+        let (counts, total) = entries_of(&numbers, sizes.into_iter().map(|it| it as usize));
+        let mut list = || read_entries(&mut input, &counts, total);
+        let mut entries = list()?.into_iter().zip(list()?).zip(list()?);
+        for (summary, own) in summaries.iter_mut().zip(&counts) {
+            for ((service, spans), errors) in entries.by_ref().take(own.len()) {
+                let [spans, errors] =
+                    [spans, errors].map(|it| u32::try_from(it).unwrap_or(u32::MAX));
+                summary
+                    .services
+                    .push((text_at(&services, service)?, spans, errors));
+            }
+            summary.services.sort_unstable();
+        }
+        input.expect_end()?;
+        Ok(summaries)
     }
+
+    /// Estimates the memory in bytes that the table uses.
+    #[must_use]
+    pub fn memory(&self) -> usize {
+        self.id.len() * (16 + 4 + 8 + 8 + 4 + 8 + 5) + self.encoded_summaries.len()
+    }
+}
+
+/// Returns the positions that the traces `numbers` have in a list with `sizes` entries for each trace, and the list's length.
+fn entries_of(numbers: &[usize], sizes: impl Iterator<Item = usize>) -> (Vec<Range<usize>>, usize) {
+    let (mut entries, mut total) = (Vec::with_capacity(numbers.len()), 0);
+    for (trace, size) in sizes.enumerate() {
+        if numbers.get(entries.len()) == Some(&trace) {
+            entries.push(total..total + size);
+        }
+        total += size;
+    }
+    (entries, total)
+}
+
+/// Passes over a list of `total` varints, and returns those at the ascending positions `wanted`.
+fn read_entries(
+    input: &mut ByteReader<'_>,
+    wanted: &[Range<usize>],
+    total: usize,
+) -> Result<Vec<u64>, Error> {
+    let (mut values, mut next) = (Vec::new(), 0);
+    for entries in wanted {
+        input.skip_varints(entries.start - next)?;
+        values.extend(input.read_list(entries.len(), ByteReader::read_varint)?);
+        next = entries.end;
+    }
+    input.skip_varints(total - next)?;
+    Ok(values)
+}
+
+fn read_texts<'a>(input: &mut ByteReader<'a>) -> Result<Vec<&'a [u8]>, Error> {
+    let count = input.read_list_length(1)?;
+    input.read_list(count, ByteReader::read_length_prefixed)
+}
+
+fn text_at(texts: &[&[u8]], code: u64) -> Result<String, Error> {
+    let text = usize::try_from(code).ok().and_then(|code| texts.get(code));
+    let text = text.ok_or_else(|| {
+        Error::corrupt_index(
+            "traces",
+            "a value refers to a dictionary entry that does not exist",
+        )
+    })?;
+    Ok(str::from_utf8(text).unwrap_or_default().to_owned())
 }
 
 /// Reads `count` varints and returns their prefix sums, starting with 0 and ending with the total.

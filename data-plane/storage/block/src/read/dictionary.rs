@@ -7,9 +7,61 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use fearless_simd::{Level, dispatch};
 use takt_trace::{Dict, NO_ROW};
 
 use crate::codec::ByteReader;
+
+/// The code that stands for a null row.
+pub(super) const NULL_CODE: u32 = u32::MAX;
+
+/// Decodes data pages into buffers that it reuses.
+#[derive(Debug, Default)]
+pub(super) struct PageDecoder {
+    /// The non-null rows of the last page, if its column is nullable, and their codes.
+    present: Vec<u32>,
+    codes: Vec<u32>,
+    codes_by_row: Vec<u32>,
+}
+
+impl PageDecoder {
+    /// Decodes which of a page's `rows` rows have a value. Returns their number, and the bytes of their codes.
+    fn decode_levels<'a>(
+        &mut self,
+        content: &'a [u8],
+        is_nullable: bool,
+        rows: u32,
+    ) -> Option<(usize, &'a [u8])> {
+        if !is_nullable {
+            return Some((rows as usize, content));
+        }
+        let (length, rest) = content.split_first_chunk()?;
+        let (levels, codes) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+        decode_non_null_rows(levels, rows, &mut self.present)?;
+        Some((self.present.len(), codes))
+    }
+
+    /// Returns the code, or [`NULL_CODE`], of each of a page's `rows` rows. Returns `None` if the page is malformed.
+    pub(super) fn decode_rows(
+        &mut self,
+        content: &[u8],
+        is_nullable: bool,
+        rows: u32,
+    ) -> Option<&[u32]> {
+        let (count, content) = self.decode_levels(content, is_nullable, rows)?;
+        self.codes.clear();
+        decode_codes(content, count, &mut self.codes)?;
+        if count == rows as usize {
+            return Some(&self.codes);
+        }
+        self.codes_by_row.clear();
+        self.codes_by_row.resize(rows as usize, NULL_CODE);
+        for (row, code) in self.present.iter().zip(&self.codes) {
+            self.codes_by_row[*row as usize] = *code;
+        }
+        Some(&self.codes_by_row)
+    }
+}
 
 /// Decodes the selected rows of one dictionary-encoded column, page by page.
 #[derive(Debug, Default)]
@@ -20,8 +72,7 @@ pub(super) struct DictionaryDecoder {
     /// The non-null rows, as positions among the selected rows. Empty unless the column is nullable.
     rows: Vec<u32>,
     codes: Vec<u32>,
-    /// Scratch buffers for the non-null rows and the codes of the current page.
-    page: (Vec<u32>, Vec<u32>),
+    page: PageDecoder,
     /// Number of selected rows decoded so far.
     rows_read: u32,
 }
@@ -38,6 +89,32 @@ impl DictionaryDecoder {
         }
     }
 
+    /// Creates a decoder that has read rows with these `codes`. Those of a nullable column may be [`NULL_CODE`].
+    pub(super) fn from_codes(dictionary: Bytes, is_nullable: bool, mut codes: Vec<u32>) -> Self {
+        let rows_read = u32::try_from(codes.len()).expect("rows are u32 by construction");
+        let mut rows = Vec::new();
+        if is_nullable {
+            rows.resize(codes.len(), 0);
+            // Write every row and advance only past those with a value, because a branch would be unpredictable.
+            let mut count = 0;
+            for row in 0..rows_read {
+                let code = codes[row as usize];
+                (rows[count], codes[count]) = (row, code);
+                count += usize::from(code != NULL_CODE);
+            }
+            rows.truncate(count);
+            codes.truncate(count);
+        }
+        Self {
+            is_nullable,
+            dictionary,
+            rows,
+            codes,
+            page: PageDecoder::default(),
+            rows_read,
+        }
+    }
+
     /// Sets the body of the dictionary page. Returns `None` if rows have already been decoded.
     pub(super) fn set_dictionary(&mut self, dictionary: Bytes) -> Option<()> {
         (self.rows_read == 0).then(|| self.dictionary = dictionary)
@@ -46,19 +123,14 @@ impl DictionaryDecoder {
     /// Decodes a data page that covers `rows`, keeping the rows in the sorted `selection`. Returns `None` if it is malformed.
     pub(super) fn decode_page(
         &mut self,
-        mut content: &[u8],
+        content: &[u8],
         rows: &Range<u32>,
         selection: &[Range<u32>],
     ) -> Option<()> {
-        let (present, codes) = &mut self.page;
-        let mut count = rows.len();
-        if self.is_nullable {
-            let (length, rest) = content.split_first_chunk()?;
-            let levels;
-            (levels, content) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
-            decode_non_null_rows(levels, rows.end - rows.start, present)?;
-            count = present.len();
-        }
+        let (count, content) =
+            self.page
+                .decode_levels(content, self.is_nullable, rows.end - rows.start)?;
+        let PageDecoder { present, codes, .. } = &mut self.page;
         let first = ranges_in_page(rows, selection).next();
         if first.is_some_and(|it| it.len() == rows.len()) {
             // All rows are selected, so the codes need no scratch buffer.
@@ -108,13 +180,17 @@ impl DictionaryDecoder {
 
     /// Returns a code for each non-null row, and the strings in order of first use. Returns `None` if a code or string is invalid.
     pub(super) fn into_strings(self) -> Option<(Vec<u32>, Dict)> {
-        let (mut rest, mut texts) = (&self.dictionary[..], Vec::new());
-        while let Some((length, after)) = rest.split_first_chunk() {
-            let text;
-            (text, rest) = after.split_at_checked(u32::from_le_bytes(*length) as usize)?;
-            texts.push(text);
+        let (mut dict, texts) = (Dict::default(), dictionary_strings(&self.dictionary));
+        // Codes that count up from zero need no renaming. A scan's filter reads a whole dictionary in this way.
+        if self.codes.iter().zip(0..).all(|(code, at)| *code == at) {
+            texts
+                .take(self.codes.len())
+                .for_each(|text| _ = dict.push(text));
+            return (dict.len() == self.codes.len() && is_text(&dict))
+                .then_some((self.codes, dict));
         }
-        let (mut dict, mut renamed) = (Dict::default(), vec![NO_ROW; texts.len()]);
+        let texts = Vec::from_iter(texts);
+        let mut renamed = vec![NO_ROW; texts.len()];
         let rename = |code: usize| {
             if renamed[code] == NO_ROW {
                 renamed[code] = dict.push(texts[code]);
@@ -122,9 +198,22 @@ impl DictionaryDecoder {
             renamed[code]
         };
         let codes = look_up_codes(self.codes, texts.len(), rename)?;
-        let is_text = dict.iter().all(|text| str::from_utf8(text).is_ok());
-        is_text.then_some((codes, dict))
+        is_text(&dict).then_some((codes, dict))
     }
+}
+
+fn is_text(dict: &Dict) -> bool {
+    dict.concatenated().is_ascii() || dict.iter().all(|text| str::from_utf8(text).is_ok())
+}
+
+/// Returns the strings of a dictionary page, up to the first incomplete one.
+pub(super) fn dictionary_strings(mut page: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || {
+        let (length, rest) = page.split_first_chunk()?;
+        let text;
+        (text, page) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+        Some(text)
+    })
 }
 
 /// Maps each code with `value`. Returns `None` if a code is `limit` or more. A 32-bit `T` reuses the allocation of `codes`.
@@ -165,6 +254,8 @@ enum RleRun<'a> {
 }
 
 /// Calls `visit` with each run and its length, for `count` integers of `width` bits. Returns `None` if the input is too short.
+#[expect(clippy::inline_always, reason = "compiled for each instruction set")]
+#[inline(always)]
 fn for_each_run(
     mut bytes: &[u8],
     width: usize,
@@ -200,7 +291,7 @@ fn for_each_run(
 fn decode_non_null_rows(levels: &[u8], rows: u32, out: &mut Vec<u32>) -> Option<()> {
     let mut next = 0;
     out.clear();
-    for_each_run(levels, 1, rows as usize, |run, length| {
+    dispatch!(Level::new(), _simd => for_each_run(levels, 1, rows as usize, #[inline(always)] |run, length| {
         let rows = next..next + length as u32;
         next = rows.end;
         match run {
@@ -218,7 +309,7 @@ fn decode_non_null_rows(levels: &[u8], rows: u32, out: &mut Vec<u32>) -> Option<
                 }
             }
         }
-    })
+    }))
 }
 
 /// Appends `count` dictionary codes to `out`. The first byte of `content` is their bit width.
@@ -228,27 +319,44 @@ fn decode_codes(content: &[u8], count: usize, out: &mut Vec<u32>) -> Option<()> 
     }
     let (width, content) = content.split_first().filter(|(width, _)| **width <= 32)?;
     let width = usize::from(*width);
+    dispatch!(Level::new(), _simd => unpack_runs(content, width, count, out))
+}
+
+/// Is inlined into `dispatch!`, which compiles it for each instruction set.
+#[inline(always)]
+fn unpack_runs(content: &[u8], width: usize, count: usize, out: &mut Vec<u32>) -> Option<()> {
     // A constant width turns the shifts into constants, and lets the compiler use vector instructions.
     macro_rules! unpack_for_width {
-        ($($known:literal)+) => {
+        ($bytes:expr, $out:expr, $($known:literal)+) => {
             match width {
-                $($known => |bytes, _, out| unpack(bytes, $known, out),)+
-                _ => unpack,
+                $($known => unpack($bytes, $known, $out),)+
+                _ => unpack($bytes, width, $out),
             }
         };
     }
-    let unpack: fn(&[u8], usize, &mut [[u32; 8]]) = unpack_for_width!(1 2 3 4 5 6 7 8 9 10 11 12);
-    for_each_run(content, width, count, |run, length| {
-        let start = out.len();
-        match run {
-            RleRun::Repeated(number) => out.resize(start + length, number),
-            RleRun::BitPacked(bytes) => {
-                out.resize(start + length.next_multiple_of(8), 0);
-                unpack(bytes, width, out[start..].as_chunks_mut().0);
-                out.truncate(start + length);
+    // The last group of a bit-packed run may overwrite up to seven places after the run.
+    let (mut start, end) = (out.len(), out.len() + count);
+    out.resize(end + 8, 0);
+    let result = for_each_run(
+        content,
+        width,
+        count,
+        #[inline(always)]
+        |run, length| {
+            match run {
+                RleRun::Repeated(number) => out[start..start + length].fill(number),
+                RleRun::BitPacked(bytes) => {
+                    let groups = out[start..start + length.next_multiple_of(8)]
+                        .as_chunks_mut()
+                        .0;
+                    unpack_for_width!(bytes, groups, 1 2 3 4 5 6 7 8 9 10 11 12);
+                }
             }
-        }
-    })
+            start += length;
+        },
+    );
+    out.truncate(end);
+    result
 }
 
 /// Fills `out` with integers of `width` bits, which `bytes` has in groups of eight.
@@ -258,6 +366,11 @@ fn decode_codes(content: &[u8], count: usize, out: &mut Vec<u32>) -> Option<()> 
 fn unpack(bytes: &[u8], width: usize, out: &mut [[u32; 8]]) {
     let mask = (1_u64 << width) - 1;
     for (group, numbers) in out.iter_mut().enumerate() {
+        if width <= 8 {
+            let word = u64::from_le_bytes(zero_pad(&bytes[group * width..]));
+            *numbers = std::array::from_fn(|at| (word >> (at * width) & mask) as u32);
+            continue;
+        }
         let bytes: [u8; 40] = zero_pad(&bytes[group * width..]);
         for (at, number) in numbers.iter_mut().enumerate() {
             let word = u64::from_le_bytes(zero_pad(&bytes[at * width / 8 % 32..]));

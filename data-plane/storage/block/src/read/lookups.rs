@@ -1,6 +1,4 @@
-//! Lookups that need only the index: attribute keys, distinct values with their counts per row group, and trace summaries.
-
-use takt_trace::TraceSummary;
+//! Lookups that need only the index: attribute keys, and distinct values with their counts per row group.
 
 use super::NativeBlock;
 use crate::Error;
@@ -86,30 +84,6 @@ impl NativeBlock {
         intrinsic: Intrinsic,
     ) -> Result<Option<&[ValueOccurrences]>, Error> {
         self.distinct_value_index()?.intrinsic_values(intrinsic)
-    }
-
-    /// Returns the summary of a trace for search results. The first call decodes the summaries of all traces in the block.
-    ///
-    /// # Errors
-    /// When the index is damaged.
-    ///
-    /// # Panics
-    /// When the block has no such trace.
-    pub fn trace_summary(&self, trace: u32) -> Result<TraceSummary, Error> {
-        if let Some(heads) = self.summaries.get() {
-            return Ok(self.traces.summary(heads, trace));
-        }
-        let section = self.index.decompress_section(IndexSection::Traces)?;
-        let heads = self.traces.decode_summaries(&section)?;
-        Ok(self
-            .traces
-            .summary(self.summaries.get_or_init(|| heads), trace))
-    }
-
-    /// Whether the summaries are already decoded, so that [`trace_summary`](Self::trace_summary) is cheap.
-    #[must_use]
-    pub fn has_decoded_summaries(&self) -> bool {
-        self.summaries.get().is_some()
     }
 
     fn distinct_value_index(&self) -> Result<&DistinctValues, Error> {

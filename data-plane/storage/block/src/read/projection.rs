@@ -172,12 +172,20 @@ pub(super) fn projected_rare_keys<'a>(
 }
 
 fn is_key_projected(projection: &Projection, scope: AttributeScope, key: &AttributeKey) -> bool {
-    let name = key.name.clone();
-    projection.has(&match scope {
-        AttributeScope::Span => Column::Attr(name),
-        AttributeScope::Event => Column::EventAttr(name),
-        AttributeScope::Link => Column::LinkAttr(name),
+    let Projection::Only(columns) = projection else {
         // Resource and scope attributes are read from the index, not from the Parquet columns.
-        AttributeScope::Resource | AttributeScope::Instrumentation => return false,
+        return !matches!(
+            scope,
+            AttributeScope::Resource | AttributeScope::Instrumentation
+        );
+    };
+    columns.iter().any(|column| match (scope, column) {
+        (AttributeScope::Span, Column::Attr(name))
+        | (AttributeScope::Event, Column::EventAttr(name))
+        | (AttributeScope::Link, Column::LinkAttr(name)) => *name == key.name,
+        (AttributeScope::Span, Column::Attrs)
+        | (AttributeScope::Event, Column::EventAttrs)
+        | (AttributeScope::Link, Column::LinkAttrs) => true,
+        _ => false,
     })
 }

@@ -1,5 +1,6 @@
 //! The coarse columns: start times to the second, and durations to the power of two. Most metrics queries need no more.
 
+use super::take_rows_below;
 use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
 
@@ -31,19 +32,22 @@ pub(super) fn encode_starts(starts: &[u64]) -> Vec<u8> {
     out.0
 }
 
-/// Returns each start time, with any fraction of a second reduced to one nanosecond.
-pub(crate) fn decode_starts(bytes: &[u8], rows: usize) -> Result<Vec<u64>, Error> {
+/// Returns the start times of the ascending `rows` among `total` rows, with any fraction of a second reduced to one nanosecond.
+pub(crate) fn decode_starts(bytes: &[u8], total: u32, mut rows: &[u32]) -> Result<Vec<u64>, Error> {
     let mut input = ByteReader::new(STARTS, bytes);
     let count = input.read_list_length(2)?;
     let lengths = input.read_list(count, ByteReader::read_varint32)?;
-    if lengths.iter().map(|it| u64::from(*it)).sum::<u64>() != rows as u64 {
+    if lengths.iter().map(|it| u64::from(*it)).sum::<u64>() != u64::from(total) {
         return Err(input.corruption_error("the runs do not cover all rows"));
     }
-    let (mut starts, mut code) = (Vec::with_capacity(rows), 0_u64);
+    let (mut starts, mut code, mut end) = (Vec::with_capacity(rows.len()), 0_u64, 0);
     for length in lengths {
         code = code.wrapping_add(input.read_zigzag()?.cast_unsigned());
-        let start = (code / 2).saturating_mul(SECOND).saturating_add(code % 2);
-        starts.resize(starts.len() + length as usize, start);
+        end += length;
+        if rows.first().is_some_and(|row| *row < end) {
+            let start = (code / 2).saturating_mul(SECOND).saturating_add(code % 2);
+            starts.resize(starts.len() + take_rows_below(&mut rows, end).len(), start);
+        }
     }
     input.expect_end()?;
     Ok(starts)
@@ -56,9 +60,9 @@ pub(super) fn encode_durations(durations: &[u64]) -> Vec<u8> {
     durations.iter().map(power).collect()
 }
 
-/// Returns the shortest duration in each span's power of two.
-pub(crate) fn decode_durations(powers: &[u8], rows: usize) -> Result<Vec<u64>, Error> {
-    if powers.len() != rows || powers.iter().fold(0, |all, power| all | power) > 63 {
+/// Returns the shortest duration in the power of two of each of `rows`, which are below `total`.
+pub(crate) fn decode_durations(powers: &[u8], total: u32, rows: &[u32]) -> Result<Vec<u64>, Error> {
+    if powers.len() != total as usize || powers.iter().fold(0, |all, power| all | power) > 63 {
         return Err(Error::corrupt_index(
             DURATIONS,
             "it does not have one power of two for each row",
@@ -66,9 +70,9 @@ pub(crate) fn decode_durations(powers: &[u8], rows: usize) -> Result<Vec<u64>, E
     }
     let shortest: [u64; 64] =
         std::array::from_fn(|power| power.checked_sub(1).map_or(0, |half| (1 << half) + 1));
-    Ok(powers
+    Ok(rows
         .iter()
-        .map(|power| shortest[usize::from(power % 64)])
+        .map(|row| shortest[usize::from(powers[*row as usize] % 64)])
         .collect())
 }
 
@@ -86,19 +90,22 @@ mod tests {
         ) {
             let exact = Vec::from_iter(starts.iter().map(|(second, nanos)| (first + second) * SECOND + nanos));
             let bytes = encode_starts(&exact);
-            let coarse = decode_starts(&bytes, exact.len()).unwrap();
+            let total = u32::try_from(exact.len()).unwrap();
+            let coarse = decode_starts(&bytes, total, &Vec::from_iter(0..total)).unwrap();
             for bound in (first..=first + 4).map(|second| second * SECOND) {
                 prop_assert!(exact.iter().map(|it| it.cmp(&bound)).eq(coarse.iter().map(|it| it.cmp(&bound))));
             }
-            prop_assert!(decode_starts(&bytes, exact.len() + 1).is_err());
+            prop_assert!(decode_starts(&bytes, total + 1, &[]).is_err());
         }
     }
 
     #[test]
     fn a_coarse_duration_is_the_shortest_with_the_same_power_of_two() {
         let exact = [0, 1, 2, 3, 4, 5, 1024, 1025, i64::MAX.cast_unsigned()];
-        let coarse = decode_durations(&encode_durations(&exact), exact.len()).unwrap();
+        let coarse = decode_durations(&encode_durations(&exact), 9, &Vec::from_iter(0..9)).unwrap();
         assert_eq!(coarse, [0, 0, 2, 3, 3, 5, 513, 1025, (1 << 62) + 1]);
-        assert!(decode_durations(&[64], 1).is_err() && decode_durations(&[1], 2).is_err());
+        assert!(
+            decode_durations(&[64], 1, &[]).is_err() && decode_durations(&[1], 2, &[]).is_err()
+        );
     }
 }

@@ -6,7 +6,7 @@ use takt_trace::SpanColumns;
 
 use super::{IndexParts, StoredChunk, StoredColumn, VERSION, coarse};
 use crate::codec::ByteWriter;
-use crate::extent::compress;
+use crate::extent::{compress, compress_symbols};
 use crate::index::SectionExtents;
 use crate::index::column_directory::{AttributeScope, ColumnDirectory, ColumnEncoding};
 use crate::layout::{ColumnLayout, ColumnSource, LeafColumn, LeafContent};
@@ -67,7 +67,7 @@ impl ScanIndexBuilder {
             after_parts: after.0,
             sections,
             coarse_starts: compress(&coarse::encode_starts(&spans.start)),
-            coarse_durations: compress(&coarse::encode_durations(&spans.duration)),
+            coarse_durations: compress_symbols(&coarse::encode_durations(&spans.duration)),
         })
     }
 

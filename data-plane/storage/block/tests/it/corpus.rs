@@ -40,7 +40,10 @@ fn every_version_is_read() {
         let spans = read(&opened, &block, &Projection::All);
         assert_eq!(flat(&spans), flat(&shop(TRACES)));
         assert_eq!(opened.trace_ids().len(), usize::from(TRACES));
-        assert_eq!(opened.trace_summary(0).unwrap().root_service, "web");
+        assert_eq!(
+            opened.trace_table().summaries(&[0]).unwrap()[0].root_service,
+            "web"
+        );
     }
 }
 
@@ -91,7 +94,10 @@ fn version_3_is_read_and_the_writer_still_makes_it() {
     assert_eq!(then.len(), stripes.len());
     for ((then, now), spans) in then.iter().zip(&now).zip(&stripes) {
         assert_eq!(flat(&then.spans), flat(spans));
-        assert_eq!(then.opened.trace_summary(0).unwrap().root_service, "web");
+        assert_eq!(
+            then.opened.trace_table().summaries(&[0]).unwrap()[0].root_service,
+            "web"
+        );
         assert_eq!(then.meta.takt.filter, now.meta.takt.filter);
         assert_eq!(
             then.rollup.as_ref().unwrap().cells,

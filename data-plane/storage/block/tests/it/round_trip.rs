@@ -58,9 +58,12 @@ proptest! {
             let expected: Vec<_> = flat(&columns).into_iter().filter(|span| span.trace == id.0).collect();
             prop_assert_eq!(flat(&alone), expected);
             prop_assert_eq!(alone.traces.id.as_slice(), &[*id]);
-            prop_assert_eq!(opened.trace_summary(found.trace).unwrap(), columns.trace_summary(at));
+            prop_assert_eq!(opened.trace_table().summaries(&[found.trace]).unwrap().remove(0), columns.trace_summary(at));
             prop_assert_eq!(alone.trace_summary(0), columns.trace_summary(at));
         }
+        let (table, every_other) = (opened.trace_table(), Vec::from_iter((0..).take(columns.traces.len()).step_by(2)));
+        let one_by_one = every_other.iter().flat_map(|trace| table.summaries(&[*trace]).unwrap());
+        prop_assert_eq!(table.summaries(&every_other).unwrap(), Vec::from_iter(one_by_one));
     }
 
     #[test]
@@ -165,7 +168,14 @@ fn row_groups_end_with_a_trace_and_are_read_one_by_one() {
         assert_eq!(spans.traces.len(), traces.len());
         for trace in traces {
             let found = opened
-                .find(opened.trace_summary(trace).unwrap().id)
+                .find(
+                    opened
+                        .trace_table()
+                        .summaries(&[trace])
+                        .unwrap()
+                        .remove(0)
+                        .id,
+                )
                 .unwrap();
             assert_eq!((found.trace, found.group), (trace, group));
         }

@@ -134,14 +134,12 @@ pub(crate) fn read_stripes(block: &EncodedBlock) -> Result<Vec<ReadStripe>, Erro
         if let Some(scan) = &scan {
             let coarse = ScanRequest {
                 projection: Projection::only([Column::Start, Column::Duration]),
+                resource_keys: [].into(),
                 is_start_coarse: true,
                 is_duration_coarse: true,
                 has_trace_ids: false,
             };
-            let read = scan.plan(
-                &coarse,
-                Vec::from_iter(std::iter::once(0..scan.span_count())),
-            )?;
+            let read = scan.plan(&coarse, None)?;
             for part in read.unwrap().index_extents() {
                 extent(block, part)?;
             }

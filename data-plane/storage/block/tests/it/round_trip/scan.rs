@@ -6,7 +6,10 @@ use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use proptest::prelude::*;
-use takt_block::{AttributeKeyCounts, EncodedBlock, FetchedRanges, ScanRead, ScanRequest};
+use takt_block::{
+    AttributeKeyCounts, ColumnScan, EncodedBlock, FetchedRanges, ScanRead, ScanRequest,
+    ScannedSpans,
+};
 use takt_trace::{Column, Projection, SpanColumns};
 
 use crate::spans::{
@@ -30,6 +33,7 @@ const FIELDS: [Column; 10] = [
 fn exact(columns: impl IntoIterator<Item = Column>) -> ScanRequest {
     ScanRequest {
         projection: Projection::only(columns),
+        resource_keys: ["service.name".to_owned()].into(),
         is_start_coarse: false,
         is_duration_coarse: false,
         has_trace_ids: true,
@@ -50,12 +54,24 @@ fn plan(stripe: &ReadStripe, request: &ScanRequest, rows: &[Range<u32>]) -> Opti
         .scan
         .as_ref()
         .unwrap()
-        .plan(request, rows.to_vec())
+        .plan(request, Some(rows.iter().cloned().flatten().collect()))
         .unwrap()
 }
 
-/// Decodes a read from only the bytes that it names.
 fn decode(block: &EncodedBlock, stripe: &ReadStripe, read: &ScanRead) -> SpanColumns {
+    scan(block, stripe, read, &[]).columns
+}
+
+/// A column, and a test of the text that [`value`] returns for it.
+type TextFilter = (Column, fn(&str) -> bool);
+
+/// Decodes a read from only the bytes that it names.
+fn scan(
+    block: &EncodedBlock,
+    stripe: &ReadStripe,
+    read: &ScanRead,
+    filters: &[TextFilter],
+) -> ScannedSpans {
     let base = stripe.meta.takt.stripe.as_ref().unwrap().base;
     let data = EncodedBlock {
         index: block.data.slice(usize::try_from(base).unwrap()..),
@@ -69,7 +85,18 @@ fn decode(block: &EncodedBlock, stripe: &ReadStripe, read: &ScanRead) -> SpanCol
                 extents.iter().map(|it| extent(object, *it).unwrap()),
             )
         });
-    read.decode(&index, &data).unwrap()
+    let mut scan = ColumnScan::new(read, &index, &data).unwrap();
+    for (column, passes) in filters {
+        let test = |values: &SpanColumns| {
+            let rows = (0..).take(values.len());
+            Ok::<_, takt_block::Error>(
+                rows.map(|row| passes(&value(values, column, row)))
+                    .collect(),
+            )
+        };
+        scan.add_filter(column, test).unwrap();
+    }
+    scan.finish().unwrap()
 }
 
 /// Returns the value of one column in one row, with the ID of the row's trace.
@@ -89,7 +116,14 @@ fn value(spans: &SpanColumns, column: &Column, row: u32) -> String {
                 .get(row)
                 .map(|it| spans.messages.text(it))
         ),
-        Column::Resource => format!("{} {}", spans.resource[at], spans.service(row)),
+        Column::Resource => format!(
+            "{:?} {}",
+            spans
+                .resources
+                .attrs
+                .get(spans.resource[at], "service.name"),
+            spans.service(row)
+        ),
         Column::Scope => spans
             .scopes
             .names
@@ -179,6 +213,64 @@ fn many_spans() -> SpanColumns {
     decoded(&[ExportTraceServiceRequest {
         resource_spans: (0..9000).map(span).collect(),
     }])
+}
+
+#[test]
+fn a_scan_keeps_exactly_the_rows_that_pass_its_filters() {
+    let (block, stripe) = second_stripe(&many_spans());
+    let attribute = |key: &str| Column::Attr(key.to_owned());
+    let filters: [TextFilter; 6] = [
+        (Column::Resource, |it| !it.ends_with("mail")),
+        (Column::Name, |it| it.ends_with('3')),
+        (attribute("route"), |it| {
+            it.ends_with("None") || it.contains("/1")
+        }),
+        (attribute("code"), |it| it.contains("Int(203)")),
+        (attribute("absent"), |it| it.ends_with("None")),
+        (Column::Status, |it| it.ends_with(" 2")),
+    ];
+    let columns = Vec::from_iter(
+        FIELDS
+            .into_iter()
+            .chain(["route", "code", "absent"].map(attribute)),
+    );
+    let mut nonempty = 0;
+    for subset in 0..1 << filters.len() {
+        let chosen = (0..filters.len()).filter(|at| subset >> at & 1 == 1);
+        let chosen = Vec::from_iter(chosen.map(|at| filters[at].clone()));
+        let passes = |row: &u32| {
+            chosen
+                .iter()
+                .all(|(column, passes)| passes(&value(&stripe.spans, column, *row)))
+        };
+        let read = stripe
+            .scan
+            .as_ref()
+            .unwrap()
+            .plan(&exact(columns.clone()), None)
+            .unwrap()
+            .unwrap();
+        let found = scan(&block, &stripe, &read, &chosen);
+        assert_eq!(
+            found.rows,
+            Vec::from_iter((0..9000).filter(passes)),
+            "filters {subset:b}"
+        );
+        for (at, row) in (0..).zip(&found.rows).step_by(17) {
+            assert_eq!(
+                found.traces[found.columns.trace[at as usize] as usize],
+                stripe.spans.trace[*row as usize]
+            );
+            for column in &columns {
+                assert_eq!(
+                    value(&found.columns, column, at),
+                    value(&stripe.spans, column, *row)
+                );
+            }
+        }
+        nonempty += usize::from(!found.rows.is_empty());
+    }
+    assert_eq!(nonempty, 32, "only the last filter passes nothing");
 }
 
 #[test]
