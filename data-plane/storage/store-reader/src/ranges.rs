@@ -28,7 +28,8 @@ impl StoreReader {
         if ranges.is_empty() {
             return Ok(Vec::new());
         }
-        let fetched = match self.files {
+        let fetched = match &self.files {
+            Some(files) if let Some(cached) = files.read_cached(path.as_ref(), ranges) => cached,
             Some(_) => self.objects.get_ranges(path, ranges).await?,
             None => {
                 let needed = ranges.iter().filter(|it| !it.is_empty()).cloned();
