@@ -4,10 +4,12 @@
 //! `docs/developers/block-format.md` specifies the bytes, and [`ColumnScan`](crate::ColumnScan) decodes the columns.
 
 pub(crate) mod coarse;
+pub(crate) mod services;
 pub(crate) mod write;
 
 use std::ops::Range;
 
+use self::services::ServiceSet;
 use crate::codec::{ByteReader, ByteWriter};
 use crate::extent::decompress;
 use crate::index::column_directory::ColumnDirectory;
@@ -16,8 +18,8 @@ use crate::meta::STRIPED_VERSION;
 use crate::{BlockMeta, Error, Extent};
 
 const PART: &str = "scan index";
-/// The version that this build writes. A stripe with a later version is read like one without a scan index.
-const VERSION: u64 = 1;
+/// The version that this build writes. A stripe with another version is read like one without a scan index.
+const VERSION: u64 = 2;
 /// Number of trace IDs that are compressed, and fetched, together.
 pub(crate) const IDS_PER_CHUNK: usize = 256;
 /// Minimum size of a row in the Parquet file: its span ID, which is stored uncompressed.
@@ -29,6 +31,7 @@ pub struct ScanIndex {
     pub(crate) rows: u32,
     /// The number of spans of each trace, as runs of that number and a count of consecutive traces.
     pub(crate) trace_sizes: Vec<(u32, u32)>,
+    pub(crate) page_services: Vec<ServiceSet>,
     pub(crate) parts: IndexParts,
     pub(crate) catalogue: ColumnDirectory,
     pub(crate) layout: ColumnLayout,
@@ -78,6 +81,8 @@ impl ScanIndex {
         let count = input.read_list_length(2)?;
         let trace_sizes =
             input.read_list(count, |it| Ok((it.read_varint32()?, it.read_varint32()?)))?;
+        let count = input.read_list_length(size_of::<ServiceSet>())?;
+        let page_services = input.read_list(count, |it| it.read_array().map(ServiceSet))?;
         let parts = IndexParts::read(&mut input)?;
         let columns = input.read_list(layout.leaves.len(), |input| {
             let length = input.read_length_prefixed()?.len();
@@ -96,6 +101,7 @@ impl ScanIndex {
         let is_consistent = (rows, traces) == (stripe.takt.spans, stripe.traces)
             && rows <= stripe.size / ROW_BYTES
             && trace_sizes.iter().all(|(spans, _)| *spans > 0)
+            && page_services.len() as u64 == rows.div_ceil(Self::PAGE_ROWS as u64)
             && parts.trace_ids.len() as u64 == traces.div_ceil(IDS_PER_CHUNK as u64)
             && catalogue.codings.len() == layout.leaves.len();
         let rows = u32::try_from(rows).ok().filter(|_| is_consistent);
@@ -104,6 +110,7 @@ impl ScanIndex {
         Ok(Some(Self {
             rows,
             trace_sizes,
+            page_services,
             parts,
             catalogue,
             layout,

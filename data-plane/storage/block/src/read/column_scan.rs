@@ -20,6 +20,7 @@ use super::{FetchedRanges, times};
 use crate::extent::decompress;
 use crate::index::tables;
 use crate::layout::{ColumnSource, LeafColumn, LeafContent, LeafType};
+use crate::scan::services::ServiceSet;
 use crate::scan::{IDS_PER_CHUNK, coarse, take_rows_below};
 use crate::write::PAGE_ROWS;
 use crate::{Error, Extent, ScanRead};
@@ -67,6 +68,7 @@ impl<'a> ColumnScan<'a> {
             column,
             data,
             total_rows: read.index.rows,
+            skips_page: Vec::new(),
             dictionary: None,
             codes: None,
         };
@@ -129,6 +131,22 @@ impl<'a> ColumnScan<'a> {
                 let mut values = with_traces(std::mem::take(&mut self.out), &[(0, count)]);
                 reader.fill(codes, self.read, &mut values)?;
                 let verdicts = test(&values)?;
+                if *column == Column::Resource {
+                    let passing = values
+                        .resource
+                        .iter()
+                        .zip(&verdicts)
+                        .filter(|(_, passes)| **passes);
+                    let services =
+                        ServiceSet::from_resources(passing.map(|(resource, _)| *resource), &values);
+                    reader.skips_page = self
+                        .read
+                        .index
+                        .page_services
+                        .iter()
+                        .map(|it| !it.overlaps(&services))
+                        .collect();
+                }
                 (self.out.resources, self.out.scopes) = (values.resources, values.scopes);
                 match PassingCodes::new(verdicts, reader.leaf.nullable) {
                     None => self.is_ruled_out = true,
@@ -245,6 +263,8 @@ struct LeafReader<'a> {
     column: &'a PlannedColumn,
     data: &'a FetchedRanges,
     total_rows: u32,
+    /// Whether each page is known to have no row that passes the column's filter. May be empty.
+    skips_page: Vec<bool>,
     /// The body of the dictionary page, once it is decompressed.
     dictionary: Option<Bytes>,
     /// The codes of the remaining rows, once the column is filtered.
@@ -255,6 +275,8 @@ struct LeafReader<'a> {
 struct DataPage<'a> {
     body: &'a [u8],
     rows: u32,
+    /// The number of selected rows in earlier pages.
+    position: usize,
     /// The selected rows of the stripe that are in this page, or `None` if all of its rows are selected.
     selected: Option<&'a [u32]>,
 }
@@ -291,7 +313,7 @@ impl LeafReader<'_> {
         rows: Option<&[u32]>,
         passing: &PassingCodes,
     ) -> Result<(Vec<u32>, Vec<u32>), Error> {
-        let (mut kept, mut kept_codes, mut first) = (Vec::new(), Vec::new(), 0);
+        let (mut kept, mut kept_codes) = (Vec::new(), Vec::new());
         let (mut decoder, mut selected, mut buffer) =
             (PageDecoder::default(), Vec::new(), [0; PAGE_ROWS]);
         self.for_each_page(rows, |page| {
@@ -302,9 +324,9 @@ impl LeafReader<'_> {
                 codes = &selected;
             }
             let passing = passing.positions(codes, &mut buffer);
+            let first = u32::try_from(page.position).ok()?;
             kept.extend(passing.iter().map(|at| first + at));
             kept_codes.extend(passing.iter().map(|at| codes[*at as usize]));
-            first += u32::try_from(codes.len()).ok()?;
             Some(())
         })?;
         Ok((kept, kept_codes))
@@ -399,15 +421,19 @@ impl LeafReader<'_> {
         mut rows: Option<&[u32]>,
         mut visit: impl FnMut(&DataPage<'_>) -> Option<()>,
     ) -> Result<(), Error> {
-        for (first, bytes) in (0..self.total_rows)
+        let mut selected_so_far = 0;
+        for (page, (first, bytes)) in (0..self.total_rows)
             .step_by(PAGE_ROWS)
             .zip(&self.column.pages)
+            .enumerate()
         {
             let count = PAGE.min(self.total_rows - first);
             let selected = rows
                 .as_mut()
                 .map(|rows| take_rows_below(rows, first + count));
-            if selected.is_some_and(<[u32]>::is_empty) {
+            let position = selected_so_far;
+            selected_so_far += selected.map_or(count as usize, <[u32]>::len);
+            if selected_so_far == position || self.skips_page.get(page) == Some(&true) {
                 continue;
             }
             let selected = selected.filter(|it| it.len() < count as usize);
@@ -415,6 +441,7 @@ impl LeafReader<'_> {
                 visit(&DataPage {
                     body: &body,
                     rows: count,
+                    position,
                     selected,
                 })
             });

@@ -4,6 +4,7 @@ use parquet::basic::Compression;
 use parquet::file::metadata::ParquetMetaData;
 use takt_trace::SpanColumns;
 
+use super::services::ServiceSet;
 use super::{IndexParts, StoredChunk, StoredColumn, VERSION, coarse};
 use crate::codec::ByteWriter;
 use crate::extent::{compress, compress_symbols};
@@ -11,7 +12,7 @@ use crate::index::SectionExtents;
 use crate::index::column_directory::{AttributeScope, ColumnDirectory, ColumnEncoding};
 use crate::layout::{ColumnLayout, ColumnSource, LeafColumn, LeafContent};
 use crate::pages::{PageLocation, locate_pages};
-use crate::write::offset_to_usize;
+use crate::write::{PAGE_ROWS, offset_to_usize};
 use crate::{Error, Extent};
 
 /// The scan index of a stripe whose position in the block's `index` object is not known yet.
@@ -42,6 +43,8 @@ impl ScanIndexBuilder {
             before.put_varint(run[0].into());
             before.put_usize(run.len());
         }
+        before.put_usize(spans.len().div_ceil(PAGE_ROWS));
+        ServiceSet::by_page(spans).for_each(|services| before.put_raw(&services.0));
         for (at, (leaf, coding)) in layout.leaves.iter().zip(&catalogue.codings).enumerate() {
             if !can_scan(leaf, *coding) {
                 after.put_length_prefixed(&[]);

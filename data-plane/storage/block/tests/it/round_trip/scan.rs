@@ -274,6 +274,33 @@ fn a_scan_keeps_exactly_the_rows_that_pass_its_filters() {
 }
 
 #[test]
+fn a_scan_for_one_service_finds_its_rows_after_pages_without_it() {
+    let span = |n: u64| {
+        let span = Span {
+            trace_id: u128::from(n + 1).to_be_bytes().to_vec(),
+            span_id: vec![1; 8],
+            ..Span::default()
+        };
+        of_service(if n < 8500 { "cart" } else { "web" }, span)
+    };
+    let resource_spans = (0..9000).map(span).collect();
+    let (block, stripe) = second_stripe(&decoded(&[ExportTraceServiceRequest { resource_spans }]));
+    let read = stripe
+        .scan
+        .as_ref()
+        .unwrap()
+        .plan(&exact([Column::Resource]), None)
+        .unwrap()
+        .unwrap();
+    let rows_of = |passes| scan(&block, &stripe, &read, &[(Column::Resource, passes)]).rows;
+    assert_eq!(
+        rows_of(|it| it.ends_with("web")),
+        Vec::from_iter(8500..9000)
+    );
+    assert_eq!(rows_of(|it| it.ends_with("cart")), Vec::from_iter(0..8500));
+}
+
+#[test]
 fn a_scan_reads_any_rows_of_several_pages() {
     let (block, stripe) = second_stripe(&many_spans());
     let all = [0..4096, 4096..9000];
