@@ -59,7 +59,7 @@ pub use meta::{
 pub use pages::coalesce_ranges;
 pub use read::{
     ColumnReusePlan, ColumnScan, FetchedRanges, NativeBlock, ScanRead, ScanRequest, ScannedSpans,
-    TraceLocation,
+    TraceDetail, TraceLocation,
 };
 pub use reader::{BlockReader, RowSelector};
 pub use scan::ScanIndex;

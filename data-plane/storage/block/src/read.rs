@@ -35,7 +35,7 @@ use crate::{Error, pages};
 pub use column_scan::{ColumnScan, ScannedSpans};
 pub use fetch::FetchedRanges;
 pub use reuse::ColumnReusePlan;
-pub use scan::{ScanRead, ScanRequest};
+pub use scan::{ScanRead, ScanRequest, TraceDetail};
 
 /// An open native block: the parsed index and Parquet footer. The caller fetches the data pages.
 #[derive(Debug)]

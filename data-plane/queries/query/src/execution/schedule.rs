@@ -15,6 +15,7 @@ use super::candidates::CandidateStripes;
 use super::locate::SplitTraceLocator;
 use super::prefetch::{self, EncodedRollup};
 use super::source_table::{SpanSourceId, SpanSourceTable};
+use super::span_scan;
 use super::split_traces::{SplitTraceSources, SplitTraceTracker};
 use crate::context::RequestContext;
 use crate::error::QueryError;
@@ -242,10 +243,18 @@ impl ScanSchedule {
             plan.may_match_in(meta) && !input.sources.rolled_up.contains(&meta.key())
         };
         let (read, unread): (Vec<_>, Vec<_>) = blocks.into_iter().partition(is_read);
+        // In a bucket, a rollup always saves requests.
+        let may_prefer_stripes = store.local_directory().is_some()
+            && !plan.uses_fine_buckets()
+            && span_scan::is_possible(plan);
         let has_rollup = |meta: &Arc<BlockMeta>| {
-            let indexed = partitions.find_block(meta);
+            let rollup = partitions.find_block(meta).and_then(|it| it.1.rollup);
+            // Blocks without `max_duration` are from a release that wrote no scan indexes.
+            let may_prefer_stripes = may_prefer_stripes && meta.takt.max_duration.is_some();
             plan.plans_for_rollups(meta).is_some()
-                && indexed.is_some_and(|it| it.1.rollup.is_some())
+                && rollup.is_some_and(|it| {
+                    !(may_prefer_stripes && is_slower_than_scan(it.length, meta.takt.spans))
+                })
         };
         let (whole, mut by_stripe): (Vec<_>, Vec<_>) = read.into_iter().partition(has_rollup);
         let (listed, mut rollups, _heads_are_cached) = futures::join!(
@@ -332,4 +341,12 @@ impl ScanSchedule {
         });
         48 * self.sources().all.len() + self.splits.memory() + rollups.sum::<usize>()
     }
+}
+
+/// Whether one job would take longer for a block's rollup of `bytes` than parallel jobs for the block's stripes. That is so at low
+/// traffic, where a cell has few spans: decoding a byte of a rollup takes about as long as scanning a span.
+fn is_slower_than_scan(bytes: u64, spans: u64) -> bool {
+    /// A smaller rollup takes too little time to matter.
+    const MIN_BYTES: u64 = 256 << 10;
+    bytes > MIN_BYTES.max(spans / 2)
 }

@@ -9,7 +9,7 @@ mod search;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use takt_block::{ColumnScan, ScanIndex, ScanRead, ScanRequest, ScannedSpans};
+use takt_block::{ColumnScan, ScanIndex, ScanRead, ScanRequest, ScannedSpans, TraceDetail};
 use takt_model::TimeRange;
 use takt_trace::Column;
 use takt_traceql::{Field, FieldKind, Filter, Scope};
@@ -31,6 +31,13 @@ struct SpanScan<'a> {
     /// Reserves the memory of the last read.
     lease: Option<MemoryLease>,
     bytes_read: u64,
+}
+
+/// Whether a query can use the scan index of a stripe whose columns have dictionaries.
+pub(super) fn is_possible(plan: &QueryPlan) -> bool {
+    !matches!(plan, QueryPlan::List(_))
+        && plan.evaluates_spans_independently()
+        && ScanIndex::supports(&plan.columns_for_source(true))
 }
 
 /// Runs a job through the scan index of its stripe. Returns `None` if the query or the stripe does not allow that.
@@ -57,10 +64,10 @@ async fn try_scan(
     context: &RequestContext,
     handle: &QueryHandle,
 ) -> Result<Option<JobOutput>, QueryError> {
-    if matches!(*job.plan, QueryPlan::List(_))
-        || !job.plan.evaluates_spans_independently()
-        || !job.groups.contains(&0)
-    {
+    // A value that a search looks up is often an ID, whose column has no dictionary. In a bucket, finding that out costs a round trip.
+    let is_lookup =
+        context.store().local_directory().is_none() && search::is_lookup_by_value(&job.plan);
+    if is_lookup || !is_possible(&job.plan) || !job.groups.contains(&0) {
         return Ok(None);
     }
     // The columns that are only shown must be readable too, or the job would read its stripe twice.
@@ -69,14 +76,8 @@ async fn try_scan(
         resource_keys: resource_keys(&job.plan),
         is_start_coarse: false,
         is_duration_coarse: false,
-        has_trace_ids: false,
+        traces: TraceDetail::Numbers,
     };
-    // A value that a search looks up is often an ID, whose column has no dictionary. In a bucket, finding that out costs a round trip.
-    let is_lookup =
-        context.store().local_directory().is_none() && search::is_lookup_by_value(&job.plan);
-    if is_lookup || !shown.has_only_span_columns() {
-        return Ok(None);
-    }
     let Some(index) = context.store().read_scan_index(&job.meta).await? else {
         return Ok(None);
     };

@@ -23,7 +23,7 @@ use crate::layout::{ColumnSource, LeafColumn, LeafContent, LeafType};
 use crate::scan::services::ServiceSet;
 use crate::scan::{IDS_PER_CHUNK, coarse, take_rows_below};
 use crate::write::PAGE_ROWS;
-use crate::{Error, Extent, ScanRead};
+use crate::{Error, Extent, ScanRead, TraceDetail};
 
 #[expect(clippy::cast_possible_truncation, reason = "a few thousand")]
 const PAGE: u32 = PAGE_ROWS as u32;
@@ -35,7 +35,7 @@ pub struct ScannedSpans {
     pub columns: SpanColumns,
     /// The row of each span in the stripe.
     pub rows: Vec<u32>,
-    /// The number of each trace in the stripe.
+    /// The number of each trace in the stripe, unless the request has [`TraceDetail::None`].
     pub traces: Vec<u32>,
 }
 
@@ -169,10 +169,16 @@ impl<'a> ColumnScan<'a> {
             return Ok(ScannedSpans::default());
         }
         let (index, request) = (&self.read.index, &self.read.request);
-        let traces = index.traces_with(&rows);
+        let traces = match request.traces {
+            TraceDetail::None => vec![(
+                0,
+                u32::try_from(rows.len()).expect("rows are u32 by construction"),
+            )],
+            TraceDetail::Numbers | TraceDetail::Ids => index.traces_with(&rows),
+        };
         let mut out = with_traces(std::mem::take(&mut self.out), &traces);
         let traces = Vec::from_iter(traces.into_iter().map(|(trace, _)| trace));
-        if request.has_trace_ids {
+        if request.traces == TraceDetail::Ids {
             out.traces.id = self.trace_ids(&traces)?;
         }
         if request.is_start_coarse {

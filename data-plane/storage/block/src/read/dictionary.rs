@@ -12,6 +12,8 @@ use takt_trace::{Dict, NO_ROW};
 
 use crate::codec::ByteReader;
 
+/// Number of codes that are written at a time.
+const CHUNK: usize = 32;
 /// The code that stands for a null row.
 pub(super) const NULL_CODE: u32 = u32::MAX;
 
@@ -84,7 +86,7 @@ impl DictionaryDecoder {
         Self {
             is_nullable,
             rows: Vec::with_capacity(if is_nullable { rows } else { 0 }),
-            codes: Vec::with_capacity(rows + 8),
+            codes: Vec::with_capacity(rows + CHUNK),
             ..Self::default()
         }
     }
@@ -334,9 +336,9 @@ fn unpack_runs(content: &[u8], width: usize, count: usize, out: &mut Vec<u32>) -
             }
         };
     }
-    // The last group of a bit-packed run may overwrite up to seven places after the run.
+    // Each run is written in whole chunks, whose number is easier to predict than its length. The next run overwrites the excess.
     let (mut start, end) = (out.len(), out.len() + count);
-    out.resize(end + 8, 0);
+    out.resize(end + CHUNK, 0);
     let result = for_each_run(
         content,
         width,
@@ -344,7 +346,12 @@ fn unpack_runs(content: &[u8], width: usize, count: usize, out: &mut Vec<u32>) -
         #[inline(always)]
         |run, length| {
             match run {
-                RleRun::Repeated(number) => out[start..start + length].fill(number),
+                RleRun::Repeated(number) => {
+                    let chunks = out[start..start + length.next_multiple_of(CHUNK)]
+                        .as_chunks_mut()
+                        .0;
+                    chunks.iter_mut().for_each(|chunk| *chunk = [number; CHUNK]);
+                }
                 RleRun::BitPacked(bytes) => {
                     let groups = out[start..start + length.next_multiple_of(8)]
                         .as_chunks_mut()

@@ -24,16 +24,17 @@ pub struct ScanRequest {
     pub is_start_coarse: bool,
     /// Whether only the power of two of each duration matters.
     pub is_duration_coarse: bool,
-    /// Whether to read the trace IDs. Otherwise they are all zero.
-    pub has_trace_ids: bool,
+    pub traces: TraceDetail,
 }
 
-impl ScanRequest {
-    /// Whether all columns describe the spans themselves. Otherwise no stripe can be scanned.
-    #[must_use]
-    pub fn has_only_span_columns(&self) -> bool {
-        matches!(&self.projection, Projection::Only(columns) if columns.iter().all(is_span_column))
-    }
+/// How much a scan must know about the traces of its spans.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TraceDetail {
+    /// Nothing: all spans may seem to be in one trace.
+    None,
+    /// Which trace each span is in. The traces' IDs are all zero.
+    Numbers,
+    Ids,
 }
 
 /// A planned read of a stripe. The caller fetches its extents and verifies their checksums, then [scans](crate::ColumnScan) them.
@@ -104,6 +105,12 @@ impl ScanIndex {
     /// Number of rows in a page. Selecting fewer consecutive rows saves no bytes.
     pub const PAGE_ROWS: usize = PAGE_ROWS;
 
+    /// Whether all columns describe the spans themselves. Otherwise no stripe can be scanned.
+    #[must_use]
+    pub fn supports(projection: &Projection) -> bool {
+        matches!(projection, Projection::Only(columns) if columns.iter().all(is_span_column))
+    }
+
     /// Plans a read of all rows, or of the ascending `rows`. Returns `None` if a scan cannot read one of the columns.
     ///
     /// # Errors
@@ -113,7 +120,7 @@ impl ScanIndex {
         request: &ScanRequest,
         rows: Option<Vec<u32>>,
     ) -> Result<Option<ScanRead>, Error> {
-        if !request.has_only_span_columns() {
+        if !Self::supports(&request.projection) {
             return Ok(None);
         }
         let request = ScanRequest {
@@ -209,7 +216,7 @@ impl ScanRead {
     #[must_use]
     pub fn index_extents(&self) -> Vec<Extent> {
         let (parts, request) = (&self.index.parts, &self.request);
-        let mut extents = match (request.has_trace_ids, &self.rows) {
+        let mut extents = match (request.traces == TraceDetail::Ids, &self.rows) {
             (false, _) => Vec::new(),
             (true, None) => parts.trace_ids.clone(),
             (true, Some(rows)) => {

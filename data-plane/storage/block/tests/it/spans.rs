@@ -137,7 +137,7 @@ pub(crate) fn read_stripes(block: &EncodedBlock) -> Result<Vec<ReadStripe>, Erro
                 resource_keys: [].into(),
                 is_start_coarse: true,
                 is_duration_coarse: true,
-                has_trace_ids: false,
+                traces: takt_block::TraceDetail::None,
             };
             let read = scan.plan(&coarse, None)?;
             for part in read.unwrap().index_extents() {

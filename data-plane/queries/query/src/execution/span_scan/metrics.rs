@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use takt_block::{ScanIndex, ScanRequest, ScannedSpans};
+use takt_block::{ScanIndex, ScanRequest, ScannedSpans, TraceDetail};
 use takt_engine::metrics::{compute_partial_without_exemplars, select_exemplars};
 use takt_engine::{Bitmap, EvalAborted, EvalContext, MetricsPlan, PartialMetrics};
 use takt_model::TimeRange;
@@ -31,7 +31,14 @@ impl SpanScan<'_> {
             resource_keys: shown.resource_keys.clone(),
             is_start_coarse: metrics.interval.has_whole_seconds(),
             is_duration_coarse: !plans().any(MetricsPlan::needs_exact_durations),
-            has_trace_ids: !self.job.skip.is_empty() || plans().any(MetricsPlan::needs_trace_ids),
+            traces: if !self.job.skip.is_empty() || plans().any(MetricsPlan::needs_trace_ids) {
+                TraceDetail::Ids
+            } else if metrics.options.extrapolate {
+                // The margin of error depends on how many matches each trace has.
+                TraceDetail::Numbers
+            } else {
+                TraceDetail::None
+            },
         };
         let has_exemplars = plans().any(|it| it.max_exemplars() > 0);
         let max_pages = metrics.exemplar_pages;
@@ -59,7 +66,7 @@ impl SpanScan<'_> {
             .await?;
         if !rows.is_empty() {
             let request = ScanRequest {
-                has_trace_ids: true,
+                traces: TraceDetail::Ids,
                 ..shown
             };
             let select = |job: &BlockJob, spans: ScannedSpans, handle: &QueryHandle| {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::FutureExt as _;
-use takt_block::{ScanRequest, ScannedSpans};
+use takt_block::{ScanRequest, ScannedSpans, TraceDetail};
 use takt_engine::TraceHit;
 use takt_model::TimeRange;
 use takt_trace::{Column, Projection};
@@ -24,7 +24,10 @@ impl SpanScan<'_> {
         let (job, context, handle) = (self.job, self.context, self.handle);
         let request = ScanRequest {
             projection: search.plan.predicate_columns(),
-            has_trace_ids: search.plan.needs_trace_ids(),
+            traces: match search.plan.needs_trace_ids() {
+                true => TraceDetail::Ids,
+                false => TraceDetail::Numbers,
+            },
             ..shown.clone()
         };
         let is_match_likely = !tests_attribute(search) || is_lookup_by_value(&job.plan);

@@ -8,7 +8,7 @@ use opentelemetry_proto::tonic::trace::v1::Span;
 use proptest::prelude::*;
 use takt_block::{
     AttributeKeyCounts, ColumnScan, EncodedBlock, FetchedRanges, ScanRead, ScanRequest,
-    ScannedSpans,
+    ScannedSpans, TraceDetail,
 };
 use takt_trace::{Column, Projection, SpanColumns};
 
@@ -36,7 +36,7 @@ fn exact(columns: impl IntoIterator<Item = Column>) -> ScanRequest {
         resource_keys: ["service.name".to_owned()].into(),
         is_start_coarse: false,
         is_duration_coarse: false,
-        has_trace_ids: true,
+        traces: TraceDetail::Ids,
     }
 }
 
@@ -332,7 +332,7 @@ fn a_scan_reads_any_rows_of_several_pages() {
     let coarse = ScanRequest {
         is_start_coarse: true,
         is_duration_coarse: true,
-        has_trace_ids: false,
+        traces: TraceDetail::None,
         ..times
     };
     let read = plan(&stripe, &coarse, &all).unwrap();
