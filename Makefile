@@ -220,6 +220,7 @@ bench-control: ## measures the control plane with long histories, large logs and
 
 bench-growth: $(BENCH_PYTHON) ## measures what first queries read from 100 million traces, scans against DuckDB, and everyday queries against ClickHouse; BEFORE=BINARY compares costs; BINARY=FILE uses an existing binary; BENCH_ARGS=--help lists the steps
 	$(if $(BINARY),,cargo build --locked --release --workspace --bin takt)
+	$(TOOLS)/bench-python/bin/python -m pip install --quiet --disable-pip-version-check --no-compile --requirement tests/bench-growth/requirements-clickhouse.txt
 	$(TOOLS)/bench-python/bin/python tests/bench-growth --takt $(or $(BINARY),$(CARGO_TARGET_DIR)/release/takt) --dir $(CARGO_TARGET_DIR)/bench-growth $(if $(BEFORE),--before $(BEFORE)) $(BENCH_ARGS)
 
 bench-sampling: $(if $(NEZHA),$(TAIL_SAMPLING)) ## measures sampling decisions and explanations; NEZHA=DIR also measures which faults of that data set are kept

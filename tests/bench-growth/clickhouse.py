@@ -125,7 +125,7 @@ def main() -> None:
     from chdb.session.state import Session
 
     directory, threads, *statements = sys.argv[1:]
-    with Session(directory) as session:  # type: ignore[no-untyped-call]
+    with Session(directory) as session:
         session.query("CREATE DATABASE IF NOT EXISTS otel")
         session.query("USE otel")
         session.query(f"SET max_threads = {threads}, use_query_condition_cache = 0")
