@@ -422,7 +422,7 @@ impl QueryExecution {
     }
 
     /// Returns the maximum number of concurrent jobs. A search that may stop early starts with two, and adds two for each
-    /// finished job, so that it wastes little work. While it lacks traces, it runs only as many jobs as should find them.
+    /// finished job, so that it wastes little work. While it lacks traces, it adds jobs more slowly if few should find the rest.
     fn concurrency(&self) -> usize {
         let max = self.input.context.settings().concurrent_blocks.max(1);
         let finished = self.progress.completed_jobs as usize;
@@ -430,7 +430,7 @@ impl QueryExecution {
             MergedResult::Search(best) if self.input.can_stop_early => {
                 let expected = best
                     .estimate_sources_to_fill(finished)
-                    .map_or(max, |it| it.max(2));
+                    .map_or(max, |it| it.max(2 + finished / 4));
                 max.min(2 + 2 * finished).min(expected)
             }
             MergedResult::Search(_) | MergedResult::Merged(_) => max,

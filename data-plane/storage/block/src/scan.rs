@@ -102,6 +102,7 @@ impl ScanIndex {
             && rows <= stripe.size / ROW_BYTES
             && trace_sizes.iter().all(|(spans, _)| *spans > 0)
             && page_services.len() as u64 == rows.div_ceil(Self::PAGE_ROWS as u64)
+            && page_services.iter().all(|it| it.overlaps(it))
             && parts.trace_ids.len() as u64 == traces.div_ceil(IDS_PER_CHUNK as u64)
             && catalogue.codings.len() == layout.leaves.len();
         let rows = u32::try_from(rows).ok().filter(|_| is_consistent);

@@ -58,8 +58,11 @@ impl StoreReader {
         let Some(location) = &stripe.takt.stripe else {
             return Ok(None);
         };
-        if let Some(opened) = self.caches.opened.get(&stripe.stripe_key()).await {
-            return Ok(opened.as_native().map(|it| Arc::clone(it.trace_table())));
+        if let Some(opened) = self.caches.opened.get(&stripe.stripe_key()).await
+            && let Some(native) = opened.as_native()
+            && native.trace_table().matches(stripe)
+        {
+            return Ok(Some(Arc::clone(native.trace_table())));
         }
         let key = IndexPartKey::new(&stripe.tenant, stripe.block.0, location.index.offset);
         if let Some(CachedIndexPart::Traces(table)) = self.caches.scans.get(&key) {

@@ -139,12 +139,16 @@ impl BlockTraceTable {
     pub fn parse(stripe: &BlockMeta, index: &Bytes) -> Result<Self, Error> {
         let section = IndexFile::parse(index)?.decompress_section(IndexSection::Traces)?;
         let table = Self::decode(&section)?;
-        match (table.len() as u64, u64::from(table.row_count()))
-            == (stripe.traces, stripe.takt.spans)
-        {
+        match table.matches(stripe) {
             true => Ok(table),
             false => Err(Error::Traces("their number does not match the metadata")),
         }
+    }
+
+    /// Whether the table has as many traces and spans as the metadata of `stripe` says.
+    #[must_use]
+    pub fn matches(&self, stripe: &BlockMeta) -> bool {
+        (self.len() as u64, u64::from(self.row_count())) == (stripe.traces, stripe.takt.spans)
     }
 
     pub(crate) fn decode(section: &[u8]) -> Result<Self, Error> {

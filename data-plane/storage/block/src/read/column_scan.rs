@@ -131,7 +131,7 @@ impl<'a> ColumnScan<'a> {
                 let mut values = with_traces(std::mem::take(&mut self.out), &[(0, count)]);
                 reader.fill(codes, self.read, &mut values)?;
                 let verdicts = test(&values)?;
-                if *column == Column::Resource {
+                if *column == Column::Resource && verdicts.contains(&false) {
                     let passing = values
                         .resource
                         .iter()
@@ -301,12 +301,19 @@ impl LeafReader<'_> {
     /// Returns each code of the dictionary, followed by [`NULL_CODE`] if the column is nullable.
     fn all_codes(&mut self) -> Result<Vec<u32>, Error> {
         let dictionary = self.dictionary()?;
-        let count = match self.leaf.leaf_type {
-            LeafType::Text => dictionary_strings(&dictionary).count(),
-            LeafType::U8 | LeafType::U32 => dictionary.len() / 4,
-            LeafType::U64 | LeafType::I64 | LeafType::F64 => dictionary.len() / 8,
+        let fixed = |size: usize| (dictionary.len() / size, dictionary.len() / size * size);
+        let (count, bytes) = match self.leaf.leaf_type {
+            LeafType::Text => dictionary_strings(&dictionary)
+                .fold((0, 0), |(count, bytes), text| {
+                    (count + 1, bytes + size_of::<u32>() + text.len())
+                }),
+            LeafType::U8 | LeafType::U32 => fixed(4),
+            LeafType::U64 | LeafType::I64 | LeafType::F64 => fixed(8),
             LeafType::Id(_) | LeafType::Bool => return Err(self.error()),
         };
+        if bytes != dictionary.len() || count == 0 && !self.leaf.nullable {
+            return Err(self.error());
+        }
         Ok((0..)
             .take(count)
             .chain(self.leaf.nullable.then_some(NULL_CODE))
@@ -329,7 +336,7 @@ impl LeafReader<'_> {
                 page.append_selected(codes, &mut selected);
                 codes = &selected;
             }
-            let passing = passing.positions(codes, &mut buffer);
+            let passing = passing.positions(codes, &mut buffer)?;
             let first = u32::try_from(page.position).ok()?;
             kept.extend(passing.iter().map(|at| first + at));
             kept_codes.extend(passing.iter().map(|at| codes[*at as usize]));

@@ -10,6 +10,8 @@ use crate::write::PAGE_ROWS;
 pub(super) struct PassingCodes {
     /// Whether each code passes. In a nullable column, the last verdict is that of a null row.
     verdicts: Vec<bool>,
+    /// The number of entries in the dictionary.
+    entries: u32,
     /// The first passing code, and how far the last one is from it.
     first: u32,
     extent: u32,
@@ -26,6 +28,7 @@ impl PassingCodes {
             last
         };
         Some(Self {
+            entries: u32::try_from(verdicts.len() - usize::from(has_null)).ok()?,
             verdicts,
             first,
             extent: last - first,
@@ -44,19 +47,27 @@ impl PassingCodes {
         !self.verdicts.contains(&false)
     }
 
-    /// Returns the positions of those `codes` of one page that pass.
+    /// Returns the positions of those `codes` of one page that pass, or `None` if a code is not in the dictionary.
     pub(super) fn positions<'a>(
         &self,
         codes: &[u32],
         buffer: &'a mut [u32; PAGE_ROWS],
-    ) -> &'a [u32] {
+    ) -> Option<&'a [u32]> {
         dispatch!(Level::new(), _simd => self.find(codes, buffer))
     }
 
     /// Is inlined into `dispatch!`, which compiles it for each instruction set.
     #[inline(always)]
-    fn find<'a>(&self, codes: &[u32], buffer: &'a mut [u32; PAGE_ROWS]) -> &'a [u32] {
+    fn find<'a>(&self, codes: &[u32], buffer: &'a mut [u32; PAGE_ROWS]) -> Option<&'a [u32]> {
         const CHUNK: usize = 16;
+        // Adding 1 turns the null code into 0.
+        if codes
+            .iter()
+            .fold(0, |max, code| code.wrapping_add(1).max(max))
+            > self.entries
+        {
+            return None;
+        }
         let (last, mut count) = (self.verdicts.len() - 1, 0);
         // Write every position and advance only past those that pass, because a branch would be unpredictable.
         let mut test = |codes: &[u32], first: usize| {
@@ -75,7 +86,7 @@ impl PassingCodes {
             }
         }
         test(rest, codes.len() - rest.len());
-        &buffer[..count]
+        Some(&buffer[..count])
     }
 }
 
@@ -91,7 +102,8 @@ mod tests {
             let expected = Vec::from_iter((0..).zip(&codes).filter(|(_, code)| verdicts[**code as usize]).map(|(at, _)| at));
             let stored = Vec::from_iter(codes.iter().map(|code| if has_null && *code == 5 { NULL_CODE } else { *code }));
             let passing = PassingCodes::new(verdicts.to_vec(), has_null);
-            let found = passing.map(|it| it.positions(&stored, &mut [0; PAGE_ROWS]).to_vec());
+            prop_assert!(passing.iter().all(|it| it.positions(&[0, 6 - u32::from(has_null)], &mut [0; PAGE_ROWS]).is_none()));
+            let found = passing.map(|it| it.positions(&stored, &mut [0; PAGE_ROWS]).unwrap().to_vec());
             prop_assert_eq!(found.unwrap_or_default(), expected);
         }
     }
