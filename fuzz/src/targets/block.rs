@@ -118,7 +118,9 @@ fn read_all_parts(opened: &NativeBlock, data: &FetchedRanges) -> Result<usize, E
         }
     }
     if !opened.trace_ids().is_empty() {
-        opened.trace_table().summaries(&[0])?;
+        opened
+            .trace_table()
+            .summaries(&Vec::from_iter((0..).take(opened.trace_ids().len())))?;
     }
     for group in 0..opened.group_count().min(4) {
         std::hint::black_box(opened.group_time_range(group));

@@ -69,11 +69,16 @@ impl StoreReader {
         // Verify the trace summaries separately, because opening a block does not read them.
         let reader = Arc::clone(&opened);
         let heads = move || {
-            let index = reader.as_native().filter(|it| !it.trace_ids().is_empty());
-            index.map(|it| it.trace_table().summaries(&[0])).transpose()
+            /// Maximum number of summaries that are in memory at a time.
+            const BATCH: usize = 1 << 16;
+            reader.as_native().map_or(Ok(()), |native| {
+                let traces = Vec::from_iter((0..).take(native.trace_ids().len()));
+                let verify = |traces| native.trace_table().summaries(traces).map(drop);
+                traces.chunks(BATCH).try_for_each(verify)
+            })
         };
         let heads = takt_kit::spawn_blocking(heads).await?;
-        heads.map_err(to_block_error(meta)).map(|_| opened)
+        heads.map_err(to_block_error(meta)).map(|()| opened)
     }
 
     /// Reads all spans of a block into memory, without the caches.

@@ -11,7 +11,7 @@ use takt_trace::{Column, NO_ROW, Projection, SpanColumns};
 
 use super::columns::SpanColumnFiller;
 use super::decompress::{decompress_page, page_body};
-use super::dictionary::{DictionaryDecoder, NULL_CODE, PageDecoder, dictionary_strings};
+use super::dictionary::{CodeDecoder, DictionaryDecoder, NULL_CODE, dictionary_strings};
 use super::passing_codes::PassingCodes;
 use super::projection::is_leaf_projected;
 use super::scan::PlannedColumn;
@@ -328,7 +328,7 @@ impl LeafReader<'_> {
     ) -> Result<(Vec<u32>, Vec<u32>), Error> {
         let (mut kept, mut kept_codes) = (Vec::new(), Vec::new());
         let (mut decoder, mut selected, mut buffer) =
-            (PageDecoder::default(), Vec::new(), [0; PAGE_ROWS]);
+            (CodeDecoder::default(), Vec::new(), [0; PAGE_ROWS]);
         self.for_each_page(rows, |page| {
             let mut codes = decoder.decode_rows(page.body, self.leaf.nullable, page.rows)?;
             if page.selected.is_some() {
@@ -385,7 +385,7 @@ impl LeafReader<'_> {
             }
             _ => {
                 let (mut codes, mut decoder) =
-                    (Vec::with_capacity(rows.len()), PageDecoder::default());
+                    (Vec::with_capacity(rows.len()), CodeDecoder::default());
                 self.for_each_page(Some(rows), |page| {
                     page.append_selected(
                         decoder.decode_rows(page.body, self.leaf.nullable, page.rows)?,

@@ -19,14 +19,14 @@ pub(super) const NULL_CODE: u32 = u32::MAX;
 
 /// Decodes data pages into buffers that it reuses.
 #[derive(Debug, Default)]
-pub(super) struct PageDecoder {
+pub(super) struct CodeDecoder {
     /// The non-null rows of the last page, if its column is nullable, and their codes.
     present: Vec<u32>,
     codes: Vec<u32>,
     codes_by_row: Vec<u32>,
 }
 
-impl PageDecoder {
+impl CodeDecoder {
     /// Decodes which of a page's `rows` rows have a value. Returns their number, and the bytes of their codes.
     fn decode_levels<'a>(
         &mut self,
@@ -74,7 +74,7 @@ pub(super) struct DictionaryDecoder {
     /// The non-null rows, as positions among the selected rows. Empty unless the column is nullable.
     rows: Vec<u32>,
     codes: Vec<u32>,
-    page: PageDecoder,
+    page: CodeDecoder,
     /// Number of selected rows decoded so far.
     rows_read: u32,
 }
@@ -112,7 +112,7 @@ impl DictionaryDecoder {
             dictionary,
             rows,
             codes,
-            page: PageDecoder::default(),
+            page: CodeDecoder::default(),
             rows_read,
         }
     }
@@ -132,7 +132,7 @@ impl DictionaryDecoder {
         let (count, content) =
             self.page
                 .decode_levels(content, self.is_nullable, rows.end - rows.start)?;
-        let PageDecoder { present, codes, .. } = &mut self.page;
+        let CodeDecoder { present, codes, .. } = &mut self.page;
         let first = ranges_in_page(rows, selection).next();
         if first.is_some_and(|it| it.len() == rows.len()) {
             // All rows are selected, so the codes need no scratch buffer.
