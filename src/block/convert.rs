@@ -79,6 +79,7 @@ async fn convert_block(
         ..RewriteOptions::default()
     };
     let job = TenantCompactor {
+        view: None,
         catalogue,
         clock: &SystemClock,
         tenant: &meta.tenant,

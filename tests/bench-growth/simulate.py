@@ -150,10 +150,14 @@ class Simulation:
             {"block": it["blockID"], "stripes": self.indexed[it["blockID"]]["stripes"], "traces": it["totalObjects"]}
             for it in blocks
         ]
-        for part, entry in itertools.product(("rollup", "rollupDetail"), entries):
-            # A rollup ends with its own CRC-32, so the extents of real rollups also have one constant checksum.
-            if extent := self.indexed[entry["block"]].get(part):
-                entry[part] = append(self.vary(extent["length"]), extent["crc"])
+        for entry in entries:
+            indexed = deepcopy(self.indexed[entry["block"]])
+            entry |= {key: indexed[key] for key in ("rollups", "rollup", "rollupDetail") if key in indexed}
+            tiers = entry.get("rollups", {}).get("tiers", [])
+            for owner, part in itertools.product([entry, *tiers], ("rollup", "rollupDetail", "counts", "detail")):
+                # A rollup ends with its own CRC-32, so the extents of real rollups also have one constant checksum.
+                if extent := owner.get(part):
+                    owner[part] = append(self.vary(extent["length"]), extent["crc"])
         created = self.after(self.created[blocks[-1]["blockID"]] + HOUR, 10 * MINUTE)
         partition: Json = {"id": self.new_id(created), "size": size, "crc": self.random.getrandbits(32)}
         partition |= {"blocks": entries, **runs, "compared": "all"}

@@ -221,7 +221,7 @@ def write_striped_blocks(writer: Writer) -> None:
         return [lists for partition in writer.partitions("shop") for lists in partition.get("splits", [])]
 
     wait_for("a copy list", lambda: any("copied" in lists for lists in split_lists()))
-    if not any("rollup" in block and "rollupDetail" in block for block in indexed_blocks()):
+    if not any("rollupDetail" in block or block.get("rollups", {}).get("tiers") for block in indexed_blocks()):
         raise RuntimeError("no partition has a rollup")
 
 

@@ -147,7 +147,7 @@ impl Orders {
         self.check_rate(&client).await;
     }
 
-    /// Checks the result of a rate query. Its range has enough steps for rollups to supply the exemplars.
+    /// Checks the result of a rate query.
     async fn check_rate(&self, client: &Client) {
         let (start, end) = (self.start.to_string(), (self.start + 3600).to_string());
         let rate = [

@@ -20,8 +20,8 @@ pub use limits::{
     AttributeCondition, CostAttributeScope, CostAttributionLabel, CostAttributionLabels,
     DimensionMapping, FilterPolicy, FilterPolicyCondition, GeneratorLimits, LimitError, LimitField,
     Limits, MAX_CELL_BYTES, MatchType, OverrideInfo, OverridesPatch, RequestCategories,
-    RequestCategory, RetentionRule, RetentionRules, all_overrides, is_user_configurable,
-    is_valid_cell_name, sanitise_label_name, suggest_similar_names,
+    RequestCategory, RetentionRule, RetentionRules, RollupAttributes, all_overrides,
+    is_user_configurable, is_valid_cell_name, sanitise_label_name, suggest_similar_names,
 };
 pub use rules::RuleGroups;
 pub use spans::{KINDS, STATUSES};

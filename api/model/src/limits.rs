@@ -6,6 +6,7 @@
 
 mod cost;
 mod retention;
+mod rollup;
 mod routing;
 mod text_overrides;
 
@@ -18,6 +19,7 @@ use crate::{ByteSize, RuleGroups, format_duration, parse_duration};
 
 pub use cost::{CostAttributeScope, CostAttributionLabel, CostAttributionLabels};
 pub use retention::{RetentionRule, RetentionRules};
+pub use rollup::RollupAttributes;
 pub use routing::{MAX_CELL_BYTES, RequestCategories, RequestCategory, is_valid_cell_name};
 pub use text_overrides::check::{
     AttributeCondition, DimensionMapping, FilterPolicy, FilterPolicyCondition, MatchType,
@@ -264,6 +266,7 @@ const KEEPS: LimitType<RetentionRules> = LimitType::new("lines, each with a dura
 const GROUPS: LimitType<RuleGroups> = LimitType::new("rule groups as JSON");
 const COSTS: LimitType<CostAttributionLabels> =
     LimitType::new("an object that maps attributes to labels");
+const ATTRIBUTES: LimitType<RollupAttributes> = LimitType::new("list with commas");
 const SWITCHES: LimitType<RequestCategories> = LimitType::new("list with commas");
 
 const BYTES: LimitType<ByteSize> = LimitType {
@@ -365,6 +368,8 @@ limits! {
     compaction_window = "compaction.compaction_window": TIME as Duration, default Duration::from_secs(3600), zero Refused;
     /// Disables compaction of the tenant's blocks. Expired blocks are still deleted.
     compaction_disabled = "compaction.compaction_disabled": FLAG as bool, default false, zero Allowed;
+    /// Up to 16 further resource attributes by which rollups count spans, such as `resource.team`. Dashboards that filter or group by them then need no scan. Existing rollups are rebuilt in the background.
+    rollup_attributes = "compaction.rollup_attributes": ATTRIBUTES as RollupAttributes, default RollupAttributes::default(), zero Allowed;
     /// How long traces dropped by sampling can still be read and restored. 0 discards them immediately.
     dropped_retention = "sampling.dropped_retention": TIME as Duration, default Duration::from_secs(24 * 3600), zero Allowed;
     /// Attributes by which `/usage_metrics` breaks down the tenant's received bytes. A JSON object that maps attributes to labels, such as `{"resource.team": "team"}`.

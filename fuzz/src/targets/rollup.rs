@@ -6,11 +6,11 @@
 use std::path::Path;
 
 use anyhow::Context as _;
-use takt_block::rollup::{decode_with_detail, encode, encode_detail};
+use takt_block::rollup::{decode, encode_with_detail};
 use takt_testkit::{Corpus, ReplayOptions};
 use takt_trace::SpanColumns;
 use takt_trace::decode::{DecodeLimits, Decoder};
-use takt_trace::rollup::Rollup;
+use takt_trace::rollup::{Rollup, RollupLayout, RollupMerger, STANDARD_ATTRIBUTES};
 
 use super::otlp::first_spans;
 use super::{Effect, FuzzTarget, hash_effect};
@@ -48,10 +48,14 @@ pub(super) fn target(golden: &Path) -> anyhow::Result<FuzzTarget> {
 }
 
 fn build_seed(columns: &SpanColumns) -> anyhow::Result<Vec<u8>> {
-    let rollup = Rollup::from_spans(columns, usize::MAX).context("the corpus has no rollup")?;
+    let rollup = Rollup::from_spans(columns, &STANDARD_ATTRIBUTES.map(str::to_owned), usize::MAX)
+        .context("the corpus has no rollup")?;
     let payload = |frame: &[u8]| zstd::decode_all(&frame[HEADER..frame.len() - CHECKSUM]);
-    let counts = payload(&encode(&rollup))?;
-    let detail = payload(&encode_detail(&rollup))?;
+    let (counts, detail) = encode_with_detail(&rollup);
+    let (counts, detail) = (
+        payload(&counts)?,
+        payload(&detail.context("the rollup has no detail")?)?,
+    );
     let mut seed = u32::try_from(counts.len())?.to_le_bytes().to_vec();
     seed.extend_from_slice(&counts);
     seed.extend_from_slice(&detail[CHECKSUM..]);
@@ -67,22 +71,24 @@ fn run(input: &[u8]) -> Effect {
     };
     let mut detail = crc32fast::hash(counts).to_le_bytes().to_vec();
     detail.extend_from_slice(rest);
+    std::hint::black_box(decode(&encode_frame(b"TAKTRUP\n", 1, counts), None).is_ok());
     let (counts, detail) = (
-        encode_frame(b"TAKTRUP\n", 1, counts),
+        encode_frame(b"TAKTRUP\n", 2, counts),
         encode_frame(b"TAKTRUD\n", 2, &detail),
     );
-    let rollup = match decode_with_detail(&counts, &detail) {
+    let rollup = match decode(&counts, Some(&detail)) {
         Ok(rollup) => rollup,
         Err(error) => return hash_effect(&error.to_string()),
     };
-    let mut twice = rollup.clone();
-    twice.merge(&rollup);
-    let cells: Vec<_> = twice.cells.iter().collect();
-    std::hint::black_box((
-        twice.duration_bucket_rows(&cells),
-        twice.exemplar_rows(&cells),
-    ));
-    std::hint::black_box(encode_detail(&twice));
+    let cells: Vec<_> = rollup.cells.iter().collect();
+    std::hint::black_box((rollup.resource_rows(), rollup.exemplar_rows(&cells)));
+    let mut twice = RollupMerger::new(RollupLayout {
+        minutes: 60,
+        ..rollup.layout()
+    });
+    twice.add(&rollup);
+    twice.add(&rollup);
+    std::hint::black_box(encode_with_detail(twice.sum()));
     hash_effect(&format!(
         "{} {}",
         rollup.span_group_count(),

@@ -163,6 +163,7 @@ async fn measure_merge(
 ) -> anyhow::Result<()> {
     let (begin, busy) = (Instant::now(), cpu_time()?);
     let job = TenantCompactor {
+        view: None,
         catalogue: world.catalogue(),
         clock: &SystemClock,
         tenant: &blocks[0].tenant,

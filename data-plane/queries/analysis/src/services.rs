@@ -23,8 +23,8 @@ pub struct ServicesRequest {
     /// The time range to report on. The report widens the range to whole minutes.
     pub window: TimeRange,
     pub selection: ServiceSelection,
-    /// A TraceQL spanset filter that selects the spans to count. With a filter, the report cannot use rollups (span
-    /// counts that are stored by minute).
+    /// A TraceQL spanset filter that selects the spans to count. The report reads stored counts (rollups) instead of
+    /// spans only if the filter tests nothing but their resource attributes.
     pub filter: Option<String>,
     /// Maximum number of points in each series. With 0, the report has no series.
     pub points: u32,
@@ -59,6 +59,7 @@ pub async fn service_report(
             query.validate()?;
             let query = ServiceReportQuery {
                 filter: None,
+                step: query.end.saturating_sub(query.start).max(1),
                 ..query
             };
             let counts = Box::pin(count_spans_by_service(context, tenants, query)).await;

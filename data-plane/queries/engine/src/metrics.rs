@@ -50,13 +50,14 @@ pub use confidence::ConfidenceBound;
 pub use evaluate::evaluate;
 pub use from_series::to_mergeable_queries;
 pub use interval::SteppedTimeRange;
+pub use minute_counts::resource_attributes;
 pub use narrow::narrow_interval;
 pub use partial::{
     ExemplarCandidate, GroupStepValues, MetricsGroup, PartialMetrics, PartialMetricsLimits,
     WeightedSum,
 };
 pub use quantile::fine_quantile;
-pub use rollup::accumulate_rollup;
+pub use rollup::{accumulate_rollup, filter_rollup_rows};
 pub use sampling::SamplingStats;
 pub use series::{Exemplar, Series};
 pub use sum::CompensatedSum;

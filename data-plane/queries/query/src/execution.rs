@@ -14,7 +14,7 @@ mod dispatch;
 pub(crate) mod gather;
 pub(crate) mod job;
 pub(crate) mod locate;
-pub(crate) mod prefetch;
+pub(crate) mod rollups;
 mod row_groups;
 mod schedule;
 mod source_table;

@@ -200,7 +200,7 @@ impl CompiledMetrics {
             return false;
         }
         // Such plans use `nestedSetParent` only to test for root spans, which needs no other span of the trace.
-        if self.access_filter.is_none() && self.needs_only_preaggregated_fields() {
+        if self.access_filter.is_none() && self.rollup_attributes().is_some() {
             return true;
         }
         self.queries().iter().all(|query| {
@@ -233,9 +233,10 @@ impl CompiledMetrics {
         queries.any(|query| query.pipeline.stages.iter().any(names))
     }
 
-    fn needs_only_preaggregated_fields(&self) -> bool {
-        let mut plans = self.plans.iter();
-        plans.all(MetricsPlan::needs_only_preaggregated_fields)
+    /// Returns the [attributes](MetricsPlan::rollup_attributes) that a rollup needs for all queries of the expression.
+    pub(crate) fn rollup_attributes(&self) -> Option<Vec<&str>> {
+        let each = self.plans.iter().map(MetricsPlan::rollup_attributes);
+        Some(each.collect::<Option<Vec<_>>>()?.concat())
     }
 
     pub(crate) fn queries(&self) -> Vec<&MetricsQuery> {
@@ -320,21 +321,11 @@ impl QueryPlan {
         }
     }
 
-    /// Returns the metrics plans if all of them can be computed from the rollup of `block`.
-    pub(crate) fn plans_for_rollups(&self, block: &BlockMeta) -> Option<&[MetricsPlan]> {
-        let Self::Metrics(metrics) = self else {
-            return None;
-        };
-        if metrics.access_filter.is_some() || metrics.services.is_some() {
-            return None;
-        }
-        let (plans, starts) = (metrics.plans.as_slice(), block.takt.starts?);
-        (plans.iter().all(|plan| plan.can_use_rollups(starts))).then_some(plans)
-    }
-
     /// Whether the query uses fine histogram buckets (the `precise` hint). It then needs a rollup's detail part as well as its counts.
     pub(crate) fn uses_fine_buckets(&self) -> bool {
-        matches!(self, Self::Metrics(metrics) if metrics.plans.iter().any(MetricsPlan::uses_fine_buckets))
+        self.metrics_plans()
+            .iter()
+            .any(MetricsPlan::uses_fine_buckets)
     }
 
     /// Returns the hashes to look up in the value index, as one list per condition. A matching trace has a hash from every list.
@@ -345,7 +336,8 @@ impl QueryPlan {
             // Under a label policy, skip the index: it includes hidden spans, so the amount of data read would reveal their values.
             Self::Metrics(metrics) if metrics.access_filter.is_none() => {
                 match metrics.queries()[..] {
-                    [query] if !metrics.needs_only_preaggregated_fields() => {
+                    // Nearly every block has a service and a span name, but few have a certain version.
+                    [query] if metrics.rollup_attributes().is_none_or(|it| !it.is_empty()) => {
                         required(&query.pipeline)
                     }
                     _ => Vec::new(),

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use futures::{FutureExt as _, TryStreamExt as _};
 use takt_block::BlockMeta;
 use takt_engine::{GroupStepValues, PartialMetrics, SteppedTimeRange};
-use takt_model::TenantId;
+use takt_model::{TenantId, TimeRange};
 use takt_trace::rollup::RollupDetailLevel;
 use takt_trace::services::ServiceName;
 use takt_trace::span_groups::MINUTE;
@@ -22,8 +22,8 @@ use takt_traceql::{Filter, Query};
 pub(crate) use self::count::ServiceSpanCounter;
 use crate::context::RequestContext;
 use crate::error::QueryError;
-use crate::execution::job::{JobOutput, PartialResult};
-use crate::execution::prefetch::{EncodedRollup, read_block_rollups};
+use crate::execution::job::{JobOutput, PartialResult, with_eval_context};
+use crate::execution::rollups::{EncodedRollup, read_block_rollups};
 use crate::execution::{MergedResult, QueryExecution};
 use crate::plan::{self, QueryPlan};
 use crate::response::QueryResponse;
@@ -201,7 +201,7 @@ async fn count_spans_in_rollups(
         QueryPlan::Metrics(metrics) => metrics.services.as_deref(),
         _ => None,
     };
-    let Some(counter) = counter.filter(|it| it.counts_all_spans()) else {
+    let Some(counter) = counter else {
         return Ok(total);
     };
     let blocks = sources.blocks_that_may_match(plan);
@@ -211,7 +211,7 @@ async fn count_spans_in_rollups(
             context.store(),
             batch,
             &sources.partitions,
-            true,
+            plan,
         ))
         .await;
         let encoded_bytes: usize = rollups.values().map(EncodedRollup::size).sum();
@@ -279,7 +279,7 @@ fn count_spans_in_rollup(
     meta: &BlockMeta,
     handle: &QueryHandle,
 ) -> Result<Option<JobOutput>, QueryError> {
-    let rollup = match encoded.decode() {
+    let rollup = match encoded.decode(meta) {
         Ok(rollup) if rollup.detail == RollupDetailLevel::Full => rollup,
         Ok(_) => return Ok(None),
         Err(error) => {
@@ -289,6 +289,8 @@ fn count_spans_in_rollup(
     };
     let mut lease = handle.new_memory_lease();
     lease.resize(2 * rollup.memory())?;
-    let partials = vec![counter.count_from_rollup(&rollup)];
-    Ok(Some(JobOutput::from_rollup(partials, encoded, meta)))
+    let count = with_eval_context(TimeRange::ALL, None, handle, |scope| {
+        counter.count_from_rollup(&rollup, scope)
+    });
+    Ok(Some(JobOutput::from_rollup(vec![count?], encoded, meta)))
 }

@@ -1,52 +1,46 @@
 //! The keys by which a [rollup](crate::rollup) groups spans, and the exemplars of such a group.
-//!
-//! A query converts the groups to synthetic spans, so that the engine can filter and group them with the same code as
-//! real spans.
 
 use takt_model::{SpanId, TraceId};
 
-use crate::attrs::ValueRef;
-use crate::{Dict, SpanColumns};
+use crate::SpanColumns;
 
 /// One minute in nanoseconds.
 pub const MINUTE: u64 = 60_000_000_000;
-/// Maximum number of exemplar traces for one group of spans. Dashboards request at most this many for each query step.
-pub const MAX_EXEMPLARS: usize = 2;
-/// The key of the service name, which is the only resource attribute by which span counts are grouped.
+/// The key of the service name, which is the one resource attribute that every rollup has.
 pub const SERVICE: &str = "service.name";
 
 /// The values that the spans of one counted group (a *cell*) have in common.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SpanGroupKey {
-    /// The service name's code in the dictionary `services`, plus one. 0 means that the resource has no service name.
-    pub service: u32,
+    /// A code in the rollup's [`ResourceGroups`](crate::rollup::ResourceGroups).
+    pub resource: u32,
     pub name: u32,
     pub kind: u8,
     pub status: u8,
     pub is_root: bool,
-    /// The minute in which the spans start: `((minute - 1) * MINUTE, minute * MINUTE]`. Like a query step, the interval
-    /// excludes its start.
+    /// The end of the cell's interval, in minutes since the Unix epoch. Like a query step, the interval includes its end
+    /// and excludes its start.
     pub minute: u32,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SpanExemplar<T = u32> {
-    /// The span's trace: its index in a trace table while spans are counted, and its ID in a finished rollup.
-    pub trace: T,
+/// An example of the spans in a cell.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct SpanExemplar {
+    pub trace: TraceId,
     pub span: SpanId,
     pub start: u64,
     pub duration: u64,
 }
 
 impl SpanGroupKey {
-    /// Returns the group key of the span at `row`, or `None` if its start time is out of range. `services` gives the
-    /// value of [`SpanGroupKey::service`] for each resource. The key's `name` is a code in the name dictionary of
+    /// Returns the group key of the span at `row`, or `None` if its start time is out of range. `groups` gives the
+    /// value of [`SpanGroupKey::resource`] for each resource. The key's `name` is a code in the name dictionary of
     /// `columns`.
     #[inline]
-    pub(crate) fn from_row(columns: &SpanColumns, row: usize, services: &[u32]) -> Option<Self> {
+    pub(crate) fn from_row(columns: &SpanColumns, row: usize, groups: &[u32]) -> Option<Self> {
         let end = columns.start[row].checked_next_multiple_of(MINUTE)?;
         Some(Self {
-            service: services[columns.resource[row] as usize],
+            resource: groups[columns.resource[row] as usize],
             name: columns.name[row],
             kind: columns.kind[row],
             status: columns.status[row],
@@ -55,7 +49,13 @@ impl SpanGroupKey {
         })
     }
 
-    /// Returns the last nanosecond of the key's minute.
+    /// Returns the key without its time, which the cells of one *series* have in common.
+    #[must_use]
+    pub fn series(self) -> Self {
+        Self { minute: 0, ..self }
+    }
+
+    /// Returns the last nanosecond of the cell's interval.
     #[must_use]
     pub fn minute_end(&self) -> u64 {
         u64::from(self.minute).saturating_mul(MINUTE)
@@ -66,34 +66,22 @@ impl SpanExemplar {
     #[inline]
     pub(crate) fn from_row(columns: &SpanColumns, row: usize) -> Self {
         Self {
-            trace: columns.trace[row],
+            trace: columns.traces.id[columns.trace[row] as usize],
             span: columns.span_id[row],
             start: columns.start[row],
             duration: columns.duration[row],
         }
     }
 
-    /// Returns a synthetic span that stands for counted spans. It starts in the minute of `key`, and lasts just over
-    /// 2^(`power` - 1) nanoseconds, or 0 if `power` is 0.
-    pub(crate) fn synthetic_span(trace: u32, key: &SpanGroupKey, power: u8) -> Self {
-        Self {
-            trace,
-            span: SpanId::default(),
-            start: key.minute_end(),
-            duration: power.checked_sub(1).map_or(0, |half| (1 << half) + 1),
-        }
-    }
-}
-
-impl<T: Copy> SpanExemplar<T> {
-    /// Returns this example span with its `trace` field replaced, for example to turn a trace's index into its ID.
-    #[must_use]
-    pub fn with_trace<U>(self, trace: U) -> SpanExemplar<U> {
-        SpanExemplar {
-            trace,
-            span: self.span,
-            start: self.start,
-            duration: self.duration,
+    /// Replaces this exemplar by `other` if that has the lower rank.
+    #[inline]
+    pub(crate) fn keep_lower_rank(&mut self, other: Self) {
+        let order = |it: &Self| {
+            let trace = (exemplar_trace_rank(it.trace), it.trace);
+            (trace, exemplar_span_rank(it.span), it.start, it.duration)
+        };
+        if order(&other) < order(self) {
+            *self = other;
         }
     }
 }
@@ -103,80 +91,6 @@ impl<T: Copy> SpanExemplar<T> {
 pub(crate) fn ceil_log2(duration: u64) -> u8 {
     let power = u64::BITS - duration.saturating_sub(1).leading_zeros();
     u8::try_from(power).expect("at most 64")
-}
-
-/// Adds `span` to `examples` if its trace is among the [`MAX_EXEMPLARS`] traces with the lowest `order`. `examples`
-/// stays sorted by `order`, and has at most one span of each trace.
-#[inline]
-pub(crate) fn offer_exemplar<T: Copy, O: Ord>(
-    examples: &mut Vec<SpanExemplar<T>>,
-    span: SpanExemplar<T>,
-    order: impl Fn(T) -> O,
-) {
-    let within = |it: &SpanExemplar<T>| (exemplar_span_rank(it.span), it.start, it.duration);
-    match examples.binary_search_by_key(&order(span.trace), |it| order(it.trace)) {
-        Ok(at) if within(&span) < within(&examples[at]) => examples[at] = span,
-        Ok(_) | Err(MAX_EXEMPLARS..) => {}
-        Err(at) => {
-            examples.truncate(MAX_EXEMPLARS - 1);
-            examples.insert(at, span);
-        }
-    }
-}
-
-/// Returns span columns without spans, to which [`append_synthetic_span`] can add synthetic ones. They have one resource without a
-/// service name, and one for each name in `services`.
-pub(crate) fn empty_columns(services: &Dict, names: &Dict) -> SpanColumns {
-    let mut columns = SpanColumns {
-        names: names.clone(),
-        ..SpanColumns::default()
-    };
-    let resources = &mut columns.resources;
-    resources.service.push(resources.services.intern(b""));
-    for code in (0..).take(services.len()) {
-        let name = services.text(code);
-        resources
-            .service
-            .push(resources.services.intern(name.as_bytes()));
-        let column = resources.attrs.column_mut(SERVICE);
-        column.push(code + 1, ValueRef::String(name));
-    }
-    columns
-}
-
-/// Returns a dictionary of the service names, and the value of [`SpanGroupKey::service`] for each resource. Returns
-/// `None` if a service name is not a string.
-pub(crate) fn service_codes(columns: &SpanColumns) -> Option<(Dict, Vec<u32>)> {
-    let (resources, mut names) = (&columns.resources, Dict::default());
-    let rows = (0..).take(resources.service.len());
-    let numbers = rows.map(|row| match resources.attrs.get(row, SERVICE) {
-        None => Some(0),
-        Some(ValueRef::String(name)) => Some(names.intern(name.as_bytes()) + 1),
-        Some(_) => None,
-    });
-    let numbers = numbers.collect::<Option<_>>()?;
-    Some((names, numbers))
-}
-
-/// Appends a synthetic span with the fields of `key` and the IDs and times of `span`. `columns` must come from
-/// [`empty_columns`].
-pub(crate) fn append_synthetic_span(
-    columns: &mut SpanColumns,
-    key: &SpanGroupKey,
-    span: SpanExemplar,
-) {
-    let (traces, at) = (&mut columns.traces, span.trace as usize);
-    traces.start[at] = traces.start[at].min(span.start);
-    traces.end[at] = traces.end[at].max(span.start.saturating_add(span.duration));
-    columns.push_row(span.trace);
-    columns.span_id.push(span.span);
-    columns.parent_id.push(SpanId([u8::from(!key.is_root); 8]));
-    columns.start.push(span.start);
-    columns.duration.push(span.duration);
-    columns.name.push(key.name);
-    columns.kind.push(key.kind);
-    columns.status.push(key.status);
-    columns.resource.push(key.service);
 }
 
 /// Returns a trace's pseudo-random rank. The traces with the lowest ranks provide the exemplars. Exemplars are stored

@@ -1,6 +1,6 @@
 //! An *index partition* is one stored object that indexes some of a tenant's blocks. Readers fetch byte ranges of it (ADR 87).
 //!
-//! The object contains two [sorted runs](SortedPostingRun), a rollup for each block, and the [split traces](SplitTrace) of its blocks. The
+//! The object contains two [sorted runs](SortedPostingRun), the rollups of each block, and the [split traces](SplitTrace) of its blocks. The
 //! catalogue stores an [`IndexPartition`], which says where those parts are. All of it can be rebuilt from the blocks.
 
 mod decisions;
@@ -15,6 +15,7 @@ pub use self::decisions::SamplingDecisionBounds;
 pub use self::run::{FetchedPostingBuckets, Posting, PostingRunWriter, SortedPostingRun};
 pub use self::splits::{SplitTrace, StripeId, decode_split_traces, encode_split_traces};
 use crate::Extent;
+use crate::rollup::RollupLocations;
 
 pub type PartitionId = Uuid;
 
@@ -51,11 +52,8 @@ pub struct IndexedBlock {
     pub block: BlockId,
     pub stripes: u32,
     pub traces: u64,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rollup: Option<Extent>,
-    /// The location of the rollup's second part, the *detail*: high-resolution duration histograms and the activity of services.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rollup_detail: Option<Extent>,
+    #[serde(flatten)]
+    pub rollups: RollupLocations,
     /// The location of the list of the block's [rootless traces](crate::SplitHints::rootless), if it has any. Absent in version 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rootless: Option<Extent>,

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::extent::{decompress, from_compressed_json};
+use crate::rollup::RollupLocations;
 use crate::{BlockMeta, Error, Extent, SamplingDecisionIndex, SplitHints, TraceFilter};
 
 /// Where the parts of a stripe are stored. The extents are in the block's `index` object.
@@ -27,8 +28,8 @@ pub struct StripeLocation {
     /// The location of the stripe's [scan index](crate::ScanIndex). Absent in blocks from earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scan: Option<Extent>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rollup: Option<Extent>,
+    #[serde(flatten)]
+    pub rollups: RollupLocations,
 }
 
 #[derive(Serialize, Deserialize)]

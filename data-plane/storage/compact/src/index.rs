@@ -3,18 +3,22 @@
 mod builder;
 mod compare;
 mod plan;
+mod rollups;
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use takt_block::BlockMeta;
 use takt_block::partition::{IndexPartition, PartitionId};
-use takt_model::TenantId;
+use takt_block::rollup::RollupSet;
+use takt_model::{RollupAttributes, TenantId};
 use takt_store::catalogue::CommitError;
 use takt_store::{BlockDisposal, Catalogue, Error, PartitionChange, RowGroupSpans};
 
 pub(crate) use self::builder::{BlockReplacement, IndexPartitionBuilder, SpanIndexData};
 pub(crate) use self::plan::plan_empty_partition_removal;
-pub use self::plan::{IndexStep, next_step};
+pub use self::plan::{IndexStep, next_step, plan_rollup_rebuild};
+use self::rollups::{BlockRollupBuilder, StripeCounts};
 use crate::TenantCompactor;
 use crate::rewrite::RewriteError;
 
@@ -47,6 +51,7 @@ impl TenantCompactor<'_> {
             }
             IndexStep::Index(blocks) => Box::pin(self.index_blocks(blocks)).await,
             IndexStep::Merge(partitions) => Box::pin(self.merge_partitions(partitions)).await,
+            IndexStep::RebuildRollups(partition) => Box::pin(self.rebuild_rollups(partition)).await,
         }
     }
 
@@ -87,12 +92,63 @@ impl TenantCompactor<'_> {
         for meta in blocks {
             let mut groups = store.stream_row_groups(meta).await?;
             while let Some(RowGroupSpans { stripe, spans, .. }) = groups.next().await? {
-                let digest = takt_kit::blocking(move || SpanIndexData::from_spans(&spans)).await;
+                let attributes = builder.rollup_attributes.clone();
+                let digest =
+                    takt_kit::blocking(move || SpanIndexData::from_spans(&spans, &attributes))
+                        .await;
                 builder.add_spans(stripe, digest).await?;
             }
             builder.finish_block(Arc::clone(meta)).await;
         }
         Ok(())
+    }
+
+    /// Rewrites a partition with new rollups for the newest of its blocks that have outdated ones.
+    async fn rebuild_rollups(&self, partition: &Arc<IndexPartition>) -> Result<(), RewriteError> {
+        let (blocks, attributes) = (
+            self.catalogue.refresh(self.tenant).await?,
+            self.rollup_attributes(),
+        );
+        let outdated = plan::blocks_with_outdated_rollups(&blocks, &attributes);
+        let outdated = Vec::from_iter(outdated.filter(|(_, it)| it.id == partition.id));
+        let (mut rebuilt, mut spans_read) = (Vec::new(), 0);
+        for (meta, _) in outdated {
+            if spans_read >= self.sizes.spans_per_rollup_rebuild() {
+                break;
+            }
+            spans_read += meta.takt.spans;
+            rebuilt.push((
+                meta.block,
+                Box::pin(self.build_rollups(meta, &attributes)).await?,
+            ));
+        }
+        // Blocks may have been removed during the long read.
+        let blocks = self.catalogue.refresh(self.tenant).await?;
+        let mut builder = IndexPartitionBuilder::new(*self);
+        builder.add_partition(partition, &blocks);
+        for (block, rollups) in rebuilt {
+            builder.replace_rollups(block, &rollups);
+        }
+        Box::pin(builder.commit(&BlockReplacement::default())).await?
+    }
+
+    async fn build_rollups(
+        &self,
+        meta: &Arc<BlockMeta>,
+        attributes: &RollupAttributes,
+    ) -> Result<RollupSet<Bytes>, Error> {
+        let store = self.catalogue.store().uncached();
+        let mut rollups = BlockRollupBuilder::new(attributes, self.sizes.max_rollup_bytes());
+        let mut groups = store.stream_row_groups(meta).await?;
+        while let Some(RowGroupSpans { spans, .. }) = groups.next().await? {
+            let attributes = attributes.clone();
+            let add = move || {
+                rollups.add(&StripeCounts::from_spans(&spans, &attributes));
+                rollups
+            };
+            rollups = takt_kit::blocking(add).await;
+        }
+        Ok(takt_kit::blocking(move || rollups.finish()).await)
     }
 
     async fn merge_partitions(

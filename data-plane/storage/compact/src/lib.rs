@@ -39,7 +39,7 @@ use std::time::Duration;
 use takt_follower::{ControlChannel, ViewHandle};
 use takt_kit::{Clock, Problems, Tasks};
 use takt_lane::quarantine::QuarantineDir;
-use takt_model::{BlockFormat, TenantId};
+use takt_model::{BlockFormat, RollupAttributes, TenantId};
 use takt_placement::Placement;
 use takt_store::Catalogue;
 
@@ -106,6 +106,16 @@ pub struct TenantCompactor<'a> {
     pub clock: &'a dyn Clock,
     pub tenant: &'a TenantId,
     pub sizes: SizeLimits,
+    /// The source of the tenant's overrides. Without it, the defaults apply.
+    pub view: Option<&'a ViewHandle>,
+}
+
+impl TenantCompactor<'_> {
+    /// Returns the attributes that the tenant has added to its rollups.
+    fn rollup_attributes(&self) -> RollupAttributes {
+        let of_view = |view: &ViewHandle| view.load().limits(self.tenant).rollup_attributes.clone();
+        self.view.map(of_view).unwrap_or_default()
+    }
 }
 
 /// The dependencies that the compaction planner and the workers share.
@@ -132,6 +142,7 @@ impl CompactorContext {
             clock: &*self.clock,
             tenant,
             sizes: self.settings.size_limits(),
+            view: Some(&self.view),
         }
     }
 

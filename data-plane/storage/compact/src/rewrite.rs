@@ -259,6 +259,7 @@ mod tests {
         filter: Option<SpanFilterFn>,
     ) -> Result<RewriteStats, RewriteError> {
         let job = TenantCompactor {
+            view: None,
             catalogue,
             clock: &SystemClock,
             tenant: &meta.tenant,

@@ -34,6 +34,16 @@ impl SizeLimits {
         self.memory_bytes / 4
     }
 
+    /// Maximum memory for the rollups of a block while they are built.
+    pub(crate) fn max_rollup_bytes(&self) -> usize {
+        self.memory_bytes / 4
+    }
+
+    /// Number of spans after which a step that rebuilds rollups takes no further block. Each step rewrites the whole partition.
+    pub(crate) fn spans_per_rollup_rebuild(&self) -> u64 {
+        self.block_spans.saturating_mul(8)
+    }
+
     /// Maximum number of traces in a merge. The merge first compares their IDs, which takes up to 16 bytes per trace.
     pub(crate) fn max_traces_per_merge(&self) -> u64 {
         self.memory_bytes as u64 / 24

@@ -85,6 +85,7 @@ struct Tenant {
     /// Bytes that are added to each span's attribute.
     padding: usize,
     adopts: bool,
+    view: ViewHandle,
     /// The trace state of new spans, in which a sampler records its decision.
     trace_state: Option<&'static str>,
 }
@@ -101,6 +102,7 @@ impl Tenant {
             sizes: TINY,
             padding: 0,
             adopts: false,
+            view: ViewHandle::default(),
             trace_state: None,
         }
     }
@@ -111,6 +113,7 @@ impl Tenant {
             id: self.id.clone(),
             objects: Arc::new(self.objects.fork()),
             clock: ManualClock::new(self.clock.now()),
+            view: self.view.clone(),
             ..*self
         }
     }
@@ -137,6 +140,7 @@ impl Tenant {
 
     fn job<'a>(&'a self, catalogue: &'a Catalogue) -> TenantCompactor<'a> {
         TenantCompactor {
+            view: Some(&self.view),
             catalogue,
             clock: &self.clock,
             tenant: &self.id,

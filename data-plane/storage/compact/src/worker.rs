@@ -63,6 +63,7 @@ pub(crate) struct CompactionWorker<S> {
     parts: CompactorContext,
     control: JobClient<S>,
     is_for_dropped_traces: bool,
+    rebuilds: Arc<index::RebuildThrottle>,
 }
 
 /// The progress of a running job, counted in blocks or index steps.
@@ -97,6 +98,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
             parts,
             control,
             is_for_dropped_traces: false,
+            rebuilds: Arc::new(index::RebuildThrottle::new()),
         }
     }
 
@@ -241,6 +243,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
             parts: self.parts.for_dropped_traces()?,
             control: self.control.clone(),
             is_for_dropped_traces: true,
+            rebuilds: Arc::clone(&self.rebuilds),
         })
     }
 

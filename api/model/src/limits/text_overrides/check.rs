@@ -111,7 +111,7 @@ fn parse_list(text: &str) -> Result<Vec<&str>, String> {
     }
 }
 
-pub(super) fn check_attribute_names(text: &str) -> Result<String, String> {
+pub(in crate::limits) fn check_attribute_names(text: &str) -> Result<String, String> {
     let items = parse_list(text)?;
     match items
         .iter()

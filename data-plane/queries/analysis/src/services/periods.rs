@@ -1,6 +1,7 @@
 //! The time range of a service report.
 
 use takt_model::UnixNano;
+use takt_trace::rollup::RESOLUTIONS;
 use takt_trace::span_groups::MINUTE;
 
 use super::ServicesRequest;
@@ -30,7 +31,7 @@ impl ReportPeriods {
             previous_start: start.saturating_sub(if request.compare { length } else { 0 }),
             start,
             end,
-            step: length.div_ceil(request.points.max(1)).max(1),
+            step: choose_step(start, length, request.points),
             has_series: request.points > 0,
             now,
         })
@@ -44,6 +45,34 @@ impl ReportPeriods {
         match elapsed > 0.0 {
             true => elapsed.max(1.0).min(end - start),
             false => end - start,
+        }
+    }
+}
+
+/// Returns a step that divides `length` minutes into at most `points` steps. If the range starts with a cell of a coarse rollup,
+/// and a step is at least that long, the step is rounded up to whole cells. The report can then read that rollup.
+fn choose_step(start: u32, length: u32, points: u32) -> u32 {
+    let step = length.div_ceil(points.max(1)).max(1);
+    let fits = |minutes: &u32| *minutes <= step && start.is_multiple_of(*minutes);
+    let rounded = step.next_multiple_of(RESOLUTIONS.into_iter().rfind(fits).unwrap_or(1));
+    rounded.min(length.max(1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_steps_are_whole_cells_if_the_range_starts_with_one() {
+        for (start, length, points, step) in [
+            (600, 60, 30, 2),
+            (600, 365, 30, 20),
+            (601, 365, 30, 13),
+            (610, 10_080, 30, 340),
+            (600, 10_080, 30, 360),
+            (600, 365, 0, 365),
+        ] {
+            assert_eq!(choose_step(start, length, points), step);
         }
     }
 }

@@ -1,9 +1,10 @@
-//! Decides which metrics queries can be computed from span counts by minute, and computes their groups from such counts.
+//! Decides which metrics queries can be computed from the counts of a rollup, and computes their groups from such counts.
 
 use takt_model::TimeRange;
-use takt_trace::span_groups::{MINUTE, SERVICE};
+use takt_trace::rollup::steps_keep_cells_whole;
+use takt_trace::span_groups::SERVICE;
 use takt_trace::{Column, SpanColumns};
-use takt_traceql::{Field, Intrinsic, MetricsFunction, SpansetExpr, Stage};
+use takt_traceql::{Field, FieldKind, Intrinsic, MetricsFunction, Scope, SpansetExpr, Stage};
 
 use super::accumulate::MetricsScan;
 use super::first_value::FirstValueReader;
@@ -13,9 +14,10 @@ use super::{MetricsPlan, SteppedTimeRange, matching, referenced_fields};
 use crate::{Bitmap, EvalAborted, EvalContext};
 
 impl MetricsPlan {
-    /// Whether the plan evaluates each span alone, and uses only the fields that rollups have.
+    /// Returns the resource attributes that a rollup needs for this plan, besides the service name. Returns `None` unless the
+    /// plan evaluates each span alone, and uses only fields that a rollup can have.
     #[must_use]
-    pub fn needs_only_preaggregated_fields(&self) -> bool {
+    pub fn rollup_attributes(&self) -> Option<Vec<&str>> {
         let (query, duration) = (&self.query, Field::intrinsic(Intrinsic::Duration));
         let counts = match &query.function {
             MetricsFunction::Rate | MetricsFunction::CountOverTime => true,
@@ -28,34 +30,53 @@ impl MetricsPlan {
             | MetricsFunction::Compare(_) => false,
         };
         let is_filter = |stage: &Stage| matches!(stage, Stage::Spansets(SpansetExpr::Filter(_)));
-        let mut has_all = query.by.iter().all(is_preaggregated_field);
+        let mut fields = Vec::from_iter(&query.by);
         referenced_fields::for_each_field(&query.pipeline, &mut |field| {
-            has_all &= is_preaggregated_field(field)
-                || *field == Field::intrinsic(Intrinsic::NestedSetParent);
+            if *field != Field::intrinsic(Intrinsic::NestedSetParent) {
+                fields.push(field);
+            }
         });
+        let intrinsics =
+            [Intrinsic::Name, Intrinsic::Kind, Intrinsic::Status].map(Field::intrinsic);
+        fields.retain(|field| !intrinsics.contains(field));
         // Of `nestedSetParent`, only the question for roots does without the tree.
         let reads_tree = || matching::predicate_columns(&query.pipeline).has(&Column::Parent);
-        counts && has_all && query.pipeline.stages.iter().all(is_filter) && !reads_tree()
+        let fits = counts && query.pipeline.stages.iter().all(is_filter) && !reads_tree();
+        fits.then(|| resource_attributes(fields))?
     }
 
-    /// Whether counts by minute give the result of a scan, apart from sample weights, for spans that start within `starts`.
-    pub(super) fn can_use_minute_counts(&self, starts: TimeRange) -> bool {
+    /// Whether [`accumulate_rollup`](super::accumulate_rollup) can replace a scan of the spans that start within `starts`, given
+    /// a rollup with cells of `minutes` and with the [plan's attributes](Self::rollup_attributes).
+    #[must_use]
+    pub fn can_use_rollups(&self, minutes: u32, starts: TimeRange) -> bool {
         let SteppedTimeRange { start, end, step } = self.interval;
-        let is_whole = |time: u64| time.is_multiple_of(MINUTE);
-        let begins = match self.interval.is_instant() {
-            // It has its start, which a minute does not.
-            true => start < starts.start.0,
-            false => is_whole(start) && is_whole(step),
+        // An instant query includes its start.
+        let (start, step) = match (self.interval.is_instant(), start.checked_sub(1)) {
+            (false, _) => (start, step),
+            (true, Some(before)) => (before, step + 1),
+            (true, None) if starts.start.0 > 0 => (start, step),
+            (true, None) => return false,
         };
-        let ends = is_whole(end) || end / MINUTE >= starts.end.0.div_ceil(MINUTE);
-        begins && ends && self.sample_fraction().is_none() && self.needs_only_preaggregated_fields()
+        // A bound needs the exact variance of every step.
+        self.options.bound.is_none()
+            && self.sample_fraction().is_none()
+            && steps_keep_cells_whole(start, step, end, minutes, starts)
     }
 }
 
-fn is_preaggregated_field(field: &Field) -> bool {
-    let intrinsics = [Intrinsic::Name, Intrinsic::Kind, Intrinsic::Status];
-    intrinsics.map(Field::intrinsic).contains(field)
-        || *field == Field::attribute(takt_traceql::Scope::Resource, SERVICE)
+/// Returns the keys of `fields` without the service name, or `None` unless all are attributes of a span's own resource.
+pub fn resource_attributes<'a>(
+    fields: impl IntoIterator<Item = &'a Field>,
+) -> Option<Vec<&'a str>> {
+    let mut keys = Vec::new();
+    for field in fields {
+        match &field.kind {
+            FieldKind::Attribute(Scope::Resource, key) if !field.parent => keys.push(key.as_str()),
+            _ => return None,
+        }
+    }
+    keys.retain(|key| *key != SERVICE);
+    Some(keys)
 }
 
 /// Fills the groups of `partial` from rows that each stand for `counts[row]` spans.

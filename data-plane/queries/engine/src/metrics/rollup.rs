@@ -2,14 +2,14 @@
 
 use std::borrow::Cow;
 
-use takt_model::TimeRange;
 use takt_trace::SpanColumns;
 use takt_trace::rollup::{
-    PEER_GROUPINGS, Rollup, SpanGroupRollup, fine_bucket_duration, variance_group_keys,
+    DurationHistogram, PEER_GROUPINGS, Rollup, SpanGroupRollup, fine_bucket_duration,
 };
-use takt_trace::span_groups::{MAX_EXEMPLARS, SpanGroupKey};
+use takt_trace::span_groups::{SpanGroupKey, exemplar_trace_rank};
 
 use super::accumulate::select_exemplars;
+use super::exemplar::slot_for_step;
 use super::minute_counts::fill_groups_from_counts;
 use super::partial::PartialMetrics;
 use super::sampling::SamplingStats;
@@ -22,17 +22,8 @@ const ROW_BYTES: usize = 96;
 
 type KeyedRollupCell = (SpanGroupKey, SpanGroupRollup);
 
-impl MetricsPlan {
-    /// Whether [`accumulate_rollup`] can replace a scan of spans that start within `starts`.
-    #[must_use]
-    pub fn can_use_rollups(&self, starts: TimeRange) -> bool {
-        // A bound needs the exact variance of every step.
-        self.options.bound.is_none() && self.can_use_minute_counts(starts)
-    }
-}
-
-/// Returns the groups and exemplars that [`crate::compute_partial_metrics`] returns for the spans of a rollup. If the plan
-/// wants more than [`MAX_EXEMPLARS`] for each step, they are the best of those that the rollup has.
+/// Returns the groups and exemplars that [`crate::compute_partial_metrics`] returns for the spans of a rollup. Only the best
+/// exemplar of each time slot is certain to be the same. The others are the best of those that the rollup has.
 ///
 /// The plan must [fit](MetricsPlan::can_use_rollups), and the scope must not skip traces. A
 /// [precise](MetricsPlan::uses_fine_buckets) plan needs a rollup with its detail. If the plan weighs spans,
@@ -53,11 +44,11 @@ pub fn accumulate_rollup(
         return Ok(partial);
     }
     if plan.max_exemplars() > 0 {
+        let cells = cells_with_best_exemplars(&cells, plan);
         // Each example can also add a trace, which takes about as much memory as a row.
-        partial.exemplars =
-            with_reserved_row_memory(scope, cells.len() * MAX_EXEMPLARS * 2, |scope| {
-                select_exemplars(&rollup.exemplar_rows(&cells), plan, scope)
-            })?;
+        partial.exemplars = with_reserved_row_memory(scope, cells.len() * 2, |scope| {
+            select_exemplars(&rollup.exemplar_rows(&cells), plan, scope)
+        })?;
     }
     // Rows with a weight of 0 stay: like their spans in a scan, they count towards the limit on groups.
     let pick = |count: u64, weight: f64| {
@@ -67,12 +58,7 @@ pub fn accumulate_rollup(
             count as f64
         }
     };
-    let histograms = cells
-        .iter()
-        .map(|(_, cell)| match plan.uses_fine_buckets() {
-            true => cell.fine_duration_histogram(),
-            false => Cow::Borrowed(&cell.powers),
-        });
+    let histograms = cells.iter().map(|(_, cell)| histogram(cell, plan));
     let by_duration = measured_field(&plan.query.function).is_some();
     let counts: Vec<f64> = if by_duration {
         let mut counts = Vec::new();
@@ -89,38 +75,56 @@ pub fn accumulate_rollup(
         histograms.map(|it| pick(it.count(), it.weight())).collect()
     };
     with_reserved_row_memory(scope, counts.len(), |scope| {
-        let columns = if plan.uses_fine_buckets() {
-            fine_bucket_rows(rollup, &cells)
-        } else if by_duration {
-            rollup.duration_bucket_rows(&cells)
-        } else {
-            rollup.span_group_rows(&cells)
+        let columns = match by_duration {
+            true => rollup.duration_rows(bucket_durations(&cells, plan)),
+            false => rollup.key_rows(cells.iter().map(|it| it.0)),
         };
         fill_groups_from_counts(&columns, &counts, plan, scope, &mut partial)
     })?;
     if plan.uses_sampling_weights() {
-        partial.sampling = sampling_stats(&cells);
+        partial.sampling = sampling_stats(rollup, &cells);
     }
     Ok(partial)
 }
 
-/// Returns one row for each bucket of [`SpanGroupRollup::fine_duration_histogram`] in `cells`, with a duration in that bucket.
-fn fine_bucket_rows(rollup: &Rollup, cells: &[&KeyedRollupCell]) -> SpanColumns {
-    let (mut rows, mut durations) = (Vec::new(), Vec::new());
-    for entry in cells {
-        for bucket in &entry.1.fine_duration_histogram().buckets {
-            rows.push(*entry);
-            #[expect(
-                clippy::cast_possible_truncation,
-                clippy::cast_sign_loss,
-                reason = "a duration is between 0 and 2^63"
-            )]
-            durations.push(fine_bucket_duration(bucket.index).round() as u64);
-        }
+fn histogram<'a>(cell: &'a SpanGroupRollup, plan: &MetricsPlan) -> Cow<'a, DurationHistogram> {
+    match plan.uses_fine_buckets() {
+        true => cell.fine_duration_histogram(),
+        false => Cow::Borrowed(&cell.powers),
     }
-    let mut columns = rollup.span_group_rows(&rows);
-    columns.duration = durations;
-    columns
+}
+
+/// Returns the key and a duration for each bucket of the [histograms](histogram) of `cells`.
+fn bucket_durations(
+    cells: &[&KeyedRollupCell],
+    plan: &MetricsPlan,
+) -> impl Iterator<Item = (SpanGroupKey, u64)> {
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "a duration is between 0 and 2^63"
+    )]
+    let duration = move |index: u16| match plan.uses_fine_buckets() {
+        true => fine_bucket_duration(index).round() as u64,
+        false => index.checked_sub(1).map_or(0, |half| (1 << half) + 1),
+    };
+    cells.iter().flat_map(move |(key, cell)| {
+        let histogram = histogram(cell, plan);
+        (0..histogram.buckets.len()).map(move |at| (*key, duration(histogram.buckets[at].index)))
+    })
+}
+
+/// Returns which of a rollup's synthetic spans pass the plan's filters.
+///
+/// # Errors
+/// When the caller cancels the evaluation or denies it memory.
+pub fn filter_rollup_rows(
+    rows: &SpanColumns,
+    plan: &MetricsPlan,
+    scope: &EvalContext<'_>,
+) -> Result<Bitmap, EvalAborted> {
+    let search = matching::new_evaluator(rows, scope);
+    matching::matching_rows(&search, &plan.query.pipeline, &Bitmap::ones(rows.len()))
 }
 
 /// Returns the cells that lie in the plan's interval and pass its filters.
@@ -129,21 +133,54 @@ fn matching_rollup_cells<'a>(
     plan: &MetricsPlan,
     scope: &EvalContext<'_>,
 ) -> Result<Vec<&'a KeyedRollupCell>, EvalAborted> {
-    let clock = plan.interval.step_mapper();
-    let cells: Vec<&KeyedRollupCell> = rollup
-        .cells
-        .iter()
-        .filter(|entry| clock.step_index(entry.0.minute_end()) < clock.steps())
-        .collect();
-    if cells.is_empty() {
-        return Ok(cells);
-    }
-    let rows = with_reserved_row_memory(scope, cells.len(), |scope| {
-        let columns = rollup.span_group_rows(&cells);
-        let search = matching::new_evaluator(&columns, scope);
-        matching::matching_rows(&search, &plan.query.pipeline, &Bitmap::ones(columns.len()))
+    // The cells of a stored rollup are sorted by series, so the filters are evaluated once for each series.
+    let series = || {
+        rollup
+            .cells
+            .chunk_by(|one, next| one.0.series() == next.0.series())
+    };
+    let matching = with_reserved_row_memory(scope, series().count(), |scope| {
+        filter_rollup_rows(
+            &rollup.key_rows(series().map(|cells| cells[0].0)),
+            plan,
+            scope,
+        )
     })?;
-    Ok(rows.iter().map(|row| cells[row as usize]).collect())
+    let clock = plan.interval.step_mapper();
+    let cells = (0..)
+        .zip(series())
+        .filter(|(at, _)| matching.contains(*at))
+        .flat_map(|it| it.1);
+    Ok(cells
+        .filter(|(key, _)| clock.step_index(key.minute_end()) < clock.steps())
+        .collect())
+}
+
+/// Returns the cells whose exemplars belong to the traces with the lowest ranks in their time slot.
+fn cells_with_best_exemplars<'a>(
+    cells: &[&'a KeyedRollupCell],
+    plan: &MetricsPlan,
+) -> Vec<&'a KeyedRollupCell> {
+    let ((slots, max), clock) = (plan.exemplar_slots(), plan.interval.step_mapper());
+    let slot_and_rank = |(key, cell): &KeyedRollupCell| {
+        let slot = slot_for_step(clock.step_index(key.minute_end()), clock.steps(), slots);
+        (slot as usize, exemplar_trace_rank(cell.exemplar.trace))
+    };
+    let (mut lowest, mut candidates) = (vec![Vec::new(); slots], Vec::new());
+    for cell in cells {
+        let (slot, rank) = slot_and_rank(cell);
+        match lowest[slot].binary_search(&rank) {
+            Err(at) if at >= max => continue,
+            Err(at) => {
+                lowest[slot].truncate(max - 1);
+                lowest[slot].insert(at, rank);
+            }
+            Ok(_) => {}
+        }
+        candidates.push((slot, rank, *cell));
+    }
+    candidates.retain(|(slot, rank, _)| lowest[*slot].binary_search(rank).is_ok());
+    candidates.into_iter().map(|(.., cell)| cell).collect()
 }
 
 /// Requests memory for `rows` rows, and runs `evaluate` in a scope that adds this memory to every further request.
@@ -166,12 +203,12 @@ fn with_reserved_row_memory<T>(
 ///
 /// If all matching cells belong to one peer group, then so do the matching spans of each trace. The variance that a cell stores
 /// for that grouping is therefore an upper bound. Each cell contributes the lowest of these bounds.
-fn sampling_stats(cells: &[&KeyedRollupCell]) -> SamplingStats {
+fn sampling_stats(rollup: &Rollup, cells: &[&KeyedRollupCell]) -> SamplingStats {
     let mut is_shared = [true; PEER_GROUPINGS];
     for pair in cells.windows(2) {
         let (one, next) = (
-            variance_group_keys(&pair[0].0),
-            variance_group_keys(&pair[1].0),
+            rollup.variance_group_keys(&pair[0].0),
+            rollup.variance_group_keys(&pair[1].0),
         );
         for ((is_shared, one), next) in is_shared.iter_mut().zip(one).zip(next) {
             *is_shared &= one == next;

@@ -4,14 +4,15 @@
 
 use std::collections::BTreeMap;
 
-use takt_block::rollup::{decode, decode_with_detail, encode, encode_detail};
+use takt_block::rollup::{decode, encode, encode_with_detail};
 use takt_engine::metrics::{MetricsOptions, MetricsPlan, PartialMetrics, accumulate_rollup};
 use takt_engine::{EvalAborted, EvalContext, SteppedTimeRange, compute_partial_metrics};
 use takt_model::{TimeRange, UnixNano};
 use takt_policy::trace_state::span_weight;
 use takt_trace::reorder::{cluster_by_trace, select_traces};
 use takt_trace::rollup::{
-    ActivityMeasures, Rollup, RollupDetailLevel, SpanGroupRollup, fine_bucket_index,
+    ActivityMeasures, Rollup, RollupDetailLevel, RollupLayout, RollupMerger, STANDARD_ATTRIBUTES,
+    SpanGroupRollup, fine_bucket_index,
 };
 use takt_trace::span_groups::{MINUTE, SERVICE, SpanGroupKey, mix_bits};
 use takt_trace::{SpanColumns, SpanKind, SpanStatusCode, SparseColumn, ValueRef};
@@ -24,7 +25,7 @@ const HOUR: u64 = 60 * MINUTE;
 const WHOLE: (u64, u64, u64) = (WITHIN - HOUR, WITHIN + HOUR, MINUTE);
 
 /// Queries that fit rollups.
-const QUERIES: [&str; 8] = [
+const QUERIES: [&str; 11] = [
     "{ } | rate()",
     "{ } | count_over_time() by (resource.service.name, name, kind, status)",
     "{ status = error } | { kind != client } | rate() by (name)",
@@ -32,6 +33,9 @@ const QUERIES: [&str; 8] = [
     r#"{ !(resource.service.name = "orders") } | rate() by (resource.service.name)"#,
     "{ nestedSetParent < 0 && true } | rate() by (resource.service.name)",
     "{ !(nestedSetParent = -1) } | histogram_over_time(duration) by (status)",
+    r#"{ resource.deployment.environment = "production" && status = error } | rate() by (resource.service.name)"#,
+    r#"{ resource.cloud.region != "us-east-1" } | histogram_over_time(duration) by (resource.service.version)"#,
+    "{ resource.deployment.environment.name = nil } | rate() by (resource.deployment.environment.name, resource.cloud.region)",
     "{ kind = server } | quantile_over_time(duration, .5, .99) by (resource.service.name)",
 ];
 /// Intervals that fit rollups, each with a limit on groups.
@@ -109,7 +113,7 @@ fn plans_that_rollups_cannot_answer_do_not_use_them() {
         r#"{ parent.resource.service.name = "a" } | rate()"#,
         "{ nestedSetParent = 1 } | rate()",
         "{ } | rate() by (nestedSetParent)",
-        "{ } | rate() by (resource.host.name)",
+        "{ } | rate() by (span.host.name)",
         "{ kind = server } && { status = error } | rate()",
         "{ } | count() > 3 | rate()",
         "{ } | max_over_time(duration)",
@@ -120,7 +124,7 @@ fn plans_that_rollups_cannot_answer_do_not_use_them() {
     ] {
         let plan = plan(query, whole, 10);
         assert_eq!(
-            plan.can_use_rollups(starts),
+            plan.rollup_attributes().is_some() && plan.can_use_rollups(1, starts),
             query.contains("extrapolate"),
             "{query}"
         );
@@ -133,10 +137,10 @@ fn plans_that_rollups_cannot_answer_do_not_use_them() {
         (WITHIN, WITHIN + HOUR, HOUR),
     ] {
         let plan = plan("{ } | rate()", interval, 10);
-        assert!(!plan.can_use_rollups(starts), "{interval:?}");
+        assert!(!plan.can_use_rollups(1, starts), "{interval:?}");
     }
     let bound = r#"{ } | rate() with (extrapolate=true, bound="upper")"#;
-    assert!(!plan(bound, whole, 10).can_use_rollups(starts));
+    assert!(!plan(bound, whole, 10).can_use_rollups(1, starts));
 }
 
 /// Returns a pseudo-random number below `limit` for the item `n`.
@@ -168,12 +172,25 @@ fn sampled(all: &SpanColumns, seed: u64) -> SpanColumns {
     spans
 }
 
+fn attributes() -> Vec<String> {
+    STANDARD_ATTRIBUTES.map(str::to_owned).to_vec()
+}
+
+fn count(spans: &SpanColumns, max_cells: usize) -> Option<Rollup> {
+    Rollup::from_spans(spans, &attributes(), max_cells)
+}
+
 /// Splits the traces into parts, stores the rollup of each part, merges the decoded rollups, and stores the result.
 fn merged(spans: &SpanColumns, seed: u64) -> Rollup {
     const PARTS: usize = 4;
-    let stored =
-        |rollup: &Rollup| decode_with_detail(&encode(rollup), &encode_detail(rollup)).unwrap();
-    let mut sum = Rollup::default();
+    let stored = |rollup: &Rollup| {
+        let (counts, detail) = encode_with_detail(rollup);
+        decode(&counts, detail.as_deref()).unwrap()
+    };
+    let mut sum = RollupMerger::new(RollupLayout {
+        minutes: 1,
+        attributes: attributes(),
+    });
     for part in 0..PARTS {
         let traces: Vec<u32> = (0..)
             .take(spans.traces.len())
@@ -185,17 +202,24 @@ fn merged(spans: &SpanColumns, seed: u64) -> Rollup {
         } else {
             columns
         };
-        sum.merge(&stored(&Rollup::from_spans(&columns, usize::MAX).unwrap()));
+        sum.add(&stored(&count(&columns, usize::MAX).unwrap()));
     }
-    stored(&sum)
+    stored(sum.sum())
 }
 
-/// Asserts that the rollup gives the scan's result, apart from a higher variance. Returns the rollup's and the scan's result.
+/// Asserts that the rollup gives the scan's result, apart from a higher variance and all but the best exemplar of each slot.
+/// Returns the rollup's and the scan's result.
 fn compare(spans: &SpanColumns, rollup: &Rollup, plan: &MetricsPlan) -> [PartialMetrics; 2] {
     let scope = EvalContext::new(TimeRange::ALL, &|| true);
-    assert!(plan.can_use_rollups(starts(spans)), "{plan:?}");
-    let scanned = compute_partial_metrics(spans, plan, &scope).unwrap();
-    let counted = accumulate_rollup(rollup, plan, &scope).unwrap();
+    assert!(
+        plan.can_use_rollups(rollup.minutes, starts(spans)),
+        "{plan:?}"
+    );
+    let mut scanned = compute_partial_metrics(spans, plan, &scope).unwrap();
+    let mut counted = accumulate_rollup(rollup, plan, &scope).unwrap();
+    for partial in [&mut scanned, &mut counted] {
+        partial.exemplars.dedup_by_key(|it| it.slot);
+    }
     assert!(
         counted.sampling.variance >= scanned.sampling.variance,
         "{plan:?}"
@@ -217,7 +241,7 @@ fn merged_rollups_give_the_result_of_a_scan() {
         if seed == 3 {
             spans.trace_state = SparseColumn::default();
         }
-        let rollup = decode(&encode(&merged(&spans, seed))).unwrap();
+        let rollup = decode(&encode(&merged(&spans, seed)), None).unwrap();
         let mut groups = 0;
         for query in QUERIES {
             for (interval, max_groups) in INTERVALS {
@@ -239,7 +263,7 @@ fn a_query_with_few_steps_takes_its_exemplars_from_all_cells() {
         (WITHIN, WITHIN + 10 * MINUTE, MINUTE),
         10,
     );
-    assert!(plan.can_use_rollups(starts(&spans)));
+    assert!(plan.can_use_rollups(1, starts(&spans)));
     let counted = accumulate_rollup(&merged(&spans, 1), &plan, &scope).unwrap();
     let scanned = compute_partial_metrics(&spans, &plan, &scope).unwrap();
     assert_eq!(counted.groups, scanned.groups);
@@ -275,12 +299,14 @@ fn the_variance_is_exact_for_filters_that_select_one_peer_group() {
     let spans = sampled(&spans(), 5);
     let rollup = merged(&spans, 5);
     let is_sampled_server = |(key, cell): &&(SpanGroupKey, SpanGroupRollup)| {
-        key.service > 0 && key.kind == SpanKind::SERVER.0 && cell.variances[0] > 0.0
+        rollup.resources.value(key.resource, 0).is_some()
+            && key.kind == SpanKind::SERVER.0
+            && cell.variances[0] > 0.0
     };
     let (key, _) = rollup.cells.iter().find(is_sampled_server).unwrap();
     let service = format!(
         "resource.service.name = {:?}",
-        rollup.service(key.service).unwrap()
+        rollup.resources.value(key.resource, 0).unwrap()
     );
     for filter in [
         "",
@@ -339,7 +365,7 @@ fn detail_of_rollup(rollup: &Rollup) -> Totals {
         );
         let label = format!(
             "{:?} {}",
-            rollup.service(key.service),
+            rollup.resources.value(key.resource, 0),
             rollup.names.text(key.name)
         );
         for bucket in &cell.fine_duration_histogram().buckets {
@@ -366,7 +392,11 @@ fn activity(rollup: &Rollup) -> BTreeMap<String, &ActivityMeasures> {
             },
         );
         (
-            format!("{} {subject:?} {nodes:?} {labels:?}", key.minute),
+            format!(
+                "{} {subject:?} {nodes:?} {labels:?} {:?}",
+                key.minute,
+                Vec::from_iter(rollup.resources.values(key.resource))
+            ),
             measures,
         )
     });
@@ -377,7 +407,7 @@ fn activity(rollup: &Rollup) -> BTreeMap<String, &ActivityMeasures> {
 fn fine_histograms_match_the_spans_and_the_detail_can_be_merged() {
     let spans = sampled(&spans(), 6);
     let expected = detail_of_spans(&spans);
-    let direct = Rollup::from_spans(&spans, usize::MAX).unwrap();
+    let direct = count(&spans, usize::MAX).unwrap();
     let merged = merged(&spans, 6);
     assert_eq!(detail_of_rollup(&direct), expected);
     assert_eq!(detail_of_rollup(&merged), expected);
@@ -386,8 +416,10 @@ fn fine_histograms_match_the_spans_and_the_detail_can_be_merged() {
     assert_eq!(activity(&merged), activity(&direct));
 
     // Incomplete detail would look like less traffic, so none is kept.
-    let mut mixed = direct.clone();
-    mixed.merge(&decode(&encode(&direct)).unwrap());
+    let mut merger = RollupMerger::new(direct.layout());
+    merger.add(&direct);
+    merger.add(&decode(&encode(&direct), None).unwrap());
+    let mixed = merger.sum();
     assert!(mixed.detail == RollupDetailLevel::None && mixed.activity.entries.is_empty());
     assert!(
         mixed
@@ -399,20 +431,91 @@ fn fine_histograms_match_the_spans_and_the_detail_can_be_merged() {
 }
 
 #[test]
+fn coarse_rollups_give_the_counts_of_a_scan() {
+    let (spans, scope) = (
+        sampled(&spans(), 9),
+        EvalContext::new(TimeRange::ALL, &|| true),
+    );
+    let (fine, starts) = (merged(&spans, 9), starts(&spans));
+    let (hour, last) = (WITHIN / HOUR * HOUR, starts.end.0.div_ceil(MINUTE));
+    for minutes in [10, 60] {
+        let mut merger = RollupMerger::new(RollupLayout {
+            minutes,
+            ..fine.layout()
+        });
+        merger.add(&fine);
+        let mut coarse = decode(&encode(merger.sum()), None).unwrap();
+        assert!(coarse.span_group_count() < fine.span_group_count());
+        coarse.end_at(last.try_into().unwrap());
+        let step = u64::from(minutes) * MINUTE;
+        for query in QUERIES {
+            for end in [hour + 3 * HOUR, last * MINUTE] {
+                let plan = plan(query, (hour - 2 * HOUR, end, step), 10_000);
+                assert!(plan.can_use_rollups(minutes, starts), "{query}");
+                let scanned = compute_partial_metrics(&spans, &plan, &scope).unwrap();
+                assert_eq!(
+                    accumulate_rollup(&coarse, &plan, &scope).unwrap().groups,
+                    scanned.groups,
+                    "{query}"
+                );
+            }
+        }
+        assert!(!plan(QUERIES[0], WHOLE, 10).can_use_rollups(minutes, starts));
+    }
+}
+
+#[test]
+fn an_attribute_is_left_out_if_its_values_are_too_many_too_long_or_not_strings() {
+    let mut spans = sampled(&spans(), 7);
+    let keys = [
+        "deployment.environment",
+        "k8s.pod.name",
+        "process.pid",
+        "long",
+    ]
+    .map(str::to_owned);
+    spans
+        .resources
+        .attrs
+        .column_mut("long")
+        .push(0, ValueRef::String(&"x".repeat(257)));
+    let rollup = Rollup::from_spans(&spans, &keys, usize::MAX).unwrap();
+    assert_eq!(rollup.resources.attributes(), &keys[..2]);
+
+    let cells = |keys| {
+        Rollup::from_spans(&spans, keys, usize::MAX)
+            .unwrap()
+            .span_group_count()
+    };
+    let kept = |max_cells| {
+        rollup
+            .layout_within(1, max_cells)
+            .map(|it| it.attributes.len())
+    };
+    let limits = [
+        cells(&keys[..2]),
+        cells(&keys[..1]),
+        cells(&[]),
+        cells(&[]) - 1,
+    ];
+    assert_eq!(limits.map(kept), [Some(2), Some(1), Some(0), None]);
+    assert_eq!(
+        rollup.layout_within(1, limits[1]).unwrap().attributes,
+        &keys[..1]
+    );
+}
+
+#[test]
 fn spans_have_no_rollup_if_there_are_too_many_groups_or_a_span_is_uncountable() {
     let mut spans = sampled(&spans(), 7);
-    let cells = Rollup::from_spans(&spans, usize::MAX)
+    let cells = Rollup::from_spans(&spans, &[], usize::MAX)
         .unwrap()
         .span_group_count();
+    let resolutions =
+        [cells, cells - 1, 1].map(|max_cells| count(&spans, max_cells).map(|it| it.minutes));
+    assert_eq!(resolutions, [Some(1), Some(10), None]);
     assert_eq!(
-        Rollup::from_spans(&spans, cells)
-            .unwrap()
-            .span_group_count(),
-        cells
-    );
-    assert!(Rollup::from_spans(&spans, cells - 1).is_none());
-    assert_eq!(
-        Rollup::from_spans(&SpanColumns::default(), 0)
+        count(&SpanColumns::default(), 0)
             .unwrap()
             .span_group_count(),
         0
@@ -422,14 +525,14 @@ fn spans_have_no_rollup_if_there_are_too_many_groups_or_a_span_is_uncountable() 
     let column = numbered.resources.attrs.column_mut(SERVICE);
     column.string = SparseColumn::default();
     column.int.push(0, 7);
-    assert!(Rollup::from_spans(&numbered, usize::MAX).is_none());
+    assert!(count(&numbered, usize::MAX).is_none());
     spans.start[0] = u64::MAX;
-    assert!(Rollup::from_spans(&spans, usize::MAX).is_none());
+    assert!(count(&spans, usize::MAX).is_none());
 }
 
 #[test]
 fn a_query_on_a_rollup_obeys_cancellation_and_the_memory_limit() {
-    let rollup = Rollup::from_spans(&sampled(&spans(), 8), usize::MAX).unwrap();
+    let rollup = count(&sampled(&spans(), 8), usize::MAX).unwrap();
     let plan = plan("{ } | rate()", WHOLE, 10);
     let run = |scope: &EvalContext<'_>| accumulate_rollup(&rollup, &plan, scope).unwrap_err();
     assert_eq!(

@@ -67,7 +67,11 @@ async fn results(process: &Process) -> Results {
         add(query, search(query, "&limit=100")).await;
     }
     let query = "{ } | rate() by (resource.service.name)";
-    add(query, range_query(query, "start=3000&end=9000&step=60")).await;
+    add(
+        query,
+        range_query(query, "start=3000&end=9000&step=60&exemplars=1"),
+    )
+    .await;
     results
 }
 
@@ -135,7 +139,11 @@ impl PartitionDamage {
     ];
 
     fn apply(self, path: &Path, partition: &IndexPartition) {
-        let (lists, blocks) = (partition.splits.iter(), partition.blocks.iter());
+        let lists = partition.splits.iter();
+        let rollups = partition
+            .blocks
+            .iter()
+            .flat_map(|it| it.rollups.as_set().tiers.clone());
         match self {
             Self::Deleted => std::fs::remove_file(path).unwrap(),
             Self::Truncated => {
@@ -148,8 +156,8 @@ impl PartitionDamage {
             Self::ValueDirectory => flip_bit(path, directory(partition.values)),
             Self::SplitLists => flip_bit_in_each(path, lists.map(|it| Some(it.all))),
             Self::CopyLists => flip_bit_in_each(path, lists.map(|it| it.copied)),
-            Self::Rollups => flip_bit_in_each(path, blocks.map(|it| it.rollup)),
-            Self::RollupDetails => flip_bit_in_each(path, blocks.map(|it| it.rollup_detail)),
+            Self::Rollups => flip_bit_in_each(path, rollups.map(|it| Some(it.counts))),
+            Self::RollupDetails => flip_bit_in_each(path, rollups.map(|it| it.detail)),
         }
     }
 }

@@ -63,8 +63,8 @@ const PAGED_SEARCHES: &[&str] = &[
     "{ span.code = 500 } | order by duration desc",
 ];
 
-/// Rollups answer a query with whole minutes. With this many steps, they also give the exemplars of a scan.
-const WHOLE_MINUTES: &str = "start=3000&end=9000&step=60";
+/// Rollups answer a query with whole minutes. Their best exemplar is that of a scan.
+const WHOLE_MINUTES: &str = "start=3000&end=9000&step=60&exemplars=1";
 const RATE: &str = "{ } | rate() by (resource.service.name)";
 const WEIGHTED_COUNT: &str = "{ } | count_over_time() by (status) with (extrapolate=true)";
 

@@ -21,6 +21,7 @@ mod placements;
 mod queriers;
 mod queries;
 mod results;
+mod rollups;
 mod sampling;
 mod scans;
 mod service_model;

@@ -403,7 +403,7 @@ async fn rollups_answer_like_spans_and_count_no_copy_twice() {
         "{ } | quantile_over_time(duration, .9) by (resource.service.name)",
     ] {
         let path = format!(
-            "/api/metrics/query_range?start=3000&end=9000&step=60&q={}",
+            "/api/metrics/query_range?start=3000&end=9000&step=60&exemplars=1&q={}",
             escaped(query)
         );
         let mut expected = None;
@@ -421,7 +421,10 @@ async fn rollups_answer_like_spans_and_count_no_copy_twice() {
                 .expect("it is told");
             let reads_no_spans = bytes.parse::<u64>().expect("a number") < 2000;
             assert_eq!(reads_no_spans, is_counted, "{steps:?}: {bytes}");
-            assert!(answer["series"][0]["exemplars"][0].is_object(), "{answer}");
+            assert!(
+                answer["series"].to_string().contains("trace:id"),
+                "{answer}"
+            );
             assert_eq!(
                 *expected.get_or_insert_with(|| answer["series"].clone()),
                 answer["series"],

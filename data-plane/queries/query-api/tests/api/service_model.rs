@@ -42,7 +42,9 @@ async fn reports<const N: usize>(request: Bytes, parameters: [&str; N]) -> [Valu
     for (path, live) in paths.iter().zip(&live) {
         let process = fixture.start_process(Settings::default());
         assert_eq!(&process.get(path).await.json(), live, "rollup: {path}");
-        assert_eq!(process.opened_stripes() > 0, path.contains("&q="), "{path}");
+        let needs_spans =
+            path.contains("&q=") && !path.contains(&escaped("{ resource.deployment."));
+        assert_eq!(process.opened_stripes() > 0, needs_spans, "{path}");
     }
     fixture.close().await;
     live.try_into().unwrap()

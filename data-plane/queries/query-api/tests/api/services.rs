@@ -83,7 +83,7 @@ pub(crate) async fn roll_up(fixture: &Fixture) {
     let blocks = maintenance.blocks().await;
     for meta in &blocks.metas {
         let (_, indexed) = blocks.partitions.find_for_block(meta.block).unwrap();
-        assert!(indexed.rollup_detail.is_some());
+        assert!(indexed.rollups.as_set().tiers[0].detail.is_some());
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 use takt_block::{BlockMeta, BlockReader, RowSelector, TraceFilter};
-use takt_engine::metrics::{accumulate_rollup, compute_partial_with_cutoffs};
+use takt_engine::metrics::compute_partial_with_cutoffs;
 use takt_engine::{
     self as engine, Bitmap, EvalContext, MetricsPlan, PartialMetrics, SearchOptions, SearchPlan,
     TraceHit,
@@ -14,7 +14,7 @@ use takt_engine::{
 use takt_model::{TimeRange, TraceId};
 use takt_trace::{Projection, SpanColumns};
 
-use super::prefetch::EncodedRollup;
+use super::rollups::EncodedRollup;
 use super::span_scan;
 use crate::context::RequestContext;
 use crate::error::QueryError;
@@ -263,7 +263,7 @@ impl BlockJob {
         handle: &QueryHandle,
     ) -> Result<JobOutput, QueryError> {
         if let Some(rollup) = self.rollup.clone() {
-            let count = move |handle: &QueryHandle| self.metrics_from_rollup(&rollup, handle);
+            let count = move |handle: &QueryHandle| rollup.evaluate(&self.plan, &self.meta, handle);
             return context.workers().run(handle, count).await;
         }
         let job = Arc::new(self);
@@ -286,23 +286,6 @@ impl BlockJob {
             partials.iter_mut().for_each(PartialMetrics::normalize);
         }
         Ok(output)
-    }
-
-    fn metrics_from_rollup(
-        &self,
-        encoded: &EncodedRollup,
-        handle: &QueryHandle,
-    ) -> Result<JobOutput, QueryError> {
-        let plans = self.plan.plans_for_rollups(&self.meta);
-        let plans =
-            plans.ok_or_else(|| QueryError::Internal("the query cannot use a rollup".into()))?;
-        let (rollup, mut lease) = (encoded.decode()?, handle.new_memory_lease());
-        lease.resize(rollup.memory())?;
-        let partials = with_eval_context(TimeRange::ALL, None, handle, |scope| {
-            let each = |plan| accumulate_rollup(&rollup, plan, scope);
-            plans.iter().map(each).collect()
-        })?;
-        Ok(JobOutput::from_rollup(partials, encoded, &self.meta))
     }
 
     /// Computes a tag list from the block's index alone. Returns `None` if the columns must be scanned.

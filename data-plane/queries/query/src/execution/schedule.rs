@@ -8,14 +8,14 @@ use std::sync::Arc;
 
 use takt_block::BlockMeta;
 use takt_block::partition::PartitionId;
+use takt_block::rollup::RollupTier;
 use takt_model::{TenantId, TimeRange, UnixNano};
 use takt_store_reader::splits::SplitScope;
 
 use super::candidates::CandidateStripes;
 use super::locate::SplitTraceLocator;
-use super::prefetch::{self, EncodedRollup};
+use super::rollups::{self, EncodedRollup};
 use super::source_table::{SpanSourceId, SpanSourceTable};
-use super::span_scan;
 use super::split_traces::{SplitTraceSources, SplitTraceTracker};
 use crate::context::RequestContext;
 use crate::error::QueryError;
@@ -207,10 +207,10 @@ impl ScanSchedule {
     }
 
     fn next_block_batch(&mut self) -> Vec<Arc<BlockMeta>> {
-        let (scope, mut bytes) = (self.input.plan.split_scope(), 0);
+        let (plan, mut bytes) = (&*self.input.plan, 0);
         let fits = |meta: &&Arc<BlockMeta>| {
             let fits = bytes <= MAX_BATCH_BYTES;
-            bytes += prefetch::estimate_prefetch_memory(meta, &self.partitions, scope);
+            bytes += estimate_expansion_memory(meta, &self.partitions, plan);
             fits
         };
         let count = self
@@ -243,28 +243,11 @@ impl ScanSchedule {
             plan.may_match_in(meta) && !input.sources.rolled_up.contains(&meta.key())
         };
         let (read, unread): (Vec<_>, Vec<_>) = blocks.into_iter().partition(is_read);
-        // In a bucket, a rollup always saves requests.
-        let may_prefer_stripes = store.local_directory().is_some()
-            && !plan.uses_fine_buckets()
-            && span_scan::is_possible(plan);
-        let has_rollup = |meta: &Arc<BlockMeta>| {
-            let rollup = partitions.find_block(meta).and_then(|it| it.1.rollup);
-            // Blocks without `max_duration` are from a release that wrote no scan indexes.
-            let may_prefer_stripes = may_prefer_stripes && meta.takt.max_duration.is_some();
-            plan.plans_for_rollups(meta).is_some()
-                && rollup.is_some_and(|it| {
-                    !(may_prefer_stripes && is_slower_than_scan(it.length, meta.takt.spans))
-                })
-        };
+        let has_rollup = |meta: &Arc<BlockMeta>| job_rollup(meta, partitions, plan).is_some();
         let (whole, mut by_stripe): (Vec<_>, Vec<_>) = read.into_iter().partition(has_rollup);
         let (listed, mut rollups, _heads_are_cached) = futures::join!(
             Box::pin(self.locator.read_lists(&with_lists)),
-            Box::pin(prefetch::read_block_rollups(
-                store,
-                &whole,
-                partitions,
-                plan.uses_fine_buckets()
-            )),
+            Box::pin(rollups::read_block_rollups(store, &whole, partitions, plan)),
             Box::pin(list_stripes(store, &by_stripe, &|_| true)),
         );
         self.add_split_traces(listed);
@@ -296,14 +279,12 @@ impl ScanSchedule {
             .skip_failed_blocks(&input.handle);
         stripes.retain(|meta| plan.may_match_in(meta) || plan.selects_traces_by_time());
         let ids = Vec::from_iter(stripes.iter().map(|meta| self.locator.sources.add(meta)));
-        let countable = stripes.iter().zip(&ids).filter(|(meta, id)| {
-            // Fine buckets need the detail part of a rollup, which only block-level rollups have.
-            plan.plans_for_rollups(meta).is_some()
-                && !plan.uses_fine_buckets()
-                && !self.splits.has_split_traces_in(**id)
-        });
+        let countable = stripes
+            .iter()
+            .zip(&ids)
+            .filter(|(_, id)| !self.splits.has_split_traces_in(**id));
         let countable = Vec::from_iter(countable.map(|(meta, _)| Arc::clone(meta)));
-        let mut rollups = prefetch::read_stripe_rollups(store, &countable).await;
+        let mut rollups = rollups::read_stripe_rollups(store, &countable, plan).await;
         for (meta, id) in stripes.into_iter().zip(ids) {
             let is_counted = input.sources.rolled_up.contains(&meta.key());
             let work = match rollups.remove(&meta.stripe_key()) {
@@ -343,10 +324,33 @@ impl ScanSchedule {
     }
 }
 
-/// Whether one job would take longer for a block's rollup of `bytes` than parallel jobs for the block's stripes. That is so at low
-/// traffic, where a cell has few spans: decoding a byte of a rollup takes about as long as scanning a span.
-fn is_slower_than_scan(bytes: u64, spans: u64) -> bool {
-    /// A smaller rollup takes too little time to matter.
-    const MIN_BYTES: u64 = 256 << 10;
-    bytes > MIN_BYTES.max(spans / 2)
+/// Returns the rollup from which a job can compute a block's result. A service report has counted its rollups before.
+fn job_rollup(
+    meta: &BlockMeta,
+    partitions: &IndexPartitionsByTenant,
+    plan: &QueryPlan,
+) -> Option<RollupTier> {
+    match plan {
+        QueryPlan::Metrics(metrics) if metrics.services.is_none() => {
+            rollups::choose_block_rollup(meta, partitions, plan).map(|(_, tier)| tier)
+        }
+        _ => None,
+    }
+}
+
+/// Estimates the memory that a block's rollup and split-trace lists take once they are read.
+fn estimate_expansion_memory(
+    meta: &BlockMeta,
+    partitions: &IndexPartitionsByTenant,
+    plan: &QueryPlan,
+) -> u64 {
+    /// A decoded split trace takes this many times its stored size.
+    const GROWTH: u64 = 16;
+    let Some(of_tenant) = partitions.0.get(&meta.tenant) else {
+        return 0;
+    };
+    let (lists, scope) = (of_tenant.split_trace_lists(meta.block), plan.split_scope());
+    let lists = lists.filter_map(|(_, lists)| scope.list_extent(lists));
+    let rollup = job_rollup(meta, partitions, plan).map_or(0, |it| rollups::stored_size(&it));
+    GROWTH * lists.map(|it| it.length).sum::<u64>() + rollup
 }

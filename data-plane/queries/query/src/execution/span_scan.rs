@@ -34,7 +34,7 @@ struct SpanScan<'a> {
 }
 
 /// Whether a query can use the scan index of a stripe whose columns have dictionaries.
-pub(super) fn is_possible(plan: &QueryPlan) -> bool {
+fn is_possible(plan: &QueryPlan) -> bool {
     !matches!(plan, QueryPlan::List(_))
         && plan.evaluates_spans_independently()
         && ScanIndex::supports(&plan.columns_for_source(true))

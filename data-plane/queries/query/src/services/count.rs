@@ -8,13 +8,15 @@ use takt_engine::{
     EvalAborted, EvalContext, GroupStepValues, MetricsGroup, MetricsOptions, PartialMetrics,
     SteppedTimeRange, Value,
 };
+use takt_model::TimeRange;
 use takt_trace::rollup::{
-    ActivityKind, DurationHistogram, Rollup, WeightedCount, can_count_in_rollup, tally,
+    ActivityKind, DurationHistogram, Rollup, WeightedCount, can_count_in_rollup,
+    steps_keep_cells_whole, tally,
 };
 use takt_trace::services::{self, Node, SpanWorkKind, replace_ids};
 use takt_trace::span_groups::MINUTE;
 use takt_trace::{Dict, Projection, SpanColumns, SpanKind, SpanStatusCode, reorder};
-use takt_traceql::{Expr, Filter, Hint, MetricsExpr, Query, QueryBody, SpansetExpr, Stage, Static};
+use takt_traceql::{Filter, Hint, MetricsExpr, Query, QueryBody, SpansetExpr, Stage, Static};
 
 use super::ServiceSelection;
 use super::report_key::{CELLS_PER_SLOT, FIRST_TALLY, ServiceMapNodeId, ServiceReportKey};
@@ -85,12 +87,31 @@ impl ServiceSpanCounter {
         })
     }
 
-    /// Whether the report has no filter.
-    pub(super) fn counts_all_spans(&self) -> bool {
-        matches!(
-            self.filter.expr,
-            None | Some(Expr::Static(Static::Bool(true)))
-        )
+    /// Returns the resource attributes that a rollup needs for the filter, or `None` if the filter needs spans.
+    pub(crate) fn rollup_attributes(&self) -> Option<Vec<&str>> {
+        let mut fields = Vec::new();
+        if let Some(expr) = &self.filter.expr {
+            expr.for_each_field(&mut |field| fields.push(field));
+        }
+        takt_engine::metrics::resource_attributes(fields)
+    }
+
+    /// Whether a rollup with cells of `minutes` is fine enough for both periods, for spans that start within `starts`.
+    pub(crate) fn can_use_rollups(&self, minutes: u32, starts: TimeRange) -> bool {
+        let fits = |start: u64, step: u64, end: u64| {
+            steps_keep_cells_whole(
+                start * MINUTE,
+                step.max(1) * MINUTE,
+                end * MINUTE,
+                minutes,
+                starts,
+            )
+        };
+        fits(
+            self.previous_start,
+            self.start.saturating_sub(self.previous_start),
+            self.start,
+        ) && fits(self.start, self.step, self.end)
     }
 
     /// Returns the columns that [`count_spans`](Self::count_spans) reads, apart from those of the filter.
@@ -121,9 +142,14 @@ impl ServiceSpanCounter {
         }
         let copy = (!uncountable.is_empty()).then(|| reorder::select_rows(spans, &rows));
         let is_selected = |row: u32| matching.contains(rows[row as usize]);
-        let rollup =
-            Rollup::from_selected_spans(copy.as_ref().unwrap_or(spans), usize::MAX, is_selected);
-        let mut partial = self.count_from_rollup(&rollup.expect("all spans are countable"));
+        let rollup = Rollup::from_selected_spans(
+            copy.as_ref().unwrap_or(spans),
+            &[],
+            usize::MAX,
+            is_selected,
+        );
+        let mut partial =
+            self.count_resources(&rollup.expect("all spans are countable"), &|_| true);
 
         let is_in_periods = |row: u32| {
             self.time_slot(spans.start[row as usize].div_ceil(MINUTE))
@@ -140,8 +166,22 @@ impl ServiceSpanCounter {
         Ok(partial)
     }
 
-    /// Counts a rollup, which must have its full detail.
-    pub(super) fn count_from_rollup(&self, rollup: &Rollup) -> PartialMetrics {
+    /// Counts what matches the filter in a rollup, which must have its full detail and the [filter's attributes](Self::rollup_attributes).
+    pub(super) fn count_from_rollup(
+        &self,
+        rollup: &Rollup,
+        scope: &EvalContext<'_>,
+    ) -> Result<PartialMetrics, EvalAborted> {
+        let matching = takt_engine::filter_spans(&rollup.resource_rows(), &self.filter, scope)?;
+        Ok(self.count_resources(rollup, &|group| matching.contains(group)))
+    }
+
+    /// Counts the part of a rollup whose resource groups are selected.
+    fn count_resources(
+        &self,
+        rollup: &Rollup,
+        is_selected: &dyn Fn(u32) -> bool,
+    ) -> PartialMetrics {
         let has_details = self.selection.service.is_some();
         let [names, labels] =
             [&rollup.names, &rollup.activity.labels].map(|texts| match has_details {
@@ -150,6 +190,7 @@ impl ServiceSpanCounter {
             });
         let mut counts = CountsByReportKey {
             counter: self,
+            is_selected,
             cells: HashMap::new(),
         };
         counts.add_spans(rollup, &names);
@@ -216,15 +257,23 @@ fn to_metrics_group(key: Vec<&str>, mut cells: Vec<(u32, f64)>) -> MetricsGroup 
 /// that service are known only after the counts of all sources are merged.
 struct CountsByReportKey<'a> {
     counter: &'a ServiceSpanCounter,
+    /// Whether a resource group of the rollup is counted.
+    is_selected: &'a dyn Fn(u32) -> bool,
     cells: HashMap<ServiceReportKey<'a>, HashMap<u32, f64>>,
 }
 
 impl<'a> CountsByReportKey<'a> {
+    /// Returns the time slot of a cell or activity entry, or `None` if it is not counted.
+    fn time_slot(&self, minute: u32, resource: u32) -> Option<u32> {
+        let slot = self.counter.time_slot(minute.into());
+        slot.filter(|_| (self.is_selected)(resource))
+    }
+
     /// Counts a rollup's spans. `names` maps span names to operations, and is empty unless the report is about one service.
     fn add_spans(&mut self, rollup: &'a Rollup, names: &'a [Cow<'_, str>]) {
         let counter = self.counter;
         for (key, cell) in &rollup.cells {
-            let Some(slot) = counter.time_slot(key.minute.into()) else {
+            let Some(slot) = self.time_slot(key.minute, key.resource) else {
                 continue;
             };
             // In a key without a time series, all steps share one slot.
@@ -283,7 +332,7 @@ impl<'a> CountsByReportKey<'a> {
         let node = |code| activity.nodes.get(code);
         let id = |code| ServiceMapNodeId::new(node(code));
         for (key, measures) in &activity.entries {
-            let Some(slot) = counter.time_slot(key.minute.into()) else {
+            let Some(slot) = self.time_slot(key.minute, key.resource) else {
                 continue;
             };
             if let (ActivityKind::Calls { caller, callee, .. }, 1..) = (key.subject, slot) {

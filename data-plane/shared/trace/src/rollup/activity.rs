@@ -3,9 +3,9 @@
 
 use hashbrown::HashMap;
 
-use super::{DurationHistogram, merge_sorted};
+use super::DurationHistogram;
 use crate::services::{CallFailureEffect, CallOutcome, NodeTable, ServiceCall, ServiceModel};
-use crate::span_groups::MINUTE;
+use crate::span_groups::SpanGroupKey;
 use crate::{Dict, SpanColumns};
 
 /// Number of counters in [`ActivityMeasures::tallies`]. The constants in [`tally`] say what each one counts.
@@ -33,14 +33,15 @@ pub struct ServiceActivity {
     pub nodes: NodeTable,
     /// A dictionary of operation names, LLM model names and error descriptions.
     pub labels: Dict,
-    /// Sorted by key, without duplicate keys.
     pub entries: Vec<(ActivityKey, ActivityMeasures)>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ActivityKey {
-    /// The minute, numbered in the same way as [`SpanGroupKey::minute`](crate::span_groups::SpanGroupKey::minute).
+    /// The [`SpanGroupKey::minute`] of the counted spans.
     pub minute: u32,
+    /// The [`SpanGroupKey::resource`] of the counted spans.
+    pub resource: u32,
     pub subject: ActivityKind,
 }
 
@@ -132,7 +133,7 @@ impl ActivityKind {
 }
 
 impl ActivityMeasures {
-    fn merge(&mut self, other: &Self) {
+    pub(super) fn merge(&mut self, other: &Self) {
         self.durations.merge(&other.durations);
         for (sum, more) in self.tallies.iter_mut().zip(other.tallies) {
             sum.count = sum.count.saturating_add(more.count);
@@ -142,25 +143,34 @@ impl ActivityMeasures {
 }
 
 impl ServiceActivity {
-    /// Counts the calls, errors and LLM tokens that `model` has found in `spans`. `weight` returns the sample weight of
-    /// the span at a row, or `None` if that span must not be counted.
+    /// Counts the calls, errors and LLM tokens that `model` has found in `spans`. `key_and_weight` returns the cell and
+    /// the sample weight of the span at a row, or `None` if that span must not be counted.
     pub(super) fn from_model(
         model: ServiceModel<'_>,
         spans: &SpanColumns,
-        weight: impl Fn(u32) -> Option<f64>,
+        key_and_weight: impl Fn(u32) -> Option<(SpanGroupKey, f64)>,
     ) -> Self {
         let (mut labels, mut entries) = (
             Dict::default(),
             HashMap::<ActivityKey, ActivityMeasures>::new(),
         );
         let mut count = |row: u32, subject, duration: u64, amounts: &[u64]| {
-            let (Some(weight), Ok(minute)) = (
-                weight(row),
-                spans.start[row as usize].div_ceil(MINUTE).try_into(),
-            ) else {
+            let Some((
+                SpanGroupKey {
+                    minute, resource, ..
+                },
+                weight,
+            )) = key_and_weight(row)
+            else {
                 return;
             };
-            let measures = entries.entry(ActivityKey { minute, subject }).or_default();
+            let measures = entries
+                .entry(ActivityKey {
+                    minute,
+                    resource,
+                    subject,
+                })
+                .or_default();
             measures.durations.record(duration, weight);
             for (sum, amount) in measures.tallies.iter_mut().zip(amounts) {
                 sum.count = sum.count.saturating_add(*amount);
@@ -202,39 +212,11 @@ impl ServiceActivity {
             };
             count(call.row, subject, 0, &call.tokens);
         }
-        let mut entries = Vec::from_iter(entries);
-        entries.sort_unstable_by_key(|(key, _)| *key);
         Self {
             nodes: model.nodes,
             labels,
-            entries,
+            entries: Vec::from_iter(entries),
         }
-    }
-
-    /// Merges `other`, which must count different traces, into this activity. Returns the new code for each node code
-    /// of `other`.
-    pub(super) fn merge(&mut self, other: &Self) -> Vec<u32> {
-        let nodes = Vec::from_iter(
-            other
-                .nodes
-                .as_slice()
-                .iter()
-                .map(|node| self.nodes.intern(node)),
-        );
-        let labels = Vec::from_iter(other.labels.iter().map(|label| self.labels.intern(label)));
-        let entries = other.entries.iter().map(|(key, measures)| {
-            let subject = key
-                .subject
-                .map_codes(|code| nodes[code as usize], |code| labels[code as usize]);
-            (ActivityKey { subject, ..*key }, measures)
-        });
-        merge_sorted(
-            &mut self.entries,
-            entries.collect(),
-            |key| key,
-            ActivityMeasures::merge,
-        );
-        nodes
     }
 
     pub(super) fn memory(&self) -> usize {

@@ -3,14 +3,13 @@
 use hashbrown::HashMap;
 use takt_policy::trace_state;
 
+use super::merge::KeyImporter;
 use super::{
-    NodeRoleDurations, PEER_GROUPINGS, Rollup, ServiceActivity, SpanGroupRollup,
-    durations_for_node_role, span_group_sort_key, span_variance_contribution, variance_group_keys,
+    PEER_GROUPINGS, ResourceGroups, Rollup, RollupLayout, ServiceActivity, SpanGroupRollup,
+    durations_for_node_role, layout, span_variance_contribution,
 };
 use crate::services::ServiceModel;
-use crate::span_groups::{
-    self, MINUTE, SERVICE, SpanExemplar, SpanGroupKey, exemplar_trace_rank, offer_exemplar,
-};
+use crate::span_groups::{MINUTE, SERVICE, SpanExemplar, SpanGroupKey, exemplar_trace_rank};
 use crate::{NO_ROW, SpanColumns, ValueRef};
 
 /// How far the number of service map nodes and labels in a rollup may exceed `max_cells`. Beyond that, the rollup drops
@@ -34,12 +33,18 @@ pub fn can_count_in_rollup(spans: &SpanColumns, row: u32) -> bool {
 impl Rollup {
     /// Counts the spans of fully decoded columns. The rows may be in any order, and `parent` may be unresolved.
     ///
-    /// Returns `None` if the spans form more than `max_cells` groups, or if a span is not
-    /// [countable](can_count_in_rollup). Leaves out the optional data for service reports if that data would be very
-    /// large, for example for a crawler that calls many hosts.
+    /// The rollup has the finest resolution at which the spans form at most `max_cells` cells, not counting the division
+    /// by `attributes`. It leaves out attributes whose values are too many, too long or not strings. It leaves out the
+    /// optional data for service reports if that would be very large, for example for a crawler that calls many hosts.
+    ///
+    /// Returns `None` if there are too many cells at every resolution, or if a span is not [countable](can_count_in_rollup).
     #[must_use]
-    pub fn from_spans(columns: &SpanColumns, max_cells: usize) -> Option<Self> {
-        Self::from_selected_spans(columns, max_cells, |_| true)
+    pub fn from_spans(
+        columns: &SpanColumns,
+        attributes: &[String],
+        max_cells: usize,
+    ) -> Option<Self> {
+        Self::from_selected_spans(columns, attributes, max_cells, |_| true)
     }
 
     /// Like [`from_spans`](Self::from_spans), but counts only the rows for which `is_selected` is true. The service
@@ -47,122 +52,141 @@ impl Rollup {
     #[must_use]
     pub fn from_selected_spans(
         columns: &SpanColumns,
+        attributes: &[String],
         max_cells: usize,
         is_selected: impl Fn(u32) -> bool,
     ) -> Option<Self> {
-        let (services, of_resources) = span_groups::service_codes(columns)?;
+        let (resources, groups) = ResourceGroups::from_resources(columns, attributes)?;
+        let (keys, key_of_row) = distinct_keys(columns, &groups, is_selected)?;
+        let layout = layout::finest_layout(&keys, &resources, max_cells)?;
+        let mut builder = RollupBuilder::new(columns, layout, &resources, &keys, key_of_row);
         let model = ServiceModel::new(columns);
-        let mut builder = RollupBuilder {
-            columns,
-            services: of_resources,
-            weights: row_weights(columns),
-            cells: Vec::new(),
-            cell_of_row: vec![NO_ROW; columns.len()],
-        };
-        builder.count_spans(&model, max_cells, &is_selected)?;
+        builder.count_spans(&model);
         if !builder.weights.is_empty() {
             builder.sum_variances();
         }
-        let weight = |row: u32| is_selected(row).then(|| builder.weight(row as usize));
+        let activity = ServiceActivity::from_model(model, columns, |row| {
+            let (key, _) = builder
+                .rollup
+                .cells
+                .get(builder.cell_of_row[row as usize] as usize)?;
+            Some((*key, builder.weight(row as usize)))
+        });
+        let texts = activity.nodes.as_slice().len() + activity.labels.len();
         let mut rollup = Self {
-            activity: ServiceActivity::from_model(model, columns, weight),
-            ..Self::default()
+            activity,
+            ..builder.rollup
         };
-
-        // Importing the keys leaves out the services and names that no span uses.
-        rollup.cells.reserve_exact(builder.cells.len());
-        for cell in builder.cells {
-            let key = rollup.intern_group_key(cell.key, &services, &columns.names);
-            rollup.cells.push((key, cell.finish(columns)));
-        }
-        rollup
-            .cells
-            .sort_unstable_by_key(|it| span_group_sort_key(it.0));
-        let ServiceActivity { nodes, labels, .. } = &rollup.activity;
-        if nodes.as_slice().len() + labels.len() > max_cells.saturating_add(EXTRA_NODES) {
+        if texts > max_cells.saturating_add(EXTRA_NODES) {
             rollup.drop_detail();
         }
         Some(rollup)
     }
 }
 
+/// Returns the distinct keys of the selected spans, by minute and with all attributes. Also returns the position of each
+/// row's key, or [`NO_ROW`] if the row is not selected. Returns `None` if a span's start time is out of range.
+fn distinct_keys(
+    columns: &SpanColumns,
+    groups: &[u32],
+    is_selected: impl Fn(u32) -> bool,
+) -> Option<(Vec<SpanGroupKey>, Vec<u32>)> {
+    let (mut keys, mut key_of_row) = (Vec::new(), vec![NO_ROW; columns.len()]);
+    let mut positions = HashMap::<SpanGroupKey, u32>::new();
+    for row in (0..).take(columns.len()).filter(|row| is_selected(*row)) {
+        let key = SpanGroupKey::from_row(columns, row as usize, groups)?;
+        let next = u32::try_from(keys.len()).ok()?;
+        key_of_row[row as usize] = *positions.entry(key).or_insert_with(|| {
+            keys.push(key);
+            next
+        });
+    }
+    Some((keys, key_of_row))
+}
+
 struct RollupBuilder<'a> {
     columns: &'a SpanColumns,
-    /// The value of [`SpanGroupKey::service`] for each resource.
-    services: Vec<u32>,
     /// The sample weight of each row. Empty if all weights are 1.
     weights: Vec<f64>,
-    /// The span groups, in the order in which their first spans appear in `columns`.
-    cells: Vec<SpanGroupBuilder>,
-    /// An index into `cells` for each row, or [`NO_ROW`] if the row is not selected.
+    rollup: Rollup,
+    /// An index into the rollup's cells for each row, or [`NO_ROW`] if the row is not selected.
     cell_of_row: Vec<u32>,
 }
 
-struct SpanGroupBuilder {
-    key: SpanGroupKey,
-    parts: Vec<NodeRoleDurations>,
-    variances: [f64; PEER_GROUPINGS],
-    exemplars: Vec<SpanExemplar>,
-}
+impl<'a> RollupBuilder<'a> {
+    /// Creates the empty cells that the result of [`distinct_keys`] has in `layout`.
+    fn new(
+        columns: &'a SpanColumns,
+        layout: RollupLayout,
+        resources: &ResourceGroups,
+        keys: &[SpanGroupKey],
+        mut key_of_row: Vec<u32>,
+    ) -> Self {
+        let mut rollup = Rollup::empty(layout);
+        let mut importer = KeyImporter::new(resources, &columns.names, &rollup);
+        let mut positions = HashMap::with_capacity(keys.len());
+        let cell_of_key = Vec::from_iter(keys.iter().map(|key| {
+            let key = importer.import(*key, &mut rollup);
+            *positions.entry(key).or_insert_with(|| {
+                rollup.cells.push((key, SpanGroupRollup::default()));
+                u32::try_from(rollup.cells.len() - 1).expect("there are no more cells than keys")
+            })
+        }));
+        for position in key_of_row.iter_mut().filter(|it| **it != NO_ROW) {
+            *position = cell_of_key[*position as usize];
+        }
+        Self {
+            columns,
+            weights: row_weights(columns),
+            rollup,
+            cell_of_row: key_of_row,
+        }
+    }
 
-impl RollupBuilder<'_> {
     fn weight(&self, row: usize) -> f64 {
         self.weights.get(row).copied().unwrap_or(1.0)
     }
 
-    /// Adds each selected span to the histogram and the examples of its group. Returns `None` if there are more than
-    /// `max_cells` groups, or if a span's start time is out of range.
-    fn count_spans(
-        &mut self,
-        model: &ServiceModel<'_>,
-        max_cells: usize,
-        is_selected: impl Fn(u32) -> bool,
-    ) -> Option<()> {
+    /// Adds each selected span to the histograms of its cell, and chooses the exemplars.
+    fn count_spans(&mut self, model: &ServiceModel<'_>) {
         let columns = self.columns;
-        let ranks: Vec<u64> = columns
-            .traces
-            .id
+        let ranks = Vec::from_iter(columns.traces.id.iter().copied().map(exemplar_trace_rank));
+        let mut lowest_ranks = vec![None; self.rollup.cells.len()];
+        for (row, at) in self
+            .cell_of_row
             .iter()
-            .copied()
-            .map(exemplar_trace_rank)
-            .collect();
-        let order = |trace: u32| (ranks[trace as usize], columns.traces.id[trace as usize]);
-        let mut by_key = HashMap::<SpanGroupKey, u32>::new();
-        // A span usually belongs to the same cell as the previous span with its name, which saves the hash lookup.
-        let mut last_by_name = vec![u32::MAX; columns.names.len()];
-        for row in (0..).take(columns.len()).filter(|row| is_selected(*row)) {
-            let row = row as usize;
-            let key = SpanGroupKey::from_row(columns, row, &self.services)?;
-            let at = &mut last_by_name[key.name as usize];
-            let last = self.cells.get(*at as usize);
-            if last.is_none_or(|cell| cell.key != key) {
-                let next = u32::try_from(self.cells.len()).ok()?;
-                *at = *by_key.entry(key).or_insert(next);
-                if by_key.len() > max_cells {
-                    return None;
-                }
-                if *at == next {
-                    self.cells.push(SpanGroupBuilder::new(key));
-                }
-            }
-            let (span, weight) = (SpanExemplar::from_row(columns, row), self.weight(row));
-            let cell = &mut self.cells[*at as usize];
+            .enumerate()
+            .filter(|it| *it.1 != NO_ROW)
+        {
+            let weight = self.weight(row);
+            let cell = &mut self.rollup.cells[*at as usize].1;
             let node = model.resource_nodes[columns.resource[row] as usize];
             durations_for_node_role(&mut cell.parts, node, model.roles[row])
-                .record(span.duration, weight);
-            offer_exemplar(&mut cell.exemplars, span, order);
-            self.cell_of_row[row] = *at;
+                .record(columns.duration[row], weight);
+            let (rank, lowest) = (
+                ranks[columns.trace[row] as usize],
+                &mut lowest_ranks[*at as usize],
+            );
+            if lowest.is_none_or(|lowest| rank < lowest) {
+                (*lowest, cell.exemplar) = (Some(rank), SpanExemplar::from_row(columns, row));
+            } else if *lowest == Some(rank) {
+                cell.exemplar
+                    .keep_lower_rank(SpanExemplar::from_row(columns, row));
+            }
         }
-        Some(())
+        for (_, cell) in &mut self.rollup.cells {
+            cell.powers = cell.fine_duration_histogram().to_powers_of_two();
+        }
     }
 
     /// Computes [`SpanGroupRollup::variances`], one trace at a time.
     fn sum_variances(&mut self) {
         // Number the groups of `variance_group_keys`, so that counting their spans needs only an array.
         let mut numbers = HashMap::<(usize, (u32, u32)), usize>::new();
-        let mut groups_of_cell: Vec<[usize; PEER_GROUPINGS]> = Vec::with_capacity(self.cells.len());
-        for cell in &self.cells {
-            let groups = variance_group_keys(&cell.key);
+        let mut groups_of_cell: Vec<[usize; PEER_GROUPINGS]> =
+            Vec::with_capacity(self.rollup.cells.len());
+        for (key, _) in &self.rollup.cells {
+            let groups = self.rollup.variance_group_keys(key);
             groups_of_cell.push(std::array::from_fn(|grouping| {
                 let next = numbers.len();
                 *numbers.entry((grouping, groups[grouping])).or_insert(next)
@@ -185,7 +209,7 @@ impl RollupBuilder<'_> {
                 }
             }
             for (cell, weight) in &spans {
-                let sums = self.cells[*cell].variances.iter_mut();
+                let sums = self.rollup.cells[*cell].1.variances.iter_mut();
                 for (sum, group) in sums.zip(groups_of_cell[*cell]) {
                     *sum += span_variance_contribution(*weight, sizes[group]);
                 }
@@ -196,32 +220,6 @@ impl RollupBuilder<'_> {
                 }
             }
         }
-    }
-}
-
-impl SpanGroupBuilder {
-    fn new(key: SpanGroupKey) -> Self {
-        Self {
-            key,
-            parts: Vec::new(),
-            variances: [0.0; PEER_GROUPINGS],
-            exemplars: Vec::new(),
-        }
-    }
-
-    fn finish(mut self, columns: &SpanColumns) -> SpanGroupRollup {
-        let with_id = |it: &SpanExemplar| it.with_trace(columns.traces.id[it.trace as usize]);
-        for part in &mut self.parts {
-            part.durations.buckets.shrink_to_fit();
-        }
-        let mut cell = SpanGroupRollup {
-            parts: self.parts,
-            variances: self.variances,
-            exemplars: self.exemplars.iter().map(with_id).collect(),
-            ..SpanGroupRollup::default()
-        };
-        cell.powers = cell.fine_duration_histogram().to_powers_of_two();
-        cell
     }
 }
 

@@ -39,6 +39,14 @@ pub struct DurationBucket {
     pub weight: f64,
 }
 
+impl DurationBucket {
+    #[inline]
+    fn add(&mut self, other: Self) {
+        self.count = self.count.saturating_add(other.count);
+        self.weight += other.weight;
+    }
+}
+
 /// A histogram of span durations. It has either one bucket for each power of two, or 16 (*fine* buckets).
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct DurationHistogram {
@@ -64,21 +72,35 @@ impl DurationHistogram {
         if self.buckets.is_empty() {
             return self.buckets.clone_from(&other.buckets);
         }
-        for bucket in &other.buckets {
-            self.add(*bucket);
+        let mut sum = Vec::with_capacity(self.buckets.len() + other.buckets.len());
+        let mut others = other.buckets.iter().copied().peekable();
+        for mut bucket in self.buckets.iter().copied() {
+            sum.extend(std::iter::from_fn(|| {
+                others.next_if(|it| it.index < bucket.index)
+            }));
+            if let Some(same) = others.next_if(|it| it.index == bucket.index) {
+                bucket.add(same);
+            }
+            sum.push(bucket);
         }
+        sum.extend(others);
+        sum.shrink_to_fit();
+        self.buckets = sum;
     }
 
     /// Converts a fine histogram to a histogram by powers of two. Each fine bucket lies within one power of two.
     #[must_use]
     pub fn to_powers_of_two(&self) -> Self {
-        let mut powers = Self::default();
+        let mut buckets = Vec::<DurationBucket>::new();
         for bucket in &self.buckets {
             let index = bucket.index.div_ceil(FINE_PER_POWER);
-            powers.add(DurationBucket { index, ..*bucket });
+            match buckets.last_mut() {
+                Some(last) if last.index == index => last.add(*bucket),
+                _ => buckets.push(DurationBucket { index, ..*bucket }),
+            }
         }
-        powers.buckets.shrink_to_fit();
-        powers
+        buckets.shrink_to_fit();
+        Self { buckets }
     }
 
     /// Adds one span to a fine histogram.
@@ -95,11 +117,7 @@ impl DurationHistogram {
     fn add(&mut self, bucket: DurationBucket) {
         let buckets = &mut self.buckets;
         match buckets.binary_search_by_key(&bucket.index, |it| it.index) {
-            Ok(at) => {
-                let known = &mut buckets[at];
-                known.count = known.count.saturating_add(bucket.count);
-                known.weight += bucket.weight;
-            }
+            Ok(at) => buckets[at].add(bucket),
             Err(at) => buckets.insert(at, bucket),
         }
     }

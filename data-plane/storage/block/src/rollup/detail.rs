@@ -6,8 +6,10 @@ use takt_trace::rollup::{
 };
 use takt_trace::services::{Node, NodeKind, NodeTable, SpanWorkKind};
 
-use super::add_minutes;
+use super::counts::add_minutes;
+use super::frame::DETAIL;
 use super::histogram::{put_histogram, put_weight, read_histogram, read_weight};
+use super::{Cell, split_into_series};
 use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
 use crate::index::tables::{put_dict, read_dict};
@@ -15,14 +17,15 @@ use crate::index::tables::{put_dict, read_dict};
 /// Minimum encoded size of a service graph node. The `MIN_*_BYTES` constants validate a stored count before memory is allocated.
 const MIN_NODE_BYTES: usize = 6;
 const MIN_PART_BYTES: usize = 2 + 3;
-const MIN_ENTRY_BYTES: usize = 5 + 3 + 1;
+const MIN_ENTRY_BYTES: usize = 6 + 3 + 1;
 
-pub(super) fn put_detail(out: &mut ByteWriter, rollup: &Rollup) {
+/// Writes the detail of a rollup whose sorted cells are `cells`.
+pub(super) fn put_detail(out: &mut ByteWriter, activity: &ServiceActivity, cells: &[&Cell]) {
     let ServiceActivity {
         nodes,
         labels,
         entries,
-    } = &rollup.activity;
+    } = activity;
     out.put_usize(nodes.as_slice().len());
     for node in nodes.as_slice() {
         out.put_byte(node.kind as u8);
@@ -31,19 +34,26 @@ pub(super) fn put_detail(out: &mut ByteWriter, rollup: &Rollup) {
         }
     }
     put_dict(out, labels);
-    for (_, cell) in &rollup.cells {
-        out.put_usize(cell.parts.len());
-        for part in &cell.parts {
-            out.put_varint(part.node.into());
-            out.put_byte(part.role as u8);
-            put_histogram(out, &part.durations);
+    for series in split_into_series(cells) {
+        let mut parts = ByteWriter::default();
+        for (_, cell) in series {
+            parts.put_usize(cell.parts.len());
+            for part in &cell.parts {
+                parts.put_varint(part.node.into());
+                parts.put_byte(part.role as u8);
+                put_histogram(&mut parts, &part.durations);
+            }
         }
+        out.put_length_prefixed(&parts.0);
     }
+    let mut entries = Vec::from_iter(entries);
+    entries.sort_by_cached_key(|(key, _)| *key);
     out.put_usize(entries.len());
     let mut previous = 0;
     for (key, measures) in entries {
         out.put_varint((key.minute - previous).into());
         previous = key.minute;
+        out.put_varint(key.resource.into());
         for number in encode_activity_kind(key.subject) {
             out.put_varint(number.into());
         }
@@ -51,42 +61,46 @@ pub(super) fn put_detail(out: &mut ByteWriter, rollup: &Rollup) {
     }
 }
 
-/// Decodes the detail part from `input`, and adds it to a rollup that was decoded from its counts part.
-pub(super) fn read_detail(input: &mut ByteReader<'_>, rollup: &mut Rollup) -> Result<(), Error> {
-    let (nodes, labels) = (read_nodes(input)?, read_dict(input)?);
-    let node_count = nodes.as_slice().len();
-    for (_, cell) in &mut rollup.cells {
-        cell.parts = read_node_role_durations(input, node_count)?;
+/// Decodes the detail, and adds it to a rollup that was decoded from its counts. `series` gives the number of cells of each
+/// stored series, or `None` if the rollup does not have that series.
+pub(super) fn read_detail(
+    mut input: ByteReader<'_>,
+    series: impl Iterator<Item = Option<usize>>,
+    rollup: &mut Rollup,
+) -> Result<(), Error> {
+    let (nodes, labels) = (read_nodes(&mut input)?, read_dict(&mut input)?);
+    let (node_count, mut cells) = (nodes.as_slice().len(), rollup.cells.iter_mut());
+    for count in series {
+        let mut parts = ByteReader::new(DETAIL.name, input.read_length_prefixed()?);
+        if let Some(count) = count {
+            for (_, cell) in cells.by_ref().take(count) {
+                cell.parts = read_node_role_durations(&mut parts, node_count)?;
+            }
+            parts.expect_end()?;
+        }
     }
     let (count, mut minute) = (input.read_list_length(MIN_ENTRY_BYTES)?, 0);
     let entries = input.read_list(count, |input| {
-        let difference = input.read_varint32()?;
-        minute = add_minutes(input, minute, difference)?;
+        let (difference, resource) = (input.read_varint32()?, input.read_varint32()?);
+        minute = add_minutes(input, minute, difference, rollup.minutes)?;
+        input.check_codes(&[resource], rollup.resources.len())?;
         let subject = read_activity_kind(input, node_count, labels.len())?;
-        Ok((ActivityKey { minute, subject }, read_measures(input)?))
+        Ok((
+            ActivityKey {
+                minute,
+                resource,
+                subject,
+            },
+            read_measures(input)?,
+        ))
     })?;
-    if !entries.is_sorted_by(|a, b| a.0 < b.0) {
-        return Err(input.corruption_error("the entries are not sorted by key"));
-    }
+    input.expect_end()?;
     rollup.activity = ServiceActivity {
         nodes,
         labels,
         entries,
     };
     rollup.detail = RollupDetailLevel::Full;
-    Ok(())
-}
-
-/// Reads the histograms of a detail part in format version 1. Ignores its service graph edges, which version 2 counts differently.
-pub(super) fn read_detail_v1(input: &mut ByteReader<'_>, rollup: &mut Rollup) -> Result<(), Error> {
-    for (_, cell) in &mut rollup.cells {
-        cell.parts = vec![NodeRoleDurations {
-            node: 0,
-            role: SpanWorkKind::Other,
-            durations: read_histogram(input, MAX_FINE)?,
-        }];
-    }
-    rollup.detail = RollupDetailLevel::Durations;
     Ok(())
 }
 

@@ -1,9 +1,10 @@
 //! The frame around each part of a rollup: a signature, the compressed payload and a checksum.
 
+use super::VERSION;
 use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
 
-const LEVEL: i32 = 6;
+const LEVEL: i32 = 3;
 /// A payload of up to this many bytes is accepted in a frame of any size.
 const SMALL_PAYLOAD: usize = 1 << 20;
 /// Maximum ratio of payload size to frame size, for payloads larger than `SMALL_PAYLOAD`.
@@ -14,12 +15,10 @@ const MAX_PAYLOAD: usize = 1 << 30;
 pub(super) const COUNTS: RollupFrameFormat = RollupFrameFormat {
     name: "rollup",
     magic: *b"TAKTRUP\n",
-    version: 1,
 };
 pub(super) const DETAIL: RollupFrameFormat = RollupFrameFormat {
     name: "rollup detail",
     magic: *b"TAKTRUD\n",
-    version: 2,
 };
 
 /// The frame format of one of the two stored parts of a rollup: the counts or the detail.
@@ -27,8 +26,6 @@ pub(super) struct RollupFrameFormat {
     /// The part's name in error messages.
     pub(super) name: &'static str,
     magic: [u8; 8],
-    /// The format version that this build writes. It also reads all earlier versions.
-    version: u32,
 }
 
 #[derive(Debug)]
@@ -44,7 +41,7 @@ impl RollupFrameFormat {
             .expect("the level is valid, and zstd sizes the output buffer");
         let mut out = ByteWriter::default();
         out.put_raw(&self.magic);
-        out.put_raw(&self.version.to_le_bytes());
+        out.put_raw(&VERSION.to_le_bytes());
         out.put_raw(&(payload.len() as u64).to_le_bytes());
         out.put_raw(&(compressed.len() as u64).to_le_bytes());
         out.put_raw(&compressed);
@@ -72,7 +69,7 @@ impl RollupFrameFormat {
             return Err(damaged("its checksum does not match"));
         }
         let version = u32::from_le_bytes(input.read_array()?);
-        if !(1..=self.version).contains(&version) {
+        if !(1..=VERSION).contains(&version) {
             return Err(damaged("this build does not support its format version"));
         }
         let (size, compressed) = (read_size(&mut input)?, read_size(&mut input)?);
@@ -125,7 +122,7 @@ mod tests {
         let frame = COUNTS.encode_frame(&[7; 100]);
         for (at, value, message) in [
             (0, 1_u32, "wrong signature"),
-            (8, 2, "format version"),
+            (8, 3, "format version"),
             (12, 99, "does not decompress"),
             (12, 101, "does not decompress"),
             (12, 2 << 20, "too large"),

@@ -3,11 +3,12 @@
 use takt_model::{SpanId, TraceId};
 use takt_trace::rollup::{
     ActivityKey, ActivityKind, ActivityMeasures, DurationBucket, DurationHistogram,
-    NodeRoleDurations, WeightedCount,
+    NodeRoleDurations, PEER_GROUPINGS, RollupLayout, RollupMerger, WeightedCount,
 };
 use takt_trace::services::{Node, NodeKind, SpanWorkKind};
-use takt_trace::span_groups::{SpanExemplar, mix_bits};
+use takt_trace::span_groups::{MINUTE, SpanExemplar, mix_bits};
 
+use super::histogram::put_histogram;
 use super::*;
 
 /// The weights of a generated rollup.
@@ -38,7 +39,7 @@ fn histogram(seed: u64, weights: SampleWeights) -> DurationHistogram {
 }
 
 /// Returns an exemplar of a trace that no other exemplar refers to, which is the worst case for compression.
-fn example(seed: u64, key: &SpanGroupKey) -> SpanExemplar<TraceId> {
+fn example(seed: u64, key: &SpanGroupKey) -> SpanExemplar {
     let random = |n: u64| mix_bits(!(seed * 8 + n));
     let id = (u128::from(random(0)) << 64) | u128::from(random(1));
     SpanExemplar {
@@ -65,8 +66,13 @@ fn add_nodes_and_labels(rollup: &mut Rollup) {
 }
 
 fn generate(minutes: u32, names: u32, weights: SampleWeights) -> Rollup {
-    let mut rollup = Rollup::default();
-    rollup.services.intern(b"shop");
+    let attributes = vec!["team".to_owned()];
+    let mut rollup = Rollup::empty(RollupLayout {
+        minutes: 1,
+        attributes,
+    });
+    rollup.resources.intern([None, Some("")]);
+    rollup.resources.intern([Some("shop"), None]);
     add_nodes_and_labels(&mut rollup);
     for name in 0..names {
         rollup.names.intern(format!("GET /{name}").as_bytes());
@@ -74,7 +80,7 @@ fn generate(minutes: u32, names: u32, weights: SampleWeights) -> Rollup {
     for minute in (29_000_000_u32..).take(minutes as usize) {
         for name in 0..names {
             let key = SpanGroupKey {
-                service: 1,
+                resource: 1,
                 name,
                 kind: 2,
                 status: 0,
@@ -92,7 +98,7 @@ fn generate(minutes: u32, names: u32, weights: SampleWeights) -> Rollup {
                     durations: fine,
                 }],
                 variances: [variance; PEER_GROUPINGS],
-                exemplars: vec![example(seed * 2, &key), example(seed * 2 + 1, &key)],
+                exemplar: example(seed, &key),
             };
             rollup.cells.push((key, cell));
         }
@@ -128,13 +134,28 @@ fn generate(minutes: u32, names: u32, weights: SampleWeights) -> Rollup {
                 count: 3,
                 weight: 4.5,
             };
-            rollup
-                .activity
-                .entries
-                .push((ActivityKey { minute, subject }, measures));
+            rollup.activity.entries.push((
+                ActivityKey {
+                    minute,
+                    resource: 1,
+                    subject,
+                },
+                measures,
+            ));
         }
     }
+    rollup.cells.sort_by_key(|cell| cell.0);
     rollup
+}
+
+fn encode_both(rollup: &Rollup) -> [Vec<u8>; 2] {
+    let (counts, detail) = encode_with_detail(rollup);
+    [counts, detail.unwrap()]
+}
+
+fn decode_payloads(version: u32, [counts, detail]: [Vec<u8>; 2]) -> Result<Rollup, Error> {
+    let frame = |payload| DecodedFrame { version, payload };
+    RollupReader::from_payloads(frame(counts), Some(frame(detail)))?.read_series(|_| true)
 }
 
 #[test]
@@ -143,44 +164,80 @@ fn a_rollup_is_decoded_unchanged() {
     for weights in uniform.into_iter().chain([SampleWeights::Mixed]) {
         for minutes in [0, 3] {
             let rollup = generate(minutes, 4, weights);
-            let (counts, detail) = (encode(&rollup), encode_detail(&rollup));
-            let whole = decode_with_detail(&counts, &detail).unwrap();
-            assert_eq!(whole.cells, rollup.cells);
+            let [counts, detail] = encode_both(&rollup);
+            let whole = decode(&counts, Some(&detail)).unwrap();
+            assert_eq!(
+                (&whole.cells, whole.layout()),
+                (&rollup.cells, rollup.layout())
+            );
             assert_eq!(whole.activity.entries, rollup.activity.entries);
             assert_eq!(
                 whole.activity.nodes.as_slice(),
                 rollup.activity.nodes.as_slice()
             );
             assert!(whole.names.iter().eq(rollup.names.iter()));
-            assert_eq!([0, 1].map(|it| whole.service(it)), [None, Some("shop")]);
+            let values = [0, 1].map(|it| Vec::from_iter(whole.resources.values(it)));
+            assert_eq!(values, [[None, Some("")], [Some("shop"), None]]);
 
-            let partial = decode(&counts).unwrap();
+            let partial = decode(&counts, None).unwrap();
             assert_eq!(
                 (partial.detail, whole.detail),
                 (RollupDetailLevel::None, RollupDetailLevel::Full)
             );
-            assert_eq!(encode(&partial), counts);
+            assert_eq!(encode_with_detail(&partial), (counts, None));
         }
     }
 }
 
 #[test]
-fn a_detail_of_version_1_gives_its_fine_histograms() {
-    let rollup = generate(2, 2, SampleWeights::Mixed);
-    let (counts, mut detail) = (encode_counts_payload(&rollup), ByteWriter::default());
-    detail.put_raw(&crc32fast::hash(&counts).to_le_bytes());
-    for (_, cell) in &rollup.cells {
-        put_histogram(&mut detail, &cell.fine_duration_histogram());
+fn only_the_wanted_series_are_decoded() {
+    let mut rollup = generate(3, 4, SampleWeights::Mixed);
+    let [counts, detail] = encode_both(&rollup);
+    let reader = RollupReader::open(&counts, Some(&detail)).unwrap();
+    let names = reader.series_rows().name;
+    let read = reader
+        .read_series(|at| names[at as usize] % 2 == 1)
+        .unwrap();
+    rollup.cells.retain(|(key, _)| key.name % 2 == 1);
+    assert_eq!((read.cells.len(), read.cells), (6, rollup.cells));
+}
+
+#[test]
+fn version_1_gives_its_counts_fine_histograms_and_first_exemplar() {
+    let mut counts = b"\x01\x04shop\x01\x03GET".to_vec();
+    // One cell of two spans in minute 5, with variances of 2.
+    counts.extend([1, 1, 0, 5, 2, 0, 1, 2, 20, 2]);
+    counts.extend([1, 0, 0x80, 0x80, 0x80, 0x80, 4, 0, 0, 0, 0, 0, 0, 2]);
+    for id in [7, 8] {
+        counts.extend([id; 24].into_iter().chain([1, 100]));
     }
-    detail.put_usize(0);
-    let decoded = decode_payloads(&counts, &detail.0, 1).unwrap();
-    assert_eq!(decoded.detail, RollupDetailLevel::Durations);
-    for (read, written) in decoded.cells.iter().zip(&rollup.cells) {
-        assert_eq!(
-            read.1.fine_duration_histogram(),
-            written.1.fine_duration_histogram()
-        );
-    }
+    let mut detail = crc32fast::hash(&counts).to_le_bytes().to_vec();
+    detail.extend([2, 0xc0, 2, 2, 0]);
+
+    let rollup = decode_payloads(1, [counts, detail]).unwrap();
+    let [(key, cell)] = &rollup.cells[..] else {
+        panic!("{rollup:?}");
+    };
+    assert_eq!(
+        (rollup.minutes, rollup.detail),
+        (1, RollupDetailLevel::Durations)
+    );
+    assert_eq!(
+        (key.minute, rollup.resources.value(key.resource, 0)),
+        (5, Some("shop"))
+    );
+    assert_eq!(
+        (cell.powers.count(), cell.variances),
+        (2, [2.0; PEER_GROUPINGS])
+    );
+    assert_eq!(
+        cell.fine_duration_histogram().to_powers_of_two(),
+        cell.powers
+    );
+    assert_eq!(
+        (cell.exemplar.trace, cell.exemplar.start),
+        (TraceId([7; 16]), 5 * MINUTE - 1)
+    );
 }
 
 #[test]
@@ -188,59 +245,92 @@ fn variances_are_rounded_up_only_once() {
     let mut rollup = generate(1, 3, SampleWeights::Uniform(1.0));
     let exact = [1e40, 0.1, 0.0, 1e6 / 3.0, 2.0, 2.0, 123_456_789.0];
     rollup.cells[1].1.variances = exact;
-    let decoded = decode(&encode(&rollup)).unwrap();
+    let decoded = decode(&encode(&rollup), None).unwrap();
     for (stored, exact) in decoded.cells[1].1.variances.into_iter().zip(exact) {
         assert!((exact..=exact * 1.000_001).contains(&stored), "{stored}");
     }
     assert_eq!(decoded.cells[2].1.variances, [0.0; PEER_GROUPINGS]);
-    assert_eq!(decode(&encode(&decoded)).unwrap().cells, decoded.cells);
+    assert_eq!(
+        decode(&encode(&decoded), None).unwrap().cells,
+        decoded.cells
+    );
 }
 
 #[test]
-fn a_day_of_twenty_keys_takes_less_than_three_mebibytes() {
+fn a_day_of_twenty_keys_takes_less_than_two_mebibytes() {
     let size = encode(&generate(1440, 20, SampleWeights::Uniform(1.0))).len();
-    assert!(size < (3 << 20), "{size} bytes");
+    assert!(size < (2 << 20), "{size} bytes");
 }
 
 #[test]
 fn weights_of_one_take_no_space() {
-    let bucket = DurationBucket {
+    let buckets = vec![DurationBucket {
         index: 20,
         count: 5,
         weight: 5.0,
-    };
-    let buckets = vec![bucket];
+    }];
     let mut out = ByteWriter::default();
     put_histogram(&mut out, &DurationHistogram { buckets });
-    put_variances(&mut out, &generate(2, 2, SampleWeights::Uniform(1.0)).cells);
-    assert_eq!(out.0, [2, 20, 5, 0]);
+    assert_eq!(out.0, [2, 20, 5]);
 }
 
 #[test]
 fn detail_is_accepted_only_with_its_own_counts() {
-    let rollup = generate(2, 2, SampleWeights::Mixed);
-    let (counts, detail) = (encode(&rollup), encode_detail(&rollup));
-    let other = encode_detail(&generate(2, 2, SampleWeights::Uniform(1.0)));
+    let [counts, detail] = encode_both(&generate(2, 2, SampleWeights::Mixed));
+    let [_, other] = encode_both(&generate(2, 2, SampleWeights::Uniform(1.0)));
     assert_eq!(
-        decode_with_detail(&counts, &other).unwrap_err().to_string(),
+        decode(&counts, Some(&other)).unwrap_err().to_string(),
         "the index is damaged in `rollup detail`: it belongs to another rollup"
     );
-    let lacking = encode_detail(&decode(&counts).unwrap());
-    assert!(decode_with_detail(&counts, &lacking).is_err());
-    assert!(decode(&detail).is_err());
+    assert!(decode(&detail, None).is_err());
+}
+
+#[test]
+fn a_set_offers_only_the_rollups_that_have_the_attributes() {
+    let mut set = RollupSet::new(&["zone", "cloud.region", "team"].map(str::to_owned));
+    set.push(&generate(1, 1, SampleWeights::Mixed), false);
+    let set = set.map(|bytes, _, _| crate::Extent::from_bytes(0, bytes));
+    let json = serde_json::to_string(&set).unwrap();
+    assert_eq!(serde_json::from_str::<RollupSet>(&json).unwrap(), set);
+    for (attributes, count) in [
+        (&[][..], 1),
+        (&["team"], 1),
+        (&["team", "zone"], 0),
+        (&["other"], 0),
+    ] {
+        assert_eq!(set.tiers_with(attributes).count(), count, "{attributes:?}");
+    }
+    assert!(!set.is_outdated(&["zone".to_owned()]) && set.is_outdated(&["other".to_owned()]));
+
+    let stored = serde_json::json!({ "rollup": set.tiers[0].counts });
+    let earlier = serde_json::from_value::<RollupLocations>(stored.clone())
+        .unwrap()
+        .as_set()
+        .into_owned();
+    assert_eq!(
+        serde_json::to_value(RollupLocations::from(earlier.clone())).unwrap(),
+        stored
+    );
+    assert_eq!(
+        [&[][..], &["cloud.region"]].map(|it| earlier.tiers_with(it).count()),
+        [1, 0]
+    );
+    assert!(earlier.is_outdated(&[]));
+    let later: RollupSet =
+        serde_json::from_str(&json.replace("\"version\":2", "\"version\":3")).unwrap();
+    assert!(later.tiers_with(&[]).next().is_none() && !later.is_outdated(&["other".to_owned()]));
 }
 
 #[test]
 fn every_truncation_and_every_changed_byte_is_detected() {
-    let rollup = generate(2, 2, SampleWeights::Mixed);
-    let parts = [encode(&rollup), encode_detail(&rollup)];
+    let parts = encode_both(&generate(2, 2, SampleWeights::Mixed));
     for (part, bytes) in parts.iter().enumerate() {
         for at in 0..bytes.len() {
             let mut damaged = parts.clone();
             damaged[part][at] ^= 1 << (at % 8);
-            assert!(decode_with_detail(&damaged[0], &damaged[1]).is_err());
+            assert!(decode(&damaged[0], Some(&damaged[1])).is_err());
             damaged[part].truncate(at);
-            assert!(decode_with_detail(&damaged[0], &damaged[1]).is_err());
+            assert!(decode(&damaged[0], Some(&damaged[1])).is_err());
         }
     }
 }
@@ -248,35 +338,35 @@ fn every_truncation_and_every_changed_byte_is_detected() {
 /// A faulty writer produces wrong bytes with correct checksums.
 #[test]
 fn a_damaged_payload_is_rejected_or_safe_to_use() {
+    let payloads_of = |rollup: &Rollup| {
+        let (counts, detail) = encode_payloads(rollup);
+        [counts, detail.unwrap()]
+    };
     let rollup = generate(2, 2, SampleWeights::Mixed);
-    let payloads = [
-        encode_counts_payload(&rollup),
-        encode_detail_payload(&rollup),
-    ];
+    let payloads = payloads_of(&rollup);
     for (part, bytes) in payloads.iter().enumerate() {
         for at in 0..bytes.len() {
             for byte in [0, 1, 0x7f, 0x80, 0xff] {
                 let mut damaged = payloads.clone();
                 damaged[part][at] = byte;
-                let [counts, mut detail] = damaged;
-                detail[..4].copy_from_slice(&crc32fast::hash(&counts).to_le_bytes());
-                let Ok(mut decoded) = decode_payloads(&counts, &detail, 2) else {
+                let checksum = crc32fast::hash(&damaged[0]);
+                damaged[1][..4].copy_from_slice(&checksum.to_le_bytes());
+                let Ok(decoded) = decode_payloads(VERSION, damaged) else {
                     continue;
                 };
-                decoded.merge(&rollup);
                 let cells: Vec<_> = decoded.cells.iter().collect();
-                assert!(decoded.duration_bucket_rows(&cells).len() >= cells.len());
-                assert!(decoded.exemplar_rows(&cells).len() >= cells.len());
-                decode_payloads(
-                    &encode_counts_payload(&decoded),
-                    &encode_detail_payload(&decoded),
-                    2,
-                )
-                .unwrap();
+                assert_eq!(decoded.exemplar_rows(&cells).len(), cells.len());
+                let mut merger = RollupMerger::new(RollupLayout {
+                    minutes: 60,
+                    ..rollup.layout()
+                });
+                merger.add(&decoded);
+                merger.add(&rollup);
+                decode_payloads(VERSION, payloads_of(merger.sum())).unwrap();
             }
             let mut truncated = payloads.clone();
             truncated[part].truncate(at);
-            assert!(decode_payloads(&truncated[0], &truncated[1], 2).is_err());
+            assert!(decode_payloads(VERSION, truncated).is_err());
         }
     }
 }

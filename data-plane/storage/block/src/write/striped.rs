@@ -19,6 +19,7 @@ use crate::extent::{compress, to_compressed_json};
 use crate::index::column_directory::{AttributeKey, AttributeScope, ColumnDirectory};
 use crate::index::values::RowWeights;
 use crate::meta::VERSION;
+use crate::rollup::{RollupLocations, RollupSet};
 use crate::scan::write::ScanIndexBuilder;
 use crate::stripe::{OnlyStripe, StoredTraceFilter};
 use crate::{
@@ -51,7 +52,7 @@ pub struct StripedBlockWriter {
     index_size: u64,
     stripes: Vec<BlockMeta>,
     /// The encoded rollup of each stripe. `finish` stores them contiguously, so that one request can read them all.
-    rollups: Vec<Option<Vec<u8>>>,
+    rollups: Vec<Option<RollupSet<Bytes>>>,
 }
 
 impl StripedBlockWriter {
@@ -74,7 +75,8 @@ impl StripedBlockWriter {
     pub fn memory(&self) -> usize {
         let file = self.file.as_ref();
         let columns = file.map_or(0, |file| file.schema_descr().num_columns());
-        let rollups: usize = self.rollups.iter().flatten().map(Vec::len).sum();
+        let tiers = self.rollups.iter().flatten().flat_map(|it| &it.tiers);
+        let rollups: usize = tiers.map(|it| it.counts.len()).sum();
         self.stripes.len() * columns * COLUMN_CHUNK_BYTES + rollups
     }
 
@@ -86,7 +88,7 @@ impl StripedBlockWriter {
         &mut self,
         columns: &SpanColumns,
         arrived: Option<TimeRange>,
-        rollup: Option<Vec<u8>>,
+        rollup: Option<RollupSet<Bytes>>,
     ) -> Result<BytesToAppend, Error> {
         let (stripe, scan) = self.encode_with_scan_index(columns, arrived)?;
         self.append_stripe(stripe, scan, rollup)
@@ -97,7 +99,7 @@ impl StripedBlockWriter {
         &mut self,
         stripe: EncodedBlock,
         scan: ScanIndexBuilder,
-        rollup: Option<Vec<u8>>,
+        rollup: Option<RollupSet<Bytes>>,
     ) -> Result<BytesToAppend, Error> {
         let mut meta = stripe.meta;
         let base = self.copy_row_group(&stripe.data)?;
@@ -119,7 +121,7 @@ impl StripedBlockWriter {
             tail: self.append_to_index(&mut out, &compress(tail)),
             filter: self.append_to_index(&mut out, &to_compressed_json(&filter)),
             scan: Some(scan.finish(index, |bytes| self.append_to_index(&mut out, bytes))),
-            rollup: None,
+            rollups: RollupLocations::default(),
         }));
         self.stripes.push(meta);
         self.rollups.push(rollup);
@@ -141,7 +143,10 @@ impl StripedBlockWriter {
         for (meta, rollup) in stripes.iter_mut().zip(std::mem::take(&mut self.rollups)) {
             if let Some(stripe) = &mut meta.takt.stripe {
                 stripe.block_size = block_size;
-                stripe.rollup = rollup.map(|rollup| self.append_to_index(&mut out, &rollup));
+                let store = |set: RollupSet<Bytes>| {
+                    set.map(|bytes, _, _| self.append_to_index(&mut out, bytes))
+                };
+                stripe.rollups = rollup.map(store).map(Into::into).unwrap_or_default();
             }
         }
         let head = self.append_to_index(&mut out, &to_compressed_json(&stripes));

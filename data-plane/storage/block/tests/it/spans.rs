@@ -74,8 +74,11 @@ pub(crate) fn write_striped(stripes: &[SpanColumns], keys: &AttributeKeyCounts) 
     };
     let (mut writer, mut parts) = (StripedBlockWriter::new(spec, keys), Vec::new());
     for spans in stripes {
-        let rollup = Rollup::from_spans(spans, spans.len()).map(|it| rollup::encode(&it));
-        parts.push(writer.add_stripe(spans, None, rollup).unwrap());
+        let mut rollups = rollup::RollupSet::new(&[]);
+        if let Some(rollup) = Rollup::from_spans(spans, &[], spans.len()) {
+            rollups.push(&rollup, false);
+        }
+        parts.push(writer.add_stripe(spans, None, Some(rollups)).unwrap());
     }
     let (last, meta) = writer.finish().unwrap();
     parts.push(last);
@@ -126,7 +129,8 @@ pub(crate) fn read_stripes(block: &EncodedBlock) -> Result<Vec<ReadStripe>, Erro
         let data = FetchedRanges::from_whole_file(
             block.data.slice(usize::try_from(stripe.base).unwrap()..),
         );
-        let rollup = stripe.rollup.map(|it| rollup::decode(&extent(block, it)?));
+        let tier = stripe.rollups.as_set().tiers.first().copied();
+        let rollup = tier.map(|it| rollup::decode(&extent(block, it.counts)?, None));
         let scan = stripe
             .scan
             .map(|it| ScanIndex::parse(&meta, &extent(block, it)?));

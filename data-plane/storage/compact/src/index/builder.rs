@@ -5,32 +5,27 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::future::try_join_all;
 use takt_block::partition::{
-    ComparisonCoverage, IndexPartition, IndexedBlock, Posting, PostingRunWriter,
+    ComparisonCoverage, IndexPartition, IndexedBlock, PartitionId, Posting, PostingRunWriter,
     SamplingDecisionBounds, SortedPostingRun, SplitTrace, StripeId, encode_split_traces,
 };
-use takt_block::{BlockMeta, Extent, SplitHints, TraceFilter, rollup};
-use takt_model::BlockId;
+use takt_block::rollup::RollupSet;
+use takt_block::{BlockMeta, Extent, SplitHints, TraceFilter};
+use takt_model::{BlockId, RollupAttributes};
 use takt_store::catalogue::CommitError;
 use takt_store::splits::NewTraces;
 use takt_store::{BlockDisposal, Error, ObjectUpload, PartitionChange, Store, TenantBlocks};
 use takt_trace::SpanColumns;
-use takt_trace::rollup::{Rollup, RollupDetailLevel};
 
 use super::compare::SplitTraceLister;
+use super::rollups::{BlockRollupBuilder, StripeCounts};
 use crate::TenantCompactor;
 use crate::rewrite::RewriteError;
 
 /// Target number of postings (pairs of hash and stripe) that are sorted in memory at a time while a partition is written.
 const SLICE_POSTINGS: u64 = 512 << 10;
-/// Size limit of a stored rollup: one cell (group of spans) per this many spans, plus `EXTRA_CELLS` per stripe.
-const SPANS_PER_CELL: usize = 64;
-/// Looser size limit, in spans per cell, for a stripe's rollup that is only merged into its block's rollup, where many cells coincide.
-const SPANS_PER_SHARED_CELL: usize = 16;
-const EXTRA_CELLS: usize = 16;
-/// Number of [`BlockSections`].
-const SECTIONS: usize = 3;
 /// Maximum number of attempts to write and commit a partition, when other jobs index blocks concurrently.
 const ATTEMPTS: usize = 4;
 /// Timeout for writing the partition of uploaded but uncommitted blocks. After 15 minutes such blocks count as abandoned.
@@ -43,13 +38,12 @@ pub(crate) struct SpanIndexData {
     hashes: [Vec<u64>; 2],
     /// The trace filter and split hints. The arrival time is that of the whole block, which is known only when it is finished.
     traces: NewTraces,
-    rollup: Option<Rollup>,
+    pub(crate) counts: StripeCounts,
     decisions: Option<SamplingDecisionBounds>,
-    spans: usize,
 }
 
 impl SpanIndexData {
-    pub(crate) fn from_spans(spans: &SpanColumns) -> Self {
+    pub(crate) fn from_spans(spans: &SpanColumns, extra: &RollupAttributes) -> Self {
         let ids = spans.traces.id.iter();
         let mut traces: Vec<u64> = ids.map(|id| TraceFilter::hash(*id)).collect();
         traces.sort_unstable();
@@ -62,21 +56,9 @@ impl SpanIndexData {
                 hints: SplitHints::from_spans(spans),
                 arrived: None,
             },
-            rollup: Rollup::from_spans(spans, spans.len() / SPANS_PER_SHARED_CELL + EXTRA_CELLS),
+            counts: StripeCounts::from_spans(spans, extra),
             decisions: SamplingDecisionBounds::from_spans(spans),
-            spans: spans.len(),
         }
-    }
-
-    /// Returns the rollup, if it is small enough to be stored with the stripe.
-    pub(crate) fn stripe_rollup(&self) -> Option<&Rollup> {
-        self.rollup
-            .as_ref()
-            .filter(|it| it.span_group_count() <= self.max_rollup_groups())
-    }
-
-    fn max_rollup_groups(&self) -> usize {
-        self.spans / SPANS_PER_CELL + EXTRA_CELLS
     }
 }
 
@@ -117,16 +99,20 @@ struct SourcePartition {
     stripes: Arc<[Option<u32>]>,
 }
 
-/// The sections that a partition has for one block: the rollup's counts, its detail, and the list of rootless traces.
-enum BlockSections {
-    New([Option<Vec<u8>>; SECTIONS]),
-    Stored(Arc<IndexPartition>, [Option<Extent>; SECTIONS]),
+/// A part of the new partition that belongs to one block.
+enum Section {
+    New(Bytes),
+    Stored(Arc<IndexPartition>, Extent),
 }
 
 /// A block that the new partition indexes.
 struct AddedBlock {
     meta: Arc<BlockMeta>,
-    sections: BlockSections,
+    /// The partition that indexes the block now, if any.
+    partition: Option<PartitionId>,
+    rollups: RollupSet<Section>,
+    /// The list of the block's rootless traces, if it has any.
+    rootless: Option<Section>,
     /// The range of the block's sampling decisions, if it has any.
     decisions: Option<SamplingDecisionBounds>,
 }
@@ -137,10 +123,10 @@ pub(crate) struct IndexPartitionBuilder<'a> {
     blocks: Vec<AddedBlock>,
     /// The stripes of `blocks`, indexed by their number in the new partition.
     stripes: Vec<StripeId>,
-    /// The rollup of the block that is being added. `None` if a batch of its spans had no rollup, or if it grew too large.
-    rollup: Option<Rollup>,
-    /// Maximum number of cells that `rollup` may have to be stored. Grows with each batch of spans.
-    max_cells: usize,
+    /// The attributes that the tenant had added to its rollups when this builder was created.
+    pub(crate) rollup_attributes: RollupAttributes,
+    /// The rollups of the block that is being added, once it has spans.
+    rollups: Option<BlockRollupBuilder>,
     /// The trace and value hashes that are still in memory, not spilled to the store, with the number of their stripe.
     hashes: Vec<(u32, [Vec<u64>; 2])>,
     /// The stripe number, trace filter and split hints of each row group of the newly indexed blocks.
@@ -158,8 +144,8 @@ impl<'a> IndexPartitionBuilder<'a> {
             store: job.catalogue.store().uncached(),
             blocks: Vec::new(),
             stripes: Vec::new(),
-            rollup: Some(Rollup::default()),
-            max_cells: 0,
+            rollup_attributes: job.rollup_attributes(),
+            rollups: None,
             hashes: Vec::new(),
             new_traces: Vec::new(),
             new_decisions: Vec::new(),
@@ -176,17 +162,15 @@ impl<'a> IndexPartitionBuilder<'a> {
     ) -> Result<(), Error> {
         let stripe = self.next_stripe_number() + stripe;
         let max_bytes = self.job.sizes.max_hash_buffer_bytes();
-        self.max_cells += digest.max_rollup_groups();
         self.new_decisions.extend(digest.decisions);
         self.hashes.push((stripe, digest.hashes));
         self.new_traces.push((stripe, digest.traces));
-        if let Some((mut all, part)) = self.rollup.take().zip(digest.rollup) {
-            let merge = move || {
-                all.merge(&part);
-                (all.memory() <= max_bytes).then_some(all)
-            };
-            self.rollup = takt_kit::blocking(merge).await;
-        }
+        let mut rollups = self.take_rollups();
+        let add = move || {
+            rollups.add(&digest.counts);
+            rollups
+        };
+        self.rollups = Some(takt_kit::blocking(add).await);
         let hashes = self.hashes.iter().flat_map(|(_, hashes)| hashes);
         if hashes.map(|it| size_of_val(&it[..])).sum::<usize>() > max_bytes {
             let partition = Arc::new(Box::pin(self.write(&[], None)).await?);
@@ -198,24 +182,28 @@ impl<'a> IndexPartitionBuilder<'a> {
     }
 
     pub(crate) async fn finish_block(&mut self, meta: Arc<BlockMeta>) {
-        let max_cells = std::mem::take(&mut self.max_cells);
-        let all = self.rollup.replace(Rollup::default());
-        let all = all.filter(|it| it.span_group_count() <= max_cells);
-        let rootless = self.encode_rootless_traces(meta.block);
-        let encode = move || {
-            let detail = all
-                .as_ref()
-                .filter(|it| it.detail == RollupDetailLevel::Full);
-            let counts = all.as_ref().map(rollup::encode);
-            [counts, detail.map(rollup::encode_detail), rootless]
-        };
-        let encoded = takt_kit::blocking(encode).await;
-        let decisions = SamplingDecisionBounds::union(self.new_decisions.drain(..));
-        self.add_block(AddedBlock {
+        let (rollups, rootless) = (self.take_rollups(), self.encode_rootless_traces(meta.block));
+        let added = AddedBlock {
             meta,
-            sections: BlockSections::New(encoded),
-            decisions,
-        });
+            partition: None,
+            rollups: new_sections(&takt_kit::blocking(move || rollups.finish()).await),
+            rootless: rootless.map(|it| Section::New(it.into())),
+            decisions: SamplingDecisionBounds::union(self.new_decisions.drain(..)),
+        };
+        self.add_block(added);
+    }
+
+    /// Gives a block of [an existing partition](Self::add_partition) new rollups, unless the block is gone.
+    pub(crate) fn replace_rollups(&mut self, block: BlockId, rollups: &RollupSet<Bytes>) {
+        if let Some(added) = self.blocks.iter_mut().find(|it| it.meta.block == block) {
+            added.rollups = new_sections(rollups);
+        }
+    }
+
+    fn take_rollups(&mut self) -> BlockRollupBuilder {
+        let new =
+            || BlockRollupBuilder::new(&self.rollup_attributes, self.job.sizes.max_rollup_bytes());
+        self.rollups.take().unwrap_or_else(new)
     }
 
     /// Encodes the list of the rootless traces in the block that is being added, unless it has none.
@@ -247,10 +235,12 @@ impl<'a> IndexPartitionBuilder<'a> {
             let first = self.next_stripe_number();
             stripes.extend((0..indexed.stripes).map(|at| is_live.then_some(first + at)));
             if is_live {
-                let extents = [indexed.rollup, indexed.rollup_detail, indexed.rootless];
+                let stored = |extent: Extent| Section::Stored(Arc::clone(partition), extent);
                 self.add_block(AddedBlock {
                     meta: Arc::clone(metas[&indexed.block]),
-                    sections: BlockSections::Stored(Arc::clone(partition), extents),
+                    partition: Some(partition.id),
+                    rollups: indexed.rollups.as_set().map(|extent, _, _| stored(*extent)),
+                    rootless: indexed.rootless.map(stored),
                     decisions: indexed.decisions,
                 });
             }
@@ -347,15 +337,14 @@ impl<'a> IndexPartitionBuilder<'a> {
         let active = blocks.metas.iter().map(|meta| meta.block);
         let staged = replacement.staged.iter().map(|meta| meta.block);
         let active: std::collections::HashSet<BlockId> = active.chain(staged).collect();
-        let is_as_added = |AddedBlock { meta, sections, .. }: &AddedBlock| {
+        let is_as_added = |AddedBlock {
+                               meta, partition, ..
+                           }: &AddedBlock| {
             let now = blocks
                 .partitions
                 .find_for_block(meta.block)
                 .map(|(it, _)| it.id);
-            match sections {
-                BlockSections::New(_) => now.is_none() && active.contains(&meta.block),
-                BlockSections::Stored(partition, _) => now == Some(partition.id),
-            }
+            now == *partition && (now.is_some() || active.contains(&meta.block))
         };
         !self.blocks.is_empty() && self.blocks.iter().all(is_as_added)
     }
@@ -499,43 +488,55 @@ impl<'a> IndexPartitionBuilder<'a> {
         postings.map_err(|source| reader.report_damage(source))
     }
 
-    /// Writes the first section of all blocks, then the second and so on, so that one request can read a section of many blocks.
+    /// Writes the sections of all blocks. Those of the same kind are adjacent, so that one request can read them for many blocks.
     async fn write_block_sections(
         &self,
         upload: &mut ObjectUpload,
     ) -> Result<Vec<IndexedBlock>, Error> {
-        let mut extents = vec![[None; SECTIONS]; self.blocks.len()];
-        for part in 0..SECTIONS {
-            for (at, added) in self.blocks.iter().enumerate() {
-                extents[at][part] = match &added.sections {
-                    BlockSections::New(sections) if let Some(bytes) = &sections[part] => {
-                        Some(upload.write(bytes).await?)
-                    }
-                    BlockSections::Stored(partition, stored) if let Some(extent) = stored[part] => {
-                        let reader = self.store.partition_reader(self.job.tenant, partition);
-                        let bytes = reader.read_extents(&[extent]).await?;
-                        Some(upload.write(&bytes[0]).await?)
-                    }
-                    _ => None,
-                };
-            }
+        // Each section gets a number, and a kind by which it is sorted.
+        let mut sections = Vec::new();
+        let mut enqueue = |section, minutes: u32, is_detail: bool| {
+            sections.push(((minutes, is_detail), sections.len(), section));
+            sections.len() - 1
+        };
+        let numbers = Vec::from_iter(self.blocks.iter().map(|added| {
+            let rootless = added
+                .rootless
+                .as_ref()
+                .map(|it| enqueue(it, u32::MAX, false));
+            (added.rollups.map(&mut enqueue), rootless)
+        }));
+        sections.sort_by_key(|(kind, ..)| *kind);
+        let mut extents = HashMap::new();
+        for (_, number, section) in sections {
+            let bytes = match section {
+                Section::New(bytes) => bytes.clone(),
+                Section::Stored(partition, extent) => {
+                    let reader = self.store.partition_reader(self.job.tenant, partition);
+                    reader.read_extents(&[*extent]).await?.swap_remove(0)
+                }
+            };
+            extents.insert(number, upload.write(&bytes).await?);
         }
-        let mut blocks = Vec::new();
-        for (added, [rollup, rollup_detail, rootless]) in self.blocks.iter().zip(extents) {
-            let meta = &added.meta;
-            blocks.push(IndexedBlock {
-                block: meta.block,
-                stripes: stripe_count(meta),
-                traces: meta.traces,
-                rollup,
-                rollup_detail,
-                rootless,
+        let blocks = self
+            .blocks
+            .iter()
+            .zip(numbers)
+            .map(|(added, (rollups, rootless))| IndexedBlock {
+                block: added.meta.block,
+                stripes: stripe_count(&added.meta),
+                traces: added.meta.traces,
+                rollups: rollups.map(|number, _, _| extents[number]).into(),
+                rootless: rootless.map(|number| extents[&number]),
                 decisions: added.decisions,
                 is_removed: false,
             });
-        }
-        Ok(blocks)
+        Ok(blocks.collect())
     }
+}
+
+fn new_sections(rollups: &RollupSet<Bytes>) -> RollupSet<Section> {
+    rollups.map(|bytes, _, _| Section::New(bytes.clone()))
 }
 
 fn stripe_count(meta: &BlockMeta) -> u32 {

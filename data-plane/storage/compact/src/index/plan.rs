@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use takt_block::BlockMeta;
 use takt_block::partition::{ComparisonCoverage, IndexPartition, PartitionId};
-use takt_model::{BlockId, UnixNano};
+use takt_model::{BlockId, RollupAttributes, UnixNano};
 use takt_store::TenantBlocks;
 
 use crate::SizeLimits;
@@ -37,6 +37,8 @@ pub enum IndexStep {
     Index(Vec<Arc<BlockMeta>>),
     /// Replaces one or more partitions by a new one.
     Merge(Vec<Arc<IndexPartition>>),
+    /// Replaces a partition by one with new rollups for some of its blocks.
+    RebuildRollups(Arc<IndexPartition>),
 }
 
 impl IndexStep {
@@ -63,6 +65,36 @@ pub fn next_step(
         .or_else(|| plan_indexing(candidates, policy))
         .or_else(|| plan_merge(blocks, &policy.sizes))
         .or_else(|| plan_stale_partition_rewrite(blocks, policy.now))
+}
+
+/// Returns a step that rebuilds the newest outdated rollups, if there are any. It is less urgent than any [other step](next_step).
+#[must_use]
+pub fn plan_rollup_rebuild(
+    blocks: &TenantBlocks,
+    attributes: &RollupAttributes,
+) -> Option<IndexStep> {
+    let (_, partition) = blocks_with_outdated_rollups(blocks, attributes).next()?;
+    Some(IndexStep::RebuildRollups(Arc::clone(partition)))
+}
+
+/// Returns the blocks whose rollups have an earlier format or predate one of `attributes`, newest first, with their partitions.
+pub(super) fn blocks_with_outdated_rollups<'a>(
+    blocks: &'a TenantBlocks,
+    attributes: &'a RollupAttributes,
+) -> impl Iterator<Item = (&'a Arc<BlockMeta>, &'a Arc<IndexPartition>)> {
+    // Queries use no rollup of a block whose metadata lacks the range of start times.
+    let metas = blocks
+        .metas
+        .iter()
+        .filter(|meta| meta.takt.starts.is_some());
+    metas.filter_map(|meta| {
+        let (partition, indexed) = blocks.partitions.find_for_block(meta.block)?;
+        indexed
+            .rollups
+            .as_set()
+            .is_outdated(attributes.keys())
+            .then_some((meta, partition))
+    })
 }
 
 pub(crate) fn plan_empty_partition_removal(blocks: &TenantBlocks) -> Option<IndexStep> {

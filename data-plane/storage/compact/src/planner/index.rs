@@ -13,7 +13,7 @@ use takt_wire::takt::control::log::v1::job_payload::Kind;
 use super::{BETWEEN_TENANTS, CompactionPlanner, PlanningError};
 use crate::CompactorContext;
 use crate::decision_segments::{self, TenantCatalogues, TraceSamplingOutcome};
-use crate::index::{next_step, remove_partitions};
+use crate::index::{next_step, plan_rollup_rebuild, remove_partitions};
 use crate::plan::{self, MergePolicy};
 
 /// Maximum planning interval for a tenant whose unindexed traces would fill at least one stripe.
@@ -44,7 +44,9 @@ impl<S: ControlChannel> CompactionPlanner<S> {
     ) -> Result<Duration, PlanningError> {
         let store = parts.catalogue.store();
         let unindexed = plan::unindexed_blocks(blocks, store, policy);
-        let is_index_due = next_step(blocks, &unindexed, policy).is_some();
+        let attributes = parts.tenant_compactor(tenant).rollup_attributes();
+        let is_index_due = next_step(blocks, &unindexed, policy).is_some()
+            || plan_rollup_rebuild(blocks, &attributes).is_some();
         if is_index_due {
             let index = Kind::Index(log::IndexJob {});
             self.control.plan_job(tenant.as_str(), index, 3).await?;

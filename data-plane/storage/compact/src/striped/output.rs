@@ -115,6 +115,7 @@ impl<'a> StripedBlockSink<'a> {
         };
         let mut buffer = std::mem::take(&mut self.buffer);
         let arrived = time_range_union(self.arrivals.drain(..));
+        let attributes = self.index.rollup_attributes.clone();
         let encode = move || {
             let mut spans = match buffer.len() {
                 1 => buffer.swap_remove(0),
@@ -122,8 +123,8 @@ impl<'a> StripedBlockSink<'a> {
             };
             drop(buffer);
             reorder::dedup_resources_and_scopes(&mut spans);
-            let digest = SpanIndexData::from_spans(&spans);
-            let rollup = digest.stripe_rollup().map(takt_block::rollup::encode);
+            let digest = SpanIndexData::from_spans(&spans, &attributes);
+            let rollup = digest.counts.encode(&attributes);
             let appended = open.writer.add_stripe(&spans, arrived, rollup);
             (open, appended, digest)
         };

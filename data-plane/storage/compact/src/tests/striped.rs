@@ -34,7 +34,14 @@ async fn a_merge_keeps_each_span_once_and_each_trace_in_one_stripe() {
     assert!(merged.compaction_level == 1 && !merged.takt.is_part);
     assert_eq!((merged.traces, merged.takt.spans), (60, 75));
     assert!(stored.groups.iter().all(|(_, it)| it.traces.len() <= 10));
-    assert!(stored.partitions()[0].blocks[0].rollup.is_some());
+    assert_eq!(
+        stored.partitions()[0].blocks[0]
+            .rollups
+            .as_set()
+            .tiers
+            .len(),
+        1
+    );
 }
 
 #[tokio::test]
@@ -48,7 +55,14 @@ async fn a_block_has_a_rollup_if_its_stripes_share_their_cells() {
 
     let stored = tenant.checked().await;
     assert!(stored.groups.len() > 1);
-    assert!(stored.partitions()[0].blocks[0].rollup.is_some());
+    assert_eq!(
+        stored.partitions()[0].blocks[0]
+            .rollups
+            .as_set()
+            .tiers
+            .len(),
+        1
+    );
 }
 
 #[tokio::test]

@@ -1,11 +1,15 @@
 //! The index job: updates the partitions of a tenant's kept and dropped traces, and rewrites its catalogue indexes.
 
+use std::time::Duration;
+
+use parking_lot::Mutex;
 use takt_follower::ControlChannel;
 use takt_model::TenantId;
 use takt_wire::takt::control::log::v1 as log;
+use tokio::time::Instant;
 
 use super::{CompactionWorker, JobError, ProgressCounter};
-use crate::index::{IndexStep, next_step};
+use crate::index::{IndexStep, next_step, plan_rollup_rebuild};
 use crate::plan::unindexed_blocks;
 use crate::rewrite::RewriteError;
 
@@ -13,6 +17,34 @@ use crate::rewrite::RewriteError;
 const MAX_STEPS: usize = 8;
 /// Maximum number of conflicts with other jobs while a redaction rewrites partitions. The redaction then fails and is retried.
 const MAX_CONFLICTS: usize = 10;
+
+/// Limits the rebuilding of rollups to a third of a worker's time, so that it cannot crowd out merges.
+#[derive(Debug)]
+pub(super) struct RebuildThrottle {
+    resume_at: Mutex<Instant>,
+}
+
+impl RebuildThrottle {
+    /// The idle time that a worker can save up. It lets many small tenants take their turn in one planning cycle.
+    const MAX_CREDIT: Duration = Duration::from_mins(5);
+
+    pub(super) fn new() -> Self {
+        Self {
+            resume_at: Mutex::new(Instant::now()),
+        }
+    }
+
+    /// Runs `work`, unless earlier work has used up the time.
+    async fn run_if_due<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        let (start, resume_at) = (Instant::now(), *self.resume_at.lock());
+        let credit = start
+            .checked_duration_since(resume_at)?
+            .min(Self::MAX_CREDIT);
+        let output = work.await;
+        *self.resume_at.lock() = start + (3 * start.elapsed()) - credit;
+        Some(output)
+    }
+}
 
 impl<S: ControlChannel> CompactionWorker<S> {
     pub(super) async fn update_index(
@@ -28,6 +60,10 @@ impl<S: ControlChannel> CompactionWorker<S> {
             && dropped.run_index_steps(tenant, progress).await? > 0
         {
             deleted += dropped.clean_up_catalogue(tenant).await?;
+        }
+        self.rebuild_rollups(tenant).await?;
+        if let Some(dropped) = self.for_dropped_traces() {
+            dropped.rebuild_rollups(tenant).await?;
         }
         Ok(log::JobResult {
             objects_deleted: deleted,
@@ -56,6 +92,21 @@ impl<S: ControlChannel> CompactionWorker<S> {
             progress.increment();
         }
         Ok(MAX_STEPS)
+    }
+
+    /// Rebuilds some outdated rollups. A failed rebuild does not fail the job, because queries can do without it.
+    async fn rebuild_rollups(&self, tenant: &TenantId) -> Result<(), JobError> {
+        let blocks = self.parts.catalogue.blocks(tenant).await?.blocks;
+        let attributes = self.parts.tenant_compactor(tenant).rollup_attributes();
+        if let Some(step) = plan_rollup_rebuild(&blocks, &attributes)
+            && let Some(Err(error)) = self
+                .rebuilds
+                .run_if_due(Box::pin(self.try_index_step(tenant, &step)))
+                .await
+        {
+            tracing::warn!(%tenant, %error, "cannot rebuild outdated rollups; the next index job tries again");
+        }
+        Ok(())
     }
 
     /// Rewrites the tenant's catalogue index, and deletes removed blocks after their grace period. Returns how many it deleted.
@@ -88,5 +139,21 @@ impl<S: ControlChannel> CompactionWorker<S> {
             }
             Err(error) => Err(error.into()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn rebuilds_take_a_third_of_the_time() {
+        let (throttle, start, mut runs) = (RebuildThrottle::new(), Instant::now(), 0);
+        while start.elapsed() < Duration::from_hours(1) {
+            let work = async { tokio::time::sleep(Duration::from_mins(2)).await };
+            runs += usize::from(throttle.run_if_due(work).await.is_some());
+            tokio::time::sleep(Duration::from_mins(1)).await;
+        }
+        assert_eq!(runs, 10);
     }
 }

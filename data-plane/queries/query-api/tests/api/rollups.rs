@@ -1,0 +1,161 @@
+//! Rollups answer queries that filter or group by resource attributes, in the coarsest resolution that fits (ADR 114).
+
+use serde_json::Value;
+use takt_model::TenantId;
+use takt_query::Settings;
+
+use crate::fixture::{Fixture, Span, span, stripes_of};
+use crate::queries::escaped;
+use crate::results::range_query;
+
+const SINGLE: &str = TenantId::SINGLE;
+const SERVER: i32 = 2;
+const PRODUCTION: &str = r#"{ resource.deployment.environment = "production" }"#;
+const BY_TEAM: &str = "{ } | count_over_time() by (resource.team)";
+
+/// Returns traces of two spans in 18 minutes of the hour after second 3600. Each has a pod of its own.
+fn traffic() -> Vec<Span> {
+    let trace = |n: u64| {
+        let (slot, variant) = (n % 18, usize::try_from(n / 18 % 4).unwrap());
+        let second = 3601 + slot / 3 * 600 + slot % 3 * 120 + n % 59;
+        let step = |id, service| {
+            let it = span(&format!("{:x}", n + 1), id)
+                .of(service)
+                .kind(SERVER)
+                .at(second, 1 + n % 500);
+            it.with_resource(
+                "deployment.environment",
+                ["production", "staging"][variant % 2],
+            )
+            .with_resource("team", ["red", "blue"][variant / 2])
+            .with_resource("k8s.pod.name", &format!("pod-{}", n % 101))
+        };
+        [step(1, "web"), step(2, "cart").under(1)]
+    };
+    (0..18 * 4 * 70).flat_map(trace).collect()
+}
+
+/// Returns a fixture with the spans in memory, and one with the spans in a merged block.
+async fn live_and_merged() -> [Fixture; 2] {
+    let (spans, fixtures) = (
+        traffic(),
+        [(); 2].map(|()| Fixture::open(Settings::default())),
+    );
+    for fixture in &fixtures {
+        fixture.send(SINGLE, &spans).await;
+    }
+    fixtures[1].store_live(SINGLE).await;
+    fixtures[1]
+        .maintenance(SINGLE, stripes_of(4096))
+        .merge_all_blocks()
+        .await;
+    fixtures
+}
+
+/// Asserts that both fixtures give the same result. Returns the bytes of the rollups that answered it, or `None` if the query
+/// read the block.
+async fn rollup_bytes([live, merged]: &[Fixture; 2], path: &str) -> Option<u64> {
+    let without_cost = |mut body: Value| {
+        let rows = body.get("series").or_else(|| body.get("services"));
+        assert!(rows.is_some_and(|it| it[0].is_object()), "{path}: {body}");
+        body.as_object_mut().unwrap().remove("metrics");
+        body
+    };
+    let process = merged.start_process(Settings::default());
+    let found = without_cost(process.get(path).await.json());
+    assert_eq!(found, without_cost(live.get(path).await.json()), "{path}");
+    let reads = process.reads();
+    let bytes = reads
+        .iter()
+        .filter(|it| it.is_of_partition())
+        .map(|it| it.bytes);
+    (!reads.iter().any(|it| it.is_of_block())).then(|| bytes.sum())
+}
+
+fn stepped(query: &str, step: u32) -> String {
+    range_query(
+        query,
+        &format!("start=3600&end=7200&step={step}&exemplars=1"),
+    )
+}
+
+#[tokio::test]
+async fn longer_steps_read_smaller_rollups() {
+    let fixtures = live_and_merged().await;
+    let query =
+        format!("{PRODUCTION} | quantile_over_time(duration, .9) by (resource.service.name)");
+    let mut bytes = Vec::new();
+    for step in [60, 600, 3600] {
+        bytes.push(
+            rollup_bytes(&fixtures, &stepped(&query, step))
+                .await
+                .unwrap(),
+        );
+    }
+    assert!(
+        bytes.is_sorted_by(|finer, coarser| finer > coarser),
+        "{bytes:?}"
+    );
+    assert_eq!(
+        rollup_bytes(&fixtures, &stepped(&query, 900)).await,
+        Some(bytes[0])
+    );
+    assert_eq!(rollup_bytes(&fixtures, &stepped(&query, 90)).await, None);
+    for fixture in fixtures {
+        fixture.close().await;
+    }
+}
+
+#[tokio::test]
+async fn a_service_report_with_a_filter_on_the_environment_reads_no_spans() {
+    let fixtures = live_and_merged().await;
+    let pod = r#"{ resource.k8s.pod.name = "pod-1" }"#;
+    for (filter, range, has_rollup) in [
+        (PRODUCTION, "start=3600&end=7200&points=6", true),
+        (
+            PRODUCTION,
+            "start=4920&end=6180&points=7&service=cart",
+            true,
+        ),
+        // The range ends after the last span, but within the last cell of the coarser rollups.
+        (PRODUCTION, "start=3600&end=6960", true),
+        (pod, "start=3600&end=7200", false),
+    ] {
+        let path = format!("/api/services?{range}&q={}", escaped(filter));
+        assert_eq!(
+            rollup_bytes(&fixtures, &path).await.is_some(),
+            has_rollup,
+            "{path}"
+        );
+    }
+    for fixture in fixtures {
+        fixture.close().await;
+    }
+}
+
+#[tokio::test]
+async fn the_attributes_that_a_tenant_adds_reach_old_blocks_unless_they_have_too_many_values() {
+    let fixtures = live_and_merged().await;
+    assert_eq!(rollup_bytes(&fixtures, &stepped(BY_TEAM, 60)).await, None);
+
+    fixtures[1].limit("compaction.rollup_attributes", "resource.k8s.pod.name,team");
+    let maintenance = fixtures[1].maintenance(SINGLE, stripes_of(4096));
+    let blocks = maintenance.blocks().await.metas.clone();
+    maintenance.run_due_steps().await;
+    assert_eq!(
+        maintenance.blocks().await.metas,
+        blocks,
+        "no block is rewritten"
+    );
+
+    assert!(
+        rollup_bytes(&fixtures, &stepped(BY_TEAM, 60))
+            .await
+            .is_some()
+    );
+    let by_pod = "{ } | count_over_time() by (resource.k8s.pod.name)";
+    assert_eq!(rollup_bytes(&fixtures, &stepped(by_pod, 60)).await, None);
+    for fixture in fixtures {
+        fixture.close().await;
+    }
+}

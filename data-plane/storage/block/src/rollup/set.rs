@@ -1,0 +1,168 @@
+//! Describes the rollups of a block or stripe, so that a query can choose one before it reads any.
+
+use std::borrow::Cow;
+
+use serde::{Deserialize, Serialize};
+use takt_trace::rollup::{Rollup, STANDARD_ATTRIBUTES};
+
+use super::{VERSION, encode, encode_with_detail};
+use crate::Extent;
+
+/// The rollups of the same spans in different resolutions. `T` stands for a stored part: its location, or its bytes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RollupSet<T = Extent> {
+    version: u32,
+    /// The attributes that the tenant had added to the standard ones when the rollups were built.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    extra: Vec<String>,
+    pub tiers: Vec<RollupTier<T>>,
+}
+
+/// One rollup of a [`RollupSet`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RollupTier<T = Extent> {
+    pub minutes: u32,
+    /// A bit for each of the [set's attributes](RollupSet::attributes) that this rollup has, starting with the lowest bit.
+    attributes: u32,
+    pub counts: T,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub detail: Option<T>,
+}
+
+impl<T> RollupSet<T> {
+    /// Returns the attributes that the rollups have, unless they were left out.
+    pub fn attributes(&self) -> impl Iterator<Item = &str> {
+        STANDARD_ATTRIBUTES
+            .into_iter()
+            .chain(self.extra.iter().map(String::as_str))
+    }
+
+    /// Returns the rollups that have all of `attributes`, and a format that this build can read.
+    pub fn tiers_with<'a>(
+        &'a self,
+        attributes: &[&str],
+    ) -> impl Iterator<Item = &'a RollupTier<T>> + use<'a, T> {
+        let bit = |key: &&str| {
+            let position = self.attributes().position(|it| it == *key)?;
+            1_u32.checked_shl(u32::try_from(position).ok()?)
+        };
+        let needed = attributes
+            .iter()
+            .try_fold(0, |bits, key| Some(bits | bit(key)?));
+        let needed = needed.filter(|_| self.version <= VERSION);
+        self.tiers
+            .iter()
+            .filter(move |tier| needed.is_some_and(|bits| tier.attributes & bits == bits))
+    }
+
+    /// Whether the details have the activity of services.
+    #[must_use]
+    pub fn has_service_activity(&self) -> bool {
+        self.version > 1
+    }
+
+    /// Whether the rollups have an earlier format, or were built before the tenant added one of `extra`.
+    #[must_use]
+    pub fn is_outdated(&self, extra: &[String]) -> bool {
+        let is_new = |key: &String| self.attributes().all(|it| it != key);
+        self.version < VERSION || self.version == VERSION && extra.iter().any(is_new)
+    }
+
+    /// Converts each part. `convert` also gets the rollup's resolution, and whether the part is its detail.
+    pub fn map<'a, U>(&'a self, mut convert: impl FnMut(&'a T, u32, bool) -> U) -> RollupSet<U> {
+        let tiers = self.tiers.iter().map(|tier| RollupTier {
+            minutes: tier.minutes,
+            attributes: tier.attributes,
+            counts: convert(&tier.counts, tier.minutes, false),
+            detail: tier
+                .detail
+                .as_ref()
+                .map(|it| convert(it, tier.minutes, true)),
+        });
+        RollupSet {
+            version: self.version,
+            extra: self.extra.clone(),
+            tiers: tiers.collect(),
+        }
+    }
+}
+
+/// The keys with which the metadata of a block or stripe refers to its rollups. Version 1 keeps the keys of release 613eef3b,
+/// and later versions have a key that the earlier release ignores.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RollupLocations {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rollups: Option<RollupSet>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rollup: Option<Extent>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rollup_detail: Option<Extent>,
+}
+
+impl RollupLocations {
+    #[must_use]
+    pub fn as_set(&self) -> Cow<'_, RollupSet> {
+        let tier = |counts| RollupTier {
+            minutes: 1,
+            attributes: 0,
+            counts,
+            detail: self.rollup_detail,
+        };
+        let version_1 = || RollupSet {
+            version: 1,
+            extra: Vec::new(),
+            tiers: Vec::from_iter(self.rollup.map(tier)),
+        };
+        self.rollups
+            .as_ref()
+            .map_or_else(|| Cow::Owned(version_1()), Cow::Borrowed)
+    }
+}
+
+impl From<RollupSet> for RollupLocations {
+    fn from(set: RollupSet) -> Self {
+        match set.version {
+            1 => Self {
+                rollups: None,
+                rollup: set.tiers.first().map(|it| it.counts),
+                rollup_detail: set.tiers.first().and_then(|it| it.detail),
+            },
+            _ => Self {
+                rollups: Some(set),
+                ..Self::default()
+            },
+        }
+    }
+}
+
+impl RollupSet<bytes::Bytes> {
+    /// Returns a set without rollups, for a tenant that has added the attributes `extra`.
+    #[must_use]
+    pub fn new(extra: &[String]) -> Self {
+        let extra = extra
+            .iter()
+            .filter(|it| !STANDARD_ATTRIBUTES.contains(&it.as_str()));
+        Self {
+            version: VERSION,
+            extra: extra.cloned().collect(),
+            tiers: Vec::new(),
+        }
+    }
+
+    /// Encodes a rollup and adds it to the set.
+    pub fn push(&mut self, rollup: &Rollup, with_detail: bool) {
+        let (counts, detail) = match with_detail {
+            true => encode_with_detail(rollup),
+            false => (encode(rollup), None),
+        };
+        let bits = self.attributes().zip(0..u32::BITS);
+        let bits = bits.filter(|(key, _)| rollup.resources.attributes().iter().any(|it| it == key));
+        self.tiers.push(RollupTier {
+            minutes: rollup.minutes,
+            attributes: bits.map(|(_, bit)| 1 << bit).sum(),
+            counts: counts.into(),
+            detail: detail.map(Into::into),
+        });
+    }
+}

@@ -1,0 +1,139 @@
+//! Builds the rollups of stripes and blocks, and decides which of them are small enough to be stored (ADR 114).
+
+use bytes::Bytes;
+use takt_block::rollup::RollupSet;
+use takt_model::RollupAttributes;
+use takt_trace::SpanColumns;
+use takt_trace::rollup::{RESOLUTIONS, Rollup, RollupLayout, RollupMerger};
+
+/// A stored rollup has at most one cell for this many spans, plus [`EXTRA_CELLS`] for each stripe. With more, a scan reads less.
+const SPANS_PER_CELL: usize = 24;
+const EXTRA_CELLS: usize = 16;
+/// A rollup that is still being built has a looser limit, because later spans may fall into the cells that it already has.
+const SPANS_PER_UNFINISHED_CELL: usize = 16;
+const EXTRA_UNFINISHED_CELLS: usize = 4096;
+/// A coarser rollup with the same attributes is stored only if the finer one has at least this many times its cells.
+const MIN_REDUCTION: usize = 3;
+
+/// The counts of one stripe or row group, as finely grouped as they can usefully be.
+#[derive(Debug)]
+pub(crate) struct StripeCounts {
+    /// `None` if the spans cannot be counted, or are too diverse.
+    rollup: Option<Rollup>,
+    spans: usize,
+}
+
+impl StripeCounts {
+    pub(crate) fn from_spans(spans: &SpanColumns, extra: &RollupAttributes) -> Self {
+        let attributes =
+            Vec::from_iter(RollupSet::new(extra.keys()).attributes().map(str::to_owned));
+        Self {
+            rollup: Rollup::from_spans(spans, &attributes, max_unfinished_cells(spans.len())),
+            spans: spans.len(),
+        }
+    }
+
+    /// Encodes the finest rollup that is small enough to be stored with the stripe.
+    pub(crate) fn encode(&self, extra: &RollupAttributes) -> Option<RollupSet<Bytes>> {
+        let rollup = self.rollup.as_ref()?;
+        let layout_within = |minutes| rollup.layout_within(minutes, self.max_stored_cells());
+        let layout = RESOLUTIONS.into_iter().find_map(layout_within)?;
+        let mut set = RollupSet::new(extra.keys());
+        if layout == rollup.layout() {
+            set.push(rollup, false);
+        } else {
+            let mut coarser = RollupMerger::new(layout);
+            coarser.drop_detail();
+            coarser.add(rollup);
+            set.push(coarser.sum(), false);
+        }
+        Some(set)
+    }
+
+    fn max_stored_cells(&self) -> usize {
+        self.spans / SPANS_PER_CELL + EXTRA_CELLS
+    }
+}
+
+/// Adds up the counts of a block's stripes in each resolution.
+#[derive(Debug)]
+pub(crate) struct BlockRollupBuilder {
+    set: RollupSet<Bytes>,
+    /// The resolutions that have not grown too large, coarsest first.
+    tiers: Vec<RollupMerger>,
+    spans: usize,
+    max_stored_cells: usize,
+    max_bytes: usize,
+}
+
+impl BlockRollupBuilder {
+    /// `max_bytes` limits the memory of all resolutions together.
+    pub(crate) fn new(extra: &RollupAttributes, max_bytes: usize) -> Self {
+        let set = RollupSet::new(extra.keys());
+        let tier = |minutes| {
+            let attributes = set.attributes().map(str::to_owned).collect();
+            RollupMerger::new(RollupLayout {
+                minutes,
+                attributes,
+            })
+        };
+        Self {
+            tiers: RESOLUTIONS.into_iter().rev().map(tier).collect(),
+            set,
+            spans: 0,
+            max_stored_cells: 0,
+            max_bytes,
+        }
+    }
+
+    pub(crate) fn add(&mut self, stripe: &StripeCounts) {
+        self.spans += stripe.spans;
+        self.max_stored_cells += stripe.max_stored_cells();
+        let Some(counts) = &stripe.rollup else {
+            return self.tiers.clear();
+        };
+        let (max_cells, mut free_bytes) = (max_unfinished_cells(self.spans), self.max_bytes);
+        self.tiers
+            .retain(|tier| tier.sum().minutes >= counts.minutes);
+        self.tiers.retain_mut(|tier| {
+            tier.add(counts);
+            let mut fits = shrink(tier, max_cells);
+            while fits && tier.memory() > free_bytes {
+                let fewer = tier.sum().span_group_count().checked_sub(1);
+                fits = fewer.is_some_and(|max_cells| shrink(tier, max_cells));
+            }
+            free_bytes -= if fits { tier.memory() } else { 0 };
+            fits
+        });
+    }
+
+    /// Encodes the rollups that are small enough, and that save a query more than the next finer one does.
+    pub(crate) fn finish(mut self) -> RollupSet<Bytes> {
+        self.tiers
+            .retain_mut(|tier| shrink(tier, self.max_stored_cells));
+        let mut finer: Option<&Rollup> = None;
+        for rollup in self.tiers.iter().rev().map(RollupMerger::sum) {
+            let is_worthwhile = |finer: &Rollup| {
+                finer.span_group_count() >= MIN_REDUCTION * rollup.span_group_count()
+                    || finer.resources.attributes() != rollup.resources.attributes()
+            };
+            if finer.is_none_or(is_worthwhile) {
+                self.set.push(rollup, true);
+                finer = Some(rollup);
+            }
+        }
+        self.set
+    }
+}
+
+fn max_unfinished_cells(spans: usize) -> usize {
+    spans / SPANS_PER_UNFINISHED_CELL + EXTRA_UNFINISHED_CELLS
+}
+
+/// Leaves out attributes until the rollup has at most `max_cells` cells. Returns false if that is not possible.
+fn shrink(tier: &mut RollupMerger, max_cells: usize) -> bool {
+    let layout = tier.sum().layout_within(tier.sum().minutes, max_cells);
+    layout
+        .map(|it| tier.retain_attributes(&it.attributes))
+        .is_some()
+}
