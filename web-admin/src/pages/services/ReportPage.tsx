@@ -11,7 +11,7 @@ import { TextWithCode } from "../../ui/TextWithCode";
 import { chosenEnvironment } from "../traces/environment";
 import { FilterField } from "../traces/FilterField";
 import { SendSpansGuide, useEmptyTenantCheck } from "../traces/Onboarding";
-import { rangeBounds, rangeFromSearch, rangeParams, type TimeRange, type TracesSearch } from "../traces/range";
+import { alignedRangeBounds, rangeFromSearch, rangeParams, type TimeRange, type TracesSearch } from "../traces/range";
 import { ScopeBar } from "../traces/ScopeBar";
 import { NO_TENANT, TenantPicker, TenantSwitcher } from "../traces/TenantPicker";
 import { useDefaultEnvironment } from "../traces/useEnvironments";
@@ -56,7 +56,7 @@ export function ServiceReportLayout({ title, search, params, notice, children }:
     queryFn: async ({ signal }) => {
       const report = await queryApi<ServiceReport>(
         "services",
-        { q, environment, ...rangeBounds(range), ...params },
+        { q, environment, ...alignedRangeBounds(range), ...params },
         tenant,
         {
           signal,

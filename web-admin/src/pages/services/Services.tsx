@@ -38,7 +38,7 @@ const COLUMNS: Column<ServiceStats>[] = [
 export function ServicesPage() {
   const search = route.useSearch();
   return (
-    <ServiceReportLayout title="Services" search={search} params={{ points: 30 }} notice={<AttentionNotice />}>
+    <ServiceReportLayout title="Services" search={search} params={{ points: 36 }} notice={<AttentionNotice />}>
       {(report) => <ServiceList report={report} />}
     </ServiceReportLayout>
   );

@@ -11,6 +11,9 @@ export const RANGE_PRESETS = [
   ["86400", "1 day"],
 ] as const;
 const STEPS = 90;
+const ROLLUP_CELL_SECONDS = [3600, 600, 60];
+/** An aligned range has at least this many cells, so that aligning it shifts it only a little. */
+const MIN_CELLS = 24;
 /** The latest time that the query API accepts, because it uses 32-bit seconds. */
 export const MAX_UNIX_SECONDS = 2 ** 32 - 1;
 
@@ -44,9 +47,21 @@ export function rangeBounds(range: TimeRange): { start: number; end: number } {
   return { start: end - Number(range.since), end };
 }
 
-/** Seconds from one point of a chart to the next. Longer steps are whole minutes, so that the server can use rollups. */
+/** Returns the length of the longest rollup cell that is at most `seconds` long, or 1. Whole cells need no scan. */
+const rollupCellSeconds = (seconds: number) => ROLLUP_CELL_SECONDS.find((cell) => cell <= seconds) ?? 1;
+
+/** Like `rangeBounds`, but a long relative range ends with the current rollup cell, so that coarse rollups can answer it. */
+export function alignedRangeBounds(range: TimeRange): { start: number; end: number } {
+  const { start, end } = rangeBounds(range);
+  const cell = "from" in range ? 1 : rollupCellSeconds((end - start) / MIN_CELLS);
+  const shift = cell > 60 ? cell * Math.ceil(end / cell) - end : 0;
+  return { start: start + shift, end: end + shift };
+}
+
+/** Seconds from one point of a chart to the next. Steps above half a rollup cell are whole cells. */
 export function chartStepSeconds(range: TimeRange): number {
   const { start, end } = rangeBounds(range);
   const seconds = Math.max(1, Math.ceil((end - start) / STEPS));
-  return seconds > 30 ? 60 * Math.ceil(seconds / 60) : seconds;
+  const cell = rollupCellSeconds(2 * seconds - 1);
+  return cell * Math.ceil(seconds / cell);
 }
