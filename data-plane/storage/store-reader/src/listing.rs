@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::TryStreamExt as _;
-use object_store::ObjectMeta;
 use object_store::list::{PaginatedListOptions, PaginatedListStore};
 use object_store::path::{DELIMITER, Path};
+use object_store::{ListResult, ObjectMeta};
 use takt_block::BlockMeta;
 use takt_block::partition::PartitionId;
 use takt_block::vparquet::tenant_index;
@@ -69,14 +69,7 @@ impl DirectoryLister {
         loop {
             let page = self.0.list_paginated(Some(&prefix), options.clone());
             let page = page.await?;
-            for object in &page.result.objects {
-                names.add_object(dir, object);
-            }
-            let directories = page.result.common_prefixes.iter();
-            for block in directories.filter_map(|it| it.filename()?.parse().ok()) {
-                names.metas.insert(block, UnixNano::MIN);
-                names.objects.insert(block, UnixNano::MIN);
-            }
+            names.add_directories(dir, &page.result, from);
             options.page_token = page.page_token.filter(|token| !token.is_empty());
             if options.page_token.is_none() {
                 return Ok(names);
@@ -108,6 +101,9 @@ impl StoreReader {
     ) -> Result<ObjectListing, Error> {
         let traces = index.blocks.iter().map(|meta| meta.traces);
         let is_large = traces.fold(0, u64::saturating_add) >= LARGE_TENANT_TRACES;
+        if is_large && self.local_directory().is_some() {
+            return self.list_directory_since(tenant, index.listed).await;
+        }
         let lister = self.lister.as_ref().filter(|_| is_large);
         let Some((lister, last_change)) = lister.zip(index.next_change.checked_sub(1)) else {
             return self.list_objects(tenant, Some(index.listed)).await;
@@ -126,12 +122,38 @@ impl StoreReader {
         })
     }
 
+    /// Like [`Self::list_objects_since`] for local storage, where listing a block's objects takes several system calls for each.
+    async fn list_directory_since(
+        &self,
+        tenant: &TenantId,
+        from: BlockId,
+    ) -> Result<ObjectListing, Error> {
+        let dir = self.tenant_path(tenant);
+        let own_dir = dir.clone().join(TAKT_DIR);
+        let (top, mut names) = futures::try_join!(
+            retry_request(&dir, || self.objects.list_with_delimiter(Some(&dir))),
+            self.list_below(&dir, &own_dir, None),
+        )?;
+        names.add_directories(&dir, &top, from);
+        Ok(names)
+    }
+
     async fn list_prefix(&self, dir: &Path, offset: Option<&Path>) -> Result<ObjectListing, Error> {
+        self.list_below(dir, dir, offset).await
+    }
+
+    /// Lists the objects in `prefix`, which is the tenant's directory `dir` or lies within it.
+    async fn list_below(
+        &self,
+        dir: &Path,
+        prefix: &Path,
+        offset: Option<&Path>,
+    ) -> Result<ObjectListing, Error> {
         self.ensure_directory_not_replaced()?;
         let list = || async {
             let mut listed = match offset {
-                Some(offset) => self.objects.list_with_offset(Some(dir), offset),
-                None => self.objects.list(Some(dir)),
+                Some(offset) => self.objects.list_with_offset(Some(prefix), offset),
+                None => self.objects.list(Some(prefix)),
             };
             let mut names = ObjectListing::default();
             while let Some(object) = listed.try_next().await? {
@@ -157,6 +179,21 @@ impl ObjectListing {
                 .objects
                 .keys()
                 .any(|block| block.is_from_other_program())
+    }
+
+    /// Adds the entries of a tenant's directory, without the blocks below `from`. Assumes that each block has an old `meta.json`.
+    fn add_directories(&mut self, dir: &Path, entries: &ListResult, from: BlockId) {
+        for object in &entries.objects {
+            self.add_object(dir, object);
+        }
+        let blocks = entries
+            .common_prefixes
+            .iter()
+            .filter_map(|it| it.filename()?.parse().ok());
+        for block in blocks.filter(|block| *block >= from) {
+            self.metas.insert(block, UnixNano::MIN);
+            self.objects.insert(block, UnixNano::MIN);
+        }
     }
 
     fn add_object(&mut self, dir: &Path, object: &ObjectMeta) {
