@@ -1,12 +1,12 @@
 //! Rollups: any payload is rejected, or can be merged, expanded into rows and encoded again.
 //!
-//! An input has the length of the counts' payload, that payload, and the detail's payload without its first field. The target adds
+//! An input has the payloads of the head and of one chunk, each after its length, and the detail's payload without its first field. The target adds
 //! the frames and checksums of `docs/developers/rollup-format.md`, so that mutations reach the parser.
 
 use std::path::Path;
 
 use anyhow::Context as _;
-use takt_block::rollup::{decode, encode_with_detail};
+use takt_block::rollup::{RollupReader, chunk_within, encode_with_detail};
 use takt_testkit::{Corpus, ReplayOptions};
 use takt_trace::SpanColumns;
 use takt_trace::decode::{DecodeLimits, Decoder};
@@ -52,31 +52,36 @@ fn build_seed(columns: &SpanColumns) -> anyhow::Result<Vec<u8>> {
         .context("the corpus has no rollup")?;
     let payload = |frame: &[u8]| zstd::decode_all(&frame[HEADER..frame.len() - CHECKSUM]);
     let (counts, detail) = encode_with_detail(&rollup);
-    let (counts, detail) = (
-        payload(&counts)?,
-        payload(&detail.context("the rollup has no detail")?)?,
-    );
-    let mut seed = u32::try_from(counts.len())?.to_le_bytes().to_vec();
-    seed.extend_from_slice(&counts);
-    seed.extend_from_slice(&detail[CHECKSUM..]);
+    let [chunk] = RollupReader::open(&counts)?.chunks_with(|_| true)[..] else {
+        anyhow::bail!("the rollup does not have exactly one chunk");
+    };
+    let head = &counts[..usize::try_from(chunk.offset)?];
+    let mut seed = Vec::new();
+    for frame in [head, chunk_within(&counts, chunk).unwrap_or_default()] {
+        let payload = payload(frame)?;
+        seed.extend(u32::try_from(payload.len())?.to_le_bytes());
+        seed.extend(payload);
+    }
+    seed.extend(&payload(&detail.context("the rollup has no detail")?)?[CHECKSUM..]);
     Ok(seed)
 }
 
+fn split_payload(input: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (length, rest) = input.split_first_chunk::<4>()?;
+    rest.split_at_checked(u32::from_le_bytes(*length) as usize)
+}
+
 fn run(input: &[u8]) -> Effect {
-    let parts = input
-        .split_first_chunk::<4>()
-        .and_then(|(length, rest)| rest.split_at_checked(u32::from_le_bytes(*length) as usize));
-    let Some((counts, rest)) = parts else {
+    let parts = split_payload(input).and_then(|(head, rest)| Some((head, split_payload(rest)?)));
+    let Some((head, (chunk, rest))) = parts else {
         return 0;
     };
-    let mut detail = crc32fast::hash(counts).to_le_bytes().to_vec();
-    detail.extend_from_slice(rest);
-    std::hint::black_box(decode(&encode_frame(b"TAKTRUP\n", 1, counts), None).is_ok());
-    let (counts, detail) = (
-        encode_frame(b"TAKTRUP\n", 2, counts),
-        encode_frame(b"TAKTRUD\n", 2, &detail),
-    );
-    let rollup = match decode(&counts, Some(&detail)) {
+    std::hint::black_box(RollupReader::open(&encode_frame(b"TAKTRUP\n", 1, head)).is_ok());
+    let detail = [&crc32fast::hash(head).to_le_bytes(), rest].concat();
+    let detail = encode_frame(b"TAKTRUD\n", 2, &detail);
+    let [head, chunk] = [head, chunk].map(|it| encode_frame(b"TAKTRUP\n", 2, it));
+    let read = |reader: RollupReader| reader.read_series(|_| true, |_| Some(&chunk), Some(&detail));
+    let rollup = match RollupReader::open(&head).and_then(read) {
         Ok(rollup) => rollup,
         Err(error) => return hash_effect(&error.to_string()),
     };

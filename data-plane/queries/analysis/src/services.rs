@@ -59,7 +59,6 @@ pub async fn service_report(
             query.validate()?;
             let query = ServiceReportQuery {
                 filter: None,
-                step: query.end.saturating_sub(query.start).max(1),
                 ..query
             };
             let counts = Box::pin(count_spans_by_service(context, tenants, query)).await;

@@ -208,7 +208,8 @@ async fn count_spans_in_rollups(
     let mut lease = handle.new_memory_lease();
     for batch in blocks.chunks(ROLLUP_BATCH) {
         let mut rollups = Box::pin(read_block_rollups(
-            context.store(),
+            context,
+            handle,
             batch,
             &sources.partitions,
             plan,

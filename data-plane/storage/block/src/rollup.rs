@@ -13,15 +13,17 @@ mod set;
 mod tests;
 mod version_1;
 
+use std::ops::Range;
+
 use takt_trace::SpanColumns;
 use takt_trace::rollup::{Rollup, RollupDetailLevel, SpanGroupRollup};
 use takt_trace::span_groups::SpanGroupKey;
 
-use self::counts::SeriesLocation;
-use self::frame::{COUNTS, DETAIL, DecodedFrame};
+use self::counts::{Chunk, Series};
+use self::frame::{COUNTS, DETAIL, DecodedFrame, FRAME_CRC, first_frame};
 pub use self::set::{RollupLocations, RollupSet, RollupTier};
-use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
+use crate::{Error, Extent};
 
 /// The format version that this build writes, for both parts.
 const VERSION: u32 = 2;
@@ -31,16 +33,18 @@ type Cell = (SpanGroupKey, SpanGroupRollup);
 /// Encodes the counts of a rollup: its power-of-two duration histograms, sample weights, variances and exemplars.
 #[must_use]
 pub fn encode(rollup: &Rollup) -> Vec<u8> {
-    COUNTS.encode_frame(&counts::encode(rollup, &sorted_cells(rollup)))
+    encode_counts(rollup, &sorted_cells(rollup)).0
 }
 
 /// Encodes the counts of a rollup, and its detail if it has [all of it](RollupDetailLevel::Full).
 #[must_use]
 pub fn encode_with_detail(rollup: &Rollup) -> (Vec<u8>, Option<Vec<u8>>) {
-    let (counts, detail) = encode_payloads(rollup);
+    let cells = sorted_cells(rollup);
+    let (counts, head) = encode_counts(rollup, &cells);
+    let detail = || DETAIL.encode_frame(&encode_detail_payload(rollup, &cells, &head));
     (
-        COUNTS.encode_frame(&counts),
-        detail.map(|it| DETAIL.encode_frame(&it)),
+        counts,
+        (rollup.detail == RollupDetailLevel::Full).then(detail),
     )
 }
 
@@ -49,46 +53,50 @@ pub fn encode_with_detail(rollup: &Rollup) -> (Vec<u8>, Option<Vec<u8>>) {
 /// # Errors
 /// If a part is damaged or has an unsupported version, or if the parts belong to different rollups.
 pub fn decode(counts: &[u8], detail: Option<&[u8]>) -> Result<Rollup, Error> {
-    RollupReader::open(counts, detail)?.read_series(|_| true)
+    RollupReader::open(counts)?.read_series(|_| true, |chunk| chunk_within(counts, chunk), detail)
+}
+
+/// Returns the bytes of a chunk, given all of the counts.
+#[must_use]
+pub fn chunk_within(counts: &[u8], chunk: Extent) -> Option<&[u8]> {
+    let rest = counts.get(usize::try_from(chunk.offset).ok()?..)?;
+    rest.get(..usize::try_from(chunk.length).ok()?)
 }
 
 /// Decodes the series of a rollup that a query needs.
 #[derive(Debug)]
 pub struct RollupReader {
-    counts: DecodedFrame,
-    detail: Option<DecodedFrame>,
-    /// The rollup without its cells. Version 1 has no series, so it is decoded whole.
+    version: u32,
+    /// The size of the head's frame.
+    head_bytes: u64,
+    /// The checksum of the head's payload.
+    checksum: u32,
+    /// The rollup without its cells. Version 1 has only a head, so it is decoded whole.
     rollup: Rollup,
-    series: Vec<SeriesLocation>,
+    series: Vec<Series>,
+    chunks: Vec<Chunk>,
 }
 
 impl RollupReader {
-    /// Checks and decompresses the parts of a rollup, and reads its list of series.
+    /// Reads the list of series. `counts` must have at least the [head](RollupTier::head).
     ///
     /// # Errors
     /// As [`decode`].
-    pub fn open(counts: &[u8], detail: Option<&[u8]>) -> Result<Self, Error> {
-        let detail = detail.map(|it| DETAIL.decode_frame(it)).transpose()?;
-        Self::from_payloads(COUNTS.decode_frame(counts)?, detail)
-    }
-
-    fn from_payloads(counts: DecodedFrame, detail: Option<DecodedFrame>) -> Result<Self, Error> {
-        let (rollup, series) = match counts.version {
-            1 => (version_1::read_counts(&counts.payload)?, Vec::new()),
-            _ => counts::read_series_list(&counts.payload)?,
+    pub fn open(counts: &[u8]) -> Result<Self, Error> {
+        let head = first_frame(counts);
+        let DecodedFrame { version, payload } = COUNTS.decode_frame(head)?;
+        let (rollup, series, chunks) = match version {
+            1 => (version_1::read_counts(&payload)?, Vec::new(), Vec::new()),
+            _ => counts::read_head(&payload)?,
         };
         Ok(Self {
-            counts,
-            detail,
+            version,
+            head_bytes: head.len() as u64,
+            checksum: crc32fast::hash(&payload),
             rollup,
             series,
+            chunks,
         })
-    }
-
-    /// Returns the size of the decompressed parts.
-    #[must_use]
-    pub fn memory(&self) -> usize {
-        self.counts.payload.len() + self.detail.as_ref().map_or(0, |it| it.payload.len())
     }
 
     /// Returns one synthetic span for each series, without a time.
@@ -97,60 +105,90 @@ impl RollupReader {
         self.rollup.key_rows(self.series.iter().map(|it| it.key))
     }
 
-    /// Decodes at least the series for which `is_wanted` is true. It gets their positions in [`Self::series_rows`].
+    /// Returns the chunks that have wanted series, relative to the start of the counts. `is_wanted` gets the positions of
+    /// series in [`Self::series_rows`].
+    pub fn chunks_with(&self, is_wanted: impl Fn(u32) -> bool) -> Vec<Extent> {
+        self.wanted_chunks(&is_wanted)
+            .into_iter()
+            .map(|(extent, _)| extent)
+            .collect()
+    }
+
+    fn wanted_chunks(&self, is_wanted: &impl Fn(u32) -> bool) -> Vec<(Extent, Range<u32>)> {
+        let mut end = self.head_bytes;
+        let chunks = self.chunks.iter().map(|chunk| {
+            let extent = Extent {
+                offset: end,
+                length: chunk.bytes.into(),
+                crc: FRAME_CRC,
+            };
+            end += extent.length;
+            (extent, chunk.series.clone())
+        });
+        chunks
+            .filter(|(_, series)| series.clone().any(is_wanted))
+            .collect()
+    }
+
+    /// Decodes at least the wanted series. `chunk` returns the bytes of [their chunks](Self::chunks_with).
     ///
     /// # Errors
     /// As [`decode`].
-    pub fn read_series(self, is_wanted: impl Fn(u32) -> bool) -> Result<Rollup, Error> {
-        let Self {
-            counts,
-            detail,
-            mut rollup,
-            series,
-        } = self;
-        let wanted = || {
-            (0..)
-                .zip(&series)
-                .map(|(at, it)| is_wanted(at).then_some(it))
-        };
-        rollup
-            .cells
-            .reserve_exact(wanted().flatten().map(|it| it.cells).sum());
-        for series in wanted().flatten() {
-            counts::read_cells(&counts.payload, series, &mut rollup)?;
+    pub fn read_series<'a>(
+        mut self,
+        is_wanted: impl Fn(u32) -> bool,
+        chunk: impl Fn(Extent) -> Option<&'a [u8]>,
+        detail: Option<&[u8]>,
+    ) -> Result<Rollup, Error> {
+        for (extent, positions) in self.wanted_chunks(&is_wanted) {
+            let frame = COUNTS.decode_frame(chunk(extent).unwrap_or_default())?;
+            let series = positions.map(|at| (&self.series[at as usize], is_wanted(at)));
+            counts::read_chunk(&frame.payload, series, &mut self.rollup)?;
         }
-        let Some(detail) = detail else {
-            return Ok(rollup);
-        };
-        let mut input = ByteReader::new(DETAIL.name, &detail.payload);
-        let checksum = u32::from_le_bytes(input.read_array()?);
-        if (detail.version, checksum) != (counts.version, crc32fast::hash(&counts.payload)) {
-            return Err(input.corruption_error("it belongs to another rollup"));
+        if let Some(detail) = detail {
+            let DecodedFrame { version, payload } = DETAIL.decode_frame(detail)?;
+            let mut input = ByteReader::new(DETAIL.name, &payload);
+            if (version, u32::from_le_bytes(input.read_array()?)) != (self.version, self.checksum) {
+                return Err(input.corruption_error("it belongs to another rollup"));
+            }
+            let cells = (0..)
+                .zip(&self.series)
+                .map(|(at, it)| is_wanted(at).then_some(it.cells));
+            match version {
+                1 => version_1::read_detail(&mut input, &mut self.rollup)?,
+                _ => detail::read_detail(input, cells, &mut self.rollup)?,
+            }
         }
-        match detail.version {
-            1 => version_1::read_detail(&mut input, &mut rollup)?,
-            _ => detail::read_detail(input, wanted().map(|it| Some(it?.cells)), &mut rollup)?,
-        }
-        Ok(rollup)
+        Ok(self.rollup)
     }
 }
 
-fn encode_payloads(rollup: &Rollup) -> (Vec<u8>, Option<Vec<u8>>) {
-    let cells = sorted_cells(rollup);
-    let counts = counts::encode(rollup, &cells);
-    let detail = (rollup.detail == RollupDetailLevel::Full).then(|| {
-        let mut out = ByteWriter::default();
-        out.put_raw(&crc32fast::hash(&counts).to_le_bytes());
-        detail::put_detail(&mut out, &rollup.activity, &cells);
-        out.0
-    });
-    (counts, detail)
+/// Returns the counts, and the payload of their head.
+fn encode_counts(rollup: &Rollup, cells: &[&Cell]) -> (Vec<u8>, Vec<u8>) {
+    let (head, mut frames) = counts::encode(rollup, cells, |payload| COUNTS.encode_frame(payload));
+    frames.insert(0, COUNTS.encode_frame(&head));
+    (frames.concat(), head)
 }
 
-/// Returns the cells sorted by series, and then by time.
+fn encode_detail_payload(rollup: &Rollup, cells: &[&Cell], head: &[u8]) -> Vec<u8> {
+    let mut out = ByteWriter::default();
+    out.put_raw(&crc32fast::hash(head).to_le_bytes());
+    detail::put_detail(&mut out, &rollup.activity, cells);
+    out.0
+}
+
+/// Returns the cells sorted by series, and then by time. The series that a filter on the status or the service selects are
+/// adjacent, so that they share few chunks.
 fn sorted_cells(rollup: &Rollup) -> Vec<&Cell> {
     let mut cells = Vec::from_iter(&rollup.cells);
-    cells.sort_by_cached_key(|cell| cell.0);
+    cells.sort_by_cached_key(|(key, _)| {
+        (
+            key.status,
+            rollup.resources.value(key.resource, 0),
+            key.kind,
+            *key,
+        )
+    });
     cells
 }
 

@@ -187,7 +187,10 @@ where
     let (mut all, mut missing) = (vec![Bytes::new(); extents.len()], Vec::new());
     for (at, slot) in all.iter_mut().enumerate() {
         match cache.get(&key(extents[at].offset)) {
-            Some(CachedIndexPart::Bytes(bytes)) => *slot = bytes,
+            // The head of a rollup begins where the whole rollup does.
+            Some(CachedIndexPart::Bytes(bytes)) if bytes.len() as u64 == extents[at].length => {
+                *slot = bytes
+            }
             _ => missing.push(at),
         }
     }

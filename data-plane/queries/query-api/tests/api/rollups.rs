@@ -3,6 +3,7 @@
 use serde_json::Value;
 use takt_model::TenantId;
 use takt_query::Settings;
+use takt_trace::span_groups::mix_bits;
 
 use crate::fixture::{Fixture, Span, span, stripes_of};
 use crate::queries::escaped;
@@ -158,4 +159,52 @@ async fn the_attributes_that_a_tenant_adds_reach_old_blocks_unless_they_have_too
     for fixture in fixtures {
         fixture.close().await;
     }
+}
+
+#[tokio::test]
+async fn a_filter_reads_only_its_part_of_a_large_rollup() {
+    // Random durations and sample weights make the cells large.
+    let spans = (0..93_600_u64).map(|n| {
+        let (cell, random) = (n / 26, mix_bits(n));
+        let it = span(&format!("{random:x}"), 1).of(&format!("service-{}", cell % 60));
+        let it = it.state(&format!(
+            "ot=th:{:x}",
+            0x10_0000 + (random >> 8) % 0xe0_0000
+        ));
+        it.at(3601 + cell / 60 * 60, 1 << (random % 20))
+    });
+    let fixture = Fixture::open(Settings::default());
+    fixture.send(SINGLE, &Vec::from_iter(spans)).await;
+    fixture.store_live(SINGLE).await;
+    fixture
+        .maintenance(SINGLE, stripes_of(1 << 16))
+        .merge_all_blocks()
+        .await;
+
+    // One process runs all queries, because its cache must tell a rollup from the head of that rollup.
+    let process = fixture.start_process(Settings::default());
+    let run = async |filter: &str| {
+        let query =
+            format!("{{ {filter} }} | histogram_over_time(duration) with (exemplars=false)");
+        let body = process
+            .get(&range_query(&query, "start=3600&end=7200&step=60"))
+            .await
+            .json();
+        let bytes: u64 = body["metrics"]["inspectedBytes"]
+            .as_str()
+            .unwrap()
+            .parse()
+            .unwrap();
+        (body["series"].clone(), bytes)
+    };
+    let one = r#"resource.service.name = "service-7""#;
+    let (selected, all) = (run(one).await, run("").await);
+    assert!(!process.reads().iter().any(|it| it.is_of_block()));
+    assert!(3 * selected.1 < all.1, "{} of {} bytes", selected.1, all.1);
+    assert_eq!(
+        selected.0,
+        run(&format!("{one} && duration < 1000h")).await.0
+    );
+    assert_eq!(all.0, run("duration < 1000h").await.0);
+    fixture.close().await;
 }

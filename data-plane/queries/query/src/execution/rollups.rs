@@ -6,39 +6,52 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::join_all;
 use takt_block::partition::{IndexPartition, PartitionId};
-use takt_block::rollup::{RollupReader, RollupSet, RollupTier};
+use takt_block::rollup::{RollupReader, RollupSet, RollupTier, chunk_within};
 use takt_block::{BlockKey, BlockMeta, Extent, StripeKey};
 use takt_engine::metrics::{accumulate_rollup, filter_rollup_rows};
 use takt_model::TimeRange;
-use takt_store_reader::StoreReader;
+use takt_store_reader::{PartitionReader, StoreReader};
 use takt_trace::rollup::Rollup;
 use takt_trace::span_groups::MINUTE;
+use takt_traceql::MetricsQuery;
 
 use super::job::{JobOutput, with_eval_context};
+use crate::context::RequestContext;
 use crate::error::QueryError;
 use crate::plan::QueryPlan;
 use crate::stripes::IndexPartitionsByTenant;
 use crate::work::QueryHandle;
 
+/// A smaller rollup is read whole, because reading less would save too little to pay for another round trip.
+const MIN_SELECTIVE_BYTES: u64 = 256 << 10;
+
 /// A rollup as it is stored.
 #[derive(Debug, Clone)]
 pub(crate) struct EncodedRollup {
+    /// All of the counts, or only their head.
     counts: Bytes,
+    /// If `counts` has only the head, the chunks that the query needs, by their offset.
+    chunks: BTreeMap<u64, Bytes>,
     detail: Option<Bytes>,
 }
 
 impl EncodedRollup {
+    fn new(counts: Bytes, detail: Option<Bytes>) -> Self {
+        Self {
+            counts,
+            chunks: BTreeMap::new(),
+            detail,
+        }
+    }
+
     pub(crate) fn size(&self) -> usize {
-        self.counts.len() + self.detail.as_ref().map_or(0, Bytes::len)
+        let parts = self.chunks.values().chain(&self.detail);
+        self.counts.len() + parts.map(Bytes::len).sum::<usize>()
     }
 
     /// Decodes the whole rollup of the block or stripe `meta`.
     pub(crate) fn decode(&self, meta: &BlockMeta) -> Result<Rollup, takt_block::Error> {
-        read_series(self.open()?, meta, |_| true)
-    }
-
-    fn open(&self) -> Result<RollupReader, takt_block::Error> {
-        RollupReader::open(&self.counts, self.detail.as_deref())
+        self.read_series(RollupReader::open(&self.counts)?, meta, |_| true)
     }
 
     /// Computes a metrics query from the rollup of the block or stripe `meta`.
@@ -48,42 +61,79 @@ impl EncodedRollup {
         meta: &BlockMeta,
         handle: &QueryHandle,
     ) -> Result<JobOutput, QueryError> {
-        let (plans, reader, mut lease) = (
-            plan.metrics_plans(),
-            self.open()?,
+        let reader = RollupReader::open(&self.counts)?;
+        let is_matching = matching_series(&reader, plan, handle)?;
+        let (rollup, mut lease) = (
+            self.read_series(reader, meta, is_matching)?,
             handle.new_memory_lease(),
         );
-        let series = reader.series_rows();
-        lease.resize(reader.memory() + series.memory())?;
-        let matching: Vec<_> = with_eval_context(TimeRange::ALL, None, handle, |scope| {
-            plans
-                .iter()
-                .map(|plan| filter_rollup_rows(&series, plan, scope))
-                .collect()
-        })?;
-        let rollup = read_series(reader, meta, |at| matching.iter().any(|it| it.contains(at)))?;
         lease.resize(rollup.memory())?;
         let partials = with_eval_context(TimeRange::ALL, None, handle, |scope| {
-            plans
+            plan.metrics_plans()
                 .iter()
                 .map(|plan| accumulate_rollup(&rollup, plan, scope))
                 .collect()
         })?;
         Ok(JobOutput::from_rollup(partials, self, meta))
     }
+
+    fn read_series(
+        &self,
+        reader: RollupReader,
+        meta: &BlockMeta,
+        is_wanted: impl Fn(u32) -> bool,
+    ) -> Result<Rollup, takt_block::Error> {
+        let chunk = |extent: Extent| match self.chunks.get(&extent.offset) {
+            Some(bytes) => Some(&bytes[..]),
+            None => chunk_within(&self.counts, extent),
+        };
+        let mut rollup = reader.read_series(is_wanted, chunk, self.detail.as_deref())?;
+        let last_minute = meta.takt.starts.map(|it| it.end.0.div_ceil(MINUTE));
+        if let Some(Ok(last)) = last_minute.map(u32::try_from) {
+            rollup.end_at(last);
+        }
+        Ok(rollup)
+    }
 }
 
-fn read_series(
-    reader: RollupReader,
-    meta: &BlockMeta,
-    is_wanted: impl Fn(u32) -> bool,
-) -> Result<Rollup, takt_block::Error> {
-    let mut rollup = reader.read_series(is_wanted)?;
-    let last_minute = meta.takt.starts.map(|it| it.end.0.div_ceil(MINUTE));
-    if let Some(Ok(last)) = last_minute.map(u32::try_from) {
-        rollup.end_at(last);
-    }
-    Ok(rollup)
+/// Returns a test of whether a series of the rollup passes the filters of any of the query's metrics plans.
+fn matching_series(
+    reader: &RollupReader,
+    plan: &QueryPlan,
+    handle: &QueryHandle,
+) -> Result<impl Fn(u32) -> bool + use<>, QueryError> {
+    let series = reader.series_rows();
+    let matching: Vec<_> = with_eval_context(TimeRange::ALL, None, handle, |scope| {
+        plan.metrics_plans()
+            .iter()
+            .map(|plan| filter_rollup_rows(&series, plan, scope))
+            .collect()
+    })?;
+    Ok(move |at| matching.iter().any(|it| it.contains(at)))
+}
+
+/// Whether to read the head of a rollup first, and then only the chunks that match the query's filters.
+fn is_read_selectively(tier: &RollupTier, plan: &QueryPlan) -> bool {
+    let has_filter = |query: &&MetricsQuery| {
+        let mut has_field = false;
+        takt_engine::for_each_field(&query.pipeline, &mut |_| has_field = true);
+        has_field
+    };
+    tier.detail.is_none()
+        && tier.counts.length - tier.head().length.min(tier.counts.length) > MIN_SELECTIVE_BYTES
+        && matches!(plan, QueryPlan::Metrics(metrics) if metrics.queries().iter().all(has_filter))
+}
+
+/// Whether the query covers so little of a block's time that the rollups of its stripes are smaller than the block's `tier`.
+fn are_stripes_cheaper(tier: &RollupTier, meta: &BlockMeta, plan: &QueryPlan) -> bool {
+    /// A minute takes up to this many times as much space in stripes, because several of them have cells for it.
+    const OVERHEAD: u32 = 2;
+    let window = plan.window();
+    let overlap = meta.end.min(window.end).since(meta.start.max(window.start));
+    (tier.minutes, tier.detail) == (1, None)
+        && tier.counts.length > MIN_SELECTIVE_BYTES
+        && !is_read_selectively(tier, plan)
+        && OVERHEAD * overlap < meta.end.since(meta.start)
 }
 
 /// Returns the smallest rollup of a block or stripe that can answer the query. It has a detail only if the query needs that.
@@ -125,51 +175,78 @@ pub(super) fn choose_block_rollup<'a>(
     plan: &QueryPlan,
 ) -> Option<(&'a IndexPartition, RollupTier)> {
     let (partition, indexed) = partitions.find_block(meta)?;
-    Some((
-        partition,
-        choose_rollup(&indexed.rollups.as_set(), meta, plan)?,
-    ))
+    let tier = choose_rollup(&indexed.rollups.as_set(), meta, plan)?;
+    (!are_stripes_cheaper(&tier, meta, plan)).then_some((partition, tier))
 }
 
 /// Reads the block-level rollups of `blocks` that can answer the query. Unreadable rollups are omitted.
 pub(crate) async fn read_block_rollups(
-    store: &StoreReader,
+    context: &RequestContext,
+    handle: &QueryHandle,
     blocks: &[Arc<BlockMeta>],
     partitions: &IndexPartitionsByTenant,
-    plan: &QueryPlan,
+    plan: &Arc<QueryPlan>,
 ) -> HashMap<BlockKey, EncodedRollup> {
     let mut requests =
-        BTreeMap::<PartitionId, (&IndexPartition, Vec<(BlockKey, RollupTier)>)>::new();
+        BTreeMap::<PartitionId, (PartitionReader<'_>, Vec<(BlockKey, RollupTier)>)>::new();
     for meta in blocks {
         if let Some((partition, tier)) = choose_block_rollup(meta, partitions, plan) {
-            let (_, tiers) = requests
-                .entry(partition.id)
-                .or_insert((partition, Vec::new()));
+            let reader = context.store().partition_reader(&meta.tenant, partition);
+            let (_, tiers) = requests.entry(partition.id).or_insert((reader, Vec::new()));
             tiers.push((meta.key(), tier));
         }
     }
     let mut reads = Vec::new();
-    for (partition, tiers) in requests.into_values() {
-        reads.push(async move {
-            let parts = tiers
-                .iter()
-                .flat_map(|(_, it)| [Some(it.counts), it.detail]);
-            let extents: Vec<Extent> = parts.flatten().collect();
-            let tenant = tiers[0].0.0.clone();
-            let reader = store.partition_reader(&tenant, partition);
-            let mut parts = reader
-                .read_extents_cached(&extents)
-                .await
-                .unwrap_or_default()
-                .into_iter();
-            tiers.into_iter().map_while(move |(block, tier)| {
-                let counts = parts.next()?;
-                let detail = tier.detail.and_then(|_| parts.next());
-                Some((block, EncodedRollup { counts, detail }))
-            })
-        });
+    for (reader, tiers) in requests.into_values() {
+        reads.push(read_from_partition(context, handle, reader, tiers, plan));
     }
-    join_all(reads).await.into_iter().flatten().collect()
+    join_all(reads)
+        .await
+        .into_iter()
+        .flatten()
+        .flatten()
+        .collect()
+}
+
+async fn read_from_partition(
+    context: &RequestContext,
+    handle: &QueryHandle,
+    reader: PartitionReader<'_>,
+    tiers: Vec<(BlockKey, RollupTier)>,
+    plan: &Arc<QueryPlan>,
+) -> Option<Vec<(BlockKey, EncodedRollup)>> {
+    let first_parts = |(_, tier): &(BlockKey, RollupTier)| match is_read_selectively(tier, plan) {
+        true => [Some(tier.head()), None],
+        false => [Some(tier.counts), tier.detail],
+    };
+    let extents = Vec::from_iter(tiers.iter().flat_map(first_parts).flatten());
+    let mut parts = reader.read_extents_cached(&extents).await.ok()?.into_iter();
+    let (mut rollups, mut chunks) = (Vec::new(), Vec::new());
+    for (block, tier) in tiers {
+        let rollup = EncodedRollup::new(parts.next()?, tier.detail.and_then(|_| parts.next()));
+        if is_read_selectively(&tier, plan) {
+            let (head, plan) = (rollup.counts.clone(), Arc::clone(plan));
+            let select = move |handle: &QueryHandle| {
+                let reader = RollupReader::open(&head)?;
+                Ok(reader.chunks_with(matching_series(&reader, &plan, handle)?))
+            };
+            for chunk in context.workers().run(handle, select).await.ok()? {
+                let offset = tier.counts.offset.saturating_add(chunk.offset);
+                chunks.push(((rollups.len(), chunk.offset), Extent { offset, ..chunk }));
+            }
+        }
+        rollups.push((block, rollup));
+    }
+    let (owners, extents): (Vec<_>, Vec<_>) = chunks.into_iter().unzip();
+    if !extents.is_empty() {
+        for ((at, offset), bytes) in owners
+            .into_iter()
+            .zip(reader.read_extents_cached(&extents).await.ok()?)
+        {
+            rollups[at].1.chunks.insert(offset, bytes);
+        }
+    }
+    Some(rollups)
 }
 
 /// Reads the rollups of `stripes` that can answer the query. `stripes` must be grouped by block. Unreadable rollups are omitted.
@@ -192,10 +269,7 @@ pub(super) async fn read_stripe_rollups(
         reads.push(async move {
             let parts = store.read_extents_cached(&of_block[0], &extents).await;
             let rollups = parts.unwrap_or_default().into_iter();
-            let rollups = rollups.map(|counts| EncodedRollup {
-                counts,
-                detail: None,
-            });
+            let rollups = rollups.map(|counts| EncodedRollup::new(counts, None));
             keys.into_iter().zip(rollups)
         });
     }

@@ -247,7 +247,13 @@ impl ScanSchedule {
         let (whole, mut by_stripe): (Vec<_>, Vec<_>) = read.into_iter().partition(has_rollup);
         let (listed, mut rollups, _heads_are_cached) = futures::join!(
             Box::pin(self.locator.read_lists(&with_lists)),
-            Box::pin(rollups::read_block_rollups(store, &whole, partitions, plan)),
+            Box::pin(rollups::read_block_rollups(
+                &input.context,
+                &input.handle,
+                &whole,
+                partitions,
+                plan
+            )),
             Box::pin(list_stripes(store, &by_stripe, &|_| true)),
         );
         self.add_split_traces(listed);

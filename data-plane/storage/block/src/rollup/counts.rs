@@ -1,4 +1,4 @@
-//! Encodes the *counts* of a rollup: the list of series, and the histogram, variances and exemplar of each cell.
+//! Encodes the *counts* of a rollup: a *head* with the list of series, and *chunks* with their histograms, variances and exemplars.
 
 use std::ops::Range;
 
@@ -18,52 +18,92 @@ use crate::index::tables::{put_dict, read_dict};
 
 /// Minimum encoded size of an entry in the list of series. Used to validate a stored count before allocating.
 const MIN_SERIES_BYTES: usize = 8;
-const MIN_EXEMPLAR_BYTES: usize = 26;
 /// Number of low bits of an `f64` variance that are not stored. The remaining 20 bits of the mantissa are rounded up.
 const DROPPED_BITS: u32 = 32;
 
-/// Where the cells of a series are in the payload.
+/// A chunk ends with the series that brings its payload to this size.
+const CHUNK_BYTES: usize = 64 << 10;
+
+/// An entry of the list of series.
 #[derive(Debug)]
-pub(super) struct SeriesLocation {
+pub(super) struct Series {
     /// The key of the cells, with the minute 0.
     pub(super) key: SpanGroupKey,
     pub(super) cells: usize,
-    measures: Range<usize>,
-    exemplars: Range<usize>,
+    /// The bytes that the cells have in their chunk, without and for their exemplars.
+    sizes: [usize; 2],
 }
 
-/// Returns the payload for the sorted `cells` of a rollup. Exemplars come last, because the rest compresses better without them.
-pub(super) fn encode(rollup: &Rollup, cells: &[&Cell]) -> Vec<u8> {
-    let [mut out, mut measures, mut exemplars] = std::array::from_fn(|_| ByteWriter::default());
-    out.put_varint(rollup.minutes.into());
-    put_resources(&mut out, &rollup.resources);
-    put_dict(&mut out, &rollup.names);
-    out.put_usize(split_into_series(cells).count());
-    for series in split_into_series(cells) {
-        let (before, mut previous) = ([measures.0.len(), exemplars.0.len()], 0);
-        for (key, cell) in series {
-            let is_sampled = cell.variances.iter().any(|it| *it > 0.0);
-            measures.put_varint(u64::from(key.minute - previous) * 2 + u64::from(is_sampled));
-            previous = key.minute;
-            put_histogram(&mut measures, &cell.powers);
-            if is_sampled {
-                put_variances(&mut measures, cell.variances);
-            }
-            put_exemplar(&mut exemplars, &cell.exemplar, key);
+/// A frame that has the cells of consecutive series.
+#[derive(Debug)]
+pub(super) struct Chunk {
+    /// Positions in the list of series.
+    pub(super) series: Range<u32>,
+    pub(super) bytes: u32,
+}
+
+/// Returns the payload of the head for the sorted `cells` of a rollup, and the chunks. `frame` turns a payload into a chunk.
+pub(super) fn encode(
+    rollup: &Rollup,
+    cells: &[&Cell],
+    frame: impl Fn(&[u8]) -> Vec<u8>,
+) -> (Vec<u8>, Vec<Vec<u8>>) {
+    let (mut list, mut chunks) = (ByteWriter::default(), Vec::new());
+    let mut remaining = split_into_series(cells).peekable();
+    while remaining.peek().is_some() {
+        // Exemplars come last, because the rest compresses better without them.
+        let [mut entries, mut measures, mut exemplars] =
+            std::array::from_fn(|_| ByteWriter::default());
+        let mut count = 0;
+        while let Some(series) =
+            remaining.next_if(|_| measures.0.len() + exemplars.0.len() < CHUNK_BYTES)
+        {
+            put_series(&mut entries, &mut measures, &mut exemplars, series);
+            count += 1;
         }
-        let key = series[0].0;
-        out.put_varint(key.resource.into());
-        out.put_varint(key.name.into());
-        out.put_raw(&[key.kind, key.status, key.is_root.into()]);
-        out.put_usize(series.len());
-        out.put_usize(measures.0.len() - before[0]);
-        out.put_usize(exemplars.0.len() - before[1]);
+        let chunk = frame(&[measures.0, exemplars.0].concat());
+        list.put_usize(chunk.len());
+        list.put_usize(count);
+        list.put_raw(&entries.0);
+        chunks.push(chunk);
     }
-    [out.0, measures.0, exemplars.0].concat()
+    let mut head = ByteWriter::default();
+    head.put_varint(rollup.minutes.into());
+    put_resources(&mut head, &rollup.resources);
+    put_dict(&mut head, &rollup.names);
+    head.put_usize(chunks.len());
+    head.put_raw(&list.0);
+    (head.0, chunks)
 }
 
-/// Returns the rollup without its cells, and the location of each series.
-pub(super) fn read_series_list(payload: &[u8]) -> Result<(Rollup, Vec<SeriesLocation>), Error> {
+fn put_series(
+    entries: &mut ByteWriter,
+    measures: &mut ByteWriter,
+    exemplars: &mut ByteWriter,
+    series: &[&Cell],
+) {
+    let (before, mut previous) = ([measures.0.len(), exemplars.0.len()], 0);
+    for (key, cell) in series {
+        let is_sampled = cell.variances.iter().any(|it| *it > 0.0);
+        measures.put_varint(u64::from(key.minute - previous) * 2 + u64::from(is_sampled));
+        previous = key.minute;
+        put_histogram(measures, &cell.powers);
+        if is_sampled {
+            put_variances(measures, cell.variances);
+        }
+        put_exemplar(exemplars, &cell.exemplar, key);
+    }
+    let key = series[0].0;
+    entries.put_varint(key.resource.into());
+    entries.put_varint(key.name.into());
+    entries.put_raw(&[key.kind, key.status, key.is_root.into()]);
+    entries.put_usize(series.len());
+    entries.put_usize(measures.0.len() - before[0]);
+    entries.put_usize(exemplars.0.len() - before[1]);
+}
+
+/// Returns the rollup without its cells, its series, and its chunks.
+pub(super) fn read_head(payload: &[u8]) -> Result<(Rollup, Vec<Series>, Vec<Chunk>), Error> {
     let mut input = ByteReader::new(COUNTS.name, payload);
     let minutes = input.read_varint32()?;
     if !RESOLUTIONS.contains(&minutes) {
@@ -78,50 +118,53 @@ pub(super) fn read_series_list(payload: &[u8]) -> Result<(Rollup, Vec<SeriesLoca
             attributes: Vec::new(),
         })
     };
-    let count = input.read_list_length(MIN_SERIES_BYTES)?;
-    let listed = input.read_list(count, |input| {
-        let (resource, name) = (input.read_varint32()?, input.read_varint32()?);
-        let key = read_key(input, &rollup, resource, name)?;
-        let cells = input.read_list_length(1)?;
-        let (measures, exemplars) = (input.read_list_length(1)?, input.read_list_length(1)?);
-        match (1..=exemplars / MIN_EXEMPLAR_BYTES).contains(&cells) {
-            true => Ok((key, cells, measures, exemplars)),
-            false => Err(input.corruption_error("a series has no cells or too many")),
+    let (count, mut series, mut end) = (input.read_list_length(2)?, Vec::new(), 0);
+    let chunks = input.read_list(count, |input| {
+        let (bytes, start) = (input.read_varint32()?, end);
+        for _ in 0..input.read_list_length(MIN_SERIES_BYTES)? {
+            let (resource, name) = (input.read_varint32()?, input.read_varint32()?);
+            series.push(Series {
+                key: read_key(input, &rollup, resource, name)?,
+                cells: input.read_varint32()? as usize,
+                sizes: [
+                    input.read_varint32()? as usize,
+                    input.read_varint32()? as usize,
+                ],
+            });
+            end += 1;
         }
+        Ok(Chunk {
+            series: start..end,
+            bytes,
+        })
     })?;
-    let mut next_range = |length: usize| {
-        let start = payload.len() - input.remaining();
-        input.read_raw(length).map(|_| start..start + length)
-    };
-    let measures = listed
-        .iter()
-        .map(|it| next_range(it.2))
-        .collect::<Result<Vec<_>, _>>()?;
-    let series = listed
-        .into_iter()
-        .zip(measures)
-        .map(|((key, cells, _, exemplars), measures)| {
-            let exemplars = next_range(exemplars)?;
-            Ok(SeriesLocation {
-                key,
-                cells,
-                measures,
-                exemplars,
-            })
-        });
-    let series = series.collect::<Result<_, Error>>()?;
     input.expect_end()?;
-    Ok((rollup, series))
+    Ok((rollup, series, chunks))
 }
 
-/// Appends the cells of a series to `rollup`.
-pub(super) fn read_cells(
+/// Appends the cells of a chunk's `series` to `rollup`. Each comes with whether it is wanted.
+pub(super) fn read_chunk<'a>(
     payload: &[u8],
-    series: &SeriesLocation,
+    series: impl Iterator<Item = (&'a Series, bool)> + Clone,
     rollup: &mut Rollup,
 ) -> Result<(), Error> {
-    let [mut measures, mut exemplars] = [&series.measures, &series.exemplars]
-        .map(|it| ByteReader::new(COUNTS.name, &payload[it.clone()]));
+    let mut exemplars = ByteReader::new(COUNTS.name, payload);
+    let measures = exemplars.read_raw(series.clone().map(|(it, _)| it.sizes[0]).sum())?;
+    let mut measures = ByteReader::new(COUNTS.name, measures);
+    for (series, is_wanted) in series {
+        let parts = [
+            measures.read_raw(series.sizes[0])?,
+            exemplars.read_raw(series.sizes[1])?,
+        ];
+        if is_wanted {
+            read_cells(parts, series, rollup)?;
+        }
+    }
+    exemplars.expect_end()
+}
+
+fn read_cells(parts: [&[u8]; 2], series: &Series, rollup: &mut Rollup) -> Result<(), Error> {
+    let [mut measures, mut exemplars] = parts.map(|it| ByteReader::new(COUNTS.name, it));
     let mut key = series.key;
     for _ in 0..series.cells {
         let header = measures.read_varint32()?;

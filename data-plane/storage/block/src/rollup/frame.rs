@@ -4,6 +4,9 @@ use super::VERSION;
 use crate::Error;
 use crate::codec::{ByteReader, ByteWriter};
 
+/// The CRC-32 of any frame, because a frame ends with the CRC-32 of its other bytes.
+pub(super) const FRAME_CRC: u32 = 0x2144_df1c;
+const HEADER_BYTES: usize = 28;
 const LEVEL: i32 = 3;
 /// A payload of up to this many bytes is accepted in a frame of any size.
 const SMALL_PAYLOAD: usize = 1 << 20;
@@ -45,11 +48,8 @@ impl RollupFrameFormat {
         out.put_raw(&(payload.len() as u64).to_le_bytes());
         out.put_raw(&(compressed.len() as u64).to_le_bytes());
         out.put_raw(&compressed);
-        if payload.len() > max_payload_bytes(out.0.len()) {
-            // Readers reject a compression ratio above `MAX_RATIO`, so pad the frame.
-            let padded = payload.len().div_ceil(MAX_RATIO).max(out.0.len());
-            out.0.resize(padded, 0);
-        }
+        out.0
+            .resize(padded_body_bytes(payload.len(), compressed.len()), 0);
         let crc = crc32fast::hash(&out.0);
         out.put_raw(&crc.to_le_bytes());
         out.0
@@ -84,6 +84,25 @@ impl RollupFrameFormat {
     }
 }
 
+/// Returns the size of a frame without its checksum. Readers reject a compression ratio above `MAX_RATIO`, so it may have padding.
+fn padded_body_bytes(payload: usize, compressed: usize) -> usize {
+    let body = compressed.saturating_add(HEADER_BYTES);
+    match payload > max_payload_bytes(body) {
+        true => payload.div_ceil(MAX_RATIO).max(body),
+        false => body,
+    }
+}
+
+/// Returns the frame at the start of `bytes`, or all of `bytes` if they are too short for it.
+pub(super) fn first_frame(bytes: &[u8]) -> &[u8] {
+    let frame = || {
+        let mut sizes = ByteReader::new(COUNTS.name, bytes.get(12..)?);
+        let body = padded_body_bytes(read_size(&mut sizes).ok()?, read_size(&mut sizes).ok()?);
+        bytes.get(..body.checked_add(4)?)
+    };
+    frame().unwrap_or(bytes)
+}
+
 fn read_size(input: &mut ByteReader<'_>) -> Result<usize, Error> {
     let size = u64::from_le_bytes(input.read_array()?);
     Ok(usize::try_from(size).unwrap_or(usize::MAX))
@@ -112,7 +131,9 @@ mod tests {
     fn a_payload_that_compresses_very_well_is_padded_and_can_be_read() {
         for size in [0, SMALL_PAYLOAD, SMALL_PAYLOAD + 1, 4 << 20] {
             let payload = vec![7; size];
-            let read = COUNTS.decode_frame(&COUNTS.encode_frame(&payload)).unwrap();
+            let frames = COUNTS.encode_frame(&payload).repeat(2);
+            assert_eq!(crc32fast::hash(first_frame(&frames)), FRAME_CRC);
+            let read = COUNTS.decode_frame(first_frame(&frames)).unwrap();
             assert!(read.payload == payload, "{size}");
         }
     }

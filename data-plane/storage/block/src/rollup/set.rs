@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use serde::{Deserialize, Serialize};
 use takt_trace::rollup::{Rollup, STANDARD_ATTRIBUTES};
 
+use super::frame::{FRAME_CRC, first_frame};
 use super::{VERSION, encode, encode_with_detail};
 use crate::Extent;
 
@@ -24,9 +25,23 @@ pub struct RollupTier<T = Extent> {
     pub minutes: u32,
     /// A bit for each of the [set's attributes](RollupSet::attributes) that this rollup has, starting with the lowest bit.
     attributes: u32,
+    /// The size of the head, with which the counts begin.
+    head: u64,
     pub counts: T,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub detail: Option<T>,
+}
+
+impl RollupTier {
+    /// Returns the first part of the counts, which lists the series and says where their cells are.
+    #[must_use]
+    pub fn head(&self) -> Extent {
+        Extent {
+            length: self.head,
+            crc: FRAME_CRC,
+            ..self.counts
+        }
+    }
 }
 
 impl<T> RollupSet<T> {
@@ -73,6 +88,7 @@ impl<T> RollupSet<T> {
         let tiers = self.tiers.iter().map(|tier| RollupTier {
             minutes: tier.minutes,
             attributes: tier.attributes,
+            head: tier.head,
             counts: convert(&tier.counts, tier.minutes, false),
             detail: tier
                 .detail
@@ -103,9 +119,10 @@ pub struct RollupLocations {
 impl RollupLocations {
     #[must_use]
     pub fn as_set(&self) -> Cow<'_, RollupSet> {
-        let tier = |counts| RollupTier {
+        let tier = |counts: Extent| RollupTier {
             minutes: 1,
             attributes: 0,
+            head: counts.length,
             counts,
             detail: self.rollup_detail,
         };
@@ -161,6 +178,7 @@ impl RollupSet<bytes::Bytes> {
         self.tiers.push(RollupTier {
             minutes: rollup.minutes,
             attributes: bits.map(|(_, bit)| 1 << bit).sum(),
+            head: first_frame(&counts).len() as u64,
             counts: counts.into(),
             detail: detail.map(Into::into),
         });

@@ -153,9 +153,17 @@ fn encode_both(rollup: &Rollup) -> [Vec<u8>; 2] {
     [counts, detail.unwrap()]
 }
 
-fn decode_payloads(version: u32, [counts, detail]: [Vec<u8>; 2]) -> Result<Rollup, Error> {
-    let frame = |payload| DecodedFrame { version, payload };
-    RollupReader::from_payloads(frame(counts), Some(frame(detail)))?.read_series(|_| true)
+/// Decodes the payloads of a head, of its only chunk and of a detail.
+fn decode_payloads(version: u8, [head, chunk, detail]: &[Vec<u8>; 3]) -> Result<Rollup, Error> {
+    let [head, chunk, detail] =
+        [(&COUNTS, head), (&COUNTS, chunk), (&DETAIL, detail)].map(|(format, payload)| {
+            let mut frame = format.encode_frame(payload);
+            frame[8] = version;
+            frame.truncate(frame.len() - 4);
+            frame.extend(crc32fast::hash(&frame).to_le_bytes());
+            frame
+        });
+    RollupReader::open(&head)?.read_series(|_| true, |_| Some(&chunk), Some(&detail))
 }
 
 #[test]
@@ -190,16 +198,40 @@ fn a_rollup_is_decoded_unchanged() {
 }
 
 #[test]
-fn only_the_wanted_series_are_decoded() {
-    let mut rollup = generate(3, 4, SampleWeights::Mixed);
-    let [counts, detail] = encode_both(&rollup);
-    let reader = RollupReader::open(&counts, Some(&detail)).unwrap();
+fn only_the_chunks_of_the_wanted_series_are_needed() {
+    let mut rollup = generate(200, 30, SampleWeights::Mixed);
+    let mut set = RollupSet::new(&[]);
+    set.push(&rollup, true);
+    let (stored, tier) = (
+        &set.tiers[0],
+        set.map(|bytes, _, _| Extent::from_bytes(0, bytes)).tiers[0],
+    );
+    let reader = RollupReader::open(chunk_within(&stored.counts, tier.head()).unwrap()).unwrap();
     let names = reader.series_rows().name;
+    let is_wanted = |at: u32| [1, 29].contains(&names[at as usize]);
+    let chunks = reader.chunks_with(is_wanted);
+    assert!(chunks.len() == 2 && reader.chunks_with(|_| true).len() > 4);
+
+    let chunk = |extent: Extent| {
+        let bytes = chunk_within(&stored.counts, extent).filter(|_| chunks.contains(&extent));
+        bytes.filter(|it| extent.verify_checksum(it).is_ok())
+    };
     let read = reader
-        .read_series(|at| names[at as usize] % 2 == 1)
+        .read_series(is_wanted, chunk, stored.detail.as_deref())
         .unwrap();
-    rollup.cells.retain(|(key, _)| key.name % 2 == 1);
-    assert_eq!((read.cells.len(), read.cells), (6, rollup.cells));
+    rollup.cells.retain(|(key, _)| [1, 29].contains(&key.name));
+    let histograms = |rollup: &Rollup| {
+        Vec::from_iter(
+            rollup
+                .cells
+                .iter()
+                .map(|(key, it)| (*key, it.parts.clone(), it.exemplar)),
+        )
+    };
+    assert_eq!(
+        (read.cells.len(), histograms(&read)),
+        (400, histograms(&rollup))
+    );
 }
 
 #[test]
@@ -214,7 +246,7 @@ fn version_1_gives_its_counts_fine_histograms_and_first_exemplar() {
     let mut detail = crc32fast::hash(&counts).to_le_bytes().to_vec();
     detail.extend([2, 0xc0, 2, 2, 0]);
 
-    let rollup = decode_payloads(1, [counts, detail]).unwrap();
+    let rollup = decode_payloads(1, &[counts, Vec::new(), detail]).unwrap();
     let [(key, cell)] = &rollup.cells[..] else {
         panic!("{rollup:?}");
     };
@@ -289,7 +321,7 @@ fn detail_is_accepted_only_with_its_own_counts() {
 fn a_set_offers_only_the_rollups_that_have_the_attributes() {
     let mut set = RollupSet::new(&["zone", "cloud.region", "team"].map(str::to_owned));
     set.push(&generate(1, 1, SampleWeights::Mixed), false);
-    let set = set.map(|bytes, _, _| crate::Extent::from_bytes(0, bytes));
+    let set = set.map(|bytes, _, _| Extent::from_bytes(0, bytes));
     let json = serde_json::to_string(&set).unwrap();
     assert_eq!(serde_json::from_str::<RollupSet>(&json).unwrap(), set);
     for (attributes, count) in [
@@ -339,8 +371,10 @@ fn every_truncation_and_every_changed_byte_is_detected() {
 #[test]
 fn a_damaged_payload_is_rejected_or_safe_to_use() {
     let payloads_of = |rollup: &Rollup| {
-        let (counts, detail) = encode_payloads(rollup);
-        [counts, detail.unwrap()]
+        let cells = sorted_cells(rollup);
+        let (head, chunks) = counts::encode(rollup, &cells, <[u8]>::to_vec);
+        let detail = encode_detail_payload(rollup, &cells, &head);
+        [head, chunks.concat(), detail]
     };
     let rollup = generate(2, 2, SampleWeights::Mixed);
     let payloads = payloads_of(&rollup);
@@ -350,8 +384,8 @@ fn a_damaged_payload_is_rejected_or_safe_to_use() {
                 let mut damaged = payloads.clone();
                 damaged[part][at] = byte;
                 let checksum = crc32fast::hash(&damaged[0]);
-                damaged[1][..4].copy_from_slice(&checksum.to_le_bytes());
-                let Ok(decoded) = decode_payloads(VERSION, damaged) else {
+                damaged[2][..4].copy_from_slice(&checksum.to_le_bytes());
+                let Ok(decoded) = decode_payloads(2, &damaged) else {
                     continue;
                 };
                 let cells: Vec<_> = decoded.cells.iter().collect();
@@ -362,11 +396,11 @@ fn a_damaged_payload_is_rejected_or_safe_to_use() {
                 });
                 merger.add(&decoded);
                 merger.add(&rollup);
-                decode_payloads(VERSION, payloads_of(merger.sum())).unwrap();
+                decode_payloads(2, &payloads_of(merger.sum())).unwrap();
             }
             let mut truncated = payloads.clone();
             truncated[part].truncate(at);
-            assert!(decode_payloads(VERSION, truncated).is_err());
+            assert!(decode_payloads(2, &truncated).is_err());
         }
     }
 }
