@@ -9,6 +9,7 @@ steps:
   scans     compares first scans of 1.8 million shop spans with DuckDB
   dashboards
             compares ten everyday queries on the store of `scans` with ClickHouse
+  rollups   measures what dashboards read from 36 million shop spans, over 6 hours and over 14 days; not part of `all`
   simulate  runs `query` with a catalogue and indexes that are extended to --simulated-traces; not part of `all`
   differences
             times the first ranking of differences in 100 million spans, and compare() against --before if that
@@ -29,9 +30,10 @@ from pathlib import Path
 from compare import print_growth, print_price
 from dashboards import compare_dashboards
 from differences import measure_first_ranking, measure_speedup
-from fill import DATASETS, FillOptions, Store, fill, print_fill
+from fill import FillOptions, Store, fill, print_fill
 from measure import Measurement, QueryOptions, measure_all, measure_each, print_queries
 from report import Report
+from rollups import QUERIES_BY_DATASET, ROLLUP_TRACES, measure_rollups
 from scans import SCAN_TRACES, compare_scans
 from services import service_queries
 from simulate import simulate
@@ -41,7 +43,19 @@ from takt import BenchmarkError, Binary
 DEFAULT_TRACES = {"two-span": 100_000_000, "shop": 10 * SCAN_TRACES}
 # Each of these is about 100 million spans.
 DIFFERENCES_TRACES = {"two-span": 50_000_000, "shop": 5_560_000}
-STEPS = ["fill", "query", "services", "growth", "price", "scans", "dashboards", "simulate", "differences", "all"]
+STEPS = [
+    "fill",
+    "query",
+    "services",
+    "growth",
+    "price",
+    "scans",
+    "dashboards",
+    "rollups",
+    "simulate",
+    "differences",
+    "all",
+]
 
 
 def count(text: str) -> int:
@@ -73,7 +87,7 @@ def parse_arguments() -> argparse.Namespace:
     add("--takt", type=executable, required=True, metavar="BINARY", help="binary to measure")
     add("--before", type=executable, metavar="BINARY", help="earlier binary, for `price` and `differences`")
     add("--dir", type=Path, required=True, help="directory for the stores")
-    add("--data", choices=DATASETS, default="two-span", help="data set of a single step (default: two-span)")
+    add("--data", choices=DEFAULT_TRACES, default="two-span", help="data set of a single step (default: two-span)")
     add("--traces", type=count, metavar="N", help="traces of that data set (default: 100M two-span, 1020k shop)")
     add("--set", type=setting, action="append", default=[], metavar="KEY=VALUE", help="configures --takt; repeatable")
     add = parser.add_argument_group("filling").add_argument
@@ -166,13 +180,17 @@ class Benchmark:
         if step in ("services", "all"):
             self.services(self.store(self.binary, data, sizes[data]))
         if step in ("growth", "all"):
-            for name in DATASETS if step == "all" else [data]:
+            for name in DEFAULT_TRACES if step == "all" else [data]:
                 self.growth(name, sizes[name])
         for name, compare in (("scans", compare_scans), ("dashboards", compare_dashboards)):
             if step in (name, "all"):
                 traces = self.arguments.traces if step == name and self.arguments.traces else SCAN_TRACES
                 store = self.store(self.binary, "shop", traces)
                 compare(self.binary, store, max(1, self.arguments.repeats), self.report)
+        if step == "rollups":
+            for name in QUERIES_BY_DATASET:
+                store = self.store(self.binary, name, self.arguments.traces or ROLLUP_TRACES)
+                measure_rollups(self.binary, store, self.report)
         if step == "simulate":
             store = self.store(self.binary, data, sizes[data])
             simulate(self.binary, store, self.arguments.simulated_traces, self.query_options, self.report)

@@ -20,7 +20,12 @@ from shop import Shop
 from takt import MAX_MEMORY, TIMEOUT_SECONDS, BenchmarkError, Binary, Settings, Takt, call, running
 from two_span import TwoSpan
 
-DATASETS: dict[str, Callable[[int, int], Dataset]] = {"two-span": TwoSpan, "shop": Shop}
+DATASETS: dict[str, Callable[[int, int], Dataset]] = {
+    "two-span": TwoSpan,
+    "shop": Shop,
+    "shop-6h": functools.partial(Shop, seconds=6 * 3600),
+    "shop-14d": functools.partial(Shop, seconds=14 * 86400),
+}
 CONNECTIONS = 4
 PROGRESS_SECONDS = 10
 CHANGE_RECORDS = "takt/changes"

@@ -1,4 +1,4 @@
-"""The shop corpus, repeated. Each repetition has new IDs and starts two minutes after the previous one."""
+"""The shop corpus, repeated. Each repetition has new IDs, and by default starts two minutes after the previous one."""
 
 import functools
 from collections import defaultdict
@@ -40,6 +40,7 @@ class CorpusRequest:
         trace_ids: list[slice] = []
         span_ids: list[slice] = []
         times: list[slice] = []
+        first_id_bytes: list[int] = []
         for resource_spans in find(data, slice(0, len(data)), 1):
             service = self.service_name(resource_spans)
             for message in find(data, resource_spans, 2, 2):
@@ -51,9 +52,16 @@ class CorpusRequest:
                 span_ids += [value for link in span[LINKS] for value in find(data, link, 2)]
                 times += span[START] + span[END] + [value for event in span[EVENTS] for value in find(data, event, 1)]
                 self.spans.append(self.decode_span(span, service))
+                first_id_bytes += [self.spans[-1].trace_id[0]] * (len(times) - len(first_id_bytes))
         self.trace_ids, self.span_ids, self.times = (
             np.array([value.start for value in values if data[value]]) for values in (trace_ids, span_ids, times)
         )
+        self.first_id_bytes = np.array(first_id_bytes, np.uint64)
+        """The first byte of the trace ID, for each timestamp."""
+
+    def scattered(self, nanos: int) -> "CorpusRequest":
+        """Delays each trace by a part of `nanos` that its ID decides."""
+        return CorpusRequest(self.encode(np.zeros(3, np.uint64), 0, self.first_id_bytes * np.uint64(nanos // 256)))
 
     def service_name(self, resource_spans: slice) -> str:
         for attribute in find(self.data, resource_spans, 1, 1):
@@ -76,8 +84,8 @@ class CorpusRequest:
             is_request=not parent_id or any(self.data[kind] in (SERVER, CONSUMER) for kind in span[KIND]),
         )
 
-    def encode(self, masks: Words, shift: int) -> bytes:
-        """Applies the masks of `id_masks` to the IDs, and adds `shift` to the timestamps."""
+    def encode(self, masks: Words, shift: int, delays: Words | None = None) -> bytes:
+        """Applies the masks of `id_masks` to the IDs, and adds `shift` and `delays` to the timestamps."""
         encoded = bytearray(self.data)
         # Element n of this view is the 64-bit word that starts at byte n.
         words: Words = np.ndarray((len(encoded) - 7,), np.uint64, encoded, strides=(1,))
@@ -85,6 +93,8 @@ class CorpusRequest:
         words[self.trace_ids + 8] ^= masks[1]
         words[self.span_ids] ^= masks[2]
         words[self.times] += np.uint64(shift % (1 << 64))
+        if delays is not None:
+            words[self.times] += delays
         return bytes(encoded)
 
 
@@ -113,22 +123,26 @@ def masked_id(original: bytes, masks: Words) -> str:
 class Shop:
     """Implements `Dataset`. The number of traces is rounded up to whole repetitions."""
 
-    def __init__(self, traces: int, end: int) -> None:
-        self.corpus = read_corpus()
+    def __init__(self, traces: int, end: int, seconds: int | None = None) -> None:
+        """With `seconds`, the traces are spread evenly over about that much time."""
+        self.corpus, self.advance = read_corpus(), ADVANCE
+        self.repetitions = -(-traces // len({span.trace_id for request in self.corpus for span in request.spans}))
+        if seconds is not None:
+            self.advance = seconds * SECOND // self.repetitions
+            self.corpus = [request.scattered(self.advance) for request in self.corpus]
         spans = [span for request in self.corpus for span in request.spans]
         by_trace = defaultdict[bytes, list[CorpusSpan]](list)
         for span in spans:
             by_trace[span.trace_id].append(span)
         self.corpus_traces = list(by_trace.values())
-        self.repetitions = -(-traces // len(by_trace))
         self.traces, self.spans = self.repetitions * len(by_trace), self.repetitions * len(spans)
         self.requests = self.repetitions * len(self.corpus)
         self.services = sorted({span.service for span in spans})
-        self.first_shift = end * SECOND - max(span.end for span in spans) - (self.repetitions - 1) * ADVANCE
+        self.first_shift = end * SECOND - max(span.end for span in spans) - (self.repetitions - 1) * self.advance
         self.start, self.end = (min(span.start for span in spans) + self.first_shift) // SECOND, end
 
     def shift(self, repetition: int) -> int:
-        return self.first_shift + repetition * ADVANCE
+        return self.first_shift + repetition * self.advance
 
     def request(self, number: int) -> bytes:
         repetition, position = divmod(number, len(self.corpus))
