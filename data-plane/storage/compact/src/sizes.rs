@@ -34,7 +34,7 @@ impl SizeLimits {
         self.memory_bytes / 4
     }
 
-    /// Maximum memory for the rollups of a block while they are built.
+    /// Maximum memory for the finest rollup of a block while it is built.
     pub(crate) fn max_rollup_bytes(&self) -> usize {
         self.memory_bytes / 4
     }

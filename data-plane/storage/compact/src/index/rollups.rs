@@ -67,7 +67,7 @@ pub(crate) struct BlockRollupBuilder {
 }
 
 impl BlockRollupBuilder {
-    /// `max_bytes` limits the memory of all resolutions together.
+    /// `max_bytes` limits the memory of the finest resolution. The others share half as much, so that they cannot displace it.
     pub(crate) fn new(extra: &RollupAttributes, max_bytes: usize) -> Self {
         let set = RollupSet::new(extra.keys());
         let tier = |minutes| {
@@ -92,10 +92,13 @@ impl BlockRollupBuilder {
         let Some(counts) = &stripe.rollup else {
             return self.tiers.clear();
         };
-        let (max_cells, mut free_bytes) = (max_unfinished_cells(self.spans), self.max_bytes);
+        let (max_cells, mut free_bytes) = (max_unfinished_cells(self.spans), self.max_bytes / 2);
         self.tiers
             .retain(|tier| tier.sum().minutes >= counts.minutes);
         self.tiers.retain_mut(|tier| {
+            if tier.sum().minutes == RESOLUTIONS[0] {
+                free_bytes = self.max_bytes;
+            }
             tier.add(counts);
             let mut fits = shrink(tier, max_cells);
             while fits && tier.memory() > free_bytes {
