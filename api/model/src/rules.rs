@@ -3,6 +3,7 @@
 //! The format is that of Prometheus rule files, plus `query_window`: the time range that a group's queries cover.
 //! This crate treats `expr` as text and does not parse TraceQL.
 
+mod humanize;
 mod raw;
 mod template;
 

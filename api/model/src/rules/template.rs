@@ -1,7 +1,9 @@
-//! Templates for the labels and annotations of alerts. Only `{{ $value }}` and `{{ $labels.name }}` are supported.
+//! Templates for the labels and annotations of alerts. Only `{{ $value }}`, `{{ $labels.name }}` and Prometheus'
+//! `humanize` functions of the value are supported.
 
 use derive_more::Display;
 
+use super::humanize::Humanize;
 use crate::format_float;
 
 /// A text with placeholders for the value and labels of a series.
@@ -16,6 +18,7 @@ pub struct Template {
 enum TemplatePart {
     Text(String),
     Value,
+    HumanizedValue(Humanize),
     /// The value of a label, identified by its Prometheus name (see [`attribute_to_label_name`]).
     Label(String),
 }
@@ -26,7 +29,7 @@ pub enum TemplateError {
     #[error("`{{{{` at byte {0} has no closing `}}}}`")]
     Open(usize),
     #[error(
-        "template `{{{{{0}}}}}` is not supported: use `{{{{ $value }}}}` or `{{{{ $labels.name }}}}`"
+        "template `{{{{{0}}}}}` is not supported: use `{{{{ $value }}}}`, `{{{{ $value | humanize }}}}` or `{{{{ $labels.name }}}}`"
     )]
     Unknown(String),
 }
@@ -74,6 +77,7 @@ impl Template {
             match part {
                 TemplatePart::Text(text) => out.push_str(text),
                 TemplatePart::Value => out.push_str(&format_float(value)),
+                TemplatePart::HumanizedValue(function) => out.push_str(&function.format(value)),
                 TemplatePart::Label(name) => out.push_str(label(name).unwrap_or_default()),
             }
         }
@@ -87,6 +91,15 @@ impl TemplatePart {
         let word = inside.trim();
         if word == "$value" {
             return Ok(Self::Value);
+        }
+        let call = match word.split_once('|') {
+            Some((argument, function)) => Some((function, argument)),
+            None => word.split_once(char::is_whitespace),
+        };
+        if let Some((function, argument)) = call {
+            let function = Humanize::from_name(function.trim());
+            let function = function.filter(|_| argument.trim() == "$value");
+            return function.map(Self::HumanizedValue).ok_or_else(unknown);
         }
         let name = word.strip_prefix("$labels.").ok_or_else(unknown)?;
         let legal = |c: char| c.is_ascii_alphanumeric() || "_.-:".contains(c);

@@ -127,3 +127,57 @@ fn templates_are_filled_in_by_the_names_labels_have_outside() {
     );
     assert_eq!(attribute_to_label_name("0.5"), "_0_5");
 }
+
+#[test]
+fn humanize_functions_format_the_value_as_prometheus_does() {
+    for (function, value, expected) in [
+        ("humanize", 0.0, "0"),
+        ("humanize", 1_234_567.0, "1.235M"),
+        ("humanize", -0.12, "-120m"),
+        ("humanize", 999.99, "1000"),
+        ("humanize", 1e30, "1e+06Y"),
+        ("humanize", f64::INFINITY, "+Inf"),
+        ("humanize1024", 0.12, "0.12"),
+        ("humanize1024", 1023.0, "1023"),
+        ("humanize1024", 1536.0, "1.5ki"),
+        ("humanizeDuration", 0.0, "0s"),
+        ("humanizeDuration", 0.000_12, "120us"),
+        ("humanizeDuration", 12.3456, "12.35s"),
+        ("humanizeDuration", 899.99, "14m 59s"),
+        ("humanizeDuration", -86_405.0, "-1d 0h 0m 5s"),
+        ("humanizeDuration", f64::NAN, "NaN"),
+        ("humanizePercentage", 0.123_456, "12.35%"),
+        ("humanizePercentage", 0.000_000_15, "1.5e-05%"),
+        ("humanizePercentage", f64::NEG_INFINITY, "-Inf%"),
+        ("humanizeTimestamp", -1.0, "1969-12-31 23:59:59 +0000 UTC"),
+        (
+            "humanizeTimestamp",
+            951_782_400.0,
+            "2000-02-29 00:00:00 +0000 UTC",
+        ),
+        (
+            "humanizeTimestamp",
+            1_700_000_000.25,
+            "2023-11-14 22:13:20.25 +0000 UTC",
+        ),
+        ("humanizeTimestamp", 1e12, "1000000000000"),
+    ] {
+        for call in ["{{ $value | F }}", "{{$value|F}}", "{{ F $value }}"] {
+            let template = Template::new(call.replace('F', function)).unwrap();
+            assert_eq!(template.expand(value, |_| None), expected, "{template}");
+        }
+    }
+}
+
+#[test]
+fn other_function_calls_are_rejected() {
+    for text in [
+        "{{ humanize }}",
+        "{{ $value | title }}",
+        "{{ $value humanize }}",
+        "{{ humanize $labels.a }}",
+        "{{ $value | humanize | humanize }}",
+    ] {
+        Template::new(text.to_owned()).unwrap_err();
+    }
+}
