@@ -33,7 +33,7 @@ pub(super) fn read_section(
             evaluation_timeout: fields.value("evaluation_timeout", "30s", "Timeout for a rule's query. On timeout, the evaluation fails and the rule's alerts keep their state."),
             concurrency: fields.value("concurrency", "4", "Maximum number of rule groups evaluated at the same time."),
             resend_delay: fields.value("resend_delay", "1m", "How often a firing alert is resent to Alertmanager. If Alertmanager does not receive the alert again within four intervals, it treats the alert as resolved."),
-            external_url: fields.value_or("external_url", own_url, "the URL of `server.http_listen_address`, with the host name in place of `0.0.0.0`", "URL at which users reach this server. Alerts use it to link to their query. In a cluster, set it to the load balancer's URL."),
+            external_url: fields.value_or("external_url", own_url, "the URL of `server.http_listen_address`, with the host name in place of `0.0.0.0`", "URL at which users reach this server. Alerts use its scheme, host and port to link to the console. In a cluster, set it to the load balancer's URL."),
             alertmanagers: read_endpoint(fields, "alertmanager_url", "alertmanager_authorization", "none: alerts are visible but not sent", "URL of an Alertmanager or a compatible service. Takt appends `/api/v2/alerts` and sends the tenant in `X-Scope-OrgID`. To send alerts to several Alertmanagers, list them under `alertmanagers`.")
                 .map(|endpoint| BTreeMap::from([(ALERTMANAGER.to_owned(), endpoint)]))
                 .unwrap_or_default(),

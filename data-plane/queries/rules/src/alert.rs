@@ -51,8 +51,8 @@ pub struct AlertNotification {
     pub starts_at: UnixNano,
     /// The time at which the alert was resolved, or at which it expires unless another notification follows.
     pub ends_at: UnixNano,
-    /// The rule's query, for the link in `generatorURL`.
-    pub expr: String,
+    /// The name of the rule's group, for the link in `generatorURL`.
+    pub group: String,
 }
 
 /// How often notifications are resent, and how long each one is valid.
@@ -96,7 +96,7 @@ impl Alerts {
     #[must_use]
     pub fn due_notifications(
         &self,
-        expr: &str,
+        group: &str,
         at: UnixNano,
         resend_policy: ResendPolicy,
     ) -> Vec<AlertNotification> {
@@ -104,7 +104,7 @@ impl Alerts {
             .0
             .iter()
             .filter(|(_, alert)| alert.is_notification_due(at, resend_policy));
-        due.filter_map(|(labels, alert)| alert.to_notification(labels, expr, at, resend_policy))
+        due.filter_map(|(labels, alert)| alert.to_notification(labels, group, at, resend_policy))
             .collect()
     }
 
@@ -226,7 +226,7 @@ impl Alert {
     fn to_notification(
         &self,
         labels: &Labels,
-        expr: &str,
+        group: &str,
         at: UnixNano,
         resend_policy: ResendPolicy,
     ) -> Option<AlertNotification> {
@@ -240,7 +240,7 @@ impl Alert {
             annotations: self.annotations.clone(),
             starts_at,
             ends_at,
-            expr: expr.to_owned(),
+            group: group.to_owned(),
         })
     }
 }

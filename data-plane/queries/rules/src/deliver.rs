@@ -36,7 +36,7 @@ pub(crate) struct DeliveryTarget<T> {
     pub(crate) encode: BodyEncoder<T>,
 }
 
-type BodyEncoder<T> = Box<dyn Fn(&[T]) -> Vec<u8> + Send + Sync>;
+type BodyEncoder<T> = Box<dyn Fn(&TenantId, &[T]) -> Vec<u8> + Send + Sync>;
 
 /// The producer side of a delivery queue.
 #[derive(Debug)]
@@ -187,7 +187,7 @@ impl<T: Send + Sync + 'static> DeliveryWorker<T> {
     /// Counts the items as delivered or lost.
     async fn send_with_retries(&self, tenant: &TenantId, items: &[T], tasks: &Tasks) {
         let count = items.len() as u64;
-        let body = Bytes::from((self.route.encode)(items));
+        let body = Bytes::from((self.route.encode)(tenant, items));
         let deadline = Instant::now() + self.retry_for;
         let mut backoff = BACKOFF;
         loop {

@@ -160,9 +160,7 @@ impl RuleGroupState {
         pace: ResendPolicy,
     ) -> Vec<AlertNotification> {
         match &self.statuses[index].state {
-            RuleState::Alerts(alerts) => {
-                alerts.due_notifications(&self.spec.rules[index].expr, at, pace)
-            }
+            RuleState::Alerts(alerts) => alerts.due_notifications(&self.spec.name, at, pace),
             RuleState::Recorded(_) => Vec::new(),
         }
     }
@@ -188,29 +186,31 @@ impl RuleGroupState {
                 (_, *standing) = gone.remove(same);
             }
         }
-        finalize_removed_rules(gone, at, pace)
+        finalize_removed_rules(&old.spec.name, gone, at, pace)
     }
 
     /// Ends the group: resolves its firing alerts and marks its recorded series as stale.
     #[must_use]
     pub fn close(self, at: UnixNano, pace: ResendPolicy) -> RemovedRuleOutput {
-        finalize_removed_rules(self.spec.rules.iter().zip(self.statuses), at, pace)
+        let rules = self.spec.rules.iter().zip(self.statuses);
+        finalize_removed_rules(&self.spec.name, rules, at, pace)
     }
 }
 
 fn finalize_removed_rules<'a>(
+    group: &str,
     gone: impl IntoIterator<Item = (&'a Rule, RuleStatus)>,
     at: UnixNano,
     pace: ResendPolicy,
 ) -> RemovedRuleOutput {
     let mut output = RemovedRuleOutput::default();
-    for (rule, standing) in gone {
+    for (_, standing) in gone {
         match standing.state {
             RuleState::Alerts(mut alerts) => {
                 alerts.resolve_all(at);
                 output
                     .notifications
-                    .extend(alerts.due_notifications(&rule.expr, at, pace));
+                    .extend(alerts.due_notifications(group, at, pace));
             }
             RuleState::Recorded(mut recorded) => output.points.extend(recorded.mark_all_stale(at)),
         }

@@ -20,6 +20,7 @@ mod evaluator;
 mod group;
 mod http;
 mod labels;
+mod links;
 mod metrics;
 mod record;
 mod ruler;
@@ -38,6 +39,7 @@ pub use group::{
 };
 pub use http::router;
 pub use labels::Labels;
+pub use links::console_url;
 pub use metrics::Metrics;
 pub use record::{RecordedSample, RecordedSeries, STALE};
 pub use ruler::{Ruler, RulerDeps};

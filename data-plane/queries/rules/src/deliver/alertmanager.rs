@@ -6,10 +6,12 @@ use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue};
 use reqwest::Url;
 use serde::Serialize;
+use takt_model::TenantId;
 
 use super::DeliveryTarget;
 use crate::alert::AlertNotification;
 use crate::labels::Labels;
+use crate::links::rule_url;
 use crate::timestamp::rfc3339;
 
 #[derive(Debug, Serialize)]
@@ -33,11 +35,11 @@ pub(crate) fn delivery_target(
         name: name.to_owned(),
         url: join_path(base, &["api", "v2", "alerts"]),
         headers: HeaderMap::from_iter(headers),
-        encode: Box::new(move |notifications| encode(notifications, &external_url)),
+        encode: Box::new(move |tenant, notifications| encode(tenant, notifications, &external_url)),
     }
 }
 
-fn encode(notifications: &[AlertNotification], external_url: &Url) -> Vec<u8> {
+fn encode(tenant: &TenantId, notifications: &[AlertNotification], external_url: &Url) -> Vec<u8> {
     let alerts: Vec<_> = notifications
         .iter()
         .map(|notice| PostableAlert {
@@ -45,17 +47,10 @@ fn encode(notifications: &[AlertNotification], external_url: &Url) -> Vec<u8> {
             annotations: &notice.annotations,
             starts_at: rfc3339(notice.starts_at),
             ends_at: rfc3339(notice.ends_at),
-            generator_url: query_url(external_url, &notice.expr),
+            generator_url: rule_url(external_url, tenant, notice),
         })
         .collect();
     serde_json::to_vec(&alerts).expect("texts and maps of texts are JSON")
-}
-
-/// Returns the URL of Takt's metrics API for the query `expr`.
-fn query_url(external_url: &Url, expr: &str) -> String {
-    let mut url = join_path(external_url, &["api", "metrics", "query_range"]);
-    url.query_pairs_mut().append_pair("q", expr);
-    url.to_string()
 }
 
 /// Appends path segments to a URL.
@@ -81,12 +76,13 @@ mod tests {
             annotations: BTreeMap::from([("summary".to_owned(), "1 s".to_owned())]),
             starts_at: UnixNano::from_secs(1_700_000_000),
             ends_at: UnixNano(1_700_000_240_500_000_000),
-            expr: "{ } | rate() > 1".to_owned(),
+            group: "shop & pay".to_owned(),
         };
+        let tenant = TenantId::new("team-1").unwrap();
         let base = Url::parse("http://takt.example/tempo/").unwrap();
         assert_eq!(
-            String::from_utf8(encode(&[notice], &base)).unwrap(),
-            r#"[{"labels":{"alertname":"Slow"},"annotations":{"summary":"1 s"},"startsAt":"2023-11-14T22:13:20.000Z","endsAt":"2023-11-14T22:17:20.500Z","generatorURL":"http://takt.example/tempo/api/metrics/query_range?q=%7B+%7D+%7C+rate%28%29+%3E+1"}]"#
+            String::from_utf8(encode(&tenant, &[notice], &base)).unwrap(),
+            r#"[{"labels":{"alertname":"Slow"},"annotations":{"summary":"1 s"},"startsAt":"2023-11-14T22:13:20.000Z","endsAt":"2023-11-14T22:17:20.500Z","generatorURL":"http://takt.example/console/alerts?tenant=team-1&group=shop+%26+pay&rule=Slow"}]"#
         );
     }
 

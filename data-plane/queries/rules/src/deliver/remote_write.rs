@@ -13,7 +13,7 @@ pub(crate) fn delivery_target(url: &Url) -> DeliveryTarget<RecordedSample> {
         name: NAME.to_owned(),
         url: url.clone(),
         headers: Version::One.headers(),
-        encode: Box::new(encode),
+        encode: Box::new(|_, points| encode(points)),
     }
 }
 

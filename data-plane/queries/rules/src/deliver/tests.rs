@@ -185,7 +185,7 @@ async fn notices_arrive_as_alerts() {
         annotations: std::collections::BTreeMap::new(),
         starts_at: UnixNano::from_secs(1),
         ends_at: UnixNano::from_secs(2),
-        expr: "{ } | rate()".to_owned(),
+        group: "g".to_owned(),
     };
     queue.try_push(&tenant(), vec![notice]).unwrap();
     while server.seen.lock().is_empty() {

@@ -44,6 +44,7 @@ fn alerts_are_of_the_moment_and_points_of_the_end_of_the_window() {
         r#"{__name__="r", resource_service_name="a"}"#
     );
     let notices = group.due_notifications(0, tick(100).at, PACE);
+    assert_eq!(notices[0].group, "g");
     assert_eq!(notices[0].starts_at, UnixNano::from_secs(100));
     assert_eq!(group.due_notifications(1, tick(100).at, PACE), []);
 }
@@ -86,5 +87,6 @@ fn a_rule_that_stays_keeps_its_state_and_one_that_goes_is_closed() {
     assert_eq!(group.due_notifications(1, tick(120).at, PACE).len(), 1);
 
     let output = group.replace_spec(spec(r#""rules":[]"#), UnixNano::from_secs(130), PACE);
+    assert_eq!(output.notifications[0].group, "g");
     assert_eq!(output.notifications[0].ends_at, UnixNano::from_secs(130));
 }

@@ -55,7 +55,7 @@ async fn every_alertmanager_gets_an_alert_while_another_one_hangs() {
         annotations: BTreeMap::new(),
         starts_at: BEGIN,
         ends_at: BEGIN,
-        expr: "x".to_owned(),
+        group: "g".to_owned(),
     };
     let output = RemovedRuleOutput {
         notifications: vec![notice],
