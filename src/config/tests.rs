@@ -340,6 +340,20 @@ ruler:
 }
 
 #[test]
+fn a_webhook_needs_a_url_and_can_be_limited_to_a_tenant() {
+    let text =
+        "ruler: { enabled: true, webhooks: { chat: { url: 'http://chat/hook', tenant: shop } } }";
+    let all = read(text).unwrap().settings.ruler.unwrap().webhooks;
+    assert_eq!(
+        all["webhook/chat"].endpoint.url.as_str(),
+        "http://chat/hook"
+    );
+    assert_eq!(all["webhook/chat"].tenant.as_deref(), Some("shop"));
+    let without_url = problems("ruler: { webhooks: { chat: { tenant: shop } } }");
+    assert!(without_url.contains("ruler.webhooks.chat.url: is required"));
+}
+
+#[test]
 fn rules_are_evaluated_only_where_that_is_enabled() {
     assert!(read("").unwrap().settings.ruler.is_none());
     let text = "ruler: { enabled: true, alertmanager_url: 'http://am:9093', alertmanager_authorization: 'Bearer hunter2' }";

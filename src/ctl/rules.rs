@@ -9,6 +9,7 @@ use clap::Subcommand;
 use serde::{Deserialize, Serialize};
 use takt_model::RuleGroups;
 use takt_model::rules::{Rule, RuleKind};
+use takt_rules::IncidentQuery;
 use takt_traceql::{MetricsExpr, MetricsSecondStage, QueryBody};
 use takt_wire::takt::admin::v1 as wire;
 use takt_wire::takt::admin::v1::overrides_service_client::OverridesServiceClient;
@@ -192,8 +193,16 @@ fn rewrite_limits_as_digits(text: &str, root: &YamlNode) -> String {
     lines.join("\n")
 }
 
-/// Parses a rule's query. Returns warnings about likely mistakes, or an error if it is not a valid metrics query.
+/// Parses a rule's query. Returns warnings about likely mistakes, or an error if a rule cannot use the query.
 fn validate_rule_query(rule: &Rule) -> Result<Vec<String>, String> {
+    if let Some(incidents) = IncidentQuery::parse(&rule.expr) {
+        let filter = incidents.filter.unwrap_or("{ }");
+        let query = takt_traceql::parse(filter).map_err(|error| error.explain(filter))?;
+        if matches!(query.body, QueryBody::Metrics(_)) {
+            return Err("`incidents()` can follow only a span filter, such as `{ resource.service.namespace = \"shop\" }`".to_owned());
+        }
+        return Ok(takt_traceql::warnings(filter));
+    }
     let query = takt_traceql::parse(&rule.expr).map_err(|error| error.explain(&rule.expr))?;
     let QueryBody::Metrics(metrics) = &query.body else {
         return Err("this is a search query; a rule needs a metrics query, such as `{ status = error } | rate() > 1`".to_owned());
@@ -269,6 +278,22 @@ groups:
         assert!(output.starts_with(
             "group `checkout`, rule 1 (`Slow`): warning: the query does not end with a comparison"
         ));
+    }
+
+    #[test]
+    fn an_incident_rule_needs_a_valid_filter_and_no_threshold() {
+        let check = |expr: &str| {
+            validate_rules(&format!(
+                "groups: [{{name: g, rules: [{{alert: A, expr: '{expr}'}}]}}]"
+            ))
+        };
+        for expr in ["incidents()", "{ kind = server } | incidents()"] {
+            let (_, output) = check(expr).unwrap();
+            assert_eq!(output, "The rules are valid (rules: 1, groups: 1)\n");
+        }
+        for expr in ["{ kind = } | incidents()", "{ } | rate() | incidents()"] {
+            check(expr).unwrap_err();
+        }
     }
 
     #[test]

@@ -1,6 +1,9 @@
 //! Sets up the ruler, which evaluates alerting and recording rules on the local query frontend. In a cluster, every
 //! query frontend keeps a copy of the ruler's state.
 
+mod incidents;
+
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::slice;
 use std::sync::Arc;
@@ -13,14 +16,15 @@ use axum::{Json, Router};
 use futures::FutureExt as _;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
+use reqwest::Url;
 use takt_follower::{AsyncAction, ViewHandle};
 use takt_model::{TenantId, TimeRange, format_float};
 use takt_peers::{Peer, Peers};
 use takt_query::request::MetricsRequest;
 use takt_query::{Executor, RequestContext};
 use takt_rules::{
-    InstantSample, QueryEvaluator, RuleQueryError, RuleStateAvailability, RuleStateSnapshot,
-    RuleStateStore, RuleStateVersion, Ruler, Settings,
+    IncidentQuery, InstantSample, QueryEvaluator, RuleQueryError, RuleStateAvailability,
+    RuleStateSnapshot, RuleStateStore, RuleStateVersion, Ruler, Settings,
 };
 use takt_wire::tempopb::PartialStatus;
 use tokio::time::sleep;
@@ -90,7 +94,7 @@ impl ServerBuilder<'_> {
             settings.max_failover = 2 * self.settings.control.reconciler.waits.lost_after;
         }
         let parts = takt_rules::RulerDeps {
-            evaluator: RuleQueryEvaluator::new(frontend, settings.evaluation_timeout),
+            evaluator: RuleQueryEvaluator::new(frontend, &settings),
             view: storage.view.clone(),
             clock: Arc::clone(&self.clock),
             metrics: takt_rules::Metrics::register(&mut self.registry),
@@ -171,14 +175,21 @@ async fn follow_active_ruler(board: RuleStateStore, peers: Peers, view: ViewHand
 
 /// Evaluates rule queries on the local query frontend.
 #[derive(Debug)]
-struct RuleQueryEvaluator(RequestContext);
+struct RuleQueryEvaluator {
+    context: RequestContext,
+    external_url: Url,
+}
 
 impl RuleQueryEvaluator {
-    /// Creates an evaluator for rules whose queries time out after `timeout`. A query waits up to half of that time for
+    /// Creates an evaluator for the rules of a ruler with `settings`. A query waits up to half of its timeout for
     /// a lagging live store, because a rule cannot use a partial result. The other half leaves time to report why the
     /// query failed.
-    fn new(frontend: &Executor, timeout: Duration) -> Self {
-        Self(RequestContext::new(frontend).with_journal_wait(timeout / 2))
+    fn new(frontend: &Executor, settings: &Settings) -> Self {
+        Self {
+            context: RequestContext::new(frontend)
+                .with_journal_wait(settings.evaluation_timeout / 2),
+            external_url: settings.external_url.clone(),
+        }
     }
 }
 
@@ -189,9 +200,13 @@ impl QueryEvaluator for RuleQueryEvaluator {
         query: &str,
         window: TimeRange,
     ) -> Result<Vec<InstantSample>, RuleQueryError> {
+        if let Some(query) = IncidentQuery::parse(query) {
+            return incidents::evaluate(&self.context, &self.external_url, tenant, query, window)
+                .await;
+        }
         let tenants = slice::from_ref(tenant);
         let response =
-            takt_query::query_instant(&self.0, tenants, instant_request(query, window)).await;
+            takt_query::query_instant(&self.context, tenants, instant_request(query, window)).await;
         let response = response.map_err(|failure| RuleQueryError::Failed(Box::new(failure)))?;
         if response.status() == PartialStatus::Partial {
             return Err(RuleQueryError::Partial(response.message));
@@ -199,6 +214,7 @@ impl QueryEvaluator for RuleQueryEvaluator {
         let samples = response.series.into_iter().map(|series| InstantSample {
             labels: series.labels.into_iter().map(label_pair).collect(),
             value: series.value,
+            annotations: BTreeMap::new(),
         });
         Ok(samples.collect())
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use http::HeaderValue;
 use reqwest::Url;
 use takt_model::rules::{MAX_LIMIT, MIN_INTERVAL};
-use takt_rules::{Endpoint, Settings};
+use takt_rules::{Endpoint, Settings, Webhook};
 
 use super::{MultitenancyConfig, ServerConfig};
 use crate::config::Secret;
@@ -37,12 +37,14 @@ pub(super) fn read_section(
             alertmanagers: read_endpoint(fields, "alertmanager_url", "alertmanager_authorization", "none: alerts are visible but not sent", "URL of an Alertmanager or a compatible service. Takt appends `/api/v2/alerts` and sends the tenant in `X-Scope-OrgID`. To send alerts to several Alertmanagers, list them under `alertmanagers`.")
                 .map(|endpoint| BTreeMap::from([(ALERTMANAGER.to_owned(), endpoint)]))
                 .unwrap_or_default(),
+            webhooks: BTreeMap::new(),
             remote_write: read_endpoint(fields, "remote_write_url", "remote_write_authorization", "none: recording rules fail with an error", "Prometheus remote write URL for recorded series, such as `http://prometheus:9090/api/v1/write`. The tenant is sent in `X-Scope-OrgID`."),
-            request_timeout: fields.value("request_timeout", "10s", "Timeout for one request to Alertmanager or the remote write endpoint."),
+            request_timeout: fields.value("request_timeout", "10s", "Timeout for one request to an Alertmanager, a webhook or the remote write endpoint."),
             retry_for: fields.value("retry_for", "1m", "How long a failed request is retried. After that, its alerts or samples are counted as lost."),
-            queue_capacity: fields.value("queue_capacity", "20000", "Size of each delivery queue. There is one queue for each Alertmanager and one for recorded samples. Samples that do not fit are dropped. Alerts that do not fit are sent at the next evaluation."),
+            queue_capacity: fields.value("queue_capacity", "20000", "Size of each delivery queue. There is one queue for each Alertmanager and webhook, and one for recorded samples. Samples that do not fit are dropped. Alerts that do not fit are sent at the next evaluation."),
         };
         settings.alertmanagers.extend(read_alertmanagers(fields));
+        settings.webhooks = read_webhooks(fields);
         if settings.evaluation_interval < MIN_INTERVAL {
             fields.reject_field("evaluation_interval", "expected at least `1s`");
         }
@@ -69,6 +71,24 @@ fn read_alertmanagers(fields: &mut SectionReader<'_>) -> BTreeMap<String, Endpoi
     });
     all.into_iter()
         .filter_map(|(name, it)| Some((format!("{ALERTMANAGER}/{name}"), it?)))
+        .collect()
+}
+
+/// Returns the entries of `webhooks`, by the name of their delivery queue.
+fn read_webhooks(fields: &mut SectionReader<'_>) -> BTreeMap<String, Webhook> {
+    let doc = "A webhook, under a name of your choice. Takt sends it Alertmanager's webhook payload when an alert fires or resolves.";
+    let all = fields.named_sections("webhooks", doc, |_, fields| {
+        let doc = "URL of the webhook. The tenant is sent in `X-Scope-OrgID`.";
+        let endpoint = read_endpoint(fields, "url", "authorization", "none; required", doc);
+        if endpoint.is_none() {
+            fields.reject_field("url", "is required; set the URL of this webhook");
+        }
+        let doc = "The only tenant whose alerts this webhook gets.";
+        let tenant: Option<String> = fields.optional_value("tenant", "none: all tenants", doc);
+        endpoint.map(|endpoint| Webhook { endpoint, tenant })
+    });
+    all.into_iter()
+        .filter_map(|(name, it)| Some((format!("webhook/{name}"), it?)))
         .collect()
 }
 

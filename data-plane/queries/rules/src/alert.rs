@@ -43,7 +43,16 @@ pub enum AlertPhase {
     },
 }
 
-/// A notification about one alert for Alertmanager.
+/// One series in the query result of an alerting rule.
+#[derive(Debug, Clone, PartialEq)]
+pub struct AlertSeries {
+    pub labels: Labels,
+    pub value: f64,
+    /// Default annotations. An annotation of the rule replaces the one with the same name.
+    pub annotations: BTreeMap<String, String>,
+}
+
+/// A notification about one alert for an Alertmanager or a webhook.
 #[derive(Debug, Clone, PartialEq)]
 pub struct AlertNotification {
     pub labels: Labels,
@@ -51,6 +60,7 @@ pub struct AlertNotification {
     pub starts_at: UnixNano,
     /// The time at which the alert was resolved, or at which it expires unless another notification follows.
     pub ends_at: UnixNano,
+    pub is_resolved: bool,
     /// The name of the rule's group, for the link in `generatorURL`.
     pub group: String,
 }
@@ -71,12 +81,12 @@ impl Alerts {
         &mut self,
         rule: &AlertRule,
         at: UnixNano,
-        series: &[(Labels, f64)],
+        series: &[AlertSeries],
     ) -> Result<(), RuleEvaluationError> {
         let mut found = BTreeMap::new();
-        for (labels, value) in series {
-            let alert = Alert::new(rule, at, labels, *value);
-            let labels = alert_labels(rule, labels, *value);
+        for series in series {
+            let alert = Alert::new(rule, at, series);
+            let labels = alert_labels(rule, &series.labels, series.value);
             if found.insert(labels.clone(), alert).is_some() {
                 return Err(RuleEvaluationError::DuplicateLabels(labels));
             }
@@ -145,14 +155,15 @@ impl Alerts {
 }
 
 impl Alert {
-    fn new(rule: &AlertRule, at: UnixNano, series: &Labels, value: f64) -> Self {
-        let annotations = rule.annotations.iter().map(|(name, template)| {
-            let text = template.expand(value, |label| series.get(label));
-            (name.clone(), text)
-        });
+    fn new(rule: &AlertRule, at: UnixNano, series: &AlertSeries) -> Self {
+        let mut annotations = series.annotations.clone();
+        for (name, template) in &rule.annotations {
+            let text = template.expand(series.value, |label| series.labels.get(label));
+            annotations.insert(name.clone(), text);
+        }
         Self {
-            annotations: annotations.collect(),
-            value,
+            annotations,
+            value: series.value,
             active_at: at,
             phase: AlertPhase::Pending,
             sent_at: None,
@@ -240,6 +251,7 @@ impl Alert {
             annotations: self.annotations.clone(),
             starts_at,
             ends_at,
+            is_resolved: matches!(self.phase, AlertPhase::Resolved { .. }),
             group: group.to_owned(),
         })
     }

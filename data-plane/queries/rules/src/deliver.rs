@@ -3,9 +3,12 @@
 
 pub(crate) mod alertmanager;
 pub(crate) mod remote_write;
+pub(crate) mod webhook;
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::fmt;
+use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,12 +30,19 @@ use crate::settings::{Endpoint, Settings};
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
 /// Maximum number of items in one request.
 const REQUEST_ITEMS_MAX: usize = 500;
+/// Time until a webhook gets an unchanged alert again. It equals the default `repeat_interval` of Alertmanager.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(4 * 3600);
 
 /// An endpoint's name and URL, with the headers and the body encoder for its requests.
 pub(crate) struct DeliveryTarget<T> {
     pub(crate) name: String,
     pub(crate) url: Url,
     pub(crate) headers: HeaderMap,
+    /// The only tenant whose items the endpoint gets. `None` selects all tenants.
+    pub(crate) tenant: Option<String>,
+    /// Identifies an item and its state, for an endpoint that cannot merge duplicates. Such an endpoint gets one item
+    /// per request, and each state once per [`REPEAT_INTERVAL`].
+    pub(crate) state_key: Option<fn(&T) -> String>,
     pub(crate) encode: BodyEncoder<T>,
 }
 
@@ -42,6 +52,8 @@ type BodyEncoder<T> = Box<dyn Fn(&TenantId, &[T]) -> Vec<u8> + Send + Sync>;
 #[derive(Debug)]
 pub(crate) struct DeliveryQueue<T> {
     name: String,
+    /// If set, the queue ignores the items of other tenants.
+    tenant: Option<String>,
     capacity: Arc<Semaphore>,
     sender: mpsc::Sender<DeliveryBatch<T>>,
     lost: Counter,
@@ -77,13 +89,15 @@ impl<T: Send + Sync + fmt::Debug + 'static> DeliveryQueue<T> {
             route.headers.insert(AUTHORIZATION, authorization.clone());
         }
         let client = client_builder(settings.request_timeout).build()?;
-        let (queue, batches) = Self::channel(&route.name, settings.queue_capacity, metrics);
+        let (mut queue, batches) = Self::channel(&route.name, settings.queue_capacity, metrics);
+        queue.tenant = route.tenant.take();
         let label = QueueLabel {
             queue: route.name.clone(),
         };
         let courier = DeliveryWorker {
             route,
             client,
+            delivered_at: BTreeMap::new(),
             retry_for: settings.retry_for,
             waiting: queue.waiting.clone(),
             delivered: metrics.delivered.get_or_create_owned(&label),
@@ -108,6 +122,7 @@ impl<T> DeliveryQueue<T> {
         let (sender, batches) = mpsc::channel(capacity);
         let queue = Self {
             name: name.to_owned(),
+            tenant: None,
             capacity: Arc::new(Semaphore::new(capacity)),
             sender,
             lost: metrics.lost.get_or_create_owned(&label),
@@ -122,7 +137,11 @@ impl<T> DeliveryQueue<T> {
     /// Fails if the queue does not have enough free capacity.
     pub(crate) fn try_push(&self, tenant: &TenantId, items: Vec<T>) -> Result<(), QueueFull> {
         let count = items.len();
-        if count == 0 {
+        let is_selected = self
+            .tenant
+            .as_deref()
+            .is_none_or(|only| only == tenant.as_str());
+        if count == 0 || !is_selected {
             return Ok(());
         }
         let wanted = u32::try_from(count).unwrap_or(u32::MAX);
@@ -153,6 +172,8 @@ impl<T> DeliveryQueue<T> {
 struct DeliveryWorker<T> {
     route: DeliveryTarget<T>,
     client: Client,
+    /// The delivery time of each recent state, by tenant and [`DeliveryTarget::state_key`].
+    delivered_at: BTreeMap<(TenantId, String), Instant>,
     retry_for: Duration,
     waiting: Gauge,
     delivered: Counter,
@@ -162,7 +183,7 @@ struct DeliveryWorker<T> {
 
 impl<T: Send + Sync + 'static> DeliveryWorker<T> {
     async fn run(
-        self,
+        mut self,
         mut batches: mpsc::Receiver<DeliveryBatch<T>>,
         tasks: Tasks,
     ) -> Result<(), Infallible> {
@@ -174,18 +195,38 @@ impl<T: Send + Sync + 'static> DeliveryWorker<T> {
             };
             let Some(parcel) = parcel else { break };
             let items = parcel.items.len() as u64;
-            for part in parcel.items.chunks(REQUEST_ITEMS_MAX) {
-                self.send_with_retries(&parcel.tenant, part, &tasks).await;
-            }
+            self.send_batch(&parcel, &tasks).await;
             self.waiting
                 .dec_by(i64::try_from(items).unwrap_or(i64::MAX));
         }
         Ok(())
     }
 
+    async fn send_batch(&mut self, batch: &DeliveryBatch<T>, tasks: &Tasks) {
+        let Some(state_key) = self.route.state_key else {
+            for part in batch.items.chunks(REQUEST_ITEMS_MAX) {
+                self.send_with_retries(&batch.tenant, part, tasks).await;
+            }
+            return;
+        };
+        self.delivered_at
+            .retain(|_, at| at.elapsed() < REPEAT_INTERVAL);
+        for item in &batch.items {
+            let key = (batch.tenant.clone(), state_key(item));
+            // Only a success is recorded, so the ruler's next resend replaces a lost request.
+            if !self.delivered_at.contains_key(&key)
+                && self
+                    .send_with_retries(&batch.tenant, slice::from_ref(item), tasks)
+                    .await
+            {
+                self.delivered_at.insert(key, Instant::now());
+            }
+        }
+    }
+
     /// Sends `items` in one request, and retries temporary failures for up to `retry_for`, but not during shutdown.
-    /// Counts the items as delivered or lost.
-    async fn send_with_retries(&self, tenant: &TenantId, items: &[T], tasks: &Tasks) {
+    /// Counts the items as delivered or lost, and returns whether they were delivered.
+    async fn send_with_retries(&self, tenant: &TenantId, items: &[T], tasks: &Tasks) -> bool {
         let count = items.len() as u64;
         let body = Bytes::from((self.route.encode)(tenant, items));
         let deadline = Instant::now() + self.retry_for;
@@ -193,7 +234,7 @@ impl<T: Send + Sync + 'static> DeliveryWorker<T> {
         loop {
             let Err(error) = self.send(tenant, body.clone()).await else {
                 self.delivered.inc_by(count);
-                return;
+                return true;
             };
             let wait = retry_delay(&error, backoff.next_delay());
             let next = wait.map(|wait| Instant::now() + wait);
@@ -206,7 +247,7 @@ impl<T: Send + Sync + 'static> DeliveryWorker<T> {
                     count,
                     "cannot deliver alerts or recorded samples; dropping them"
                 );
-                return;
+                return false;
             };
             // Shutdown ends the wait early, for one last attempt.
             let _stopped_or_waited = timeout_at(next, tasks.stopped()).await;

@@ -6,7 +6,7 @@ use takt_model::{TenantId, TimeRange, UnixNano};
 use tokio::time::{Instant, timeout};
 
 use crate::alert::{AlertNotification, ResendPolicy};
-use crate::deliver::{DeliveryQueue, QueueFull, alertmanager, remote_write};
+use crate::deliver::{DeliveryQueue, QueueFull, alertmanager, remote_write, webhook};
 use crate::evaluator::{InstantSample, QueryEvaluator};
 use crate::group::{
     EvaluationTimes, RemovedRuleOutput, RuleEvaluationError, RuleGroupState, RuleHealth, RuleStatus,
@@ -26,7 +26,7 @@ const VALID_RESEND_PERIODS: u32 = 4;
 pub(crate) struct EvaluationContext<E> {
     pub(crate) settings: Settings,
     pub(crate) deps: RulerDeps<E>,
-    /// One queue for each Alertmanager, so that a failing one delays no other.
+    /// One queue for each Alertmanager and webhook, so that a failing one delays no other.
     pub(crate) alert_queues: Vec<DeliveryQueue<AlertNotification>>,
     pub(crate) sample_queue: Option<DeliveryQueue<RecordedSample>>,
 }
@@ -43,12 +43,16 @@ impl<E: QueryEvaluator> EvaluationContext<E> {
                 alertmanager::delivery_target(name, &endpoint.url, settings.external_url.clone());
             DeliveryQueue::spawn(route, endpoint, &settings, metrics, tasks)
         });
+        let webhooks = settings.webhooks.iter().map(|(name, receiver)| {
+            let route = webhook::delivery_target(name, receiver, settings.external_url.clone());
+            DeliveryQueue::spawn(route, &receiver.endpoint, &settings, metrics, tasks)
+        });
         let points = settings.remote_write.as_ref().map(|endpoint| {
             let route = remote_write::delivery_target(&endpoint.url);
             DeliveryQueue::spawn(route, endpoint, &settings, metrics, tasks)
         });
         Ok(Self {
-            alert_queues: notices.collect::<Result<_, _>>()?,
+            alert_queues: notices.chain(webhooks).collect::<Result<_, _>>()?,
             sample_queue: points.transpose()?,
             settings,
             deps,

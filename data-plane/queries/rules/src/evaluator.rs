@@ -1,11 +1,12 @@
 //! The interface through which the ruler runs queries.
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::future::Future;
 
 use takt_model::{TenantId, TimeRange};
 
-/// Runs a TraceQL metrics query, and returns one value for each series.
+/// Runs a rule's query, and returns one value for each series.
 pub trait QueryEvaluator: Send + Sync + 'static {
     /// Evaluates `query` on the spans in `window`, including both ends.
     ///
@@ -25,6 +26,8 @@ pub struct InstantSample {
     /// Pairs of a TraceQL attribute name and its value as a string.
     pub labels: Vec<(String, String)>,
     pub value: f64,
+    /// Default annotations for the alert of this series.
+    pub annotations: BTreeMap<String, String>,
 }
 
 /// The reason why a query has no result that a rule can rely on.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use takt_model::rules::{Rule, RuleGroup, RuleKind};
 use takt_model::{UnixNano, format_duration};
 
-use crate::alert::{AlertNotification, Alerts, ResendPolicy};
+use crate::alert::{AlertNotification, AlertSeries, Alerts, ResendPolicy};
 use crate::evaluator::{InstantSample, RuleQueryError};
 use crate::labels::Labels;
 use crate::record::{RecordedSample, RecordedSeries};
@@ -115,12 +115,8 @@ impl RuleGroupState {
         tick: EvaluationTimes,
         samples: &[InstantSample],
     ) -> Result<Vec<RecordedSample>, RuleEvaluationError> {
-        let series: Vec<(Labels, f64)> = samples
-            .iter()
-            .filter(|sample| !sample.value.is_nan())
-            .map(|sample| (Labels::from_attributes(&sample.labels), sample.value))
-            .collect();
-        let (found, limit) = (series.len(), self.spec.max_series());
+        let samples = samples.iter().filter(|sample| !sample.value.is_nan());
+        let (found, limit) = (samples.clone().count(), self.spec.max_series());
         if found > limit {
             return Err(RuleEvaluationError::TooManySeries { found, limit });
         }
@@ -128,10 +124,20 @@ impl RuleGroupState {
         let standing = &mut self.statuses[index];
         let points = match (&rule.kind, &mut standing.state) {
             (RuleKind::Alert(rule), RuleState::Alerts(alerts)) => {
+                let series: Vec<_> = samples
+                    .map(|sample| AlertSeries {
+                        labels: Labels::from_attributes(&sample.labels),
+                        value: sample.value,
+                        annotations: sample.annotations.clone(),
+                    })
+                    .collect();
                 alerts.evaluate(rule, tick.at, &series)?;
                 Vec::new()
             }
             (RuleKind::Record(rule), RuleState::Recorded(recorded)) => {
+                let series: Vec<_> = samples
+                    .map(|sample| (Labels::from_attributes(&sample.labels), sample.value))
+                    .collect();
                 recorded.evaluate(rule, tick.window_end, &series)?
             }
             (RuleKind::Alert(_), RuleState::Recorded(_))

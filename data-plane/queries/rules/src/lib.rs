@@ -2,7 +2,7 @@
 //!
 //! The control plane stores the rules, and each process gets them with its settings ([`takt_model::rules`]). The
 //! [`Ruler`] calls a [`QueryEvaluator`] at each scheduled time, and puts the output into bounded queues. One task per
-//! queue sends the output to an Alertmanager or by Prometheus remote write.
+//! queue sends the output to an Alertmanager, to a webhook or by Prometheus remote write.
 //!
 //! The logic that handles query results uses no clock or network: [`Alerts`] go from pending to firing to resolved,
 //! [`RecordedSeries`] are written and marked stale, and a [`RuleGroupState`] stores the state of its rules.
@@ -19,6 +19,7 @@ mod evaluation;
 mod evaluator;
 mod group;
 mod http;
+mod incidents;
 mod labels;
 mod links;
 mod metrics;
@@ -31,18 +32,19 @@ mod state_file;
 mod state_store;
 mod timestamp;
 
-pub use alert::{Alert, AlertNotification, AlertPhase, Alerts, ResendPolicy};
+pub use alert::{Alert, AlertNotification, AlertPhase, AlertSeries, Alerts, ResendPolicy};
 pub use evaluator::{InstantSample, QueryEvaluator, RuleQueryError};
 pub use group::{
     EvaluationTimes, RemovedRuleOutput, RuleEvaluationError, RuleGroupState, RuleHealth, RuleState,
     RuleStatus,
 };
 pub use http::router;
+pub use incidents::IncidentQuery;
 pub use labels::Labels;
 pub use links::console_url;
 pub use metrics::Metrics;
 pub use record::{RecordedSample, RecordedSeries, STALE};
 pub use ruler::{Ruler, RulerDeps};
-pub use settings::{Endpoint, Settings};
+pub use settings::{Endpoint, Settings, Webhook};
 pub use snapshot::{RuleStateSnapshot, RuleStateVersion};
 pub use state_store::{RuleGroupEntry, RuleGroupKey, RuleStateAvailability, RuleStateStore};

@@ -25,9 +25,11 @@ pub struct Settings {
     pub max_failover: Duration,
     /// The URL at which users reach this server. Alerts link to it.
     pub external_url: Url,
-    /// The Alertmanagers to notify of each alert, by the name of their delivery queue. If there are none, alerts appear
-    /// only in the API.
+    /// The Alertmanagers to notify of each alert, by the name of their delivery queue. If there are none and no
+    /// webhooks, alerts appear only in the API.
     pub alertmanagers: BTreeMap<String, Endpoint>,
+    /// The webhooks to notify when an alert fires or resolves, by the name of their delivery queue.
+    pub webhooks: BTreeMap<String, Webhook>,
     /// The endpoint for recorded samples. Without one, recording rules fail.
     pub remote_write: Option<Endpoint>,
     /// How long one request to an endpoint may take.
@@ -38,7 +40,15 @@ pub struct Settings {
     pub queue_capacity: usize,
 }
 
-/// The URL and credentials of an Alertmanager or a remote write receiver.
+/// A receiver of Alertmanager's webhook payload.
+#[derive(Debug, Clone)]
+pub struct Webhook {
+    pub endpoint: Endpoint,
+    /// The only tenant whose alerts the webhook gets. `None` selects all tenants.
+    pub tenant: Option<String>,
+}
+
+/// The URL and credentials of an Alertmanager, a webhook or a remote write receiver.
 #[derive(Debug, Clone)]
 pub struct Endpoint {
     pub url: Url,
@@ -58,6 +68,7 @@ impl Default for Settings {
             max_failover: Duration::ZERO,
             external_url: Url::parse("http://127.0.0.1:3200").expect("a legal URL"),
             alertmanagers: BTreeMap::new(),
+            webhooks: BTreeMap::new(),
             remote_write: None,
             request_timeout: Duration::from_secs(10),
             retry_for: Duration::from_secs(60),

@@ -22,8 +22,12 @@ fn rule(fields: &str) -> AlertRule {
     }
 }
 
-fn series(name: &str, value: f64) -> (Labels, f64) {
-    (Labels::default().with("s", name), value)
+fn series(name: &str, value: f64) -> AlertSeries {
+    AlertSeries {
+        labels: Labels::default().with("s", name),
+        value,
+        annotations: BTreeMap::new(),
+    }
 }
 
 /// Simulates one alert, with one character per minute in the input and the result.

@@ -35,6 +35,8 @@ pub(crate) fn delivery_target(
         name: name.to_owned(),
         url: join_path(base, &["api", "v2", "alerts"]),
         headers: HeaderMap::from_iter(headers),
+        tenant: None,
+        state_key: None,
         encode: Box::new(move |tenant, notifications| encode(tenant, notifications, &external_url)),
     }
 }
@@ -76,6 +78,7 @@ mod tests {
             annotations: BTreeMap::from([("summary".to_owned(), "1 s".to_owned())]),
             starts_at: UnixNano::from_secs(1_700_000_000),
             ends_at: UnixNano(1_700_000_240_500_000_000),
+            is_resolved: false,
             group: "shop & pay".to_owned(),
         };
         let tenant = TenantId::new("team-1").unwrap();

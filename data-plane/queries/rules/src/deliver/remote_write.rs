@@ -13,6 +13,8 @@ pub(crate) fn delivery_target(url: &Url) -> DeliveryTarget<RecordedSample> {
         name: NAME.to_owned(),
         url: url.clone(),
         headers: Version::One.headers(),
+        tenant: None,
+        state_key: None,
         encode: Box::new(|_, points| encode(points)),
     }
 }

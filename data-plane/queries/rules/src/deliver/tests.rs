@@ -14,6 +14,7 @@ use super::*;
 use crate::alert::AlertNotification;
 use crate::labels::Labels;
 use crate::record::RecordedSample;
+use crate::settings::Webhook;
 
 /// A mock server that records its requests. It responds with `answers` in order, and after that with 200.
 #[derive(Debug, Clone, Default)]
@@ -185,6 +186,7 @@ async fn notices_arrive_as_alerts() {
         annotations: std::collections::BTreeMap::new(),
         starts_at: UnixNano::from_secs(1),
         ends_at: UnixNano::from_secs(2),
+        is_resolved: false,
         group: "g".to_owned(),
     };
     queue.try_push(&tenant(), vec![notice]).unwrap();
@@ -265,4 +267,55 @@ async fn what_waits_when_the_process_stops_is_tried_once_more() {
     world.requests(1).await;
     // The first batch is retried, the second is rejected and dropped, and the third is delivered.
     assert_eq!(world.end().await, (4, 2, 1, 1));
+}
+
+#[tokio::test]
+async fn a_webhook_gets_each_state_of_its_tenants_alerts_until_it_accepts_it() {
+    let (server, serving, tasks) = (Server::default(), Tasks::default(), Tasks::default());
+    server.answers.lock().push((400, None));
+    let url = server.start(&serving).await;
+    let receiver = Webhook {
+        endpoint: Endpoint {
+            url: url.clone(),
+            authorization: None,
+        },
+        tenant: Some("team-1".to_owned()),
+    };
+    let route = webhook::delivery_target("webhook/chat", &receiver, url);
+    let (settings, metrics) = (Settings::default(), QueueMetrics::default());
+    let queue =
+        DeliveryQueue::spawn(route, &receiver.endpoint, &settings, &metrics, &tasks).unwrap();
+    let alert = |is_resolved: bool| AlertNotification {
+        labels: Labels::default().with("alertname", "A"),
+        annotations: [("summary".to_owned(), "It fails.".to_owned())].into(),
+        starts_at: UnixNano::from_secs(1),
+        ends_at: UnixNano::from_secs(2),
+        is_resolved,
+        group: "g".to_owned(),
+    };
+    let other_tenant = TenantId::new("team-2").unwrap();
+    queue.try_push(&other_tenant, vec![alert(false)]).unwrap();
+    for is_resolved in [false, false, false, true, true] {
+        queue.try_push(&tenant(), vec![alert(is_resolved)]).unwrap();
+    }
+    tasks.stop();
+    assert_eq!(tasks.drain(PATIENT).await, [""; 0]);
+    serving.stop();
+
+    let seen = server.seen.lock();
+    let bodies: Vec<serde_json::Value> = seen
+        .iter()
+        .map(|(_, _, body)| serde_json::from_slice(body).unwrap())
+        .collect();
+    let statuses: Vec<_> = bodies
+        .iter()
+        .map(|body| body["status"].as_str().unwrap())
+        .collect();
+    assert_eq!(statuses, ["firing", "firing", "resolved"]);
+    assert_eq!(seen[0].1, "/base");
+    assert_eq!(bodies[1]["commonAnnotations"]["summary"], "It fails.");
+    let (firing, resolved) = (&bodies[1]["alerts"][0], &bodies[2]["alerts"][0]);
+    assert_eq!(firing["endsAt"], "0001-01-01T00:00:00Z");
+    assert_eq!(resolved["endsAt"], "1970-01-01T00:00:02.000Z");
+    assert_eq!(firing["fingerprint"], resolved["fingerprint"]);
 }

@@ -23,6 +23,7 @@ fn sample(service: &str, value: f64) -> InstantSample {
     InstantSample {
         labels: vec![("resource.service.name".to_owned(), service.to_owned())],
         value,
+        annotations: [].into(),
     }
 }
 
@@ -89,4 +90,24 @@ fn a_rule_that_stays_keeps_its_state_and_one_that_goes_is_closed() {
     let output = group.replace_spec(spec(r#""rules":[]"#), UnixNano::from_secs(130), PACE);
     assert_eq!(output.notifications[0].group, "g");
     assert_eq!(output.notifications[0].ends_at, UnixNano::from_secs(130));
+}
+
+#[test]
+fn a_sample_supplies_the_annotations_that_its_rule_does_not_set() {
+    let rules = r#""rules":[{"alert":"A","expr":"x","annotations":{"summary":"rule"}}]"#;
+    let mut group = RuleGroupState::new(spec(rules));
+    let mut found = sample("a", 1.0);
+    found.annotations = ["summary", "link"]
+        .map(|name| (name.to_owned(), "sample".to_owned()))
+        .into();
+    group.apply_query_result(0, tick(100), &[found]).unwrap();
+    let firing = group.due_notifications(0, tick(100).at, PACE).remove(0);
+    assert_eq!(firing.annotations["summary"], "rule");
+    assert_eq!(firing.annotations["link"], "sample");
+    assert!(!firing.is_resolved);
+
+    group.apply_query_result(0, tick(160), &[]).unwrap();
+    let resolved = group.due_notifications(0, tick(160).at, PACE).remove(0);
+    assert_eq!(resolved.annotations, firing.annotations);
+    assert!(resolved.is_resolved);
 }

@@ -27,7 +27,11 @@ fn board(tenant: &TenantId) -> RuleStateStore {
             let at = UnixNano::from_secs(1_700_000_000);
             let tick = EvaluationTimes { at, window_end: at };
             let labels = vec![("resource.service.name".to_owned(), "a".to_owned())];
-            let sample = InstantSample { labels, value: 2.0 };
+            let sample = InstantSample {
+                labels,
+                value: 2.0,
+                annotations: [].into(),
+            };
             group.apply_query_result(0, tick, &[sample]).unwrap();
             for (index, error) in [(0, None), (1, Some("no".to_owned()))] {
                 group.status_mut(index).health = RuleHealth {

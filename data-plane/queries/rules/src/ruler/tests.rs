@@ -83,7 +83,11 @@ impl QueryEvaluator for Told {
         }
         let labels = vec![("resource.service.name".to_owned(), "a".to_owned())];
         let found = knobs.present.iter().any(|present| present.contains(&end));
-        let sample = InstantSample { labels, value: 1.0 };
+        let sample = InstantSample {
+            labels,
+            value: 1.0,
+            annotations: BTreeMap::new(),
+        };
         Ok(if found { vec![sample] } else { Vec::new() })
     }
 }

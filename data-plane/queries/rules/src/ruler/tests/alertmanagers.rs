@@ -55,6 +55,7 @@ async fn every_alertmanager_gets_an_alert_while_another_one_hangs() {
         annotations: BTreeMap::new(),
         starts_at: BEGIN,
         ends_at: BEGIN,
+        is_resolved: false,
         group: "g".to_owned(),
     };
     let output = RemovedRuleOutput {

@@ -1,0 +1,167 @@
+//! Evaluates the rule query `incidents()`: converts each ongoing incident to a sample (ADR 116).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::slice;
+
+use reqwest::Url;
+use takt_analysis::{Incident, IncidentReport, TimelineRequest};
+use takt_model::{TenantId, TimeRange};
+use takt_query::RequestContext;
+use takt_query::scan::ServiceSelection;
+use takt_rules::{IncidentQuery, InstantSample, RuleQueryError};
+
+/// How much of the time before an incident its link shows.
+const SECONDS_BEFORE: u64 = 30 * 60;
+
+pub(super) async fn evaluate(
+    context: &RequestContext,
+    external_url: &Url,
+    tenant: &TenantId,
+    query: IncidentQuery<'_>,
+    window: TimeRange,
+) -> Result<Vec<InstantSample>, RuleQueryError> {
+    let request = TimelineRequest {
+        window,
+        selection: ServiceSelection::default(),
+        filter: query.filter.map(str::to_owned),
+    };
+    let tenants = slice::from_ref(tenant);
+    let response = Box::pin(takt_analysis::find_incidents(context, tenants, &request)).await;
+    let response = response.map_err(|failure| RuleQueryError::Failed(Box::new(failure)))?;
+    if !response.partial_reasons.is_empty() {
+        return Err(RuleQueryError::Partial(response.partial_reasons.join("; ")));
+    }
+    let mut page = takt_rules::console_url(external_url, "incidents", tenant);
+    if let Some(filter) = query.filter {
+        page.query_pairs_mut().append_pair("q", filter);
+    }
+    Ok(to_samples(&response.message, &page))
+}
+
+/// Returns a sample for each ongoing incident, with its duration in seconds. Of several incidents with the same labels,
+/// only the first and most severe one is kept, because duplicate labels would fail the whole rule.
+fn to_samples(report: &IncidentReport, page: &Url) -> Vec<InstantSample> {
+    let ongoing = report.incidents.iter().filter(|it| it.end.is_none());
+    let samples = ongoing.map(|incident| {
+        let start = incident.start.saturating_sub(SECONDS_BEFORE);
+        let mut link = page.clone();
+        link.query_pairs_mut()
+            .append_pair("start", &start.to_string())
+            .append_pair("end", &report.end.to_string())
+            .append_pair("at", &incident.start.to_string());
+        InstantSample {
+            labels: labels(incident),
+            value: report.end.saturating_sub(incident.start) as f64,
+            annotations: BTreeMap::from([
+                ("summary".to_owned(), incident.summary.clone()),
+                ("incident_url".to_owned(), link.to_string()),
+            ]),
+        }
+    });
+    let mut seen = BTreeSet::new();
+    samples
+        .filter(|sample| seen.insert(sample.labels.clone()))
+        .collect()
+}
+
+/// Returns the labels that identify an incident. They omit its start and the details of its cause, which can change
+/// between evaluations.
+fn labels(incident: &Incident) -> Vec<(String, String)> {
+    let label = |name: &str, value: &str| (name.to_owned(), value.to_owned());
+    match (incident.causes.first(), incident.symptoms.first()) {
+        (Some(cause), _) => {
+            let kind = serde_json::json!(cause.kind);
+            vec![
+                label("cause_kind", kind.as_str().unwrap_or_default()),
+                label("cause", &cause.name),
+                label("service_namespace", &cause.namespace),
+            ]
+        }
+        (None, Some(symptom)) => vec![
+            label("service", &symptom.service),
+            label("service_namespace", &symptom.namespace),
+        ],
+        (None, None) => Vec::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use takt_analysis::{Cause, CauseDetails, CauseKind, Symptom, SymptomChart, SymptomKind};
+    use takt_rules::Labels;
+
+    use super::*;
+
+    fn incident(start: u64, end: Option<u64>, database: Option<&str>) -> Incident {
+        let symptom = Symptom {
+            kind: SymptomKind::Errors,
+            service: "checkout".to_owned(),
+            namespace: "shop".to_owned(),
+            endpoint: None,
+            summary: String::new(),
+            baseline: 0.0,
+            current: 0.12,
+        };
+        let cause = database.map(|name| Cause {
+            kind: CauseKind::Database,
+            name: name.to_owned(),
+            namespace: String::new(),
+            summary: String::new(),
+            details: CauseDetails::default(),
+            evidence: Vec::new(),
+            examples: Vec::new(),
+        });
+        Incident {
+            start,
+            end,
+            baseline_start: 0,
+            summary: format!("checkout fails since {start}."),
+            symptoms: vec![symptom],
+            endpoints: Vec::new(),
+            causes: cause.into_iter().collect(),
+            chart: SymptomChart {
+                start,
+                values: Vec::new(),
+            },
+        }
+    }
+
+    #[test]
+    fn each_ongoing_incident_is_one_sample_with_a_summary_and_a_link() {
+        let report = IncidentReport {
+            start: 6000,
+            end: 9600,
+            step_seconds: 60,
+            incidents: vec![
+                incident(9000, None, Some("orders")),
+                incident(9300, None, Some("orders")),
+                incident(9300, None, None),
+                incident(7200, Some(7800), Some("users")),
+            ],
+            status: "COMPLETE",
+            message: String::new(),
+        };
+        let page = Url::parse("http://takt.example/console/incidents?tenant=a").unwrap();
+        let samples = to_samples(&report, &page);
+        let labels: Vec<_> = samples
+            .iter()
+            .map(|sample| Labels::from_attributes(&sample.labels).to_string())
+            .collect();
+        assert_eq!(
+            labels,
+            [
+                r#"{cause="orders", cause_kind="database"}"#,
+                r#"{service="checkout", service_namespace="shop"}"#,
+            ]
+        );
+        assert_eq!(samples[0].value, 600.0);
+        assert_eq!(
+            samples[0].annotations["summary"],
+            "checkout fails since 9000."
+        );
+        assert_eq!(
+            samples[0].annotations["incident_url"],
+            "http://takt.example/console/incidents?tenant=a&start=7200&end=9600&at=9000"
+        );
+    }
+}
