@@ -157,8 +157,8 @@ fn humanize_functions_format_the_value_as_prometheus_does() {
         ),
         (
             "humanizeTimestamp",
-            1_700_000_000.25,
-            "2023-11-14 22:13:20.25 +0000 UTC",
+            1_700_000_000.5,
+            "2023-11-14 22:13:20.5 +0000 UTC",
         ),
         ("humanizeTimestamp", 1e12, "1000000000000"),
     ] {
