@@ -348,7 +348,10 @@ fn a_webhook_needs_a_url_and_can_be_limited_to_a_tenant() {
         all["webhook/chat"].endpoint.url.as_str(),
         "http://chat/hook"
     );
-    assert_eq!(all["webhook/chat"].tenant.as_deref(), Some("shop"));
+    assert_eq!(
+        all["webhook/chat"].tenant.as_ref().unwrap().as_str(),
+        "shop"
+    );
     let without_url = problems("ruler: { webhooks: { chat: { tenant: shop } } }");
     assert!(without_url.contains("ruler.webhooks.chat.url: is required"));
 }

@@ -84,7 +84,7 @@ fn read_webhooks(fields: &mut SectionReader<'_>) -> BTreeMap<String, Webhook> {
             fields.reject_field("url", "is required; set the URL of this webhook");
         }
         let doc = "The only tenant whose alerts this webhook gets.";
-        let tenant: Option<String> = fields.optional_value("tenant", "none: all tenants", doc);
+        let tenant = fields.optional_value("tenant", "none: all tenants", doc);
         endpoint.map(|endpoint| Webhook { endpoint, tenant })
     });
     all.into_iter()

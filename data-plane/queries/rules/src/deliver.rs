@@ -39,7 +39,7 @@ pub(crate) struct DeliveryTarget<T> {
     pub(crate) url: Url,
     pub(crate) headers: HeaderMap,
     /// The only tenant whose items the endpoint gets. `None` selects all tenants.
-    pub(crate) tenant: Option<String>,
+    pub(crate) tenant: Option<TenantId>,
     /// Identifies an item and its state, for an endpoint that cannot merge duplicates. Such an endpoint gets one item
     /// per request, and each state once per [`REPEAT_INTERVAL`].
     pub(crate) state_key: Option<fn(&T) -> String>,
@@ -53,7 +53,7 @@ type BodyEncoder<T> = Box<dyn Fn(&TenantId, &[T]) -> Vec<u8> + Send + Sync>;
 pub(crate) struct DeliveryQueue<T> {
     name: String,
     /// If set, the queue ignores the items of other tenants.
-    tenant: Option<String>,
+    tenant: Option<TenantId>,
     capacity: Arc<Semaphore>,
     sender: mpsc::Sender<DeliveryBatch<T>>,
     lost: Counter,
@@ -137,10 +137,7 @@ impl<T> DeliveryQueue<T> {
     /// Fails if the queue does not have enough free capacity.
     pub(crate) fn try_push(&self, tenant: &TenantId, items: Vec<T>) -> Result<(), QueueFull> {
         let count = items.len();
-        let is_selected = self
-            .tenant
-            .as_deref()
-            .is_none_or(|only| only == tenant.as_str());
+        let is_selected = self.tenant.as_ref().is_none_or(|only| only == tenant);
         if count == 0 || !is_selected {
             return Ok(());
         }

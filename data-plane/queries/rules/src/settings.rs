@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ::http::HeaderValue;
 use reqwest::Url;
+use takt_model::TenantId;
 
 #[derive(Debug, Clone)]
 pub struct Settings {
@@ -45,7 +46,7 @@ pub struct Settings {
 pub struct Webhook {
     pub endpoint: Endpoint,
     /// The only tenant whose alerts the webhook gets. `None` selects all tenants.
-    pub tenant: Option<String>,
+    pub tenant: Option<TenantId>,
 }
 
 /// The URL and credentials of an Alertmanager, a webhook or a remote write receiver.

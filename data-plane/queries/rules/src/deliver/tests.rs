@@ -279,7 +279,7 @@ async fn a_webhook_gets_each_state_of_its_tenants_alerts_until_it_accepts_it() {
             url: url.clone(),
             authorization: None,
         },
-        tenant: Some("team-1".to_owned()),
+        tenant: Some(tenant()),
     };
     let route = webhook::delivery_target("webhook/chat", &receiver, url);
     let (settings, metrics) = (Settings::default(), QueueMetrics::default());
