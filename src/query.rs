@@ -6,6 +6,7 @@ mod compare;
 mod differences;
 mod find;
 mod heatmap;
+mod incidents;
 pub(crate) mod json;
 mod latency;
 mod metrics;
@@ -121,6 +122,8 @@ enum Command {
     Values { name: String },
     /// Rank the attribute values that set a selection of spans apart from the other spans.
     Differences(differences::Args),
+    /// Show what broke, when, and why: changes for the worse in errors, latency, traffic and queue delay.
+    Incidents(incidents::IncidentArgs),
     /// List services with their request rate, errors and latency.
     Services {
         /// Show this service with its operations, callers and callees.
@@ -156,6 +159,7 @@ enum ResponseKind {
     Tags,
     Values,
     Differences,
+    Incidents,
     Services(services::ServiceReportSection),
 }
 
@@ -188,19 +192,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
 fn build_request(args: &Args) -> anyhow::Result<ApiRequest> {
     let mut own_params = Vec::new();
     let (path, kind) = match (&args.query, &args.command) {
-        (Some(query), None) => match (parse_query(query)?, args.instant) {
-            (QueryBody::Search(_), false) => ("api/search".to_owned(), ResponseKind::Search),
-            (QueryBody::Search(_), true) => {
-                bail!("`--instant` is for metrics queries; this is a search")
-            }
-            (QueryBody::Metrics(of), false) => (
-                "api/metrics/query_range".to_owned(),
-                ResponseKind::Range(of),
-            ),
-            (QueryBody::Metrics(of), true) => {
-                ("api/metrics/query".to_owned(), ResponseKind::Instant(of))
-            }
-        },
+        (Some(query), None) => query_route(query, args.instant)?,
         (None, Some(command)) => match command {
             Command::Trace { id } => (
                 format!("api/v2/traces/{id}"),
@@ -223,6 +215,10 @@ fn build_request(args: &Args) -> anyhow::Result<ApiRequest> {
             Command::Differences(differences) => {
                 own_params = differences.params();
                 ("api/differences".to_owned(), ResponseKind::Differences)
+            }
+            Command::Incidents(incidents) => {
+                own_params = incidents.params();
+                ("api/incidents".to_owned(), ResponseKind::Incidents)
             }
             Command::Services {
                 name,
@@ -265,6 +261,19 @@ fn build_request(args: &Args) -> anyhow::Result<ApiRequest> {
     Ok(ApiRequest { path, params, kind })
 }
 
+/// Returns the path that runs a TraceQL query, and the kind of its response.
+fn query_route(query: &str, is_instant: bool) -> anyhow::Result<(String, ResponseKind)> {
+    let (path, kind) = match (parse_query(query)?, is_instant) {
+        (QueryBody::Search(_), false) => ("api/search", ResponseKind::Search),
+        (QueryBody::Search(_), true) => {
+            bail!("`--instant` is for metrics queries; this is a search")
+        }
+        (QueryBody::Metrics(of), false) => ("api/metrics/query_range", ResponseKind::Range(of)),
+        (QueryBody::Metrics(of), true) => ("api/metrics/query", ResponseKind::Instant(of)),
+    };
+    Ok((path.to_owned(), kind))
+}
+
 /// Parses the query locally, so that a syntax error is shown with its position before any request is sent.
 fn parse_query(query: &str) -> anyhow::Result<QueryBody> {
     match takt_traceql::parse(query) {
@@ -292,6 +301,7 @@ fn render(kind: &ResponseKind, body: &Value, screen: &TerminalScreen) -> anyhow:
         ResponseKind::Tags => tags::render_names(body),
         ResponseKind::Values => tags::render_values(body),
         ResponseKind::Differences => differences::draw(body, screen),
+        ResponseKind::Incidents => incidents::render(body, screen),
         ResponseKind::Services(view) => services::render(body, view, screen),
     })
 }

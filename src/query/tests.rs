@@ -42,6 +42,10 @@ fn a_query_is_asked_where_its_kind_is_answered() {
             "api/v2/search/tags limit=3&scope=span",
         ),
         (
+            &["incidents", "{ }", "--service", "cart", "--since", "2h"],
+            "api/incidents since=2h&q={ }&service=cart",
+        ),
+        (
             &["values", "span.a/b"],
             "api/v2/search/tag/span.a/b/values ",
         ),

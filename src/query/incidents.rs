@@ -1,0 +1,107 @@
+//! `takt query incidents`: what broke, when, and why.
+
+use chrono::{DateTime, SecondsFormat};
+use serde_json::Value;
+
+use super::json::{array_field, service_label, str_field};
+use super::screen::{TerminalScreen, TextStyle};
+
+#[derive(Debug, clap::Args)]
+pub(super) struct IncidentArgs {
+    /// TraceQL filter that selects the spans, such as `{ resource.cloud.region = "eu-west-1" }`. By default, all spans count.
+    filter: Option<String>,
+    /// Show only the incidents of this service.
+    #[arg(long)]
+    service: Option<String>,
+    /// Show only the incidents of this namespace (`service.namespace`).
+    #[arg(long)]
+    namespace: Option<String>,
+    /// Count only the spans of this environment, and those that name none.
+    #[arg(long)]
+    environment: Option<String>,
+}
+
+impl IncidentArgs {
+    pub(super) fn params(&self) -> Vec<(&'static str, Option<String>)> {
+        vec![
+            ("q", self.filter.clone()),
+            ("service", self.service.clone()),
+            ("namespace", self.namespace.clone()),
+            ("environment", self.environment.clone()),
+        ]
+    }
+}
+
+pub(super) fn render(report: &Value, screen: &TerminalScreen) -> String {
+    let incidents = array_field(report, "incidents");
+    if incidents.is_empty() {
+        return "No incidents in this time range.".to_owned();
+    }
+    Vec::from_iter(incidents.iter().map(|it| render_incident(it, screen))).join("\n\n")
+}
+
+fn render_incident(incident: &Value, screen: &TerminalScreen) -> String {
+    let time = |key: &str| {
+        let time = DateTime::from_timestamp(incident[key].as_i64()?, 0)?;
+        Some(time.to_rfc3339_opts(SecondsFormat::Secs, true))
+    };
+    let start = time("start").unwrap_or_default();
+    let mut lines = vec![
+        screen.apply_style(str_field(incident, "summary"), TextStyle::Strong),
+        match time("end") {
+            Some(end) => format!("  Time     {start} to {end}"),
+            None => format!("  Time     since {start}, ongoing"),
+        },
+    ];
+    for symptom in array_field(incident, "symptoms") {
+        lines.push(format!("  Symptom  {}", str_field(symptom, "summary")));
+    }
+    for (rank, cause) in (1..).zip(array_field(incident, "causes")) {
+        lines.push(format!(
+            "  Cause {rank}  {} {}: {}",
+            str_field(cause, "kind"),
+            service_label(cause, "name"),
+            str_field(cause, "summary")
+        ));
+        for (key, label) in [("evidence", "-"), ("examples", "Example trace:")] {
+            let items = array_field(cause, key).iter().filter_map(Value::as_str);
+            lines.extend(items.map(|item| format!("           {label} {item}")));
+        }
+    }
+    lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn incidents_are_printed_with_their_times_causes_and_examples() {
+        let cause = json!({
+            "kind": "service", "name": "pay", "namespace": "shop", "summary": "pay 3.2.0 throws.",
+            "evidence": ["Only 3.2.0 fails."], "examples": ["ab12"],
+        });
+        let report = json!({"incidents": [
+            {"start": 60, "summary": "web fails.", "symptoms": [{"summary": "web fails 12 %"}], "causes": [cause]},
+            {"start": 0, "end": 120, "summary": "cart is slow, with no clear cause.", "causes": []},
+        ]});
+        let expected = "\
+web fails.
+  Time     since 1970-01-01T00:01:00Z, ongoing
+  Symptom  web fails 12 %
+  Cause 1  service shop/pay: pay 3.2.0 throws.
+           - Only 3.2.0 fails.
+           Example trace: ab12
+
+cart is slow, with no clear cause.
+  Time     1970-01-01T00:00:00Z to 1970-01-01T00:02:00Z";
+        let screen = TerminalScreen::plain();
+        assert_eq!(render(&report, &screen), expected);
+        assert_eq!(
+            render(&json!({"incidents": []}), &screen),
+            "No incidents in this time range."
+        );
+    }
+}
