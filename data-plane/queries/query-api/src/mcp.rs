@@ -197,6 +197,13 @@ impl McpServer {
                 status.as_u16()
             ));
         }
+        let text = match tool {
+            Tool::Incidents => match tools::without_charts(&text) {
+                Ok(text) => text,
+                Err(error) => return error_result(format!("the response is not JSON: {error}")),
+            },
+            _ => text,
+        };
         let mut result = success_result(tool, text, "json");
         result.content.extend(notes.into_iter().flatten());
         result

@@ -14,6 +14,9 @@ use takt_traceql::QueryBody as Asks;
 use super::documents::Document;
 use crate::request;
 
+const START: &str = "Start of the time range, in RFC 3339 format. Defaults to one hour ago.";
+const END: &str = "End of the time range, in RFC 3339 format. Defaults to now.";
+
 named! {
     /// The MCP tools. A tool that also exists in Tempo has the same name as in Tempo.
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,6 +33,7 @@ named! {
         AttributeNames => "get-attribute-names",
         AttributeValues => "get-attribute-values",
         Services => "get-services",
+        Incidents => "find-incidents",
         DocsTraceql => "docs-traceql",
         DocsConfig => "docs-config",
     }
@@ -62,6 +66,7 @@ impl Tool {
             Self::AttributeNames => ("attribute-names", "2"),
             Self::AttributeValues => ("attribute-values", "2"),
             Self::Services => ("services", "1"),
+            Self::Incidents => ("incidents", "1"),
             Self::DocsTraceql | Self::DocsConfig => ("documentation", "1"),
         }
     }
@@ -100,7 +105,10 @@ impl Tool {
                 "List the values of one attribute. Include the scope in the name: for example, resource.service.name lists all services."
             }
             Self::Services => {
-                "List the services with their request rate, errors and latency percentiles, the same values for the period before, and the calls between services, databases, queues and external hosts. Unhealthy services come first. Start here to find which service has a problem, or which services call another."
+                "List the services with their request rate, errors and latency percentiles, the same values for the period before, and the calls between services, databases, queues and external hosts. Unhealthy services come first. Use this to check the health of a service, or to find which services call another."
+            }
+            Self::Incidents => {
+                "Find what broke, when, and why. Returns each change for the worse in errors, latency, traffic or queue delay as one incident, with its start and end in Unix seconds, its symptoms, and ranked causes with evidence and example traces. Start here if something is wrong."
             }
             Self::DocsTraceql => {
                 "Read the TraceQL documentation: basic for searches, aggregates for pipelines, structural for relationships between spans, metrics for time series."
@@ -135,9 +143,6 @@ impl Tool {
     }
 
     fn arguments(self) -> Vec<ArgumentDefinition> {
-        const START: &str =
-            "Start of the time range, in RFC 3339 format. Defaults to one hour ago.";
-        const END: &str = "End of the time range, in RFC 3339 format. Defaults to now.";
         const ID: &str = "A trace id in hex.";
         const SEARCHED: &str = "Start or end of the time range in which to look for the trace, in RFC 3339 format. Set both or neither.";
         let queried = || {
@@ -203,6 +208,7 @@ impl Tool {
                 ArgumentDefinition::optional("start", START),
                 ArgumentDefinition::optional("end", END),
             ],
+            Self::Incidents => incident_arguments(),
             Self::DocsTraceql => vec![
                 ArgumentDefinition::required("name", "The name of the document to read.")
                     .with_allowed_values(Document::TRACEQL.map(|(name, _)| name)),
@@ -217,10 +223,10 @@ impl Tool {
     /// Fails if a call has an argument that the tool does not define. Only Takt's own analysis tools are checked. The
     /// other tools ignore unknown arguments, for compatibility with Tempo.
     fn reject_unknown_arguments(self, arguments: &JsonObject) -> Result<(), String> {
-        use Tool::{AnalyzeTrace, CompareLatency, Differences, FindValue, Services};
+        use Tool::{AnalyzeTrace, CompareLatency, Differences, FindValue, Incidents, Services};
         if !matches!(
             self,
-            AnalyzeTrace | CompareLatency | Differences | FindValue | Services
+            AnalyzeTrace | CompareLatency | Differences | FindValue | Incidents | Services
         ) {
             return Ok(());
         }
@@ -287,11 +293,47 @@ impl Tool {
                 build_get_request("/api/v2/search/tags", scope.as_slice())
             }
             Self::AttributeValues => given.tag_values_request(max_query_bytes),
-            Self::Services => given.services_request(),
+            Self::Services => given.report_request("/api/services"),
+            Self::Incidents => given.report_request("/api/incidents"),
             Self::DocsTraceql => given.select_document(&Document::TRACEQL),
             Self::DocsConfig => given.select_document(&Document::CONFIG),
         }
     }
+}
+
+fn incident_arguments() -> Vec<ArgumentDefinition> {
+    let arguments = [
+        (
+            "query",
+            "A TraceQL filter that selects the spans. Defaults to all spans.",
+        ),
+        ("service", "Return only the incidents of this service."),
+        (
+            "namespace",
+            "Return only the incidents of this namespace (service.namespace).",
+        ),
+        (
+            "environment",
+            "Count only this environment, such as production.",
+        ),
+        ("start", START),
+        ("end", END),
+    ];
+    Vec::from(arguments.map(|(name, about)| ArgumentDefinition::optional(name, about)))
+}
+
+/// Removes the charts from an incident report, because their values would fill a language model's context.
+pub(super) fn without_charts(report: &str) -> serde_json::Result<String> {
+    let mut report: Json = serde_json::from_str(report)?;
+    let incidents = report.get_mut("incidents").and_then(Json::as_array_mut);
+    for incident in incidents
+        .into_iter()
+        .flatten()
+        .filter_map(Json::as_object_mut)
+    {
+        incident.remove("chart");
+    }
+    Ok(report.to_string())
 }
 
 /// The definition of a tool's argument. The schema declares every argument as a string.
@@ -487,15 +529,19 @@ impl<'a> ToolArguments<'a> {
         build_get_request("/api/latency/compare", &parameters)
     }
 
-    fn services_request(&self) -> Result<ToolAction, String> {
-        let mut parameters = Vec::new();
+    /// Builds a request for the service report or the incidents, which have the same parameters.
+    fn report_request(&self, path: &str) -> Result<ToolAction, String> {
+        let mut parameters = Vec::from_iter(
+            self.optional_string("query")?
+                .map(|it| ("q", it.to_owned())),
+        );
         for name in ["service", "namespace", "environment"] {
             parameters.extend(self.optional_string(name)?.map(|it| (name, it.to_owned())));
         }
         for name in ["start", "end"] {
             parameters.extend(self.optional_timestamp(name)?.map(|it| (name, rfc3339(it))));
         }
-        build_get_request("/api/services", &parameters)
+        build_get_request(path, &parameters)
     }
 
     fn trace_diff_request(&self) -> Result<ToolAction, String> {

@@ -97,6 +97,7 @@ async fn a_client_is_greeted_and_told_what_there_is() {
             "get-attribute-names",
             "get-attribute-values",
             "get-services",
+            "find-incidents",
             "docs-traceql",
             "docs-config",
         ]
@@ -178,6 +179,17 @@ async fn tools_answer_what_the_paths_answer() {
         counted.contains(r#"tempo_query_frontend_mcp_calls_total{tool="traceql-search"} 1"#),
         "{counted}"
     );
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn a_tenant_without_spans_has_no_incidents() {
+    let fixture = Fixture::open(enabled());
+    let times = json!({"start": "1970-01-01T02:00:00Z", "end": "1970-01-01T03:00:00Z"});
+    let result = call(&fixture, "find-incidents", times).await;
+    assert_eq!(result["_meta"]["type"], "incidents", "{result}");
+    let report: Value = serde_json::from_str(text(&result)).unwrap();
+    assert_eq!(report["incidents"], json!([]));
     fixture.close().await;
 }
 

@@ -53,6 +53,11 @@ fn calls_are_requests_to_the_api() {
             "GET /api/v2/search/tag/span.a%2Fb/values?q=%7B%20.c%20%3D%201%20%7D",
         ),
         (
+            Tool::Incidents,
+            json!({"query": "{}", "service": "cart"}),
+            "GET /api/incidents?q=%7B%7D&service=cart",
+        ),
+        (
             Tool::DocsTraceql,
             json!({"name": "structural"}),
             "Structural",
@@ -65,6 +70,15 @@ fn calls_are_requests_to_the_api() {
     ] {
         assert_eq!(step(tool, arguments).as_deref(), Ok(request));
     }
+}
+
+#[test]
+fn incidents_are_returned_without_their_charts() {
+    let report = json!({"incidents": [{"start": 60, "chart": {"values": [0.5]}}]});
+    assert_eq!(
+        without_charts(&report.to_string()).unwrap(),
+        r#"{"incidents":[{"start":60}]}"#
+    );
 }
 
 #[test]
