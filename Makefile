@@ -173,8 +173,6 @@ verify: lint rustdoc $(PYTHON) $(BENCH_PYTHON) $(APPLICATIONS_PYTHON) $(NODE) $(
 	cd tests/applications && $(TOOLS)/python/bin/ruff format --check --quiet --no-cache && $(TOOLS)/python/bin/ruff check --quiet --no-cache
 	cd tests/applications && $(TOOLS)/sdk-python/bin/python -m mypy --cache-dir $(TOOLS)/applications/python/mypy --python-executable $(TOOLS)/applications/python/bin/python .
 	cd tests/applications && ../../web-admin/node_modules/.bin/biome check --error-on-warnings
-	cd deploy/demo && $(TOOLS)/python/bin/ruff format --check --quiet --no-cache && $(TOOLS)/python/bin/ruff check --quiet --no-cache
-	cd deploy/demo && $(TOOLS)/sdk-python/bin/python -m mypy --cache-dir $(TOOLS)/sdk-python/mypy-demo .
 	cd tests/runner && $(TOOLS)/python/bin/ruff format --check --quiet --no-cache && $(TOOLS)/python/bin/ruff check --quiet --no-cache
 	cd tests/runner && $(TOOLS)/sdk-python/bin/python -m mypy --cache-dir $(TOOLS)/sdk-python/mypy-compat stages.py
 	$(TOOLS)/python/bin/python tests/chaos/guards/run.py
@@ -244,11 +242,9 @@ bench-blocks: ## measures lookups among 100,000 blocks of 1,000 tenants, with a 
 	$(QUICK)-bench-blocks $(BENCH_ARGS)
 
 demo: SHOWN = $(if $(TOKEN),--header 'authorization: Bearer $(TOKEN)') $(if $(TENANT),--tenant '$(TENANT)')
-demo: quick ## sends sample traces with an incident to the server of `make run`, and queries them; set OTLP= and API= for other addresses, TOKEN= and TENANT= for authentication
-	$(QUICK) send tests/golden/shop-3k/shop-3k.otlp.zst --now $(if $(OTLP),--endpoint $(OTLP)) $(SHOWN)
-	incident=$$(mktemp) && trap 'rm "$$incident"' EXIT && python3 deploy/demo/incident.py >"$$incident" && \
-		$(QUICK) send "$$incident" --now $(if $(OTLP),--endpoint $(OTLP)) $(SHOWN)
-	$(QUICK) query '{ status = error }' $(if $(API),--endpoint $(API)) $(SHOWN)
+demo: quick ## sends sample traces with an incident to the server of `make run`, and prints its cause; LIVE=1 keeps sending; set OTLP= and API= for other addresses, TOKEN= and TENANT= for authentication
+	$(QUICK) demo $(if $(LIVE),--live) $(if $(OTLP),--endpoint $(OTLP)) $(SHOWN)
+	$(QUICK) query incidents $(if $(API),--endpoint $(API)) $(SHOWN)
 
 cluster: ## runs three control plane voters on localhost, with their data in ./takt-cluster
 	cargo build --locked --release --workspace --bin takt

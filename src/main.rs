@@ -13,6 +13,7 @@ mod canary;
 mod codec;
 mod config;
 mod ctl;
+mod demo;
 mod doctor;
 mod help;
 mod input;
@@ -58,6 +59,8 @@ enum Command {
     PrintConfig(ConfigArgs),
     /// Replay trace files (OTLP, Jaeger, Zipkin and others) to an OTLP endpoint.
     Send(send::Args),
+    /// Send two hours of example traces that end in an incident.
+    Demo(demo::Args),
     /// Query a running server: search traces, compute metrics, fetch a trace, or list tags and values.
     Query(query::Args),
     /// Explain why a trace was kept or dropped, restore dropped traces, and simulate other policies.
@@ -130,6 +133,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             build_runtime()?.block_on(serve::serve(config))?;
         }
         Command::Send(args) => build_runtime()?.block_on(send::run(args))?,
+        Command::Demo(args) => build_runtime()?.block_on(demo::run(args))?,
         Command::Query(args) => build_runtime()?.block_on(query::run(args))?,
         Command::Sampling(args) => build_runtime()?.block_on(sampling::run(args))?,
         Command::Canary(args) => build_runtime()?.block_on(canary::run(args))?,

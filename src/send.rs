@@ -18,8 +18,9 @@ use anyhow::Context as _;
 use clap::builder::TypedValueParser as _;
 use indicatif::{ProgressBar, ProgressStyle};
 
-pub(crate) use client::http_client_builder;
+pub(crate) use client::{OtlpClient, http_client_builder};
 pub(crate) use read::TraceFileFormat;
+pub(crate) use replay::deliver;
 use replay::replay;
 
 /// Replays trace files: OTLP protobuf frames, OTLP JSON, Jaeger, Zipkin, Tracetest, F5 JSON lines, Nezha CSV.
@@ -29,21 +30,8 @@ pub(crate) struct Args {
     /// Files to replay, in this order.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// OTLP endpoint: `http://host:port` for HTTP, or `grpc://host:port` for gRPC.
-    #[arg(long, default_value = "http://127.0.0.1:4318", value_name = "URL")]
-    endpoint: String,
-    /// Tenant to send spans for (sets the `X-Scope-OrgID` header).
-    #[arg(long)]
-    tenant: Option<String>,
-    /// Extra header for every request, as `name: value`. Can be repeated.
-    #[arg(long = "header", value_name = "NAME: VALUE", value_parser = parse_header)]
-    headers: Vec<(String, String)>,
-    /// File that contains the access token. An `authorization` header in `--header` takes precedence.
-    #[arg(long, env = "TAKT_TOKEN_FILE", value_name = "FILE")]
-    token_file: Option<PathBuf>,
-    /// CA certificate (PEM) used to verify the server's certificate.
-    #[arg(long, env = "TAKT_CA", value_name = "FILE")]
-    ca: Option<PathBuf>,
+    #[command(flatten)]
+    destination: DestinationArgs,
     /// Format of the files. Detected from their content by default.
     #[arg(long, value_enum)]
     format: Option<TraceFileFormat>,
@@ -65,6 +53,26 @@ pub(crate) struct Args {
     /// Shift all timestamps so that the last span ends now.
     #[arg(long)]
     now: bool,
+}
+
+/// The OTLP endpoint, with its credentials and retry time.
+#[derive(Debug, Clone, clap::Args)]
+pub(crate) struct DestinationArgs {
+    /// OTLP endpoint: `http://host:port` for HTTP, or `grpc://host:port` for gRPC.
+    #[arg(long, default_value = "http://127.0.0.1:4318", value_name = "URL")]
+    endpoint: String,
+    /// Tenant to send spans for (sets the `X-Scope-OrgID` header).
+    #[arg(long)]
+    tenant: Option<String>,
+    /// Extra header for every request, as `name: value`. Can be repeated.
+    #[arg(long = "header", value_name = "NAME: VALUE", value_parser = parse_header)]
+    headers: Vec<(String, String)>,
+    /// File that contains the access token. An `authorization` header in `--header` takes precedence.
+    #[arg(long, env = "TAKT_TOKEN_FILE", value_name = "FILE")]
+    token_file: Option<PathBuf>,
+    /// CA certificate (PEM) used to verify the server's certificate.
+    #[arg(long, env = "TAKT_CA", value_name = "FILE")]
+    ca: Option<PathBuf>,
     /// Seconds to keep retrying a request. If no request succeeds in that time, the command stops.
     #[arg(long, default_value = "60", value_name = "SECONDS")]
     #[arg(value_parser = clap::value_parser!(u64).map(Duration::from_secs))]
@@ -88,15 +96,18 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     summary.ensure_all_delivered()
 }
 
-impl Args {
-    /// Returns the headers of every request, including the token and the tenant.
-    fn request_headers(&self) -> anyhow::Result<BTreeMap<String, String>> {
+impl DestinationArgs {
+    /// Creates a client that sends the headers, the token and the tenant with every request.
+    ///
+    /// # Errors
+    /// Fails if the endpoint, a header, the token file or the CA file is invalid.
+    pub(crate) fn client(&self) -> anyhow::Result<OtlpClient> {
         let headers = add_token_header(self.headers.clone(), self.token_file.as_deref())?;
         let mut headers: BTreeMap<String, String> = headers.into_iter().collect();
         if let Some(tenant) = &self.tenant {
             headers.insert("x-scope-orgid".to_owned(), tenant.clone());
         }
-        Ok(headers)
+        OtlpClient::new(&self.endpoint, &headers, self.ca.as_deref(), self.retry_for)
     }
 }
 

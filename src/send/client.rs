@@ -30,7 +30,7 @@ const EXPORT: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Expor
 
 /// An OTLP client for one endpoint. Clones share its connections.
 #[derive(Debug, Clone)]
-pub(super) struct OtlpClient {
+pub(crate) struct OtlpClient {
     transport: OtlpTransport,
     retry_for: Duration,
     /// Whether the retry notice has been printed. It is printed only once.

@@ -56,6 +56,35 @@ struct EncodedRequest {
     spans: u64,
 }
 
+impl EncodedRequest {
+    fn new(request: &ExportTraceServiceRequest) -> Self {
+        Self {
+            spans: spans(&request.resource_spans).count() as u64,
+            body: Bytes::from(request.encode_to_vec()),
+        }
+    }
+}
+
+/// Sends one request, with retries. Returns the number of its spans.
+///
+/// # Errors
+/// Fails if any span was not delivered.
+pub(crate) async fn deliver(
+    client: &OtlpClient,
+    request: ExportTraceServiceRequest,
+) -> anyhow::Result<u64> {
+    let request = EncodedRequest::new(&request);
+    let mut summary = ReplaySummary::default();
+    summary.add(
+        request.spans,
+        client.send(request.body, request.spans).await,
+    );
+    if let Err(error) = summary.ensure_all_delivered() {
+        anyhow::bail!("{error}: {}", Vec::from_iter(summary.reasons).join("; "));
+    }
+    Ok(summary.spans)
+}
+
 /// Replays the files. Calls `progress` with the number of spans in each request when that request finishes.
 ///
 /// # Errors
@@ -64,8 +93,7 @@ pub(crate) async fn replay(
     args: Args,
     progress: impl Fn(u64) + Send + Sync + 'static,
 ) -> anyhow::Result<ReplaySummary> {
-    let (headers, ca) = (args.request_headers()?, args.ca.as_deref());
-    let client = OtlpClient::new(&args.endpoint, &headers, ca, args.retry_for)?;
+    let client = args.destination.client()?;
     let pace = args
         .rate
         .map(|rate| Arc::new(Mutex::new(SpanRateLimiter::new(rate))));
@@ -159,13 +187,8 @@ fn enqueue_file(
     stats: &mut FileReadStats,
 ) -> anyhow::Result<bool> {
     let mut batcher = SpanBatcher::new(args.batch);
-    let give = |request: ExportTraceServiceRequest| {
-        let request = EncodedRequest {
-            spans: spans(&request.resource_spans).count() as u64,
-            body: Bytes::from(request.encode_to_vec()),
-        };
-        ready.blocking_send(request)
-    };
+    let give =
+        |request: ExportTraceServiceRequest| ready.blocking_send(EncodedRequest::new(&request));
     // A span without a timestamp starts at `now`. Subtract the shift, so that the span is in the
     // present after shifting.
     let now = UnixNano(SystemClock.now().0.saturating_sub_signed(change.shift));

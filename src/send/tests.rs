@@ -15,7 +15,7 @@ use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, Span};
 use takt_model::UnixNano;
 
 use super::rewrite::spans;
-use super::{Args, read};
+use super::{Args, DestinationArgs, read};
 
 fn data(name: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
@@ -53,11 +53,14 @@ fn all_spans(requests: &[ExportTraceServiceRequest]) -> Vec<Span> {
 fn replay_of(files: &[&str], endpoint: &str) -> Args {
     Args {
         files: files.iter().map(|name| data(name)).collect(),
-        endpoint: endpoint.to_owned(),
-        tenant: None,
-        headers: Vec::new(),
-        token_file: None,
-        ca: None,
+        destination: DestinationArgs {
+            endpoint: endpoint.to_owned(),
+            tenant: None,
+            headers: Vec::new(),
+            token_file: None,
+            ca: None,
+            retry_for: Duration::from_secs(10),
+        },
         format: None,
         batch: 400,
         rate: None,
@@ -65,6 +68,5 @@ fn replay_of(files: &[&str], endpoint: &str) -> Args {
         repeat: 1,
         fresh_ids: false,
         now: false,
-        retry_for: Duration::from_secs(10),
     }
 }

@@ -9,6 +9,7 @@ mod client_commands;
 mod cluster;
 mod collector;
 mod control;
+mod demo;
 mod focus;
 mod generator;
 mod golden;

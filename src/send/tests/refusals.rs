@@ -112,7 +112,7 @@ async fn a_message_is_a_warning_if_no_span_was_rejected() {
 async fn an_endpoint_that_is_not_there_is_tried_for_a_while() {
     for url in ["http://127.0.0.1:1", "grpc://127.0.0.1:1"] {
         let mut asked = replay_of(&["otlp.json"], url);
-        asked.retry_for = Duration::from_millis(250);
+        asked.destination.retry_for = Duration::from_millis(250);
         let summary = replay(asked, |_| {}).await.unwrap();
         assert_eq!((summary.unsent, summary.rejected), (2, 0), "{url}");
         assert!(summary.retried >= 1, "{url}");
@@ -128,7 +128,7 @@ async fn the_replay_stops_once_the_endpoint_has_failed_for_the_retry_time() {
     for url in [endpoint.http().await, endpoint.grpc().await] {
         let mut asked = replay_of(&["otlp.json"], &url);
         asked.repeat = 10;
-        asked.retry_for = Duration::from_millis(150);
+        asked.destination.retry_for = Duration::from_millis(150);
         let summary = replay(asked, |_| {}).await.unwrap();
         // Each of the two senders has started one request at most.
         assert!((1..=2).contains(&summary.requests), "{summary}");
@@ -142,7 +142,7 @@ async fn a_request_that_is_rejected_for_good_does_not_stop_the_replay() {
     let endpoint = Endpoint::with([Answer::Refuse(refuse(ErrorCode::Invalid))]);
     let mut asked = replay_of(&["otlp.json"], &endpoint.http().await);
     asked.repeat = 10;
-    asked.retry_for = Duration::ZERO;
+    asked.destination.retry_for = Duration::ZERO;
     let summary = replay(asked, |_| {}).await.unwrap();
     assert_eq!((summary.requests, summary.rejected), (10, 2));
 }

@@ -52,7 +52,7 @@ async fn all_spans_arrive_with_their_resource_in_requests_of_the_size_asked_for(
 async fn grpc_carries_the_same_with_tenant_and_headers() {
     let endpoint = Endpoint::default();
     let mut asked = replay_of(&["otlp.json"], &endpoint.grpc().await);
-    asked.headers = [("x-scope-orgid", "team-a"), ("x-more", "1")]
+    asked.destination.headers = [("x-scope-orgid", "team-a"), ("x-more", "1")]
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
         .into();
     replay(asked, |_| {}).await.unwrap();
