@@ -43,8 +43,8 @@ pub use accumulate::{
     select_exemplars,
 };
 pub use compare::{
-    AttributeCounts, ComparisonCounts, LargestKeptValues, SortableValueKey, TRACE_BUCKETS,
-    ValueCount,
+    AttributeCounts, ComparisonCounts, LargestKeptValues, ROOT_ATTRIBUTE_PREFIX, SortableValueKey,
+    TRACE_BUCKETS, ValueCount,
 };
 pub use confidence::ConfidenceBound;
 pub use evaluate::evaluate;
@@ -213,7 +213,8 @@ impl MetricsPlan {
     /// Makes `compare()` count for a ranking of attribute values. The partials of such a plan must not be [evaluated](evaluate()).
     ///
     /// Spans are counted by a hash bucket of their trace instead of by step, so that the variation between traces can be estimated.
-    /// An attribute with thousands of values loses its rare ones.
+    /// An attribute with thousands of values loses its rare ones. The attributes of a span's events and of its root span
+    /// are counted too, and stack traces are not.
     #[must_use]
     pub fn for_attribute_ranking(self) -> Self {
         Self {
@@ -248,6 +249,9 @@ impl MetricsPlan {
             .union(Projection::only([Column::Start]));
         if let MetricsFunction::Compare(compare) = &self.query.function {
             columns = columns.union(compare::columns(compare, has_parent_rows));
+        }
+        if self.is_ranking {
+            columns = columns.union(Projection::only([Column::Events, Column::EventAttrs]));
         }
         for field in self.fields_read() {
             columns = columns.union(crate::tag_columns(field, None));

@@ -4,6 +4,7 @@ use opentelemetry_proto::tonic::common::v1::AnyValue;
 use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
 use serde::Serialize;
 use takt_engine::Value;
+use takt_engine::metrics::ROOT_ATTRIBUTE_PREFIX;
 use takt_query::scan::to_any_value;
 use takt_traceql::Static;
 
@@ -12,7 +13,7 @@ use takt_traceql::Static;
 const MAX_VALUE_BYTES: usize = 1024;
 
 /// A value of an attribute, or the presence or absence of the attribute.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct SpanProperty {
     pub(super) attribute: String,
     #[serde(rename = "match")]
@@ -23,9 +24,13 @@ pub(super) struct SpanProperty {
     /// A TraceQL condition that matches the spans with the property. The condition can match other spans too if the
     /// value was truncated, is an array, or cannot be written as a TraceQL literal.
     condition: String,
+    /// For a property of the root span, a TraceQL search that matches all spans of the traces with such a root.
+    /// No condition on a single span can do that, so `condition` is `true`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) query: Option<String>,
 }
 
-#[derive(Debug, Clone, Copy, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 enum MatchKind {
     Value,
@@ -74,6 +79,7 @@ impl SpanProperty {
             kind: MatchKind::Present,
             value: None,
             condition: format!("{attribute} != nil"),
+            query: None,
         }
     }
 
@@ -83,7 +89,23 @@ impl SpanProperty {
             kind: MatchKind::Absent,
             value: None,
             condition: format!("{attribute} = nil"),
+            query: None,
         }
+    }
+
+    /// Converts a property of a span into the same property of its root span. Returns `None` for an absence, which
+    /// can also mean that the root span was not read.
+    pub(super) fn into_root_property(self) -> Option<Self> {
+        if self.kind == MatchKind::Absent {
+            return None;
+        }
+        let root = format!("{{ nestedSetParent < 0 && {} }}", self.condition);
+        Some(Self {
+            attribute: format!("{ROOT_ATTRIBUTE_PREFIX}{}", self.attribute),
+            condition: "true".to_owned(),
+            query: Some(format!("{root} && {{ }}")),
+            ..self
+        })
     }
 }
 

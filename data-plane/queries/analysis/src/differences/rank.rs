@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use takt_engine::metrics::{ComparisonCounts, SortableValueKey};
+use takt_engine::metrics::{ComparisonCounts, ROOT_ATTRIBUTE_PREFIX, SortableValueKey};
 use takt_traceql::{Field, FieldKind, Filter, Scope};
 
 use super::condition::SpanProperty;
@@ -56,12 +56,21 @@ pub(super) fn rank_differences(
         names.remove(CHILD_COUNT);
         for name in attributes_in_selection_filter(selection) {
             names.remove(name.as_str());
+            names.remove(format!("{ROOT_ATTRIBUTE_PREFIX}{name}").as_str());
         }
-        findings.extend(
-            names
-                .into_iter()
-                .flat_map(|name| counts.significant_properties(name)),
-        );
+        let mut root_findings = Vec::new();
+        for name in names {
+            match name.strip_prefix(ROOT_ATTRIBUTE_PREFIX) {
+                Some(field) => root_findings.extend(counts.significant_properties(name, field)),
+                None => findings.extend(counts.significant_properties(name, name)),
+            }
+        }
+        root_findings.retain(|root| !findings.iter().any(|own| root.repeats(own)));
+        for root in root_findings {
+            if let Some(property) = root.property.into_root_property() {
+                findings.push(SignificantProperty { property, ..root });
+            }
+        }
     }
     AttributeDifferences {
         differences: merge_and_rank(findings, limit),
@@ -78,7 +87,12 @@ fn attributes_in_selection_filter(selection: &Filter) -> Vec<String> {
     if let Some(expr) = &selection.expr {
         expr.for_each_field(&mut |field: &Field| match &field.kind {
             FieldKind::Attribute(Scope::Any, key) if !field.parent => {
-                let scopes = [Scope::Span, Scope::Resource, Scope::Instrumentation];
+                let scopes = [
+                    Scope::Span,
+                    Scope::Resource,
+                    Scope::Event,
+                    Scope::Instrumentation,
+                ];
                 names.extend(scopes.map(|scope| Field::attribute(scope, key.as_str()).to_string()));
             }
             _ => names.push(field.to_string()),
@@ -96,6 +110,7 @@ fn merge_and_rank(
         let preferred = PREFERRED.iter().position(|it| *it == property.attribute);
         let preference = preferred.unwrap_or(PREFERRED.len());
         (
+            property.query.is_some(),
             property.value.is_none(),
             preference,
             property.attribute.len(),
@@ -126,6 +141,11 @@ fn merge_and_rank(
 impl SignificantProperty {
     fn difference(&self) -> f64 {
         self.selection.fraction - self.baseline.fraction
+    }
+
+    /// Whether this finding on the root span adds nothing to `own`, a finding on the span itself.
+    fn repeats(&self, own: &Self) -> bool {
+        self.property == own.property && self.difference() < own.difference() + MIN_DIFFERENCE
     }
 
     fn has_same_counts(&self, other: &Self) -> bool {
@@ -162,8 +182,8 @@ impl<'a> SampleCounts<'a> {
     }
 
     /// Returns the values of the attribute `name` that are significantly more frequent in the selection. If there is
-    /// no such value, tests the presence and the absence of the attribute instead.
-    fn significant_properties(&self, name: &str) -> Vec<SignificantProperty> {
+    /// no such value, tests the presence and the absence of the attribute instead. The conditions refer to `field`.
+    fn significant_properties(&self, name: &str, field: &str) -> Vec<SignificantProperty> {
         let (mut values, mut present) = (
             self.frequent_values(name),
             WeightedCounts::empty_pair(self.scales.len()),
@@ -182,7 +202,7 @@ impl<'a> SampleCounts<'a> {
         let mut findings = Vec::new();
         for (key, tallies) in values {
             findings.extend(
-                self.test_significance(SpanProperty::for_value(name, key.decode()), tallies),
+                self.test_significance(SpanProperty::for_value(field, key.decode()), tallies),
             );
         }
         findings.sort_by(|a, b| b.difference().total_cmp(&a.difference()));
@@ -190,8 +210,8 @@ impl<'a> SampleCounts<'a> {
         if findings.is_empty() {
             let absent =
                 [BASELINE, SELECTION].map(|side| present[side].complement(&self.all[side]));
-            findings.extend(self.test_significance(SpanProperty::for_presence(name), present));
-            findings.extend(self.test_significance(SpanProperty::for_absence(name), absent));
+            findings.extend(self.test_significance(SpanProperty::for_presence(field), present));
+            findings.extend(self.test_significance(SpanProperty::for_absence(field), absent));
         }
         findings
     }

@@ -27,6 +27,12 @@ pub use key::SortableValueKey;
 /// Number of buckets into which a plan [for ranking](MetricsPlan::for_attribute_ranking) hashes the traces.
 pub const TRACE_BUCKETS: u32 = 32;
 
+/// Prefix of the name under which a plan for ranking counts an attribute of the root span, as in `root.span.http.route`.
+pub const ROOT_ATTRIBUTE_PREFIX: &str = "root.";
+
+/// Endings of the attribute keys that store stack traces.
+const STACK_TRACE_SUFFIXES: [&str; 3] = ["stacktrace", "stack_trace", "error.stack"];
+
 /// What is compared besides attributes: no durations and no ids, of which most values are unique.
 const INTRINSICS: [Intrinsic; 9] = [
     Intrinsic::Name,
@@ -54,8 +60,8 @@ pub(super) fn columns(compare: &CompareArgs, has_parent_rows: bool) -> Projectio
     shown.union(crate::predicate_columns(&compare.selection))
 }
 
-/// Counts the values of everything that the matching spans have; what their events and links have is
-/// not compared, as in Tempo.
+/// Counts the attribute values of the matching spans. As in Tempo, `compare()` ignores events and links.
+/// A plan for ranking also counts the attributes of events and of the root span.
 pub(super) fn count_values(
     run: &MetricsScan<'_>,
     compare: &CompareArgs,
@@ -71,21 +77,36 @@ pub(super) fn count_values(
     for intrinsic in INTRINSICS {
         attributes.push(count_intrinsic(run, &spans, &scopes, intrinsic)?);
     }
-    for (scope, rows, table) in [
-        (Scope::Span, ColumnRowKind::Spans, &columns.attrs),
+    let mut tables = vec![
+        ("", Scope::Span, ColumnRowKind::Spans, &columns.attrs),
         (
+            "",
             Scope::Resource,
             ColumnRowKind::Entries(&resources),
             &columns.resources.attrs,
         ),
         (
+            "",
             Scope::Instrumentation,
             ColumnRowKind::Entries(&scopes),
             &columns.scopes.attrs,
         ),
-    ] {
+    ];
+    let roots;
+    if run.plan.is_ranking {
+        roots = spans.count_by_root(columns)?;
+        let by_root = ColumnRowKind::Entries(&roots);
+        let by_event = ColumnRowKind::Events(&columns.events.span);
+        tables.push((ROOT_ATTRIBUTE_PREFIX, Scope::Span, by_root, &columns.attrs));
+        tables.push(("", Scope::Event, by_event, &columns.events.attrs));
+    }
+    for (prefix, scope, rows, table) in tables {
         for (key, column) in table.iter() {
-            attributes.push(spans.count_attribute(&Field::attribute(scope, key), rows, column)?);
+            if run.plan.is_ranking && STACK_TRACE_SUFFIXES.iter().any(|it| key.ends_with(it)) {
+                continue;
+            }
+            let name = format!("{prefix}{}", Field::attribute(scope, key));
+            attributes.push(spans.count_attribute(name, rows, column)?);
         }
     }
     partial.comparison = ComparisonCounts::new(attributes, partial.limits);

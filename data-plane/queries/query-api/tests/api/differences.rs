@@ -205,6 +205,70 @@ async fn every_condition_matches_its_spans_and_equivalent_ones_share_a_row() {
 }
 
 #[tokio::test]
+async fn an_event_attribute_counts_once_for_each_span_and_a_stack_trace_is_ignored() {
+    for place in [Where::Live, Where::Blocks] {
+        let fixture = Fixture::open(Settings::default());
+        let throw = |one: Span, attempt: i64| {
+            one.event("exception")
+                .saying("exception.type", "Timeout")
+                .saying("exception.stacktrace", "at main")
+                .saying("attempt", attempt)
+        };
+        let mark = |(trace, one): (i64, Span)| match trace % 2 {
+            0 => throw(throw(one, trace), trace + 1),
+            _ => one,
+        };
+        let spans = (0..).zip(half_failed(200, |it| it)).map(mark).collect();
+        fixture.fill(&[spans], place).await;
+        let result = fixture.get(&path(ERRORS, "")).await.json();
+        assert_eq!(conditions(&result), [r#"event.exception.type = "Timeout""#]);
+        let first = &differences(&result)[0];
+        assert_eq!(first["selection"]["fraction"], 1.0);
+        assert_eq!(first["equivalent"][0]["condition"], "event.attempt != nil");
+        assert!(!result.to_string().contains("stacktrace"), "{result}");
+        let selection = format!("{{ {} }}", conditions(&result)[0]);
+        let selected = fixture.get(&path(&selection, "")).await.json();
+        assert_eq!(selected["selectionSpans"], 100.0);
+        fixture.close().await;
+    }
+}
+
+#[tokio::test]
+async fn a_root_attribute_is_a_difference_unless_the_span_has_it_too() {
+    let fixture = Fixture::open(Settings::default());
+    let trace = |trace: usize| {
+        let leaf = span(&format!("{:x}", trace + 1), 2).under(1).at(100, 2);
+        match trace % 2 {
+            0 => [
+                single(trace).with("plan", "free").with("zone", "a"),
+                leaf.failed("").with("zone", "a"),
+            ],
+            _ => [single(trace).with("plan", "paid"), leaf],
+        }
+    };
+    let spans = (0..200).flat_map(trace).collect();
+    fixture.fill(&[spans], Where::Blocks).await;
+    let result = fixture.get(&path(ERRORS, "")).await.json();
+    assert!(!result.to_string().contains("root.span.zone"), "{result}");
+    let zone = &differences(&result)[0];
+    assert_eq!(zone["condition"], r#"span.zone = "a""#, "{result}");
+    let plan = &zone["equivalent"][0];
+    assert_eq!(plan["attribute"], "root.span.plan", "{result}");
+    assert_eq!(plan["condition"], "true");
+    let query = format!("q={}", escaped(plan["query"].as_str().unwrap()));
+    let matched = fixture.get(&path(ERRORS, &query)).await.json();
+    assert_eq!(matched["selectionSpans"], 100.0);
+    assert_eq!(matched["baselineSpans"], 100.0);
+
+    let compare = escaped("{ } | compare({ status = error })");
+    let compare = format!("/api/metrics/query_range?q={compare}&start=1&end=201&step=100s");
+    let series = fixture.get(&compare).await.json().to_string();
+    assert!(series.contains("span.plan"), "{series}");
+    assert!(!series.contains("root.span"), "{series}");
+    fixture.close().await;
+}
+
+#[tokio::test]
 async fn a_long_value_is_shown_and_matched_by_its_start() {
     let fixture = Fixture::open(Settings::default());
     let prompt = "Say \"é\" (or `\\d`).\n".repeat(100);

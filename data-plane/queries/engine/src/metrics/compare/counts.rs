@@ -274,6 +274,11 @@ impl AttributeCounts {
         }));
     }
 
+    /// Replaces the totals, for an attribute of which one span can have several values.
+    pub(super) fn set_totals(&mut self, totals: Vec<ValueCount>) {
+        self.totals = totals;
+    }
+
     pub(super) fn shift_step_indexes(&mut self, offset: u32) {
         if offset > 0 {
             let counts = self.counts.iter_mut().chain(&mut self.totals);

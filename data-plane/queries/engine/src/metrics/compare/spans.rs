@@ -8,7 +8,7 @@ use std::ops::AddAssign;
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 use takt_trace::span_groups::exemplar_trace_rank;
-use takt_trace::{Dict, KeyColumn, SparseColumn};
+use takt_trace::{Dict, KeyColumn, SpanColumns, SparseColumn};
 use takt_traceql::Field;
 
 use super::counts::{AttributeCounts, LargestKeptValues, ValueCount, code_offsets, sum_duplicates};
@@ -44,6 +44,8 @@ pub(super) struct ResourceOrScopeCounts {
 pub(super) enum ColumnRowKind<'a> {
     Spans,
     Entries(&'a ResourceOrScopeCounts),
+    /// Events, with the span of each. A span counts once for a value, however many of its events have that value.
+    Events(&'a [u32]),
 }
 
 impl<'a> AttributeValueCounter<'a> {
@@ -115,6 +117,18 @@ impl<'a> AttributeValueCounter<'a> {
         Ok(ResourceOrScopeCounts { counts, starts })
     }
 
+    /// Sums the spans by the row of their trace's root span. Traces without a root share the entry after the last row.
+    pub(super) fn count_by_root(
+        &self,
+        columns: &SpanColumns,
+    ) -> Result<ResourceOrScopeCounts, EvalAborted> {
+        self.guard.reserve_items::<u32>(columns.len())?;
+        let no_root = u32::try_from(columns.len()).expect("rows are u32 by construction");
+        let root = |trace: &u32| columns.traces.root[*trace as usize].min(no_root);
+        let roots = Vec::from_iter(columns.trace.iter().map(root));
+        self.count_by_entry(&roots, columns.len() + 1)
+    }
+
     /// Counts a field for which every row has a code of `texts`. The code after the last one stands for the empty string.
     pub(super) fn count_strings(
         &self,
@@ -174,11 +188,11 @@ impl<'a> AttributeValueCounter<'a> {
     /// Counts the values of an attribute, type by type.
     pub(super) fn count_attribute(
         &self,
-        field: &Field,
+        name: String,
         rows: ColumnRowKind<'_>,
         column: &KeyColumn,
     ) -> Result<AttributeCounts, EvalAborted> {
-        let mut attribute = AttributeCounts::new(field.to_string());
+        let mut attribute = AttributeCounts::new(name);
         for (tag, codes, values) in [
             (ValueTypeTag::String, &column.string, &column.strings),
             (ValueTypeTag::Other, &column.other, &column.others),
@@ -208,7 +222,24 @@ impl<'a> AttributeValueCounter<'a> {
             &column.bool,
             u64::from,
         )?;
-        self.finish(attribute)
+        let mut attribute = self.finish(attribute)?;
+        if matches!(rows, ColumnRowKind::Events(_)) {
+            // A span whose events have several values must count only once in the totals.
+            let by_type = [
+                &column.string.rows,
+                &column.other.rows,
+                &column.int.rows,
+                &column.float.rows,
+                &column.bool.rows,
+            ];
+            let events = by_type.into_iter().flatten().map(|event| (*event, 0));
+            let mut totals = self.count_codes(rows, events, 1)?;
+            for total in &mut totals {
+                total.cell += self.first_cell;
+            }
+            attribute.set_totals(totals);
+        }
+        Ok(attribute)
     }
 
     /// Adds the values of a column with a dictionary. The values above the attribute's cutoff count only in its totals.
@@ -310,6 +341,14 @@ impl<'a> AttributeValueCounter<'a> {
                     counts.map(move |count| (code, count.cell, count.weight))
                 });
                 self.sum_weights(items, table.counts.len(), codes)
+            }
+            (ColumnRowKind::Events(spans), _) => {
+                let mut pairs =
+                    Vec::from_iter(coded.map(|(event, code)| (spans[event as usize], code)));
+                self.guard.reserve_items::<(u32, u32)>(pairs.capacity())?;
+                pairs.sort_unstable();
+                pairs.dedup();
+                self.count_codes(ColumnRowKind::Spans, pairs.into_iter(), codes)
             }
         }
     }

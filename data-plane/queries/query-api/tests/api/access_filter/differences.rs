@@ -36,3 +36,27 @@ async fn differences_come_only_from_visible_spans() {
     assert!(visible.get("sample").is_none(), "{visible}");
     fixture.close().await;
 }
+
+#[tokio::test]
+async fn a_hidden_root_span_adds_no_differences() {
+    let fixture = Fixture::open(Settings::default());
+    let trace = |number: u64| {
+        let id = format!("{number:x}");
+        let root = span(&id, 1).of("blue").at(100, 5);
+        let leaf = span(&id, 2).under(1).of("red").at(100, 2);
+        match number.is_multiple_of(2) {
+            true => [root.with("plan", "secret"), leaf.failed("")],
+            false => [root, leaf],
+        }
+    };
+    let spans = Vec::from_iter((1..=200).flat_map(trace));
+    fixture.store_spans(TenantId::SINGLE, &spans).await;
+    let path = path(ERRORS, "");
+    let all = fixture.get(&path).await.json();
+    assert!(all.to_string().contains("root.span.plan"), "{all}");
+
+    let visible = ask_of(&seeing(&fixture, &[RED], &[]), &path).await.json();
+    assert_eq!(visible["selectionSpans"], 100.0);
+    assert!(conditions(&visible).is_empty(), "{visible}");
+    fixture.close().await;
+}
