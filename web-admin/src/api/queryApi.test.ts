@@ -12,7 +12,7 @@ const RESPONSES: Record<string, [status: number, body: string]> = {
 
 beforeEach(() => {
   const stored = new Map<string, string>();
-  vi.stubGlobal("sessionStorage", {
+  vi.stubGlobal("localStorage", {
     getItem: (key: string) => stored.get(key) ?? null,
     setItem: (key: string, value: string) => stored.set(key, value),
     removeItem: (key: string) => stored.delete(key),
@@ -47,6 +47,17 @@ test("a revoked second token is discarded, and signing out discards both", async
   session.addTraceToken("reader");
   session.signOut();
   expect(session.traceToken()).toBeNull();
+});
+
+test("a sign-in ends after 12 hours, and a second token does not extend it", () => {
+  const start = Date.now();
+  const now = vi.spyOn(Date, "now").mockReturnValue(start + 11 * 3_600_000);
+  session.addTraceToken("reader");
+  expect(session.token()).toBe("admin");
+  now.mockReturnValue(start + 12 * 3_600_000);
+  expect(session.traceToken()).toBeNull();
+  expect(localStorage.getItem("takt.tokens")).toBeNull();
+  now.mockRestore();
 });
 
 test("a missing or forbidden tenant does not count against the token", async () => {

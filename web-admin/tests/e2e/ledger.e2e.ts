@@ -77,7 +77,11 @@ test("everybody can use the pages about tenants, nodes, money, access and the re
   });
 });
 
-test("a token is shown once, opens what its policy allows, and no more once it is revoked", async ({ page, start }) => {
+test("a token is shown once, opens what its policy allows, and no more once it is revoked", async ({
+  browser,
+  page,
+  start,
+}) => {
   const takt = await start("");
   await page.goto(`${takt.console}access`);
   await page.getByLabel("Token", { exact: true }).fill(takt.token);
@@ -108,13 +112,15 @@ test("a token is shown once, opens what its policy allows, and no more once it i
   const { headers } = await fetch(`${takt.url}/console/`);
   expect(headers.get("content-security-policy")).toMatch(/^default-src 'self';.*frame-ancestors 'none'/);
 
-  const admin = await page.context().newPage();
+  // Another browser, because the tabs of one browser share a sign-in.
+  const admin = await browser.newPage();
   await admin.goto(`${takt.console}access?tab=tokens`);
   await admin.getByLabel("Token", { exact: true }).fill(takt.token);
   await admin.getByRole("button", { name: "Sign in" }).click();
   await admin.getByRole("row", { name: /ada/ }).getByRole("button", { name: "Revoke" }).click();
   await admin.getByRole("dialog").getByRole("button", { name: "Revoke token" }).click();
   await expect(page.getByText("Your token is invalid or has expired. Sign in again.")).toBeVisible();
+  await admin.close();
 });
 
 test("costs follow what is used, without a reload", async ({ page, start }) => {

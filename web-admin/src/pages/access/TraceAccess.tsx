@@ -58,7 +58,7 @@ export function TraceTokenPrompt({ onDone }: { onDone?: () => void }) {
       <h2>Add a token to view traces</h2>
       <p>
         The token that you signed in with cannot read traces. Add a second token with the scope <code>traces:read</code>
-        . This browser tab will use it for traces, and you stay signed in.
+        . This browser will use it for traces, and you stay signed in.
       </p>
       {created ? (
         <NewTokenSecret created={created} closeLabel="Show traces" onClose={() => mutate(created.secret)} />
