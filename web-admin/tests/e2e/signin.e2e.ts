@@ -81,6 +81,8 @@ test("where nothing is configured, traces need no sign-in and the control plane 
     .getByRole("row", { name: /GET \/open/ })
     .click();
   await expect(page.getByRole("treegrid", { name: "Spans" })).toBeVisible();
+  await expect(page.getByRole("link", { name: "Tenants" })).toBeHidden();
+  await page.getByText("Administration", { exact: true }).press("Enter");
   await page.getByRole("link", { name: "Tenants" }).click();
   await expect(page.getByRole("heading", { name: "Sign in to Takt" })).toBeVisible();
 });
@@ -88,6 +90,25 @@ test("where nothing is configured, traces need no sign-in and the control plane 
 test("where a token is required, traces ask for it", async ({ page, start }) => {
   await page.goto((await start("auth: required")).url);
   await expect(page.getByRole("heading", { name: "Sign in to Takt" })).toBeVisible();
+});
+
+test("all tabs share a sign-in, and signing out in one signs out the others", async ({ context, page, start }) => {
+  const takt = await start("");
+  const [waiting, later] = [await context.newPage(), await context.newPage()];
+  for (const tab of [waiting, page]) {
+    await tab.goto(`${takt.console}tenants`);
+    await expect(tab.getByRole("heading", { name: "Sign in to Takt" })).toBeVisible();
+  }
+  await page.getByLabel("Token", { exact: true }).fill(takt.token);
+  await page.keyboard.press("Enter");
+  await expect(page.getByText("No tenants yet.")).toBeVisible();
+  await later.goto(`${takt.console}tenants`);
+  for (const tab of [waiting, later]) await expect(tab.getByText("No tenants yet.")).toBeVisible();
+
+  await later.getByRole("button", { name: "Sign out" }).click();
+  for (const tab of [page, waiting, later])
+    await expect(tab.getByRole("heading", { name: "Sign in to Takt" })).toBeVisible();
+  expect(await page.evaluate(() => JSON.stringify({ ...localStorage }))).not.toContain(takt.token);
 });
 
 /** Sends one trace to a server that requires authentication. */
@@ -129,6 +150,7 @@ for (const tenant of [undefined, "shop"])
     await expect(page.getByRole("table", { name: "Services" }).getByRole("row", { name: /^shop/ })).toBeVisible();
 
     await test.step("the admin is still signed in", async () => {
+      await page.getByText("Administration", { exact: true }).click();
       await page.getByRole("navigation", { name: "Main" }).getByRole("link", { name: "Access" }).click();
       await expect(page.getByRole("row", { name: /trace-readers/ })).toBeVisible();
     });
