@@ -39,6 +39,12 @@ export type ResponseMetadata = {
 /** Request options. A `body` makes the request a POST. It is sent as protobuf if it is bytes, otherwise as JSON. */
 type RequestOptions = { accept?: string; body?: unknown; signal?: AbortSignal };
 
+/** Returns the headers with the user's token for the query API, and with the tenant. */
+export function authHeaders(tenant: string | undefined): Record<string, string> {
+  const token = session.traceToken();
+  return { ...(token && { authorization: `Bearer ${token}` }), ...(tenant && { "x-scope-orgid": tenant }) };
+}
+
 /** Calls the query API. `tenant` is required if the server is multi-tenant and the token covers several tenants. */
 export async function queryApi<T>(
   path: string,
@@ -49,10 +55,8 @@ export async function queryApi<T>(
   const query = new URLSearchParams(
     Object.entries(params).flatMap(([key, value]) => (value === undefined ? [] : [[key, String(value)]])),
   );
-  const headers: Record<string, string> = { accept };
   const token = session.traceToken();
-  if (token) headers.authorization = `Bearer ${token}`;
-  if (tenant) headers["x-scope-orgid"] = tenant;
+  const headers: Record<string, string> = { accept, ...authHeaders(tenant) };
   const isMessage = body instanceof Uint8Array;
   if (isMessage) headers["content-type"] = "application/x-protobuf";
   const response = await fetch(`/api/${path}?${query}`, {

@@ -27,6 +27,18 @@ export function formatRangeInZone(from: number, to: number, zone: TimeZone): str
   return `${formatDateTimeInZone(from, zone)} to ${(isOneDay ? formatTimeInZone : formatDateTimeInZone)(to, zone)} ${zoneName(zone)}`;
 }
 
+/** `14:05`, or `04 Sep, 14:05` on another day than that of `now`. */
+export function formatMinuteInZone(moment: number, zone: TimeZone, now = Date.now() / 1000): string {
+  const isToday = formatDayInZone(moment, zone) === formatDayInZone(now, zone);
+  return (isToday ? formatTimeInZone : formatDateTimeInZone)(moment, zone).slice(0, -3);
+}
+
+/** `Since 14:05 UTC`, or `14:05 to 14:20 UTC` if the period has an end. */
+export function formatPeriodInZone(start: number, end: number | undefined, zone: TimeZone, now?: number): string {
+  const from = formatMinuteInZone(start, zone, now);
+  return `${end === undefined ? `Since ${from}` : `${from} to ${formatMinuteInZone(end, zone, start)}`} ${zoneName(zone)}`;
+}
+
 /** Labels the ticks of a time axis: midnight with its day, and seconds only if a tick needs them. */
 export function formatTickLabels(ticks: number[], zone: TimeZone): string[] {
   const length = ticks.some((tick) => tick % 60 !== 0) ? 8 : 5;

@@ -6,6 +6,7 @@ export const MENU_GROUPS = [
     "Traces",
     [
       ["/services", "Services"],
+      ["/errors", "Errors"],
       ["/map", "Service map"],
       ["/traces", "Search"],
       ["/differences", "What is different?"],
@@ -32,7 +33,7 @@ export const MENU_GROUPS = [
     ],
   ],
   [
-    "Administration",
+    "Security",
     [
       ["/history", "History"],
       ["/access", "Access"],
@@ -50,7 +51,18 @@ export const MENU_GROUPS = [
 ] as const;
 
 /** The pages that show the traces of one tenant. */
-export const TRACE_PAGES = ["/services", "/map", "/traces", "/differences", "/slower", "/find", "/explain"];
+export const TRACE_PAGES = [
+  "/services",
+  "/incidents",
+  "/errors",
+  "/alerts",
+  "/map",
+  "/traces",
+  "/differences",
+  "/slower",
+  "/find",
+  "/explain",
+];
 
 /** Returns a link to `to`. Links to trace pages keep the tenant, environment, filter and time range of `scope`. */
 export const linkKeepingScope = (to: string, scope: TracesSearch) => ({

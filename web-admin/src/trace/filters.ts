@@ -14,9 +14,11 @@ export function equalsFilter(scope: AttributeScope, key: string, value: OtlpValu
   return `{ ${field} = ${literal} }`;
 }
 
+export const escapeRegex = (text: string) => text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
+
 /** Returns the filter for spans whose name or any attribute contains `text`, ignoring case. */
 export function containsFilter(text: string): string {
-  const pattern = JSON.stringify(`(?is).*${text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&")}.*`);
+  const pattern = JSON.stringify(`(?is).*${escapeRegex(text)}.*`);
   const number = /^-?\d{1,18}$/.test(text) ? ` || anyAttribute = ${BigInt(text)}` : "";
   return `{ name =~ ${pattern} || anyAttribute =~ ${pattern}${number} }`;
 }

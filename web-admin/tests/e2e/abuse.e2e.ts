@@ -149,6 +149,7 @@ test("a token that may only read traces of a tenant sees those and nothing else"
     "Takt",
     "Attention",
     "Services",
+    "Errors",
     "Service map",
     "Search",
     "What is different?",
@@ -173,14 +174,14 @@ test("a token that may only read traces of a tenant sees those and nothing else"
       await expect(page.getByRole("row")).toHaveCount(0);
     });
   await page.goto(`${takt.console}attention`);
-  await expect(page.getByText("Nothing needs attention.")).toBeVisible();
+  await expect(page.getByText(/^(Nothing needs|Takt itself needs no) attention\.$/)).toBeVisible();
   await page.goto(`${takt.console}traces?tenant=bank`);
   await expect(page.getByRole("alert")).toBeVisible();
 
   await test.step("who sees several tenants changes between them on every page of traces", async () => {
     const both = { scopes: ["traces:read", "usage:read"], realms: [{ tenant: "shop" }, { tenant: "bank" }] };
     await createClient(AccessPolicyService, admin).updateAccessPolicy({ name: "shoppers", spec: both });
-    for (const path of ["services", "map", "traces", "traces/bad", "traces/bad/against/bed"]) {
+    for (const path of ["services", "incidents", "errors", "map", "traces", "traces/bad", "traces/bad/against/bed"]) {
       await page.goto(takt.console + path);
       for (const tenant of ["shop", "bank"]) {
         await expect(page.getByRole("heading", { name: "Choose a tenant" })).toBeVisible();
@@ -227,6 +228,8 @@ test("a wrong word in an address is as good as none", async ({ page }) => {
   for (const [path, heading] of [
     ["invoices?tab=unpaid&month=soon&q=5", "Invoices"],
     ["traces?from=abc&q=5&since=x", "Traces"],
+    ["incidents?start=5&end=x&began=x", "Incidents"],
+    ["errors?from=abc&since=x", "Errors"],
     ["tenants?q=5&state=3&at=x", "Tenants"],
     ["nodes?state=x&q={}", "Nodes"],
     ["jobs?state=x", "Jobs"],

@@ -1,7 +1,7 @@
 import type { BrowserContext } from "@playwright/test";
 
 // The browser notes each call that is refused or not answered; what pages make of those, tests see on them.
-const FAILED_API_REQUEST = /^Failed to load resource: .* http:\/\/[^/]+\/(?:api\/|takt\.admin\.)/;
+const FAILED_API_REQUEST = /^Failed to load resource: .* http:\/\/[^/]+\/(?:api\/|prometheus\/|takt\.admin\.)/;
 
 /** What no page of the console may do, as it happens: throw, log an error, or ask another origin. */
 export function collectPageErrors(context: BrowserContext): string[] {

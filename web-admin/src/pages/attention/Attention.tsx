@@ -8,6 +8,8 @@ import { ErrorMessage } from "../../ui/ErrorMessage";
 import page from "../../ui/Page.module.css";
 import { TextWithCode } from "../../ui/TextWithCode";
 import { TraceTokenPrompt } from "../access/TraceAccess";
+import { TopAlerts } from "../alerts/AlertList";
+import { useFiringAlerts } from "../alerts/useAlerts";
 import css from "./Attention.module.css";
 import { AttentionAction } from "./AttentionAction";
 
@@ -19,6 +21,9 @@ export function AttentionPage() {
   const { data, error } = useQuery(AttentionService.method.getAttention, {}, { refetchInterval: POLL_MS });
   const lacksTraces = useLacksTraceAccess();
   const navigate = useNavigate();
+  const alerts = useFiringAlerts(undefined);
+  const { unavailable } = alerts.data ?? {};
+  const areAlertsUnknown = alerts.isError || unavailable === "tenant" || unavailable === "forbidden";
   return (
     <div className={page.page}>
       <header className={page.head}>
@@ -26,6 +31,9 @@ export function AttentionPage() {
       </header>
       {lacksTraces && <TraceTokenPrompt onDone={() => navigate({ to: "/services" })} />}
       {error && <ErrorMessage error={error} />}
+      <div className={css.alerts}>
+        <TopAlerts tenant={undefined} />
+      </div>
       {data && data.needs.length > 0 && (
         <ul className={css.needs} aria-label="Items that need attention">
           {data.needs.map((need) => (
@@ -33,9 +41,14 @@ export function AttentionPage() {
           ))}
         </ul>
       )}
-      {data?.needs.length === 0 && (
+      {data?.needs.length === 0 && !alerts.isPending && !alerts.data?.alerts.length && (
         <p className={css.good}>
-          <b>Nothing needs attention.</b>
+          <b>{areAlertsUnknown ? "Takt itself needs no attention." : "Nothing needs attention."}</b>
+          {areAlertsUnknown && (
+            <Link to="/alerts" className={css.go}>
+              Check for firing alerts
+            </Link>
+          )}
           <Link to="/services" className={css.go}>
             View services
           </Link>

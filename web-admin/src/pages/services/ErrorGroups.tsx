@@ -3,19 +3,12 @@ import { EllipsizedName } from "../../trace/Name";
 import { Section } from "../../ui/Section";
 import { SimpleTable } from "../../ui/SimpleTable";
 import type { Column } from "../../ui/Table";
-import type { ErrorGroup } from "./report";
+import { ErrorLink } from "../errors/ErrorLink";
+import type { TracesSearch } from "../traces/range";
+import type { ErrorGroup, ServiceStats } from "./report";
 import css from "./Services.module.css";
 
 const COLUMNS: Column<ErrorGroup>[] = [
-  {
-    name: "Error",
-    width: "auto",
-    cell: ({ type, message }) => (
-      <span className={css.error} title={message}>
-        <b>{type}</b> {message || (!type && "(no message)")}
-      </span>
-    ),
-  },
   {
     name: "Operation",
     width: "30%",
@@ -29,15 +22,24 @@ const COLUMNS: Column<ErrorGroup>[] = [
   { name: "Period before", width: "112px", number: true, cell: ({ previous }) => formatCount(previous) },
 ];
 
+type Props = { groups: readonly ErrorGroup[]; service: ServiceStats; search: TracesSearch };
+
 /** The failures that began in a service, grouped by operation, type and message. */
-export const ErrorGroupsSection = ({ groups }: { groups: readonly ErrorGroup[] }) => (
+export const ErrorGroupsSection = ({ groups, service: { name: service, namespace }, search }: Props) => (
   <Section title="Errors that began here">
     <SimpleTable
       label="Errors that began here"
       rows={groups}
       id={({ operation, type, message }) => JSON.stringify([operation, type, message])}
       empty=""
-      columns={COLUMNS}
+      columns={[
+        {
+          name: "Error",
+          width: "auto",
+          cell: (group) => <ErrorLink group={{ ...group, service, namespace }} search={search} />,
+        },
+        ...COLUMNS,
+      ]}
     />
   </Section>
 );

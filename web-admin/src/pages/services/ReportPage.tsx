@@ -1,24 +1,17 @@
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { useNavigate } from "@tanstack/react-router";
 import { type ReactNode, useCallback } from "react";
-import { QueryApiError, queryApi } from "../../api/queryApi";
-import { capitalize } from "../../format/text";
+import { queryApi } from "../../api/queryApi";
 import { spanFilterText } from "../../traceql/query";
 import { hideIncompleteSteps } from "../../ui/incompleteSteps";
-import page from "../../ui/Page.module.css";
-import { QueryError } from "../../ui/QueryError";
-import { TextWithCode } from "../../ui/TextWithCode";
 import { chosenEnvironment } from "../traces/environment";
-import { FilterField } from "../traces/FilterField";
 import { SendSpansGuide, useEmptyTenantCheck } from "../traces/Onboarding";
 import { alignedRangeBounds, rangeFromSearch, rangeParams, type TimeRange, type TracesSearch } from "../traces/range";
-import { ScopeBar } from "../traces/ScopeBar";
-import { NO_TENANT, TenantPicker, TenantSwitcher } from "../traces/TenantPicker";
+import { ScopedPage, useUpdateSearch } from "../traces/ScopedPage";
+import { NO_TENANT, TenantSwitcher } from "../traces/TenantPicker";
 import { useDefaultEnvironment } from "../traces/useEnvironments";
+import { REFRESH_MS } from "../traces/useReport";
 import { type ServiceReport, seriesTimestamps } from "./report";
-import css from "./Services.module.css";
-
-const REFRESH_MS = 60_000;
 
 type Props = {
   title: ReactNode;
@@ -49,8 +42,7 @@ export function ServiceReportLayout({ title, search, params, notice, children }:
   const q = search.q && spanFilterText(search.q);
   const environment = chosenEnvironment(search);
   const range = rangeFromSearch(search);
-  const navigate = useNavigate();
-  const set = (change: TracesSearch) => navigate({ to: ".", search: (search) => ({ ...search, ...change }) });
+  const set = useUpdateSearch();
   const { data, failureReason, isPlaceholderData } = useQuery({
     queryKey: ["services", tenant, params, q, environment, range],
     queryFn: async ({ signal }) => {
@@ -75,36 +67,24 @@ export function ServiceReportLayout({ title, search, params, notice, children }:
   const report = isRedirecting || data?.environment !== environment ? undefined : data;
   const { isEmpty } = useEmptyTenantCheck(data?.services.length === 0, tenant);
   const tenantSwitcher = <TenantSwitcher tenant={tenant} onSwitchTenant={() => set(NO_TENANT)} />;
-  const needsTenant = failureReason instanceof QueryApiError && failureReason.needsTenant;
-  if (needsTenant || isEmpty)
+  if (isEmpty)
     return (
       <>
         {notice}
-        {needsTenant ? (
-          <TenantPicker onChoose={(tenant) => set({ tenant })} />
-        ) : (
-          <SendSpansGuide tenant={tenant} tenantSwitcher={tenantSwitcher} />
-        )}
+        <SendSpansGuide tenant={tenant} tenantSwitcher={tenantSwitcher} />
       </>
     );
   return (
-    <div className={page.page} aria-busy={isPlaceholderData}>
-      {notice}
-      <header className={page.head}>
-        <h1>{title}</h1>
-        {tenantSwitcher}
-      </header>
-      <ScopeBar search={search} environments={data?.environments ?? []}>
-        <FilterField q={search.q} />
-      </ScopeBar>
-      <QueryError error={failureReason} />
-      {report?.message && (
-        <p role="status" className={css.remark}>
-          {report.status === "PARTIAL" && <b>Partial result. </b>}
-          <TextWithCode>{capitalize(report.message)}</TextWithCode>
-        </p>
-      )}
-      {report ? children(report) : !failureReason && <p className={css.remark}>Loading…</p>}
-    </div>
+    <ScopedPage
+      title={title}
+      search={search}
+      environments={data?.environments ?? []}
+      report={report}
+      error={failureReason}
+      isBusy={isPlaceholderData}
+      notice={notice}
+    >
+      {children}
+    </ScopedPage>
   );
 }

@@ -35,6 +35,7 @@ import {
   serviceNode,
 } from "./report";
 import css from "./Services.module.css";
+import { StatementsSection } from "./Statements";
 import { VersionsSection } from "./Versions";
 
 const FAILED = "status = error";
@@ -151,9 +152,10 @@ function ServiceDetails({ service, report, search, spans }: DetailsProps) {
         </p>
       )}
       {service.series && <ServiceCharts series={service.series} report={report} />}
-      {errorGroups.length > 0 && <ErrorGroupsSection groups={errorGroups} />}
+      {errorGroups.length > 0 && <ErrorGroupsSection groups={errorGroups} service={service} search={search} />}
       <CallersAndCallees of={id} edges={report.edges} search={search} />
       {versions.length > 1 && <VersionsSection versions={versions} spans={spans} />}
+      <StatementsSection service={service} search={search} />
       {models.length > 0 && <ModelsSection models={models} />}
       <OperationsSection report={report} spans={spans} />
     </SectionList>
@@ -166,20 +168,24 @@ function ServiceCharts({ series, report }: { series: RequestSeries; report: Serv
     (from: number, to: number) => setRange({ from: Math.floor(from), to: Math.ceil(to) }),
     [setRange],
   );
-  const { times, rate, errors, percentiles } = useMemo(() => {
+  const { times, annotations, rate, errors, percentiles } = useMemo(() => {
     const line = (name: string, colour: string, values: ChartLine["values"]): ChartLine => ({ name, colour, values });
     return {
       times: seriesTimestamps(series, report),
+      annotations: (report.versions ?? []).flatMap(({ version, firstSeen }) =>
+        firstSeen === undefined ? [] : { time: firstSeen, label: version || "(no version)" },
+      ),
       rate: [line("requests", "--service-1", series.rate)],
       errors: [line("failed requests", "--bad", series.errorRatio)],
       percentiles: (["p50", "p95", "p99"] as const).map((name) => line(name, PERCENTILE_COLOURS[name], series[name])),
     };
   }, [series, report]);
+  const shared = { times, annotations, onRange: zoom };
   return (
     <div className={css.charts}>
-      <LineChart title="Rate" times={times} lines={rate} format={formatRate} onRange={zoom} />
-      <LineChart title="Errors" times={times} lines={errors} format={formatRoundedPercent} onRange={zoom} />
-      <LineChart title="Latency" times={times} lines={percentiles} format={formatLatency} onRange={zoom} />
+      <LineChart title="Rate" lines={rate} format={formatRate} {...shared} />
+      <LineChart title="Errors" lines={errors} format={formatRoundedPercent} {...shared} />
+      <LineChart title="Latency" lines={percentiles} format={formatLatency} {...shared} />
     </div>
   );
 }

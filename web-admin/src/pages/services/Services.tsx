@@ -6,7 +6,9 @@ import { SearchField } from "../../ui/controls";
 import page from "../../ui/Page.module.css";
 import { sortRows } from "../../ui/sorting";
 import { type Column, VirtualTable } from "../../ui/Table";
+import { TopAlerts } from "../alerts/AlertList";
 import { AttentionNotice } from "../attention/AttentionNotice";
+import { TopIncidents } from "../incidents/IncidentList";
 import { readTracesSearch } from "../traces/range";
 import { FailureSummary } from "./FailureSummary";
 import { ModelsSection } from "./Models";
@@ -34,7 +36,7 @@ const COLUMNS: Column<ServiceStats>[] = [
   ...metricColumns<ServiceStats>(),
 ];
 
-/** The start page, which lists all services with the unhealthy ones first. */
+/** The start page, which lists the incidents, the firing alerts, and all services with the unhealthy ones first. */
 export function ServicesPage() {
   const search = route.useSearch();
   return (
@@ -59,6 +61,8 @@ function ServiceList({ report: { services, models = [] } }: { report: ServiceRep
   return (
     <>
       <div className={css.lead}>
+        <TopIncidents search={search} />
+        <TopAlerts tenant={search.tenant} />
         <FailureSummary services={services} search={search} />
       </div>
       <div className={page.bar}>

@@ -31,7 +31,8 @@ export type ServiceEdge = RequestMetrics & {
   callee: ServiceNode;
   delay?: Periods<Pick<RequestStats, "requests" | "p50" | "p95" | "p99">>;
 };
-export type VersionStats = RequestMetrics & { version: string };
+/** `firstSeen` is present if the version replaced or joined another one within the time range. */
+export type VersionStats = RequestMetrics & { version: string; firstSeen?: number };
 /** Failures of one kind that began in a service, with their number in each period. */
 export type ErrorGroup = { operation: string; type: string; message: string; current: number; previous: number };
 export type TokenUsage = { calls: number; inputTokens: number; outputTokens: number };

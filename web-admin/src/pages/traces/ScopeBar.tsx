@@ -1,9 +1,9 @@
 import { useNavigate } from "@tanstack/react-router";
 import type { ReactNode } from "react";
 import { Select } from "../../ui/controls";
-import { ALL_ENVIRONMENTS, chosenEnvironment } from "./environment";
+import { chosenEnvironment } from "./environment";
 import { TimeRangePicker } from "./RangePicker";
-import { rangeFromSearch, rangeParams, type TracesSearch } from "./range";
+import { ALL_ENVIRONMENTS, rangeFromSearch, rangeParams, type TracesSearch } from "./range";
 import css from "./ScopeBar.module.css";
 
 type Props = {

@@ -11,8 +11,7 @@ import { linksToFilter } from "../../trace/filters";
 import { StatusBadge } from "../../ui/controls";
 import { useTimeZone } from "../../ui/useTimeZone";
 import { formatSampleWeight, policyLabel } from "../explain/describeDecision";
-import { ALL_ENVIRONMENTS } from "./environment";
-import type { TracesSearch } from "./range";
+import { ALL_ENVIRONMENTS, type TracesSearch } from "./range";
 import css from "./Trace.module.css";
 
 type SummaryItem = readonly [name: string, value: ReactNode];

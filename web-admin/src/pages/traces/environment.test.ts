@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
-import { ALL_ENVIRONMENTS, defaultEnvironment, inEnvironment } from "./environment";
+import { defaultEnvironment, inEnvironment } from "./environment";
+import { ALL_ENVIRONMENTS } from "./range";
 
 test("the first visit shows production, if there are several environments", () => {
   expect(defaultEnvironment(["prod-eu", "Production", "staging"])).toBe("Production");

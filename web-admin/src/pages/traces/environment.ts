@@ -1,8 +1,5 @@
 import { mapSpanFilters } from "../../traceql/query";
-import type { TracesSearch } from "./range";
-
-/** The value of the parameter `environment` after the user has chosen all environments. */
-export const ALL_ENVIRONMENTS = "*";
+import { ALL_ENVIRONMENTS, type TracesSearch } from "./range";
 
 /** The attribute's current name, which takes precedence, and its deprecated name. */
 export const ENVIRONMENT_FIELDS = ["resource.deployment.environment.name", "resource.deployment.environment"] as const;

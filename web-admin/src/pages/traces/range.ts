@@ -4,6 +4,9 @@ import { integerParam, searchParser, textParam } from "../searchParams";
 export type TimeRange = { since: string } | { from: number; to: number };
 export type TracesSearch = ReturnType<typeof parseTraceParams>;
 
+/** The value of the parameter `environment` after the user has chosen all environments. */
+export const ALL_ENVIRONMENTS = "*";
+
 export const RANGE_PRESETS = [
   ["900", "15 min"],
   ["3600", "1 hour"],

@@ -6,7 +6,7 @@ import { queryMetrics } from "./rangeLimit";
 import type { SearchScope } from "./scope";
 
 /** Runs a metrics query over the page's time range. The previous result stays until the new one arrives. */
-export function useSeries(query: string, { range, tenant, search }: SearchScope) {
+export function useSeries(query: string, { range, tenant, search }: Pick<SearchScope, "range" | "tenant" | "search">) {
   const q = inEnvironment(query, search);
   return useQuery({
     queryKey: ["over", "series", q, range, tenant],

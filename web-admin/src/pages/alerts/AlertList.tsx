@@ -1,0 +1,68 @@
+import { Link } from "@tanstack/react-router";
+import { formatPeriodInZone } from "../../format/timeZone";
+import { StatusBadge } from "../../ui/controls";
+import page from "../../ui/Page.module.css";
+import { useTimeZone } from "../../ui/useTimeZone";
+import { incidentLink } from "../incidents/links";
+import css from "./Alerts.module.css";
+import { chartSearch, type FiringAlert } from "./firing";
+import { useAlertIncident, useFiringAlerts } from "./useAlerts";
+
+const MAX_TOP_ALERTS = 3;
+
+export const AlertList = ({ alerts, tenant }: { alerts: readonly FiringAlert[]; tenant: string | undefined }) => (
+  <ul className={css.alerts} aria-label="Firing alerts">
+    {alerts.map((alert) => (
+      <AlertItem key={JSON.stringify([alert.group, alert.rule, alert.labels])} alert={alert} tenant={tenant} />
+    ))}
+  </ul>
+);
+
+function AlertItem({ alert, tenant }: { alert: FiringAlert; tenant: string | undefined }) {
+  const { group, rule, summary, activeAt } = alert;
+  const zone = useTimeZone();
+  const { incident, search } = useAlertIncident(alert, tenant);
+  return (
+    <li>
+      <StatusBadge tone="bad">Firing</StatusBadge>
+      <div className={css.text}>
+        <Link to="/alerts" search={{ tenant, group, rule }}>
+          {rule}
+        </Link>{" "}
+        <span>{summary}</span>
+      </div>
+      <div className={page.links}>
+        {incident && (
+          <Link {...incidentLink(incident, search)} title={incident.summary}>
+            Incident
+          </Link>
+        )}
+        {alert.query && (
+          <Link to="/traces" search={chartSearch(alert, tenant)}>
+            Chart
+          </Link>
+        )}
+      </div>
+      <span className={page.faint}>{formatPeriodInZone(activeAt, undefined, zone)}</span>
+    </li>
+  );
+}
+
+/** The newest firing alerts, for the top of another page. Shows nothing if none fire, or if the user may not see them. */
+export function TopAlerts({ tenant }: { tenant: string | undefined }) {
+  const { data: { alerts = [] } = {}, error } = useFiringAlerts(tenant);
+  if (alerts.length === 0 && !error) return null;
+  return (
+    <div>
+      {alerts.length > 0 && <AlertList alerts={alerts.slice(0, MAX_TOP_ALERTS)} tenant={tenant} />}
+      {alerts.length > MAX_TOP_ALERTS && (
+        <p className={page.links}>
+          <Link to="/alerts" search={{ tenant }}>
+            Show all {alerts.length} firing alerts
+          </Link>
+        </p>
+      )}
+      {error && <p className={page.faint}>Cannot load alerts: {error.message}</p>}
+    </div>
+  );
+}

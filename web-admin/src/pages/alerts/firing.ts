@@ -1,0 +1,68 @@
+import { parseQuery } from "../../traceql/query";
+import { type Incident, nearestIncident } from "../incidents/report";
+import { ALL_ENVIRONMENTS, RANGE_PRESETS, type TracesSearch } from "../traces/range";
+
+type Texts = Record<string, string>;
+type RuleAlert = { state: string; activeAt: string; labels: Texts; annotations?: Texts };
+/** The `data` of `/prometheus/api/v1/rules`. */
+export type RuleGroups = {
+  groups: { name: string; rules: { name: string; query?: string; alerts?: RuleAlert[] }[] }[];
+};
+
+/** `activeAt` is in Unix seconds. `query` is absent if the rule has no metrics query that can be charted. */
+export type FiringAlert = {
+  group: string;
+  rule: string;
+  query: string | undefined;
+  activeAt: number;
+  labels: Texts;
+  summary: string;
+};
+
+/** The seconds that a chart shows on each side of the time when an alert became active. */
+const CHART_MARGIN = 1800;
+/** A rule evaluates the recent past, so its alert can begin this many seconds after the end of an incident. */
+const ALERT_DELAY = 600;
+
+const describeLabels = (labels: Texts) =>
+  Object.entries(labels)
+    .flatMap(([name, value]) => (name === "alertname" ? [] : `${name}=${value}`))
+    .join(", ");
+
+/** Lists the firing alerts of all rules, newest first. */
+export const firingAlerts = ({ groups }: RuleGroups): FiringAlert[] =>
+  groups
+    .flatMap(({ name: group, rules }) =>
+      rules.flatMap(({ name: rule, query, alerts = [] }) =>
+        alerts
+          .filter(({ state }) => state === "firing")
+          .map(({ activeAt, labels, annotations }) => ({
+            group,
+            rule,
+            query: query && parseQuery(query).metric ? query : undefined,
+            activeAt: Math.floor(Date.parse(activeAt) / 1000),
+            labels,
+            summary: annotations?.summary || describeLabels(labels),
+          })),
+      ),
+    )
+    .sort((a, b) => b.activeAt - a.activeAt);
+
+/** Returns the search that charts an alert's rule. Rules cover all environments. */
+export function chartSearch({ query, activeAt }: FiringAlert, tenant: string | undefined) {
+  const to = Math.min(activeAt + CHART_MARGIN, 60 * Math.ceil(Date.now() / 60_000));
+  return { tenant, environment: ALL_ENVIRONMENTS, q: query, from: activeAt - CHART_MARGIN, to };
+}
+
+/** Returns the scope in which to look for an alert's incident. It uses a preset range, so that alerts share requests. */
+export function incidentScope({ activeAt }: FiringAlert, tenant: string | undefined): TracesSearch {
+  const seconds = Math.max(3600, Date.now() / 1000 - activeAt + ALERT_DELAY);
+  const [since] = RANGE_PRESETS.find(([preset]) => Number(preset) >= seconds) ?? RANGE_PRESETS.at(-1)!;
+  return { tenant, environment: ALL_ENVIRONMENTS, since };
+}
+
+/** Returns the incident that overlaps an alert, preferably in a service that the alert's labels name. */
+export function overlappingIncident(alert: Pick<FiringAlert, "activeAt" | "labels">, incidents: readonly Incident[]) {
+  const overlapping = incidents.filter(({ end }) => end === undefined || end >= alert.activeAt - ALERT_DELAY);
+  return nearestIncident(overlapping, alert.activeAt, Object.values(alert.labels));
+}

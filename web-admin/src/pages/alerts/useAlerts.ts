@@ -1,0 +1,42 @@
+import { useQuery } from "@tanstack/react-query";
+import { authHeaders, QueryApiError, UnreachableError } from "../../api/queryApi";
+import { escapeBidi } from "../../format/text";
+import type { IncidentReport } from "../incidents/report";
+import { useReport } from "../traces/useReport";
+import { type FiringAlert, firingAlerts, incidentScope, overlappingIncident } from "./firing";
+
+const REFRESH_MS = 30_000;
+
+/** `unavailable` says why the list is empty: no ruler runs, the token may not read alerts, or no tenant is chosen. */
+type AlertsResult = { alerts: FiringAlert[]; unavailable?: "disabled" | "forbidden" | "tenant" };
+
+/** Unlike `queryApi`, this leaves the session unchanged if it is rejected, because alerts need a scope of their own. */
+async function fetchAlerts(tenant: string | undefined, signal: AbortSignal): Promise<AlertsResult> {
+  const request: RequestInit = { headers: authHeaders(tenant), credentials: "omit", signal };
+  const response = await fetch("/prometheus/api/v1/rules?type=alert", request).catch((error: unknown) => {
+    throw error instanceof TypeError ? new UnreachableError() : error;
+  });
+  const text = escapeBidi(await response.text()).trim();
+  if (response.ok) return { alerts: firingAlerts(JSON.parse(text).data) };
+  // The ruler responds with JSON, and the gateway with plain text.
+  const error = new QueryApiError(response.status, text.startsWith("{") ? JSON.parse(text).error : text);
+  if (error.needsTenant) return { alerts: [], unavailable: "tenant" };
+  if (error.status === 404) return { alerts: [], unavailable: "disabled" };
+  if (error.status === 401 || error.status === 403) return { alerts: [], unavailable: "forbidden" };
+  throw error;
+}
+
+export const useFiringAlerts = (tenant: string | undefined) =>
+  useQuery({
+    queryKey: ["alerts", tenant],
+    queryFn: ({ signal }) => fetchAlerts(tenant, signal),
+    // Each rejected request is logged, so only a working API is polled.
+    refetchInterval: ({ state }) => !state.data?.unavailable && REFRESH_MS,
+  });
+
+/** Finds the incident that overlaps an alert. `search` is the scope in which it was found. */
+export function useAlertIncident(alert: FiringAlert, tenant: string | undefined) {
+  const search = incidentScope(alert, tenant);
+  const { data: report, error } = useReport<IncidentReport>("incidents", search);
+  return { incident: report && overlappingIncident(alert, report.incidents), search, report, error };
+}

@@ -1,0 +1,58 @@
+import { useQuery } from "@tanstack/react-query";
+import { queryApi, type SearchResponse } from "../../api/queryApi";
+import { pluralize } from "../../format/quantity";
+import { capitalize } from "../../format/text";
+import page from "../../ui/Page.module.css";
+import { QueryError } from "../../ui/QueryError";
+import { Section } from "../../ui/Section";
+import css from "../services/Services.module.css";
+import { ExampleTraces } from "../traces/ExampleTraces";
+import { inEnvironment } from "../traces/environment";
+import { rangeBounds, rangeFromSearch, type TracesSearch } from "../traces/range";
+import { CountsSection } from "./Counts";
+
+const MAX_TRACES = 100;
+const MAX_EXAMPLES = 3;
+
+/** Shows the newest traces of the search `failures`, and the endpoints at which those traces begin. */
+export function ErrorExamples({ failures }: { failures: TracesSearch }) {
+  const { tenant } = failures;
+  const q = inEnvironment(failures.q ?? "{ }", failures);
+  const range = rangeFromSearch(failures);
+  const { data, failureReason } = useQuery({
+    queryKey: ["search", "error examples", q, range, tenant],
+    queryFn: ({ signal }) =>
+      queryApi<SearchResponse>("search", { q, ...rangeBounds(range), limit: MAX_TRACES, spss: 1 }, tenant, { signal }),
+  });
+  const traces = data?.traces ?? [];
+  const counts = new Map<string, number>();
+  for (const { rootServiceName = "", rootTraceName = "" } of traces) {
+    const name = `${rootServiceName} ${rootTraceName}`.trim();
+    counts.set(name, (counts.get(name) ?? 0) + 1);
+  }
+  const endpoints = [...counts].map(([name, count]) => ({ name, count })).sort((a, b) => b.count - a.count);
+  return (
+    <>
+      <Section title="Example traces">
+        <QueryError error={failureReason} />
+        {traces.length > 0 ? (
+          <ExampleTraces ids={traces.slice(0, MAX_EXAMPLES).map(({ traceID }) => traceID)} search={failures} />
+        ) : (
+          !failureReason && <p className={page.faint}>{data ? "No stored trace has this error." : "Searching…"}</p>
+        )}
+        {/* A full page of results always has a remark about the limit. */}
+        {traces.length < MAX_TRACES &&
+          data?.remarks.map((remark) => (
+            <p key={remark} role="status" className={css.detail}>
+              {capitalize(remark)}
+            </p>
+          ))}
+      </Section>
+      {endpoints.length > 0 && (
+        <CountsSection title="Affected endpoints" column="Root span" rows={endpoints}>
+          <p className={css.detail}>Counted in the newest {pluralize(traces.length, "trace")} with this error.</p>
+        </CountsSection>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,36 @@
+import { readTracesSearch, type TracesSearch } from "../traces/range";
+import type { ReportStatus } from "../traces/useReport";
+
+export type NamedCount = { name: string; count: number };
+/** `type` or `message` can be empty. `message` has `?` in place of the words that vary. */
+export type ErrorGroupKey = { service: string; namespace?: string | undefined; type: string; message: string };
+/** Failures of one kind that began in one service. Times are Unix seconds. */
+export type ErrorGroupStats = ErrorGroupKey & {
+  count: number;
+  isNew: boolean;
+  firstSeen: number;
+  lastSeen: number;
+  /** The count in each step from the start of the report. */
+  trend: number[];
+  versions: NamedCount[];
+  /** The names of the spans in which the failures began, with `{id}` in place of IDs. */
+  operations: NamedCount[];
+};
+
+/** The response of `/api/errors`. */
+export type ErrorReport = ReportStatus & {
+  start: number;
+  end: number;
+  stepSeconds: number;
+  omittedGroups?: number;
+  groups: ErrorGroupStats[];
+};
+
+export const errorGroupId = ({ service, namespace = "", type, message }: ErrorGroupKey) =>
+  JSON.stringify([service, namespace, type, message]);
+
+export const errorGroupLink = ({ service, namespace, type, message }: ErrorGroupKey, search: TracesSearch) => ({
+  to: "/errors/$service" as const,
+  params: { service },
+  search: { ...readTracesSearch(search), namespace, type: type || undefined, message: message || undefined },
+});

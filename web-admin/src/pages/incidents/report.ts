@@ -1,0 +1,56 @@
+import type { ReportStatus } from "../traces/useReport";
+
+export type SymptomKind = "errors" | "queueDelay" | "latency" | "traffic" | "calls";
+/** `baseline` and `current` are the measure before and during the incident, in the unit of `kind`. */
+export type Symptom = {
+  kind: SymptomKind;
+  service: string;
+  namespace?: string;
+  endpoint?: string;
+  summary: string;
+  baseline: number;
+  current: number;
+};
+export type IncidentCause = {
+  kind: "service" | "consumer" | "database" | "queue" | "external" | "node" | "zone";
+  name: string;
+  namespace?: string;
+  summary: string;
+  version?: string;
+  pod?: string;
+  endpoint?: string;
+  statement?: string;
+  exception?: string;
+  evidence: string[];
+  examples: string[];
+};
+/** Times are Unix seconds. An incident without an end lasts until the end of the report. */
+export type Incident = {
+  start: number;
+  end?: number;
+  baselineStart: number;
+  summary: string;
+  symptoms: [Symptom, ...Symptom[]];
+  endpoints: { service: string; namespace?: string; name: string }[];
+  causes: IncidentCause[];
+  /** The first symptom's measure in each step from `start`. */
+  chart: { start: number; values: (number | null)[] };
+};
+
+/** The response of `/api/incidents`. */
+export type IncidentReport = ReportStatus & { start: number; end: number; stepSeconds: number; incidents: Incident[] };
+
+export const isService = ({ kind }: IncidentCause) => kind === "service" || kind === "consumer";
+
+/**
+ * Returns the incident that began closest to `start`, because incidents have no ID and their start can move.
+ * Incidents that involve one of `services` take precedence.
+ */
+export function nearestIncident(incidents: readonly Incident[], start: number, services: readonly string[] = []) {
+  const involved = incidents.filter(
+    ({ symptoms, causes }) =>
+      symptoms.some(({ service }) => services.includes(service)) || causes.some(({ name }) => services.includes(name)),
+  );
+  const distance = (incident: Incident) => Math.abs(incident.start - start);
+  return (involved.length > 0 ? involved : incidents).toSorted((a, b) => distance(a) - distance(b))[0];
+}

@@ -1,0 +1,24 @@
+import { integerParam, searchParser, textParam } from "../searchParams";
+import { ALL_ENVIRONMENTS, readTracesSearch, type TracesSearch } from "../traces/range";
+
+// `began` and `service` select an incident. Links in notifications have `start`, `end` and `at` instead.
+const readSelection = searchParser({ began: integerParam, service: textParam, start: integerParam, end: integerParam });
+
+export type IncidentsSearch = TracesSearch & ReturnType<typeof readSelection>;
+
+export const readIncidentsSearch = (search: Record<string, unknown>): IncidentsSearch => ({
+  ...readTracesSearch(search),
+  ...readSelection(search),
+});
+
+/**
+ * Translates the parameters of a notification's link. Its `at` must not stay in the URL, because all other pages read
+ * that as a revision. A notification covers all environments.
+ */
+export const fromNotificationSearch = ({ start, end, at, ...rest }: IncidentsSearch & { at?: number | undefined }) => ({
+  ...rest,
+  ...readTracesSearch({ ...rest, from: start, to: end }),
+  environment: rest.environment ?? ALL_ENVIRONMENTS,
+  began: at,
+  at: undefined,
+});

@@ -1,0 +1,25 @@
+import { useQuery } from "@tanstack/react-query";
+import { queryApi } from "../../api/queryApi";
+import { spanFilterText } from "../../traceql/query";
+import { chosenEnvironment } from "./environment";
+import { alignedRangeBounds, rangeFromSearch, type TracesSearch } from "./range";
+
+export const REFRESH_MS = 60_000;
+
+/** `message` has the reasons for a partial result, and warnings. */
+export type ReportStatus = { status: "COMPLETE" | "PARTIAL"; message?: string };
+
+type Options = { params?: Record<string, string | undefined>; enabled?: boolean };
+
+/** Loads `/api/PATH` for the tenant, environment, filter and time range of a page. A relative range stays current. */
+export function useReport<T>(path: string, search: TracesSearch, { params, enabled = true }: Options = {}) {
+  const { tenant } = search;
+  const range = rangeFromSearch(search);
+  const scope = { q: search.q && spanFilterText(search.q), environment: chosenEnvironment(search), ...params };
+  return useQuery({
+    queryKey: ["over", path, tenant, scope, range],
+    queryFn: ({ signal }) => queryApi<T>(path, { ...scope, ...alignedRangeBounds(range) }, tenant, { signal }),
+    refetchInterval: "since" in range && REFRESH_MS,
+    enabled,
+  });
+}
