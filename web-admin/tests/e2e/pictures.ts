@@ -21,6 +21,7 @@ const PAGES = {
   attention: "attention",
   services: "services?tenant=alder-bank&since=900",
   service: "services/orders?tenant=alder-bank&since=900",
+  errors: "errors?tenant=alder-bank&since=900",
   map: "map?tenant=alder-bank&since=900",
   "map-focus": "map?tenant=alder-bank&since=900&focus=service:orders",
   tenants: "tenants",
@@ -110,6 +111,8 @@ const TROUBLED = {
 const EMPTY = [
   "attention",
   "services",
+  "errors",
+  "alerts",
   "traces",
   "tenants",
   "sampling",

@@ -63,6 +63,13 @@ export async function sendTrace(
   tenant?: string,
   token?: string,
 ) {
+  await sendTraces(otlp, [{ id, spans, began }], tenant, token);
+  return hex(id, 32);
+}
+
+type TestTrace = { id: number | bigint; spans: (TestSpan | undefined)[]; began: number };
+
+function toResourceSpans({ id, spans, began }: TestTrace) {
   const nanos = (ms: number) => `${BigInt(Math.round((began + ms) * 1000)) * 1000n}`;
   const groups = new Map<string, (TestSpan & { at: number })[]>();
   spans.forEach((span, at) => {
@@ -71,7 +78,7 @@ export async function sendTrace(
     groups.set(resource, groups.get(resource) ?? []);
     groups.get(resource)?.push({ ...span, at });
   });
-  const resourceSpans = [...groups].map(([resource, all]) => ({
+  return [...groups].map(([resource, all]) => ({
     resource: { attributes: otlpAttributes(JSON.parse(resource)) },
     scopeSpans: [
       {
@@ -95,6 +102,11 @@ export async function sendTrace(
       },
     ],
   }));
+}
+
+/** Sends several traces in one request. */
+export async function sendTraces(otlp: string, traces: TestTrace[], tenant?: string, token?: string) {
+  const resourceSpans = traces.flatMap(toResourceSpans);
   const answer = await fetch(`${otlp}/v1/traces`, {
     method: "POST",
     headers: {
@@ -107,7 +119,6 @@ export async function sendTrace(
   const { partialSuccess } = (await answer.json()) as { partialSuccess?: { errorMessage?: string } };
   if (!answer.ok || partialSuccess?.errorMessage)
     throw new Error(`spans are refused: ${answer.status} ${partialSuccess?.errorMessage}`);
-  return hex(id, 32);
 }
 
 /** A trace of 100,000 spans: an import of as many rows, with a failed commit every 5,000. Sent in parts. */
