@@ -4,7 +4,7 @@ use bytes::Bytes;
 use takt_block::rollup::RollupSet;
 use takt_model::RollupAttributes;
 use takt_trace::SpanColumns;
-use takt_trace::rollup::{RESOLUTIONS, Rollup, RollupLayout, RollupMerger};
+use takt_trace::rollup::{RESOLUTIONS, Rollup, RollupDetailLevel, RollupLayout, RollupMerger};
 
 /// A stored rollup has at most one cell for this many spans, plus [`EXTRA_CELLS`] for each stripe. With more, a scan reads less.
 const SPANS_PER_CELL: usize = 24;
@@ -96,11 +96,15 @@ impl BlockRollupBuilder {
         self.tiers
             .retain(|tier| tier.sum().minutes >= counts.minutes);
         self.tiers.retain_mut(|tier| {
-            if tier.sum().minutes == RESOLUTIONS[0] {
-                free_bytes = self.max_bytes;
-            }
             tier.add(counts);
             let mut fits = shrink(tier, max_cells);
+            if tier.sum().minutes == RESOLUTIONS[0] {
+                free_bytes = self.max_bytes;
+                // The detail takes most of the memory, and the coarser rollups have it too.
+                if tier.memory() > free_bytes {
+                    tier.drop_detail();
+                }
+            }
             while fits && tier.memory() > free_bytes {
                 let fewer = tier.sum().span_group_count().checked_sub(1);
                 fits = fewer.is_some_and(|max_cells| shrink(tier, max_cells));
@@ -119,6 +123,8 @@ impl BlockRollupBuilder {
             let is_worthwhile = |finer: &Rollup| {
                 finer.span_group_count() >= MIN_REDUCTION * rollup.span_group_count()
                     || finer.resources.attributes() != rollup.resources.attributes()
+                    || (finer.detail, rollup.detail)
+                        == (RollupDetailLevel::None, RollupDetailLevel::Full)
             };
             if finer.is_none_or(is_worthwhile) {
                 self.set.push(rollup, true);
@@ -139,4 +145,77 @@ fn shrink(tier: &mut RollupMerger, max_cells: usize) -> bool {
     layout
         .map(|it| tier.retain_attributes(&it.attributes))
         .is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use takt_trace::rollup::{NodeRoleDurations, SpanGroupRollup};
+    use takt_trace::services::{Node, NodeKind, SpanWorkKind};
+    use takt_trace::span_groups::{SpanExemplar, SpanGroupKey};
+
+    use super::*;
+
+    /// Returns the counts of one operation over ten hours, with durations in many fine buckets each minute.
+    fn busy_stripe() -> StripeCounts {
+        let mut rollup = Rollup::empty(RollupLayout {
+            minutes: 1,
+            attributes: Vec::new(),
+        });
+        let (resource, name) = (
+            rollup.resources.intern([Some("shop")]),
+            rollup.names.intern(b"GET /"),
+        );
+        let node = rollup
+            .activity
+            .nodes
+            .intern(&Node::new(NodeKind::Service, "shop"));
+        let mut part = NodeRoleDurations {
+            node,
+            role: SpanWorkKind::Request,
+            durations: Default::default(),
+        };
+        (1..=100).for_each(|millis| part.durations.record(millis * 1_000_000, 1.0));
+        for minute in 1..=600 {
+            let key = SpanGroupKey {
+                resource,
+                name,
+                kind: 2,
+                status: 0,
+                is_root: true,
+                minute,
+            };
+            let cell = SpanGroupRollup {
+                powers: part.durations.to_powers_of_two(),
+                parts: vec![part.clone()],
+                exemplar: SpanExemplar {
+                    start: key.minute_end(),
+                    ..SpanExemplar::default()
+                },
+                ..SpanGroupRollup::default()
+            };
+            rollup.cells.push((key, cell));
+        }
+        StripeCounts {
+            rollup: Some(rollup),
+            spans: 60_000,
+        }
+    }
+
+    #[test]
+    fn a_rollup_by_minute_that_exceeds_the_memory_loses_its_detail_first() {
+        let tiers = |max_bytes| {
+            let mut builder = BlockRollupBuilder::new(&RollupAttributes::default(), max_bytes);
+            builder.add(&busy_stripe());
+            Vec::from_iter(
+                builder
+                    .finish()
+                    .tiers
+                    .iter()
+                    .map(|it| (it.minutes, it.detail.is_some())),
+            )
+        };
+        assert_eq!(tiers(2 << 20), [(1, true), (10, true), (60, true)]);
+        assert_eq!(tiers(500 << 10), [(1, false), (10, true), (60, true)]);
+        assert_eq!(tiers(200 << 10), [(10, true), (60, true)]);
+    }
 }
