@@ -84,7 +84,7 @@ const RANGE_QUERIES: &[(&str, &str)] = &[
     ),
     (
         r#"{ span.flags = "beta" } | count_over_time()"#,
-        WHOLE_MINUTES,
+        "start=3000&end=9000&step=60",
     ),
 ];
 

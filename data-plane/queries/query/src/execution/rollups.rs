@@ -225,12 +225,17 @@ async fn read_from_partition(
     for (block, tier) in tiers {
         let rollup = EncodedRollup::new(parts.next()?, tier.detail.and_then(|_| parts.next()));
         if is_read_selectively(&tier, plan) {
-            let (head, plan) = (rollup.counts.clone(), Arc::clone(plan));
+            let (head, plan, id) = (rollup.counts.clone(), Arc::clone(plan), block.clone());
             let select = move |handle: &QueryHandle| {
-                let reader = RollupReader::open(&head)?;
+                let reader = RollupReader::open(&head).inspect_err(|error| {
+                    tracing::warn!(block = ?id, %error, "cannot decode a rollup; reading the block's stripes instead");
+                })?;
                 Ok(reader.chunks_with(matching_series(&reader, &plan, handle)?))
             };
-            for chunk in context.workers().run(handle, select).await.ok()? {
+            let Ok(selected) = context.workers().run(handle, select).await else {
+                continue;
+            };
+            for chunk in selected {
                 let offset = tier.counts.offset.saturating_add(chunk.offset);
                 chunks.push(((rollups.len(), chunk.offset), Extent { offset, ..chunk }));
             }
