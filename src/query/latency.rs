@@ -53,6 +53,7 @@ pub(super) fn render_comparison(body: &Value, screen: &TerminalScreen) -> String
     let verdict = match str_field(body, "verdict") {
         "slower" => "Requests are slower.",
         "faster" => "Requests are faster.",
+        "moreErrors" => "Requests are not slower, but more of them fail.",
         "unchanged" => {
             "Nothing has changed. If the slowdown began earlier, use a longer `--since`."
         }

@@ -30,6 +30,8 @@ const MIN_TRACES: usize = 10;
 const FALSE_ALARM_RATE: f64 = 0.01;
 /// A change is ignored if it is smaller than this fraction of the duration of the requests that it affects.
 const MIN_RELATIVE_CHANGE: f64 = 0.05;
+/// The factor by which one request type must slow down to count as a slowdown, however the other types change.
+const MIN_TYPE_SLOWDOWN: f64 = 2.0;
 /// Maximum number of request types in a result.
 const MAX_REQUEST_TYPES: usize = 10;
 
@@ -82,6 +84,8 @@ pub enum LatencyVerdict {
     Slower,
     Faster,
     Unchanged,
+    /// Requests are not slower, but more of them have failures. Failed requests often end early, so their times mislead.
+    MoreErrors,
     InsufficientData,
 }
 
@@ -116,6 +120,8 @@ pub struct TraceSampleSummary {
     pub compared_traces: usize,
     /// The number of requests that the sample represents.
     pub estimated_traces: f64,
+    /// The fraction of the requests that have a failed span.
+    pub failed_fraction: f64,
     pub mean_nanos: f64,
 }
 
@@ -154,13 +160,19 @@ pub fn compare<'a>(
         request_types::group_by_request_type(traces),
         traces.map(|it| it.len()),
     );
-    let of_all = compare_request_types(&types, sampled, MIN_TRACES);
-    if of_all.verdict != LatencyVerdict::Unchanged {
+    let mut of_all = compare_request_types(&types, sampled, MIN_TRACES);
+    if matches!(
+        of_all.verdict,
+        LatencyVerdict::Slower | LatencyVerdict::InsufficientData
+    ) {
         return of_all;
     }
+    let comparable = Vec::from_iter(types.iter().filter(|it| it.is_in_both_samples()));
+    let of_slower_types = causes_in_slower_types(&comparable, &of_all.samples.current);
+    let failures = measure::test_failure_change(&comparable);
     // One timeout can raise the baseline's mean enough to hide that all other requests became slower.
     for rule in outliers::OutlierRule::IN_ORDER {
-        if rule.remove_outliers(&mut types) {
+        if of_all.verdict == LatencyVerdict::Unchanged && rule.remove_outliers(&mut types) {
             // The samples were large enough with their outliers, and the tests allow for the smaller size.
             let of_typical = compare_request_types(&types, sampled, 1);
             if of_typical.verdict == LatencyVerdict::Slower {
@@ -168,7 +180,35 @@ pub fn compare<'a>(
             }
         }
     }
+    if !of_slower_types.is_empty() {
+        (of_all.verdict, of_all.causes) = (LatencyVerdict::Slower, of_slower_types);
+    } else if failures.p_value <= FALSE_ALARM_RATE && failures.difference >= MIN_RELATIVE_CHANGE {
+        of_all.verdict = LatencyVerdict::MoreErrors;
+    }
     of_all
+}
+
+/// Returns the causes for the request types that became much slower, which other types can hide or cancel out.
+fn causes_in_slower_types<'a>(
+    types: &[&RequestTypeTraces<'a>],
+    current: &TraceSampleSummary,
+) -> Vec<SlowdownCause<'a>> {
+    let slower = Vec::from_iter(types.iter().copied().filter(|it| {
+        let change = measure::test_request_duration_change(&[it]);
+        it.traces.baseline.len().min(it.traces.current.len()) >= MIN_TRACES / 2
+            && change.difference >= MIN_TYPE_SLOWDOWN.ln()
+            && change.p_value <= FALSE_ALARM_RATE / types.len() as f64
+    }));
+    determine_verdict(&slower, current, added_per_request(&slower, current)).1
+}
+
+/// Returns the change of the mean duration within `types`, averaged over all current requests.
+fn added_per_request(types: &[&RequestTypeTraces<'_>], current: &TraceSampleSummary) -> f64 {
+    let added_by_type = types.iter().map(|it| {
+        let mean = it.traces.map(|traces| mean_duration(traces));
+        total_weight(&it.traces.current) * (mean.current - mean.baseline)
+    });
+    ratio(added_by_type.sum(), current.estimated_traces)
 }
 
 fn compare_request_types<'a>(
@@ -184,11 +224,7 @@ fn compare_request_types<'a>(
         baseline: summarize(all_types, ComparisonSide::Baseline, sampled.baseline),
         current: summarize(all_types, ComparisonSide::Current, sampled.current),
     };
-    let added_by_type = types.iter().map(|it| {
-        let mean = it.traces.map(|traces| mean_duration(traces));
-        total_weight(&it.traces.current) * (mean.current - mean.baseline)
-    });
-    let added_nanos = ratio(added_by_type.sum(), samples.current.estimated_traces);
+    let added_nanos = added_per_request(&types, &samples.current);
     let compared = samples.map(|it| it.compared_traces);
     let (verdict, causes) = if compared.baseline.min(compared.current) < min_traces {
         (LatencyVerdict::InsufficientData, Vec::new())
@@ -243,7 +279,9 @@ fn summarize(
 ) -> TraceSampleSummary {
     let traces = Vec::from_iter(types.iter().flat_map(|it| it.traces.side(side)).copied());
     let compared = types.iter().filter(|it| it.is_in_both_samples());
+    let failed = traces.iter().filter(|it| it.has_failure);
     TraceSampleSummary {
+        failed_fraction: ratio(failed.map(|it| it.weight).sum(), total_weight(&traces)),
         sampled_traces,
         outlier_traces: sampled_traces - traces.len(),
         compared_traces: compared.map(|it| it.traces.side(side).len()).sum(),

@@ -1,3 +1,4 @@
+import { formatPercent } from "../../format/quantity";
 import { formatDuration } from "../../format/time";
 import { qualifiedName } from "../../trace/serviceName";
 
@@ -37,9 +38,10 @@ export type LatencyComparison = BaselineAndCurrent<{
   sampledTraces: number;
   comparedTraces: number;
   estimatedTraces: number;
+  failedFraction: number;
   meanNanos: number;
 }> & {
-  verdict: "slower" | "faster" | "unchanged" | "insufficientData";
+  verdict: "slower" | "faster" | "unchanged" | "moreErrors" | "insufficientData";
   addedNanos: number;
   mixNanos: number;
   causes: SlowdownCause[];
@@ -95,6 +97,11 @@ export function describeVerdict(comparison: LatencyComparison): { heading: strin
       return {
         heading: "Nothing has changed",
         detail: `Requests of the same type are not measurably slower than in the baseline.${mix}${caveat}`,
+      };
+    case "moreErrors":
+      return {
+        heading: "More requests fail",
+        detail: `Requests are not slower, but ${formatPercent(current.failedFraction)} have a failure, against ${formatPercent(baseline.failedFraction)} in the baseline.`,
       };
     case "insufficientData":
       return {

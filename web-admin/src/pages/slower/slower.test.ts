@@ -13,7 +13,7 @@ test("the baseline is the period before, unless the URL names another", () => {
 });
 
 test("a changed mix is explained, and an empty side is named", () => {
-  const sample = { sampledTraces: 50, comparedTraces: 50, estimatedTraces: 50, meanNanos: 100e6 };
+  const sample = { sampledTraces: 50, comparedTraces: 50, estimatedTraces: 50, failedFraction: 0, meanNanos: 100e6 };
   const same: LatencyComparison = {
     verdict: "unchanged",
     baseline: sample,
@@ -45,7 +45,7 @@ const cart: SlowdownCause = {
 };
 
 test("a slower service is not called the cause if requests are faster overall", () => {
-  const sample = { sampledTraces: 100, comparedTraces: 100, estimatedTraces: 100, meanNanos: 855e6 };
+  const sample = { sampledTraces: 100, comparedTraces: 100, estimatedTraces: 100, failedFraction: 0, meanNanos: 855e6 };
   const heading = (meanNanos: number) =>
     describeVerdict({
       verdict: "slower",

@@ -7,7 +7,7 @@ use serde::Serialize;
 use takt_trace::services::ServiceName;
 
 use super::measure::{LatencyTestResults, OperationLatencyChange, TraceExcessTime};
-use super::profile::ServiceOrEdge;
+use super::profile::{CallTimes, ServiceOrEdge};
 use super::statistics::MeanDifferenceTest;
 use super::{BaselineAndCurrent, ratio};
 
@@ -17,6 +17,8 @@ const MAX_SUPPORTING_P_VALUE: f64 = 0.05;
 /// Decides whether the caller or the callee is blamed when the time between them (the gap) grows. The caller is blamed
 /// if it slowed down elsewhere more than the callee did, by at least this fraction of the gap's slowdown.
 const CALLER_BLAME: f64 = 1.0 / 3.0;
+/// Two gaps grew alike if one gained at most this many times the nanoseconds of the other.
+const MAX_GAP_RATIO: f64 = 3.0;
 const MAX_CONTRIBUTIONS: usize = 8;
 /// Contributions below this fraction of a service's added time are not listed.
 const MIN_CONTRIBUTION: f64 = 0.01;
@@ -186,7 +188,7 @@ fn slowdown_findings<'m, 'a>(
 /// Returns the service to blame for a finding.
 ///
 /// Added time between a caller and a callee can be the fault of either service. The callee is blamed by default. The
-/// caller is blamed if it also slowed down elsewhere, and clearly more than the callee did.
+/// caller is blamed if all of its gaps grew alike, or if it also slowed down elsewhere, and clearly more than the callee did.
 fn responsible_service<'a>(
     finding: &SlowdownFinding<'_, 'a>,
     parts: &[LatencyTestResults<'a>],
@@ -206,10 +208,40 @@ fn responsible_service<'a>(
         ratio(shifts.iter().sum(), shifts.len() as f64)
     };
     let lead = slowdown_elsewhere(caller, callee) - slowdown_elsewhere(callee, caller).max(0.0);
-    match lead > CALLER_BLAME * finding.shift.difference {
+    match lead > CALLER_BLAME * finding.shift.difference || all_gaps_grew(finding.measured, parts) {
         true => caller,
         false => callee,
     }
+}
+
+/// Whether all gaps of the caller of `edge` gained about the same time. If the caller has only this gap, another caller of
+/// the callee must be unaffected.
+fn all_gaps_grew<'a>(edge: &LatencyTestResults<'a>, parts: &[LatencyTestResults<'a>]) -> bool {
+    let gain = |part: &LatencyTestResults<'_>| {
+        let mut times = BaselineAndCurrent::<CallTimes>::default();
+        for operation in part.operations.values() {
+            times.baseline += operation.times.baseline;
+            times.current += operation.times.current;
+        }
+        let per_call = times.map(|it| ratio(it.self_nanos, it.calls));
+        per_call.current - per_call.baseline
+    };
+    let alike = gain(edge) / MAX_GAP_RATIO..=gain(edge) * MAX_GAP_RATIO;
+    let others = parts.iter().filter(|it| {
+        let is_in_both = !it.traces.baseline.is_empty() && !it.traces.current.is_empty();
+        is_in_both && it.part.caller.is_some() && it.part != edge.part
+    });
+    let mut of_caller = others
+        .clone()
+        .filter(|it| it.part.caller == edge.part.caller)
+        .peekable();
+    if of_caller.peek().is_some() {
+        return of_caller.all(|it| alike.contains(&gain(it)));
+    }
+    let mut of_callee = others
+        .filter(|it| it.part.service == edge.part.service)
+        .peekable();
+    of_callee.peek().is_some() && of_callee.all(|it| gain(it) < *alike.start())
 }
 
 fn build_cause<'a>(

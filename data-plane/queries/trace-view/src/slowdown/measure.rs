@@ -6,12 +6,16 @@ use std::collections::BTreeMap;
 
 use super::profile::{CallTimes, ServiceOrEdge, TraceLatencyProfile};
 use super::request_types::RequestTypeTraces;
-use super::statistics::{MeanDifferenceTest, WeightedMoments, permutation_test, t_test};
-use super::{BaselineAndCurrent, total_weight};
+use super::statistics::{
+    MeanDifferenceTest, WeightedMoments, frequency_test, permutation_test, t_test,
+};
+use super::{BaselineAndCurrent, ComparisonSide, total_weight};
 
 /// Fraction of the median request duration that is added to each time before its logarithm is taken. Without it, a tiny
 /// span that doubles would count as much as a long span that doubles.
 const RESOLUTION: f64 = 0.01;
+/// A time is in the *tail* if it exceeds the median of both samples by this factor.
+const TAIL_FACTOR: f64 = 4.0;
 
 /// The test results for one [`ServiceOrEdge`], each of which compares the current sample with the baseline.
 #[derive(Debug)]
@@ -52,12 +56,61 @@ pub(super) struct TraceExcessTime<'a> {
 /// measure for each request type.
 #[derive(Default)]
 struct LatencyTestInputs<'a> {
-    critical_time: Vec<BaselineAndCurrent<WeightedMoments>>,
-    self_time: Vec<BaselineAndCurrent<WeightedMoments>>,
+    critical_time: LogTimes,
+    self_time: LogTimes,
     calls: Vec<BaselineAndCurrent<WeightedMoments>>,
     duration: Vec<BaselineAndCurrent<WeightedMoments>>,
     operations: BTreeMap<&'a str, OperationLatencyChange>,
     traces: BaselineAndCurrent<Vec<TraceExcessTime<'a>>>,
+}
+
+/// The logarithms of a time, and whether each time is in the tail, for each request type.
+#[derive(Default)]
+struct LogTimes {
+    values: Vec<BaselineAndCurrent<WeightedMoments>>,
+    in_tail: Vec<BaselineAndCurrent<WeightedMoments>>,
+}
+
+/// One trace's logarithm of a time.
+struct LogTime {
+    side: ComparisonSide,
+    value: f64,
+    weight: f64,
+}
+
+impl LogTimes {
+    fn add_request_type(&mut self, times: &[LogTime]) {
+        let mut sorted = Vec::from_iter(times.iter().map(|it| it.value));
+        sorted.sort_by(f64::total_cmp);
+        let threshold = sorted.get(sorted.len() / 2).unwrap_or(&0.0) + TAIL_FACTOR.ln();
+        let [mut values, mut in_tail] = [BaselineAndCurrent::<WeightedMoments>::default(); 2];
+        for &LogTime {
+            side,
+            value,
+            weight,
+        } in times
+        {
+            values.side_mut(side).add(value, weight);
+            in_tail
+                .side_mut(side)
+                .add(f64::from(value > threshold), weight);
+        }
+        self.values.push(values);
+        self.in_tail.push(in_tail);
+    }
+
+    /// Tests whether the times grew. A few requests that became much slower barely move the mean, so the tail is tested too.
+    fn test(&self) -> MeanDifferenceTest {
+        let mean = t_test(&self.values);
+        // The factor corrects for the second test.
+        let tail = 2.0 * frequency_test(&self.in_tail).p_value;
+        let p_value = if mean.difference > 0.0 {
+            mean.p_value.min(tail)
+        } else {
+            mean.p_value
+        };
+        MeanDifferenceTest { p_value, ..mean }
+    }
 }
 
 /// The times of each operation of one [`ServiceOrEdge`], summed over the weighted traces of one request type.
@@ -81,8 +134,8 @@ pub(super) fn measure_services_and_edges<'a>(
     let test =
         |(part, observations): (ServiceOrEdge<'a>, LatencyTestInputs<'a>)| LatencyTestResults {
             part,
-            critical_time: t_test(&observations.critical_time),
-            self_time: t_test(&observations.self_time),
+            critical_time: observations.critical_time.test(),
+            self_time: observations.self_time.test(),
             calls: permutation_test(&observations.calls),
             duration: t_test(&observations.duration),
             operations: observations.operations,
@@ -104,6 +157,20 @@ pub(super) fn test_request_duration_change(types: &[&RequestTypeTraces<'_>]) -> 
         })
     });
     t_test(&strata.collect::<Vec<_>>())
+}
+
+/// Tests whether more of the current requests have a failure.
+pub(super) fn test_failure_change(types: &[&RequestTypeTraces<'_>]) -> MeanDifferenceTest {
+    let strata = types.iter().map(|request_type| {
+        request_type.traces.map(|traces| {
+            let mut moments = WeightedMoments::default();
+            for trace in traces {
+                moments.add(f64::from(trace.has_failure), trace.weight);
+            }
+            moments
+        })
+    });
+    frequency_test(&strata.collect::<Vec<_>>())
 }
 
 fn duration_noise_floor(request_type: &RequestTypeTraces<'_>) -> f64 {
@@ -164,8 +231,8 @@ impl<'a> LatencyTestInputs<'a> {
         let baseline_nanos = totals.values().map(|times| times.baseline.critical_nanos);
         let baseline_mean =
             baseline_nanos.sum::<f64>() / total_weight(&request_type.traces.baseline);
-        let [mut critical_time, mut self_time, mut calls, mut duration] =
-            [BaselineAndCurrent::<WeightedMoments>::default(); 4];
+        let [mut calls, mut duration] = [BaselineAndCurrent::<WeightedMoments>::default(); 2];
+        let (mut critical_time, mut self_time) = (Vec::new(), Vec::new());
         for (side, traces) in request_type.traces.sides() {
             for &trace in traces {
                 let (actual, usual) = actual_and_expected_times(trace, part, totals);
@@ -176,18 +243,21 @@ impl<'a> LatencyTestInputs<'a> {
                 if actual.calls == 0.0 {
                     continue;
                 }
-                let slowdown = log(actual.critical_nanos) - log(usual.critical_nanos);
-                add(&mut critical_time, slowdown);
-                let slowdown = log(actual.self_nanos) - log(usual.self_nanos);
-                add(&mut self_time, slowdown);
+                let slowdown = |actual, usual| LogTime {
+                    side,
+                    value: log(actual) - log(usual),
+                    weight: trace.weight,
+                };
+                critical_time.push(slowdown(actual.critical_nanos, usual.critical_nanos));
+                self_time.push(slowdown(actual.self_nanos, usual.self_nanos));
                 add(&mut duration, log(trace.duration));
                 let nanos = actual.critical_nanos - baseline_mean;
                 let excess = TraceExcessTime { trace, nanos };
                 self.traces.side_mut(side).push(excess);
             }
         }
-        self.critical_time.push(critical_time);
-        self.self_time.push(self_time);
+        self.critical_time.add_request_type(&critical_time);
+        self.self_time.add_request_type(&self_time);
         self.calls.push(calls);
         self.duration.push(duration);
     }

@@ -111,6 +111,8 @@ pub struct TraceLatencyProfile {
     pub(super) weight: f64,
     /// The duration of the root span, in nanoseconds.
     pub(super) duration: f64,
+    /// Whether any span failed.
+    pub(super) has_failure: bool,
     pub(super) root: Operation,
     /// The earliest span of another service than the root's.
     pub(super) first_call: Option<Operation>,
@@ -167,6 +169,7 @@ impl TraceLatencyProfile {
             id,
             weight,
             duration: root.duration() as f64,
+            has_failure: spans.iter().any(|span| span.has_failed),
             root: operation(root.service_name(), root.name),
             first_call: first_call.map(|span| operation(span.service_name(), span.name)),
             components: components.collect(),
@@ -175,7 +178,7 @@ impl TraceLatencyProfile {
 
     /// Returns the approximate number of bytes that the profile uses.
     #[must_use]
-    pub fn memory_bytes(&self) -> usize {
+    pub fn memory(&self) -> usize {
         let texts = self.components.iter().map(|component| {
             let Operation { service, name } = &component.operation;
             service.text_bytes()

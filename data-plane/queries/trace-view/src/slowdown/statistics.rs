@@ -139,6 +139,36 @@ pub(super) fn permutation_test(
     }
 }
 
+/// Tests whether an event is more frequent in the current sample, with a likelihood-ratio test. The values must be 1 for
+/// the event, and 0 otherwise.
+pub(super) fn frequency_test(strata: &[BaselineAndCurrent<WeightedMoments>]) -> MeanDifferenceTest {
+    let Some((difference, _)) = mean_difference(strata) else {
+        return NO_SHIFT;
+    };
+    // The events in both samples, those in the current one, and those that it would have by its size.
+    let (mut all, mut observed, mut expected) = (0.0, 0.0, 0.0);
+    for (_, stratum) in weighted_strata(strata) {
+        let sizes = stratum.map(WeightedMoments::effective_size);
+        let events = stratum.map(|it| it.mean * it.effective_size());
+        all += events.baseline + events.current;
+        observed += events.current;
+        expected +=
+            (events.baseline + events.current) * sizes.current / (sizes.baseline + sizes.current);
+    }
+    let term = |count: f64, usual: f64| {
+        if count > 0.0 {
+            count * (count / usual).ln()
+        } else {
+            0.0
+        }
+    };
+    let deviance = 2.0 * (term(observed, expected) + term(all - observed, all - expected));
+    MeanDifferenceTest {
+        difference,
+        p_value: normal_tail_probability(deviance.max(0.0).sqrt().copysign(observed - expected)),
+    }
+}
+
 /// Returns the probability that a standard normal variable exceeds `z`, within 0.3 % (Börjesson and Sundberg, 1979).
 fn normal_tail_probability(z: f64) -> f64 {
     let x = z.abs();

@@ -533,3 +533,92 @@ fn the_result_counts_the_outliers_that_it_leaves_out() {
         assert_eq!(result["current"]["outlierTraces"], 0);
     }
 }
+
+/// Returns requests in which `web` calls each of `callees` and spends 20 ms in each of three other steps.
+fn calls_with_gap(callees: &[&'static str], gap_millis: u64) -> Vec<TraceLatencyProfile> {
+    let profile = |number: u8| {
+        let (mut spans, mut now) = (Vec::new(), 60 * MS + u64::from(number));
+        let labelled = |service, kind, span| TimedSpan {
+            service,
+            kind,
+            ..span
+        };
+        for (id, callee) in (10..).step_by(2).zip(callees) {
+            let (start, end) = (now, now + (10 + gap_millis) * MS);
+            spans.push(labelled("web", SpanKind::Client, span(id, 3, start, end)));
+            spans.push(labelled(
+                callee,
+                SpanKind::Server,
+                span(id + 1, id, start, start + 10 * MS),
+            ));
+            now = end;
+        }
+        spans.push(labelled("web", SpanKind::Server, span(3, 2, MS, now)));
+        spans.push(labelled("gateway", SpanKind::Client, span(2, 1, 0, now)));
+        spans.push(labelled(
+            "gateway",
+            SpanKind::Server,
+            span(1, 0, 0, now + MS),
+        ));
+        TraceLatencyProfile::new(TraceId([number; 16]), 1.0, spans).unwrap()
+    };
+    (1..100).map(profile).collect()
+}
+
+#[test]
+fn a_caller_whose_calls_all_gain_the_same_gap_is_the_cause() {
+    let [baseline, current] = [1, 50].map(|gap| calls_with_gap(&["cart", "price"], gap));
+    assert_eq!(services(&compare(&baseline, &current)), ["web"]);
+    let [baseline, current] = [1, 50].map(|gap| calls_with_gap(&["cart"], gap));
+    assert_eq!(services(&compare(&baseline, &current)), ["cart"]);
+}
+
+#[test]
+fn a_slow_tenth_of_the_requests_is_a_slowdown() {
+    let sample = |factor: u64| {
+        let millis = (0..200)
+            .map(|n| [5, 7, 10, 14, 20, 28, 40][n % 7] * if n % 10 == 0 { factor } else { 1 });
+        requests("GET /", millis)
+    };
+    assert_eq!(services(&compare(&sample(1), &sample(12))), ["db"]);
+}
+
+#[test]
+fn a_rare_request_type_does_not_cancel_a_slower_endpoint() {
+    let sample = |cart: u64, export: u64| {
+        let mut traces = requests("GET /", [300; 200]);
+        traces.extend(requests("POST /cart", [cart; 30]));
+        traces.extend(requests("GET /export", [export; 3]));
+        traces
+    };
+    assert_eq!(
+        services(&compare(&sample(10, 1400), &sample(10, 400))),
+        [""; 0]
+    );
+    assert_eq!(
+        services(&compare(&sample(10, 1400), &sample(70, 400))),
+        ["db"]
+    );
+}
+
+#[test]
+fn requests_that_fail_early_are_not_faster() {
+    let sample = |millis: u64, has_failed| {
+        Vec::from_iter((1..100_u8).map(|number| {
+            let root = TimedSpan {
+                has_failed,
+                ..span(1, 0, 0, millis * MS + u64::from(number))
+            };
+            TraceLatencyProfile::new(TraceId([number; 16]), 1.0, vec![root]).unwrap()
+        }))
+    };
+    let baseline = sample(100, false);
+    assert_eq!(
+        compare(&baseline, &sample(2, true)).verdict,
+        LatencyVerdict::MoreErrors
+    );
+    assert_eq!(
+        compare(&baseline, &sample(2, false)).verdict,
+        LatencyVerdict::Faster
+    );
+}
