@@ -70,7 +70,12 @@ pub(super) fn draw(body: &Value, screen: &TerminalScreen) -> String {
             row.push(format!("{:.1}%", percent("fraction")));
             row.push(format!("{:.1}-{:.1}", percent("low"), percent("high")));
         }
-        row.push(str_field(difference, "condition").to_owned());
+        let query = difference["query"].as_str();
+        row.push(
+            query
+                .unwrap_or_else(|| str_field(difference, "condition"))
+                .to_owned(),
+        );
         table.push(row, None);
     }
     format!("{}{summary}", table.draw(screen))

@@ -78,7 +78,7 @@ export function DifferenceRanking({ search, onTenant, onQueryChange }: Props) {
         label="Differences"
         columns={rankingColumns(search)}
         rows={differences}
-        id={(difference) => `${difference.condition} ${difference.value}`}
+        id={(difference) => `${difference.query ?? difference.condition} ${difference.value}`}
         empty={<EmptyRankingMessage ranked={ranked} />}
       />
     </>
@@ -114,7 +114,7 @@ const rankingColumns = (search: DifferencesSearch): Column<AttributeDifference>[
           <details className={css.equivalent}>
             <summary>Same spans as {pluralize(equivalent.length, "other attribute")}</summary>
             {equivalent.map((other) => (
-              <AttributeConditionLink key={other.condition} search={search} property={other} />
+              <AttributeConditionLink key={other.query ?? other.condition} search={search} property={other} />
             ))}
           </details>
         )}
@@ -141,12 +141,12 @@ const rankingColumns = (search: DifferencesSearch): Column<AttributeDifference>[
     name: "(Examples)",
     width: "72px",
     number: true,
-    cell: ({ condition }) => (
+    cell: ({ condition, query }) => (
       <Link
         className={css.examples}
         title="Show the selected traces that have this value"
         to="/traces"
-        search={selectionSearchWithCondition(search, condition)}
+        search={selectionSearchWithCondition(search, condition, query)}
       >
         Examples
       </Link>
@@ -155,9 +155,14 @@ const rankingColumns = (search: DifferencesSearch): Column<AttributeDifference>[
 ];
 
 function AttributeConditionLink({ search, property }: { search: DifferencesSearch; property: AttributeCondition }) {
-  const { attribute, match, value, condition } = property;
+  const { attribute, match, value, condition, query } = property;
   return (
-    <Link className={css.property} title={condition} to="/traces" search={searchWithCondition(search, condition)}>
+    <Link
+      className={css.property}
+      title={query ?? condition}
+      to="/traces"
+      search={searchWithCondition(search, condition, query)}
+    >
       <span>{attribute}</span>{" "}
       {match === "value" ? <b>{value || "(empty)"}</b> : <i>{match === "present" ? "is set" : "is not set"}</i>}
     </Link>

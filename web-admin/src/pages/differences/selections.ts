@@ -61,17 +61,23 @@ export function dominantOperation([top]: readonly AttributeDifference[]): Attrib
   return values.find(({ attribute }) => attribute === "name") ?? values.find(({ attribute }) => attribute === "kind");
 }
 
-/** Returns the search for all compared spans that meet `condition`. */
-export const searchWithCondition = (search: DifferencesSearch, condition: string): TracesSearch => ({
+/** Returns the search for all compared spans that meet `condition`, or else `query`. */
+export const searchWithCondition = (search: DifferencesSearch, condition: string, query?: string): TracesSearch => ({
   ...readTracesSearch(search),
-  q: printQuery(addConditions(baseSpanQuery(search), condition)),
+  q: query ?? printQuery(addConditions(baseSpanQuery(search), condition)),
 });
 
-/** Returns the search for the selected spans that meet `condition`. */
-export function selectionSearchWithCondition(search: DifferencesSearch, condition: string): TracesSearch {
+/** Returns the search for the selected spans that meet `condition`, or else for those that `query` finds. */
+export function selectionSearchWithCondition(
+  search: DifferencesSearch,
+  condition: string,
+  query?: string,
+): TracesSearch {
   const { selection = "{ }", selectionFrom: from, selectionTo: to } = search;
   return {
     ...readTracesSearch(from === undefined ? search : { ...search, from, to }),
-    q: printQuery(addConditions(baseSpanQuery(search), ...filterConditions(parseQuery(selection)), condition)),
+    q: query
+      ? `(${query}) | ${selection}`
+      : printQuery(addConditions(baseSpanQuery(search), ...filterConditions(parseQuery(selection)), condition)),
   };
 }

@@ -14,6 +14,8 @@ export type AttributeCondition = {
   match: "value" | "present" | "absent";
   value?: string;
   condition: string;
+  /** For an attribute of the root span, the search that replaces `condition`. */
+  query?: string | undefined;
 };
 export type AttributeDifference = AttributeCondition & {
   selection: FractionEstimate;
