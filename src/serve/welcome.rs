@@ -66,7 +66,7 @@ To load demo traces and query them, run this in another terminal:
   curl -sG{caller} {api}/api/search --data-urlencode 'q={{ status = error }}'
   curl -sG{caller} {api}/api/metrics/query_range --data-urlencode 'q={{ }} | rate() by (resource.service.name)'
 
-`make demo` needs a source checkout. Without one, see docs/start.md to send a trace with `curl`.
+Without a source checkout, run `takt demo` instead of `make demo`.
 ",
         version = env!("CARGO_PKG_VERSION"),
     )

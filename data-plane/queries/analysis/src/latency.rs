@@ -1,14 +1,18 @@
 //! Latency analysis: runs the algorithms of `takt-trace-view` on stored traces.
 
-mod sample;
+use std::collections::BTreeMap;
 
 use futures::future::try_join;
 use serde::Serialize;
-use takt_model::{TenantId, TimeRange};
+use takt_model::{TenantId, TraceId};
 use takt_query::request::TraceLookupRequest;
 use takt_query::{QueryError, QueryResponse, RequestContext, find_trace};
+use takt_trace::{Column, Projection, SpanColumns};
 use takt_trace_view::analysis::TraceAnalysis;
-use takt_trace_view::slowdown;
+use takt_trace_view::slowdown::{self, TraceLatencyProfile};
+use takt_trace_view::span_tree::TimedSpan;
+
+use crate::sample::{TraceSampler, TraceSetQuery, TraceSummary};
 
 /// Memory to reserve for the decoded spans, their tree and the result, as a multiple of the trace's encoded size.
 const ANALYSIS_EXPANSION: usize = 10;
@@ -22,11 +26,34 @@ pub struct LatencyComparisonRequest {
     pub sample_size: usize,
 }
 
-/// The traces that match a TraceQL search and start in a time range. The end of the range is excluded.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TraceSetQuery {
-    pub query: String,
-    pub range: TimeRange,
+impl TraceSummary for TraceLatencyProfile {
+    const MAX_PROBES: usize = 32;
+
+    fn columns() -> Projection {
+        Projection::only([
+            Column::SpanId,
+            Column::ParentId,
+            Column::Start,
+            Column::Duration,
+            Column::Name,
+            Column::Kind,
+            Column::Status,
+            Column::Resource,
+        ])
+    }
+
+    fn from_traces(columns: &SpanColumns, weights: &BTreeMap<TraceId, f64>) -> Vec<Self> {
+        let profile = |(&id, &weight): (&TraceId, &f64)| {
+            let rows = columns.trace_rows(columns.traces.find(id)?);
+            let spans = rows.map(|row| TimedSpan::from_row(columns, row));
+            Self::new(id, weight, spans.collect())
+        };
+        weights.iter().filter_map(profile).collect()
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.memory()
+    }
 }
 
 /// A result with a status and a message that tell the client if the result is partial.
@@ -89,7 +116,7 @@ pub async fn compare_latency(
     request: &LatencyComparisonRequest,
 ) -> Result<QueryResponse<Vec<u8>>, QueryError> {
     let running = context.begin_query(tenants);
-    let sampler = sample::TraceSampler::new(tenants, request.sample_size, running.handle());
+    let sampler = TraceSampler::new(tenants, request.sample_size, running.handle());
     let (baseline, current) = try_join(
         Box::pin(sampler.sample(context, &request.baseline)),
         Box::pin(sampler.sample(context, &request.current)),
@@ -97,7 +124,7 @@ pub async fn compare_latency(
     .await?;
     let missing = running.partial_reasons()?;
     let compare = move |_: &_| {
-        let comparison = slowdown::compare(&baseline.profiles, &current.profiles);
+        let comparison = slowdown::compare(&baseline.summaries, &current.summaries);
         let mut answer = QueryResponse::new(encode(comparison, &missing)?, missing);
         answer.add_warnings(baseline.warnings);
         answer.add_warnings(current.warnings);

@@ -1,12 +1,27 @@
-//! Analyses of stored spans: the service report, attribute differences and latency comparisons.
+//! Analyses of stored spans: the service report, incidents, error groups, slow statements, attribute differences and
+//! latency comparisons.
 //!
 //! `takt-query-api` calls one function for each analysis. These functions read spans only through [`takt_query`], so
 //! label policies, limits and partial results work as in any query. Start reading at [`service_report`].
 
 mod differences;
+mod errors;
+mod incidents;
 mod latency;
+mod measurements;
+mod sample;
 mod services;
+mod statements;
+mod timeline;
 
 pub use differences::{AttributeDifferences, DifferencesRequest, find_differences};
-pub use latency::{LatencyComparisonRequest, TraceSetQuery, analyze_trace, compare_latency};
+pub use errors::{ErrorReport, error_report};
+pub use incidents::{
+    AffectedEndpoint, Cause, CauseDetails, CauseKind, Incident, IncidentReport, Symptom,
+    SymptomChart, SymptomKind, find_incidents,
+};
+pub use latency::{LatencyComparisonRequest, analyze_trace, compare_latency};
+pub use sample::TraceSetQuery;
 pub use services::{ServiceReport, ServicesRequest, service_report};
+pub use statements::{StatementReport, statement_report};
+pub use timeline::TimelineRequest;

@@ -1,11 +1,11 @@
 //! The service report: rates, errors and latency of services and operations, and the calls between services (ADR 111).
 
-mod edges;
+pub(crate) mod edges;
 mod environments;
 mod health;
 mod periods;
-mod report;
-mod stats;
+pub(crate) mod report;
+pub(crate) mod stats;
 
 use takt_engine::PartialMetrics;
 use takt_model::{TenantId, TimeRange};
@@ -51,6 +51,7 @@ pub async fn service_report(
         start: periods.start,
         end: periods.end,
         step: periods.step,
+        is_timeline: false,
     };
     // The filter can exclude the spans that show which service an address belongs to. This count ends before the next
     // one starts, so that the two do not compete for memory.

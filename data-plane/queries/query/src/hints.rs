@@ -16,16 +16,19 @@ pub(crate) const REPORT_START: &str = "takt_report_start";
 pub(crate) const REPORT_SERVICE: &str = "takt_report_service";
 pub(crate) const REPORT_NAMESPACE: &str = "takt_report_namespace";
 pub(crate) const REPORT_ENVIRONMENT: &str = "takt_report_environment";
+/// Makes a service report count a [timeline](crate::scan::ServiceReportQuery::is_timeline).
+pub(crate) const REPORT_TIMELINE: &str = "takt_report_timeline";
 /// Limits the number of pages of each stripe from which a scan takes exemplars.
 pub(crate) const EXEMPLAR_PAGES: &str = "takt_exemplar_pages";
 /// The hints that only the frontend may set. It removes them from the queries of clients.
-const INTERNAL: [&str; 6] = [
+const INTERNAL: [&str; 7] = [
     EXEMPLAR_PAGES,
     RANKING,
     REPORT_START,
     REPORT_SERVICE,
     REPORT_NAMESPACE,
     REPORT_ENVIRONMENT,
+    REPORT_TIMELINE,
 ];
 /// Evaluates a fraction of the traces and scales the counts up.
 const SAMPLE: &str = "sample";

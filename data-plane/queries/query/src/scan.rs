@@ -17,7 +17,7 @@ pub use crate::execution::RowGroup;
 pub use crate::recent::{IngestReport, LiveTraceState, SamplerTraceStatus, collect_ingest_report};
 pub use crate::search::respond::to_any_value;
 pub use crate::services::report_key::{
-    CELLS_PER_SLOT, FIRST_TALLY, ServiceMapNodeId, ServiceReportKey,
+    CELLS_PER_SLOT, FIRST_TALLY, STORED_COUNT, ServiceMapNodeId, ServiceReportKey,
 };
 pub use crate::services::{
     ServiceReportCounts, ServiceReportQuery, ServiceSelection, count_spans_by_service,

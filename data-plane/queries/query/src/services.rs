@@ -71,6 +71,9 @@ pub struct ServiceReportQuery<'a> {
     pub start: u32,
     pub end: u32,
     pub step: u32,
+    /// Whether to count a *timeline*: a time series for each service, endpoint, call, queue and error group, in coarse
+    /// duration buckets. The selection's service and namespace have no effect on it.
+    pub is_timeline: bool,
 }
 
 impl ServiceReportQuery<'_> {
@@ -183,7 +186,7 @@ fn build_count_query(request: ServiceReportQuery<'_>) -> Result<Query, QueryErro
         None => Filter { expr: None },
     };
     let (mut query, _) = plan::parse_query(&format!("{filter} | count_over_time()"))?;
-    query.hints = ServiceSpanCounter::hints(request.start, request.selection);
+    query.hints = ServiceSpanCounter::hints(request);
     Ok(query)
 }
 

@@ -13,6 +13,7 @@ pub mod outline;
 pub mod pruning;
 pub mod slowdown;
 pub mod span_tree;
+pub mod statement;
 mod value;
 
 use prost::Message as _;

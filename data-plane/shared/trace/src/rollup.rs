@@ -23,8 +23,8 @@ pub use activity::{
 };
 pub use build::can_count_in_rollup;
 pub use histogram::{
-    DurationBucket, DurationHistogram, FINE_PER_POWER, MAX_FINE, MAX_POWER, fine_bucket_duration,
-    fine_bucket_index,
+    DurationBucket, DurationHistogram, FINE_PER_COARSE, FINE_PER_POWER, MAX_FINE, MAX_POWER,
+    coarse_bucket_index, fine_bucket_duration, fine_bucket_index,
 };
 pub use layout::{
     RESOLUTIONS, RollupLayout, STANDARD_ATTRIBUTES, round_up_minute, steps_keep_cells_whole,

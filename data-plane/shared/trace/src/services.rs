@@ -9,40 +9,46 @@ mod calls;
 mod failures;
 mod names;
 mod node;
+mod own_time;
 mod requests;
 pub mod tokens;
 mod tree;
 
-pub use self::attributes::{NAMESPACE, columns, error_columns};
+pub use self::attributes::{ENVIRONMENT, NAMESPACE, columns, error_columns};
 pub use self::backends::url_parts;
-pub(crate) use self::calls::{CallFailureEffect, CallOutcome, ServiceCall};
-pub(crate) use self::failures::FailureOrigin;
+pub(crate) use self::calls::CallFailureEffect;
+pub use self::calls::{CallOutcome, ServiceCall};
+pub use self::failures::FailureOrigin;
 pub use self::names::{ID_PATTERN, ID_PLACEHOLDER, replace_ids};
 pub use self::node::{Node, NodeKind, NodeTable, ServiceName, UNKNOWN_SERVICE};
+pub use self::own_time::HandledRequest;
 pub use self::requests::SpanWorkKind;
 
 use self::attributes::SpanAttributes;
+use self::requests::RequestClassification;
 use self::tokens::LlmCall;
 use self::tree::CallTree;
 use crate::SpanColumns;
 
 /// The requests, calls between services, failures and LLM calls found in a set of spans. Services and their
 /// dependencies are identified by their code in `nodes`, and spans by their row.
-pub(crate) struct ServiceModel<'a> {
-    pub(crate) nodes: NodeTable,
+#[derive(Debug)]
+pub struct ServiceModel<'a> {
+    pub nodes: NodeTable,
     /// For each resource, the code in `nodes` of its service.
-    pub(crate) resource_nodes: Vec<u32>,
-    /// For each span, whether it is a request, background work or neither.
-    pub(crate) roles: Vec<SpanWorkKind>,
-    pub(crate) calls: Vec<ServiceCall>,
-    pub(crate) failure_origins: Vec<FailureOrigin>,
+    pub resource_nodes: Vec<u32>,
+    pub requests: Vec<HandledRequest>,
+    pub calls: Vec<ServiceCall>,
+    pub failure_origins: Vec<FailureOrigin>,
     pub(crate) model_calls: Vec<LlmCall<'a>>,
+    classification: RequestClassification,
 }
 
 impl<'a> ServiceModel<'a> {
     /// Builds the model of `spans`, which must have the projection that [`columns`] returns. The rows may be in any
     /// order.
-    pub(crate) fn new(spans: &'a SpanColumns) -> Self {
+    #[must_use]
+    pub fn new(spans: &'a SpanColumns) -> Self {
         let mut nodes = NodeTable::default();
         let tree = CallTree::new(spans, &mut nodes);
         let attributes = SpanAttributes::new(spans);
@@ -52,10 +58,22 @@ impl<'a> ServiceModel<'a> {
         Self {
             failure_origins: failures::find_failure_origins(&tree, &attributes),
             model_calls: tokens::find_llm_calls(&tree, &attributes),
-            roles: requests.roles,
+            requests: own_time::measure_requests(&tree, &requests),
+            classification: requests,
             calls,
             nodes,
             resource_nodes: tree.resource_nodes,
         }
+    }
+
+    /// Returns whether the span at `row` is a request, background work or neither.
+    pub(crate) fn role(&self, row: usize) -> SpanWorkKind {
+        self.classification.roles[row]
+    }
+
+    /// Returns the request in the same service that the span at `row` is part of. That can be the span itself.
+    #[must_use]
+    pub fn enclosing_request(&self, row: u32) -> Option<u32> {
+        self.classification.enclosing_request(row)
     }
 }

@@ -19,10 +19,10 @@ const MAX_EXTERNAL_NODES: usize = 100;
 const OTHER_HOSTS: &str = "(other hosts)";
 
 /// A caller and a callee.
-pub(super) type EdgeKey<'a> = (ServiceMapNodeId<'a>, ServiceMapNodeId<'a>);
+pub(crate) type EdgeKey<'a> = (ServiceMapNodeId<'a>, ServiceMapNodeId<'a>);
 
 #[derive(Default)]
-pub(super) struct CallEdgeBuilder<'a> {
+pub(crate) struct CallEdgeBuilder<'a> {
     calls: Vec<(EdgeKey<'a>, &'a SparseCounts)>,
     batches: Vec<(EdgeKey<'a>, &'a SparseCounts)>,
     /// The services by lower-case name, for comparison with host names. Several namespaces can use the same name.
@@ -39,14 +39,14 @@ impl<'a> CallEdgeBuilder<'a> {
         }
     }
 
-    pub(super) fn add_service(&mut self, service: ServiceMapNodeId<'a>) {
+    pub(crate) fn add_service(&mut self, service: ServiceMapNodeId<'a>) {
         self.services
             .entry(service.name.to_ascii_lowercase())
             .or_default()
             .insert(service);
     }
 
-    pub(super) fn add_address(
+    pub(crate) fn add_address(
         &mut self,
         peer: ServiceMapNodeId<'a>,
         service: ServiceMapNodeId<'a>,
@@ -89,7 +89,7 @@ impl<'a> CallEdgeBuilder<'a> {
     }
 
     /// Returns the known service behind an external `callee`, or else the callee's own node.
-    fn callee_node(
+    pub(crate) fn callee_node(
         &self,
         caller: ServiceMapNodeId<'a>,
         callee: ServiceMapNodeId<'a>,

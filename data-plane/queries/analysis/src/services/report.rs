@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 use takt_engine::{GroupStepValues, PartialMetrics};
 use takt_query::QueryResponse;
-use takt_query::scan::{ServiceMapNodeId, ServiceReportKey, ServiceSelection};
+use takt_query::scan::{CELLS_PER_SLOT, ServiceMapNodeId, ServiceReportKey, ServiceSelection};
 use takt_trace::rollup::tally;
 use takt_trace::services::{ID_PATTERN, ID_PLACEHOLDER, NodeKind};
 
@@ -18,8 +18,8 @@ use super::stats::{PeriodTotals, RequestStats, SparseCounts};
 const MAX_OPERATIONS: usize = 100;
 const MAX_ERROR_GROUPS: usize = 20;
 
-const UNCOUNTABLE: &str = "spans whose `service.name` is not a string are not included";
-const OTHER_VERSION: &str =
+pub(crate) const UNCOUNTABLE: &str = "spans whose `service.name` is not a string are not included";
+pub(crate) const OTHER_VERSION: &str =
     "some spans are not included, because a process of the cluster runs another version of Takt";
 
 /// The response of `/api/services`. Times are Unix seconds.
@@ -76,8 +76,14 @@ struct OperationEntry {
 }
 
 #[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
 struct VersionEntry {
     version: String,
+    /// The start of the first step with this version, if the service had another version before that step.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    first_seen: Option<u64>,
+    #[serde(skip)]
+    first_slot: u32,
     #[serde(flatten)]
     stats: RequestStats,
 }
@@ -262,7 +268,10 @@ impl<'a> ReportBuilder<'a> {
         match subject {
             ServiceReportKey::Uncountable
             | ServiceReportKey::Environment(_)
-            | ServiceReportKey::Address { .. } => {}
+            | ServiceReportKey::Address { .. }
+            | ServiceReportKey::Endpoint { .. }
+            | ServiceReportKey::OwnTime { .. }
+            | ServiceReportKey::Failures { .. } => {}
             ServiceReportKey::Requests(service) => {
                 self.services.entry(service).or_default().requests = Some(cells)
             }
@@ -303,6 +312,8 @@ impl<'a> ReportBuilder<'a> {
             }
             ServiceReportKey::Version(version) => self.report.versions.push(VersionEntry {
                 version: version.to_owned(),
+                first_seen: None,
+                first_slot: cells.first().map_or(0, |it| it.0 / CELLS_PER_SLOT),
                 stats: stats(),
             }),
             ServiceReportKey::Errors {
@@ -349,6 +360,7 @@ impl<'a> ReportBuilder<'a> {
         report.omitted_operations =
             Some(self.operations.len() - operations.len()).filter(|it| *it > 0);
         report.operations = operations;
+        mark_new_versions(&mut report.versions, self.periods);
         report
             .edges
             .sort_by(|a, b| a.stats.cmp_by_requests(&b.stats));
@@ -442,6 +454,15 @@ impl<'a> ReportBuilder<'a> {
                 }
             };
         all.into_iter().map(entry).collect()
+    }
+}
+
+fn mark_new_versions(versions: &mut [VersionEntry], periods: ReportPeriods) {
+    let oldest = versions.iter().map(|it| it.first_slot).min();
+    let is_new = |it: &&mut VersionEntry| periods.has_series && Some(it.first_slot) > oldest;
+    for version in versions.iter_mut().filter(is_new) {
+        let minute = periods.start + (version.first_slot - 1) * periods.step;
+        version.first_seen = Some(u64::from(minute) * 60);
     }
 }
 

@@ -12,7 +12,7 @@ use super::periods::ReportPeriods;
 /// A sparse array of counts, as (index, count) pairs sorted by index. Each *slot* of `CELLS_PER_SLOT` indexes holds a
 /// latency histogram and some counters, such as errors. Slot 0 is the previous period, and each later slot is one step
 /// of the current period.
-pub(super) type SparseCounts = [(u32, f64)];
+pub(crate) type SparseCounts = [(u32, f64)];
 
 /// Request statistics for the current and the previous period of a report. A period without requests is `None`.
 #[derive(Debug, Default, Serialize)]

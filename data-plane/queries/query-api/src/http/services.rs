@@ -1,9 +1,9 @@
-//! The route of the service report.
+//! The routes that report on services: their statistics, incidents, errors and database statements.
 
 use axum::Router;
 use axum::response::Response;
 use axum::routing::any;
-use takt_analysis::ServicesRequest;
+use takt_analysis::{ServicesRequest, TimelineRequest};
 use takt_query::InvalidRequest;
 use takt_query::scan::ServiceSelection;
 
@@ -15,7 +15,11 @@ use crate::request;
 const MAX_POINTS: u32 = 240;
 
 pub(super) fn router() -> Router<ApiState> {
-    Router::new().route("/api/services", any(get_services))
+    Router::new()
+        .route("/api/services", any(get_services))
+        .route("/api/incidents", any(get_incidents))
+        .route("/api/errors", any(get_errors))
+        .route("/api/statements", any(get_statements))
 }
 
 async fn get_services(query: IncomingQuery) -> Response {
@@ -28,8 +32,38 @@ async fn get_services(query: IncomingQuery) -> Response {
         .await
 }
 
+async fn get_incidents(query: IncomingQuery) -> Response {
+    query
+        .run(OperationLabel::Metrics, async |call: AdmittedQuery| {
+            let request = parse_timeline_request(&call)?;
+            let report = takt_analysis::find_incidents(&call.context, &call.tenants, &request);
+            call.respond_json(Box::pin(report).await?).await
+        })
+        .await
+}
+
+async fn get_errors(query: IncomingQuery) -> Response {
+    query
+        .run(OperationLabel::Metrics, async |call: AdmittedQuery| {
+            let request = parse_timeline_request(&call)?;
+            let report = takt_analysis::error_report(&call.context, &call.tenants, &request);
+            call.respond_json(Box::pin(report).await?).await
+        })
+        .await
+}
+
+async fn get_statements(query: IncomingQuery) -> Response {
+    query
+        .run(OperationLabel::Search, async |call: AdmittedQuery| {
+            let request = parse_timeline_request(&call)?;
+            let report = takt_analysis::statement_report(&call.context, &call.tenants, &request);
+            call.respond_json(Box::pin(report).await?).await
+        })
+        .await
+}
+
 fn parse_services_request(call: &AdmittedQuery) -> Result<ServicesRequest, InvalidRequest> {
-    let (params, limits) = (&call.params, call.limits());
+    let params = &call.params;
     let points = params
         .get_u32_in_range("points", 0..=MAX_POINTS)?
         .unwrap_or(0);
@@ -39,8 +73,24 @@ fn parse_services_request(call: &AdmittedQuery) -> Result<ServicesRequest, Inval
             InvalidRequest::parameter("compare", format!("`{text}` is not `true` or `false`"))
         })?
         .unwrap_or(true);
-    let filter = request::query_text(params, call.settings().max_query_expression_size_bytes)?;
+    let TimelineRequest {
+        window,
+        selection,
+        filter,
+    } = parse_timeline_request(call)?;
     Ok(ServicesRequest {
+        window,
+        selection,
+        filter,
+        points,
+        compare,
+    })
+}
+
+fn parse_timeline_request(call: &AdmittedQuery) -> Result<TimelineRequest, InvalidRequest> {
+    let (params, limits) = (&call.params, call.limits());
+    let filter = request::query_text(params, call.settings().max_query_expression_size_bytes)?;
+    Ok(TimelineRequest {
         window: request::metrics::parse_window(params, call.now(), limits.max_metrics_duration)?,
         selection: ServiceSelection {
             service: params.get("service").map(str::to_owned),
@@ -52,7 +102,5 @@ fn parse_services_request(call: &AdmittedQuery) -> Result<ServicesRequest, Inval
             environment: params.get("environment").map(str::to_owned),
         },
         filter: filter.map(str::to_owned),
-        points,
-        compare,
     })
 }

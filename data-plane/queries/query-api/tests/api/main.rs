@@ -14,6 +14,7 @@ mod differential;
 mod find;
 mod fixture;
 mod growth;
+mod incidents;
 mod latency;
 mod mcp;
 mod orders;

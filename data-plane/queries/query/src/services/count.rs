@@ -1,5 +1,7 @@
 //! Counts the spans or the rollup of one source for a service report.
 
+mod timeline;
+
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
@@ -13,14 +15,16 @@ use takt_trace::rollup::{
     ActivityKind, DurationHistogram, Rollup, WeightedCount, can_count_in_rollup,
     steps_keep_cells_whole, tally,
 };
-use takt_trace::services::{self, Node, SpanWorkKind, replace_ids};
+use takt_trace::services::{self, Node, NodeTable, SpanWorkKind, replace_ids};
 use takt_trace::span_groups::MINUTE;
 use takt_trace::{Dict, Projection, SpanColumns, SpanKind, SpanStatusCode, reorder};
 use takt_traceql::{Filter, Hint, MetricsExpr, Query, QueryBody, SpansetExpr, Stage, Static};
 
-use super::ServiceSelection;
 use super::report_key::{CELLS_PER_SLOT, FIRST_TALLY, ServiceMapNodeId, ServiceReportKey};
-use crate::hints::{REPORT_ENVIRONMENT, REPORT_NAMESPACE, REPORT_SERVICE, REPORT_START};
+use super::{ServiceReportQuery, ServiceSelection};
+use crate::hints::{
+    REPORT_ENVIRONMENT, REPORT_NAMESPACE, REPORT_SERVICE, REPORT_START, REPORT_TIMELINE,
+};
 
 /// Estimated peak memory for counting one span.
 const BYTES_PER_SPAN: usize = 192;
@@ -35,14 +39,20 @@ pub(crate) struct ServiceSpanCounter {
     end: u64,
     step: u64,
     is_weighted: bool,
+    is_timeline: bool,
 }
 
 impl ServiceSpanCounter {
     /// Returns the hints that turn `{ filter } | count_over_time()` into the query of a service report.
-    pub(super) fn hints(start: u32, selection: &ServiceSelection) -> Vec<Hint> {
+    pub(super) fn hints(request: ServiceReportQuery<'_>) -> Vec<Hint> {
+        let selection = request.selection;
         let text = |value: &Option<String>| value.clone().map(Static::String);
         let values = [
-            (REPORT_START, Some(Static::Int(start.into()))),
+            (REPORT_START, Some(Static::Int(request.start.into()))),
+            (
+                REPORT_TIMELINE,
+                request.is_timeline.then_some(Static::Bool(true)),
+            ),
             (REPORT_SERVICE, text(&selection.service)),
             (REPORT_NAMESPACE, text(&selection.namespace)),
             (REPORT_ENVIRONMENT, text(&selection.environment)),
@@ -84,6 +94,7 @@ impl ServiceSpanCounter {
             end: interval.end / MINUTE,
             step: interval.step.div_ceil(MINUTE),
             is_weighted: options.extrapolate,
+            is_timeline: query.hint(REPORT_TIMELINE).is_some(),
         })
     }
 
@@ -116,10 +127,15 @@ impl ServiceSpanCounter {
 
     /// Returns the columns that [`count_spans`](Self::count_spans) reads, apart from those of the filter.
     pub(crate) fn columns(&self) -> Projection {
-        match self.selection.service {
-            Some(_) => services::columns().union(services::error_columns()),
-            None => services::columns(),
+        match self.has_details() {
+            true => services::columns().union(services::error_columns()),
+            false => services::columns(),
         }
+    }
+
+    /// Whether operations and error groups are counted.
+    fn has_details(&self) -> bool {
+        self.is_timeline || self.selection.service.is_some()
     }
 
     /// Counts the spans that match the filter, except those of the traces that the scope skips.
@@ -182,9 +198,8 @@ impl ServiceSpanCounter {
         rollup: &Rollup,
         is_selected: &dyn Fn(u32) -> bool,
     ) -> PartialMetrics {
-        let has_details = self.selection.service.is_some();
         let [names, labels] =
-            [&rollup.names, &rollup.activity.labels].map(|texts| match has_details {
+            [&rollup.names, &rollup.activity.labels].map(|texts| match self.has_details() {
                 true => replace_ids_in_texts(texts),
                 false => Vec::new(),
             });
@@ -193,8 +208,13 @@ impl ServiceSpanCounter {
             is_selected,
             cells: HashMap::new(),
         };
-        counts.add_spans(rollup, &names);
-        counts.add_activity(rollup, &labels);
+        if self.is_timeline {
+            counts.add_request_series(rollup, &names);
+            counts.add_activity_series(rollup, &labels);
+        } else {
+            counts.add_spans(rollup, &names);
+            counts.add_activity(rollup, &labels);
+        }
         let sorted: BTreeMap<_, _> = counts
             .cells
             .into_iter()
@@ -220,6 +240,23 @@ impl ServiceSpanCounter {
     fn is_in_environment(&self, node: &Node) -> bool {
         let selected = self.selection.environment.as_ref();
         node.environment.is_empty() || selected.is_none_or(|it| *it == node.environment)
+    }
+
+    /// Whether an activity is in the selected environment. For a call, the caller decides, unless it names no environment.
+    fn counts_activity(&self, activity: ActivityKind, nodes: &NodeTable) -> bool {
+        self.is_in_environment(nodes.get(match activity {
+            ActivityKind::Calls { caller, callee, .. } => {
+                match nodes.get(caller).environment.is_empty() {
+                    true => callee,
+                    false => caller,
+                }
+            }
+            ActivityKind::QueueDelay { consumer, .. } => consumer,
+            ActivityKind::Address { service, .. }
+            | ActivityKind::Errors { service, .. }
+            | ActivityKind::Model { service, .. }
+            | ActivityKind::OwnTime { service, .. } => service,
+        }))
     }
 
     /// Whether a node's failures are also counted per environment, so that the report can look for their causes in each environment.
@@ -280,10 +317,7 @@ impl<'a> CountsByReportKey<'a> {
             let period = slot.min(1);
             for part in &cell.parts {
                 let (node, durations) = (rollup.activity.nodes.get(part.node), &part.durations);
-                let total = WeightedCount {
-                    count: durations.count(),
-                    weight: durations.weight(),
-                };
+                let total = durations.total();
                 let environment = &node.environment;
                 if !environment.is_empty() {
                     self.add_tallies(ServiceReportKey::Environment(environment), 0, &[total]);
@@ -320,7 +354,7 @@ impl<'a> CountsByReportKey<'a> {
                 self.add(operation, slot, durations, errors.as_slice());
                 if part.role == SpanWorkKind::Request && !node.version.is_empty() {
                     let version = ServiceReportKey::Version(&node.version);
-                    self.add(version, period, durations, errors.as_slice());
+                    self.add(version, slot, durations, errors.as_slice());
                 }
             }
         }
@@ -338,48 +372,25 @@ impl<'a> CountsByReportKey<'a> {
             if let (ActivityKind::Calls { caller, callee, .. }, 1..) = (key.subject, slot) {
                 self.add_affected_requests(node(caller), id(callee), &measures.tallies);
             }
-            // `owner` is the node whose environment decides whether the entry is counted.
-            let (owner, subject) = match key.subject {
-                ActivityKind::Calls {
-                    caller,
-                    callee,
-                    is_batch,
-                } => {
-                    let has_environment = !node(caller).environment.is_empty();
-                    let subject = ServiceReportKey::Calls {
-                        caller: id(caller),
-                        callee: id(callee),
-                        is_batch,
-                    };
-                    (if has_environment { caller } else { callee }, subject)
-                }
-                ActivityKind::QueueDelay { queue, consumer } => {
-                    let (owner, queue, consumer) = (consumer, id(queue), id(consumer));
-                    (owner, ServiceReportKey::QueueDelay { queue, consumer })
-                }
-                ActivityKind::Address { peer, service } => {
-                    let (owner, peer, service) = (service, id(peer), id(service));
-                    (owner, ServiceReportKey::Address { peer, service })
-                }
-                ActivityKind::Model { service, model } => {
-                    let (owner, service) = (service, id(service));
-                    let model = activity.labels.text(model);
-                    (owner, ServiceReportKey::Model { service, model })
-                }
+            let subject = match key.subject {
+                ActivityKind::Model { service, model } => ServiceReportKey::Model {
+                    service: id(service),
+                    model: activity.labels.text(model),
+                },
                 ActivityKind::Errors {
                     service,
                     operation,
                     description,
-                } if counter.is_selected_service(node(service)) => {
-                    let subject = ServiceReportKey::Errors {
-                        operation: &operations[operation as usize],
-                        description: activity.labels.text(description),
-                    };
-                    (service, subject)
-                }
-                ActivityKind::Errors { .. } => continue,
+                } if counter.is_selected_service(node(service)) => ServiceReportKey::Errors {
+                    operation: &operations[operation as usize],
+                    description: activity.labels.text(description),
+                },
+                other => match ServiceReportKey::from_edge(other, id) {
+                    Some(edge) => edge,
+                    None => continue,
+                },
             };
-            if counter.is_in_environment(node(owner)) {
+            if counter.counts_activity(key.subject, &activity.nodes) {
                 // The report shows no time series for these keys, so all steps share one slot.
                 self.add(subject, slot.min(1), &measures.durations, &measures.tallies);
             }

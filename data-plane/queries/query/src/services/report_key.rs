@@ -5,12 +5,14 @@
 //! previous period, and the others are the steps. The offset is a duration bucket, or [`FIRST_TALLY`] plus a counter's index.
 
 use takt_engine::{MetricsGroup, Value};
-use takt_trace::rollup::{MAX_FINE, TALLIES};
+use takt_trace::rollup::{ActivityKind, MAX_FINE, TALLIES};
 use takt_trace::services::{Node, NodeKind, ServiceName};
 
 pub const CELLS_PER_SLOT: u32 = 1024;
 pub const FIRST_TALLY: u32 = MAX_FINE as u32 + 1;
-const _: () = assert!(FIRST_TALLY as usize + TALLIES <= CELLS_PER_SLOT as usize);
+/// The offset at which a timeline has the number of stored spans, which ignores their sample weights.
+pub const STORED_COUNT: u32 = CELLS_PER_SLOT - 1;
+const _: () = assert!(FIRST_TALLY as usize + TALLIES <= STORED_COUNT as usize);
 
 /// Identifies a node of the service map, regardless of environment and version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -62,7 +64,7 @@ pub enum ServiceReportKey<'a> {
         callee: ServiceMapNodeId<'a>,
         environment: &'a str,
     },
-    /// The requests of one version. This variant and the following ones are counted only for the selected service.
+    /// The requests of one version. This variant and the next two are counted only for the selected service.
     Version(&'a str),
     Errors {
         operation: &'a str,
@@ -72,10 +74,28 @@ pub enum ServiceReportKey<'a> {
         name: &'a str,
         kind: &'a str,
     },
+    /// The requests with one span name. This variant and the following ones are counted only in a timeline.
+    Endpoint {
+        service: ServiceMapNodeId<'a>,
+        name: &'a str,
+    },
+    /// The time that an endpoint's requests spent outside their calls.
+    OwnTime {
+        service: ServiceMapNodeId<'a>,
+        name: &'a str,
+    },
+    /// The failures that began in one operation of a service.
+    Failures {
+        service: ServiceMapNodeId<'a>,
+        version: &'a str,
+        operation: &'a str,
+        description: &'a str,
+    },
 }
 
 impl<'a> ServiceMapNodeId<'a> {
-    pub(super) fn new(node: &'a Node) -> Self {
+    #[must_use]
+    pub fn new(node: &'a Node) -> Self {
         Self {
             kind: node.kind,
             name: &node.name,
@@ -111,6 +131,33 @@ impl<'a> ServiceMapNodeId<'a> {
 }
 
 impl<'a> ServiceReportKey<'a> {
+    /// Returns the key of an activity that connects two nodes, or `None` for any other activity.
+    pub(super) fn from_edge(
+        activity: ActivityKind,
+        id: impl Fn(u32) -> ServiceMapNodeId<'a>,
+    ) -> Option<Self> {
+        Some(match activity {
+            ActivityKind::Calls {
+                caller,
+                callee,
+                is_batch,
+            } => Self::Calls {
+                caller: id(caller),
+                callee: id(callee),
+                is_batch,
+            },
+            ActivityKind::QueueDelay { queue, consumer } => Self::QueueDelay {
+                queue: id(queue),
+                consumer: id(consumer),
+            },
+            ActivityKind::Address { peer, service } => Self::Address {
+                peer: id(peer),
+                service: id(service),
+            },
+            _ => return None,
+        })
+    }
+
     /// Encodes the key as a metrics group key. The group limit keeps the smallest keys, so the most important variants sort first.
     pub(super) fn to_group_key(self) -> Vec<&'a str> {
         let (tag, nodes, texts): (_, &[ServiceMapNodeId<'a>], &[&'a str]) = match self {
@@ -142,6 +189,14 @@ impl<'a> ServiceReportKey<'a> {
                 description,
             } => ("n", &[], &[operation, description]),
             Self::Operation { name, kind } => ("o", &[], &[name, kind]),
+            Self::Endpoint { service, name } => ("q", &[service], &[name]),
+            Self::OwnTime { service, name } => ("r", &[service], &[name]),
+            Self::Failures {
+                service,
+                version,
+                operation,
+                description,
+            } => ("p", &[service], &[version, operation, description]),
         };
         let nodes = nodes.iter().flat_map(|node| node.key_parts());
         [tag]
@@ -198,6 +253,20 @@ impl<'a> ServiceReportKey<'a> {
                 description,
             },
             ["o", name, kind] => Self::Operation { name, kind },
+            ["p", .., version, operation, description] => Self::Failures {
+                service: node(0)?,
+                version,
+                operation,
+                description,
+            },
+            ["q", .., name] => Self::Endpoint {
+                service: node(0)?,
+                name,
+            },
+            ["r", .., name] => Self::OwnTime {
+                service: node(0)?,
+                name,
+            },
             _ => return None,
         })
     }

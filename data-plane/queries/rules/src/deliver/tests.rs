@@ -183,7 +183,7 @@ async fn notices_arrive_as_alerts() {
     .unwrap();
     let notice = AlertNotification {
         labels: Labels::default().with("alertname", "A"),
-        annotations: std::collections::BTreeMap::new(),
+        annotations: BTreeMap::new(),
         starts_at: UnixNano::from_secs(1),
         ends_at: UnixNano::from_secs(2),
         is_resolved: false,

@@ -6,6 +6,7 @@ use opentelemetry_proto::tonic::trace::v1::Span;
 use takt_trace::services::{ServiceName, replace_ids, url_parts};
 
 use crate::span_tree::TimedSpan;
+use crate::statement::{STATEMENT_KEYS, SYSTEM_KEYS, statement_words};
 use crate::value::string_attribute;
 
 /// Attributes that can name the called host, in order of preference. The later ones are from older OpenTelemetry
@@ -13,11 +14,6 @@ use crate::value::string_attribute;
 const HOST_KEYS: [&str; 3] = ["server.address", "net.peer.name", "peer.service"];
 const URL_KEYS: [&str; 2] = ["url.full", "http.url"];
 const PATH_KEYS: [&str; 3] = ["url.template", "url.path", "http.target"];
-const STATEMENT_KEYS: [&str; 2] = ["db.query.text", "db.statement"];
-const SYSTEM_KEYS: [&str; 2] = ["db.system.name", "db.system"];
-
-/// Databases whose statements have unquoted keys and values. Only the first word, the command, identifies such a call.
-const KEY_VALUE_STORES: [&str; 3] = ["redis", "valkey", "memcached"];
 
 /// The receiver of a call, and the resource or statement that the call requests.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,10 +40,8 @@ impl<'a> CallTarget<'a> {
             .map(|it| it.name)
             .filter(|name| ["/{", "/:", "/<"].iter().any(|it| name.contains(it)));
         let route = template.or_else(|| attribute(&PATH_KEYS)).or(path);
-        let mut statement = attribute(&STATEMENT_KEYS).map_or_else(Vec::new, statement_words);
-        if attribute(&SYSTEM_KEYS).is_some_and(|system| KEY_VALUE_STORES.contains(&system)) {
-            statement.truncate(1);
-        }
+        let [statement, system] =
+            [&STATEMENT_KEYS, &SYSTEM_KEYS].map(|keys| attribute(keys).unwrap_or_default());
         Self {
             peer: callee.map(TimedSpan::service_name).or_else(|| {
                 host.map(|name| ServiceName {
@@ -56,47 +50,7 @@ impl<'a> CallTarget<'a> {
                 })
             }),
             route: route.and_then(|it| it.split('?').next()).map(replace_ids),
-            statement,
+            statement: statement_words(statement, system),
         }
     }
-}
-
-/// Returns the keywords and identifiers of a statement in SQL or JSON. Leaves out strings, numbers and punctuation.
-fn statement_words(statement: &str) -> Vec<&str> {
-    let is_word = |c: char| c.is_alphanumeric() || c == '_';
-    let (mut words, mut rest) = (Vec::new(), statement.trim_start());
-    let mut is_value = false;
-    while let Some(first) = rest.chars().next() {
-        let length = match first {
-            '\'' | '"' => quoted_string_length(rest, first),
-            _ if is_word(first) => rest.find(|c| !is_word(c)).unwrap_or(rest.len()),
-            _ => first.len_utf8(),
-        };
-        let (token, after) = rest.split_at(length);
-        let is_kept = match first {
-            // Double quotes enclose identifiers as well as values. The first value of a MongoDB command is its
-            // collection.
-            '"' => !is_value || words.len() == 1,
-            _ => is_word(first) && !first.is_ascii_digit(),
-        };
-        if is_kept {
-            words.push(token);
-        }
-        is_value = matches!(first, '=' | ':');
-        rest = after.trim_start();
-    }
-    words
-}
-
-/// Returns the length in bytes of the quoted string at the start of `text`, including its quotes. If the closing quote
-/// is missing, returns the length of `text`.
-fn quoted_string_length(text: &str, quote: char) -> usize {
-    let mut is_escaped = false;
-    for (position, character) in text.char_indices().skip(1) {
-        if character == quote && !is_escaped {
-            return position + 1;
-        }
-        is_escaped = character == '\\' && !is_escaped;
-    }
-    text.len()
 }

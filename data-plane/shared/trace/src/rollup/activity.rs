@@ -1,9 +1,9 @@
-//! The part of a rollup that describes how services interact: calls, queue delays, error groups and LLM tokens, by
-//! minute.
+//! The part of a rollup that describes how services interact: calls, queue delays, own times, error groups and LLM
+//! tokens, by minute.
 
 use hashbrown::HashMap;
 
-use super::DurationHistogram;
+use super::{DurationHistogram, coarse_bucket_index, fine_bucket_index};
 use crate::services::{CallFailureEffect, CallOutcome, NodeTable, ServiceCall, ServiceModel};
 use crate::span_groups::SpanGroupKey;
 use crate::{Dict, SpanColumns};
@@ -71,6 +71,9 @@ pub enum ActivityKind {
     },
     /// The calls from `service` to the LLM `model`, with their token counts.
     Model { service: u32, model: u32 },
+    /// The requests to one operation of a service. The recorded duration is their
+    /// [own time](crate::services::HandledRequest), in [coarse buckets](coarse_bucket_index).
+    OwnTime { service: u32, operation: u32 },
 }
 
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -128,6 +131,10 @@ impl ActivityKind {
                 service: node(service),
                 model: label(model),
             },
+            Self::OwnTime { service, operation } => Self::OwnTime {
+                service: node(service),
+                operation: label(operation),
+            },
         }
     }
 }
@@ -143,7 +150,7 @@ impl ActivityMeasures {
 }
 
 impl ServiceActivity {
-    /// Counts the calls, errors and LLM tokens that `model` has found in `spans`. `key_and_weight` returns the cell and
+    /// Counts the calls, own times, errors and LLM tokens that `model` has found in `spans`. `key_and_weight` returns the cell and
     /// the sample weight of the span at a row, or `None` if that span must not be counted.
     pub(super) fn from_model(
         model: ServiceModel<'_>,
@@ -154,7 +161,7 @@ impl ServiceActivity {
             Dict::default(),
             HashMap::<ActivityKey, ActivityMeasures>::new(),
         );
-        let mut count = |row: u32, subject, duration: u64, amounts: &[u64]| {
+        let mut count = |row: u32, subject, bucket: u16, amounts: &[u64]| {
             let Some((
                 SpanGroupKey {
                     minute, resource, ..
@@ -171,7 +178,7 @@ impl ServiceActivity {
                     subject,
                 })
                 .or_default();
-            measures.durations.record(duration, weight);
+            measures.durations.record_in_bucket(bucket, weight);
             for (sum, amount) in measures.tallies.iter_mut().zip(amounts) {
                 sum.count = sum.count.saturating_add(*amount);
                 sum.weight += *amount as f64 * weight;
@@ -185,22 +192,35 @@ impl ServiceActivity {
                 callee,
                 is_batch,
             };
-            let duration = spans.duration[row as usize];
-            count(row, subject, duration, &call_failure_counts(call));
+            let bucket = fine_bucket_index(spans.duration[row as usize]);
+            count(row, subject, bucket, &call_failure_counts(call));
             if let Some(delay) = call.queue_delay {
                 let (queue, consumer) = (caller, callee);
                 let subject = ActivityKind::QueueDelay { queue, consumer };
-                count(row, subject, delay, &[]);
+                count(row, subject, fine_bucket_index(delay), &[]);
             }
             if let Some((peer, service)) = call.address.zip(Some(callee)) {
                 count(row, ActivityKind::Address { peer, service }, 0, &[]);
             }
         }
         let service = |row: u32| model.resource_nodes[spans.resource[row as usize] as usize];
+        let mut name_labels = vec![None; spans.names.len()];
+        let mut operation = |row: u32, labels: &mut Dict| {
+            let name = spans.name[row as usize];
+            *name_labels[name as usize].get_or_insert_with(|| labels.intern(spans.names.get(name)))
+        };
+        for request in &model.requests {
+            let subject = ActivityKind::OwnTime {
+                service: service(request.row),
+                operation: operation(request.row, &mut labels),
+            };
+            let bucket = coarse_bucket_index(fine_bucket_index(request.own_nanos));
+            count(request.row, subject, bucket, &[]);
+        }
         for origin in &model.failure_origins {
             let subject = ActivityKind::Errors {
                 service: service(origin.row),
-                operation: labels.intern(spans.names.get(spans.name[origin.row as usize])),
+                operation: operation(origin.row, &mut labels),
                 description: labels.intern(origin.description.as_bytes()),
             };
             count(origin.row, subject, 0, &[]);

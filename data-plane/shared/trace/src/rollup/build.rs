@@ -161,7 +161,7 @@ impl<'a> RollupBuilder<'a> {
             let weight = self.weight(row);
             let cell = &mut self.rollup.cells[*at as usize].1;
             let node = model.resource_nodes[columns.resource[row] as usize];
-            durations_for_node_role(&mut cell.parts, node, model.roles[row])
+            durations_for_node_role(&mut cell.parts, node, model.role(row))
                 .record(columns.duration[row], weight);
             let (rank, lowest) = (
                 ranks[columns.trace[row] as usize],

@@ -1,9 +1,12 @@
 //! Sparse histograms of span durations, with plain and sample-weighted counts.
 
+use super::WeightedCount;
 use crate::span_groups::ceil_log2;
 
 /// Number of buckets into which a fine histogram divides the durations between two consecutive powers of two.
 pub const FINE_PER_POWER: u16 = 16;
+/// Number of fine buckets that a [coarse bucket](coarse_bucket_index) covers.
+pub const FINE_PER_COARSE: u16 = 4;
 /// Highest bucket index of a histogram by powers of two. Durations are below 2^63 nanoseconds.
 pub const MAX_POWER: u16 = 63;
 /// Highest bucket index of a fine histogram.
@@ -67,6 +70,14 @@ impl DurationHistogram {
         self.buckets.iter().fold(0.0, |sum, it| sum + it.weight)
     }
 
+    #[must_use]
+    pub fn total(&self) -> WeightedCount {
+        WeightedCount {
+            count: self.count(),
+            weight: self.weight(),
+        }
+    }
+
     /// Adds the spans of a histogram that has the same resolution.
     pub fn merge(&mut self, other: &Self) {
         if self.buckets.is_empty() {
@@ -106,8 +117,13 @@ impl DurationHistogram {
     /// Adds one span to a fine histogram.
     #[inline]
     pub fn record(&mut self, duration: u64, weight: f64) {
+        self.record_in_bucket(fine_bucket_index(duration), weight);
+    }
+
+    #[inline]
+    pub(super) fn record_in_bucket(&mut self, index: u16, weight: f64) {
         self.add(DurationBucket {
-            index: fine_bucket_index(duration),
+            index,
             count: 1,
             weight,
         });
@@ -142,6 +158,13 @@ pub fn fine_bucket_index(duration: u64) -> u16 {
     let scaled = duration << (MAX_POWER - power);
     let below = BOUNDARIES.partition_point(|boundary| *boundary < scaled);
     (power - 1) * FINE_PER_POWER + 1 + u16::try_from(below).expect("at most 15")
+}
+
+/// Returns the last of the [`FINE_PER_COARSE`] fine buckets that form one coarse bucket with the fine bucket `index`.
+#[must_use]
+#[inline]
+pub fn coarse_bucket_index(index: u16) -> u16 {
+    index.next_multiple_of(FINE_PER_COARSE)
 }
 
 /// Returns the duration in nanoseconds that represents a fine bucket, or 0 for bucket 0.

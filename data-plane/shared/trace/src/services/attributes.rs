@@ -6,7 +6,8 @@ use super::tokens::{INPUT_KEYS, MODEL_KEYS, OUTPUT_KEYS};
 use crate::{AttrTable, Column, KeyColumn, Projection, SpanColumns, ValueRef};
 
 pub const NAMESPACE: &str = "service.namespace";
-pub(super) const ENVIRONMENT: &[&str] = &["deployment.environment.name", "deployment.environment"];
+/// The keys of a resource's environment, in order of preference.
+pub const ENVIRONMENT: &[&str] = &["deployment.environment.name", "deployment.environment"];
 pub(super) const VERSION: &[&str] = &["service.version"];
 pub(super) const EXCEPTION_TYPE: &str = "exception.type";
 pub(super) const EXCEPTION_MESSAGE: &str = "exception.message";

@@ -11,25 +11,27 @@ use crate::SpanKind;
 
 /// One call along an edge of the service map, such as from a service to another service or a database.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct ServiceCall {
+pub struct ServiceCall {
     /// The span that gives the call its time, duration and sample weight.
-    pub(crate) row: u32,
-    pub(crate) caller: u32,
-    pub(crate) callee: u32,
+    pub row: u32,
+    pub caller: u32,
+    pub callee: u32,
     /// For a call that a service answered, the node for the address that the client span names, if it names one.
-    pub(crate) address: Option<u32>,
+    pub address: Option<u32>,
+    /// The callee's span, if `row` is a client span that a service answered.
+    pub answer: Option<u32>,
     /// Whether the call sends or polls a batch of messages. Other spans may also report those messages one by one.
     pub(crate) is_batch: bool,
-    pub(crate) outcome: CallOutcome,
+    pub outcome: CallOutcome,
     pub(crate) effect: CallFailureEffect,
     /// The nanoseconds that a message spent in its queue.
-    pub(crate) queue_delay: Option<u64>,
+    pub queue_delay: Option<u64>,
     /// The row of the caller's span that waits for the result. `None` if the call is asynchronous.
-    pub(super) waiting_span: Option<u32>,
+    pub waiting_span: Option<u32>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum CallOutcome {
+pub enum CallOutcome {
     Succeeded,
     /// The call failed, but not through the callee's fault: the request was wrong, as with HTTP status 404, or the
     /// caller cancelled it.
@@ -54,6 +56,7 @@ impl ServiceCall {
             caller,
             callee,
             address: None,
+            answer: None,
             is_batch: false,
             outcome,
             effect: CallFailureEffect::None,
@@ -143,6 +146,7 @@ impl<'a> CallFinder<'_, 'a> {
             let outcome = self.client_outcome(client, tree.has_failed(server));
             self.calls.push(ServiceCall {
                 address,
+                answer: Some(server),
                 waiting_span: Some(client),
                 ..ServiceCall::new(client, tree.node(client), tree.node(server), outcome)
             });

@@ -33,10 +33,10 @@ const MAX_TYPE_BYTES: usize = 128;
 
 /// A span in which a failure began: the span failed, and did not inherit the failure from a descendant.
 #[derive(Debug)]
-pub(crate) struct FailureOrigin {
-    pub(crate) row: u32,
+pub struct FailureOrigin {
+    pub row: u32,
     /// The type of the error, a line break, and its message without the parts that vary.
-    pub(crate) description: String,
+    pub description: String,
 }
 
 impl SpanAttributes<'_> {

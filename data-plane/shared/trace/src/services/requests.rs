@@ -23,6 +23,7 @@ impl SpanWorkKind {
 }
 
 /// Which spans are requests, and to which request each span belongs. Each vector has one entry for each span.
+#[derive(Debug)]
 pub(super) struct RequestClassification {
     pub(super) roles: Vec<SpanWorkKind>,
     /// Whether the span is the outermost consumer span that processes a message.

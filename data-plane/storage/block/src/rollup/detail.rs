@@ -168,6 +168,7 @@ fn encode_activity_kind(subject: ActivityKind) -> [u32; 4] {
             description,
         } => [3, service, operation, description],
         ActivityKind::Model { service, model } => [4, service, model, 0],
+        ActivityKind::OwnTime { service, operation } => [5, service, operation, 0],
     }
 }
 
@@ -191,6 +192,7 @@ fn read_activity_kind(
             description,
         },
         [4, service, model, 0] => ActivityKind::Model { service, model },
+        [5, service, operation, 0] => ActivityKind::OwnTime { service, operation },
         _ => return Err(input.corruption_error("an entry has an unknown subject")),
     };
     // `check` changes a code only if it is out of range, so the mapped subject is equal only if all codes are valid.

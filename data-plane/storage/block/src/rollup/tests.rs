@@ -65,6 +65,35 @@ fn add_nodes_and_labels(rollup: &mut Rollup) {
     rollup.activity.labels.intern(b"label");
 }
 
+const SUBJECTS: [ActivityKind; 6] = [
+    ActivityKind::Calls {
+        caller: 0,
+        callee: 1,
+        is_batch: true,
+    },
+    ActivityKind::QueueDelay {
+        queue: 2,
+        consumer: 0,
+    },
+    ActivityKind::Address {
+        peer: 3,
+        service: 0,
+    },
+    ActivityKind::Errors {
+        service: 0,
+        operation: 0,
+        description: 0,
+    },
+    ActivityKind::Model {
+        service: 0,
+        model: 0,
+    },
+    ActivityKind::OwnTime {
+        service: 0,
+        operation: 0,
+    },
+];
+
 fn generate(minutes: u32, names: u32, weights: SampleWeights) -> Rollup {
     let attributes = vec!["team".to_owned()];
     let mut rollup = Rollup::empty(RollupLayout {
@@ -102,30 +131,7 @@ fn generate(minutes: u32, names: u32, weights: SampleWeights) -> Rollup {
             };
             rollup.cells.push((key, cell));
         }
-        for subject in [
-            ActivityKind::Calls {
-                caller: 0,
-                callee: 1,
-                is_batch: true,
-            },
-            ActivityKind::QueueDelay {
-                queue: 2,
-                consumer: 0,
-            },
-            ActivityKind::Address {
-                peer: 3,
-                service: 0,
-            },
-            ActivityKind::Errors {
-                service: 0,
-                operation: 0,
-                description: 0,
-            },
-            ActivityKind::Model {
-                service: 0,
-                model: 0,
-            },
-        ] {
+        for subject in SUBJECTS {
             let mut measures = ActivityMeasures {
                 durations: histogram(minute.into(), weights),
                 ..ActivityMeasures::default()

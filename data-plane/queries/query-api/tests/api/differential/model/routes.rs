@@ -224,6 +224,9 @@ pub(super) fn requests(random: &mut Random, traffic: &Traffic) -> Vec<Request> {
             escaped("{ status = error }")
         ),
         "/api/latency/compare?".to_owned(),
+        "/api/incidents?".to_owned(),
+        "/api/errors?".to_owned(),
+        "/api/statements?".to_owned(),
     ];
     for path in TAG_LISTS
         .iter()

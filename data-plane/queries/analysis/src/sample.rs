@@ -14,40 +14,45 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::atomic::AtomicU64;
 
-use takt_model::{TenantId, TraceId};
+use takt_model::{TenantId, TimeRange, TraceId};
 use takt_query::scan::{TraceReader, TraceTimes};
 use takt_query::work::QueryHandle;
 use takt_query::{QueryError, QueryResponse, RequestContext};
 use takt_trace::span_groups::exemplar_trace_rank;
 use takt_trace::{Column, Projection, SpanColumns};
-use takt_trace_view::slowdown::TraceLatencyProfile;
-use takt_trace_view::span_tree::TimedSpan;
 
-use super::TraceSetQuery;
-
-const MAX_PROBES: usize = 32;
 const TRACES_PER_PROBE: usize = 512;
 /// Minimum time that the traces found by one search are assumed to cover. Without this minimum, traces whose
 /// timestamps were rounded to the same value would suggest an infinite rate of traffic.
 const MIN_PROBED_NANOS: u64 = 1_000_000;
 /// Number of traces whose spans are in memory at once.
 const TRACES_PER_READ: usize = 128;
-/// Memory to reserve for the traces' latency profiles and their comparison, as a multiple of the profiles' size.
-const COMPARISON_EXPANSION: usize = 2;
+/// Memory to reserve for the summaries of the traces and their analysis, as a multiple of the summaries' size.
+const ANALYSIS_EXPANSION: usize = 2;
 
-const COLUMNS: [Column; 8] = [
-    Column::SpanId,
-    Column::ParentId,
-    Column::Start,
-    Column::Duration,
-    Column::Name,
-    Column::Kind,
-    Column::Status,
-    Column::Resource,
-];
+/// The traces that match a TraceQL search and start in a time range. The end of the range is excluded.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TraceSetQuery {
+    pub query: String,
+    pub range: TimeRange,
+}
 
-/// Reads the trace samples that one latency comparison needs. The samples share the request's memory and byte limits.
-pub(super) struct TraceSampler<'a> {
+/// The part of a trace that an analysis keeps.
+pub(crate) trait TraceSummary: Sized + Send + 'static {
+    /// Maximum number of searches for the traces of one set. With fewer, the sample is less even, and reads fewer stripes.
+    const MAX_PROBES: usize;
+
+    fn columns() -> Projection;
+
+    /// Summarizes a batch of traces. `weights` has the number of requests that each trace represents, and lacks the
+    /// traces in `columns` that are not part of the sample.
+    fn from_traces(columns: &SpanColumns, weights: &BTreeMap<TraceId, f64>) -> Vec<Self>;
+
+    fn memory_bytes(&self) -> usize;
+}
+
+/// Reads the trace samples that one request needs. The samples share the request's memory and byte limits.
+pub(crate) struct TraceSampler<'a> {
     tenants: &'a [TenantId],
     size: usize,
     /// Accounts for the memory of the samples, and collects the reasons why they are partial.
@@ -55,9 +60,11 @@ pub(super) struct TraceSampler<'a> {
     bytes_read: AtomicU64,
 }
 
-pub(super) struct TraceSample {
-    pub(super) profiles: Vec<TraceLatencyProfile>,
-    pub(super) warnings: Vec<String>,
+pub(crate) struct TraceSample<T> {
+    pub(crate) summaries: Vec<T>,
+    /// The number of traces in the sample.
+    pub(crate) traces: usize,
+    pub(crate) warnings: Vec<String>,
 }
 
 /// A trace that may become part of the sample, with its weight.
@@ -130,7 +137,7 @@ impl SampledTimeRange {
 }
 
 impl<'a> TraceSampler<'a> {
-    pub(super) fn new(tenants: &'a [TenantId], size: usize, handle: &'a QueryHandle) -> Self {
+    pub(crate) fn new(tenants: &'a [TenantId], size: usize, handle: &'a QueryHandle) -> Self {
         Self {
             tenants,
             size,
@@ -139,11 +146,11 @@ impl<'a> TraceSampler<'a> {
         }
     }
 
-    pub(super) async fn sample(
+    pub(crate) async fn sample<T: TraceSummary>(
         &self,
         context: &RequestContext,
         set: &TraceSetQuery,
-    ) -> Result<TraceSample, QueryError> {
+    ) -> Result<TraceSample<T>, QueryError> {
         let open = TraceReader::open(
             context,
             self.tenants,
@@ -152,32 +159,30 @@ impl<'a> TraceSampler<'a> {
             &self.bytes_read,
         );
         let mut reader = Box::pin(open).await?;
-        let candidates =
-            find_sample_candidates(&mut reader, set.range.start.0..set.range.end.0).await?;
+        let range = set.range.start.0..set.range.end.0;
+        let candidates = find_sample_candidates(&mut reader, range, T::MAX_PROBES).await?;
         let is_weighted = reader.is_weighted();
         // The trace states have the sample rates.
         let trace_states = is_weighted.then_some(Column::Rest);
-        let projection = Projection::only(COLUMNS.into_iter().chain(trace_states));
+        let projection = T::columns().union(Projection::only(trace_states));
 
-        let mut profiles = Vec::new();
-        for batch in priority_sample(candidates, self.size).chunks(TRACES_PER_READ) {
-            let traces = Vec::from_iter(batch.iter().map(|it| it.trace));
-            let weights = BTreeMap::from_iter(batch.iter().map(|it| (it.trace.id, it.weight)));
+        let (mut summaries, sampled) = (Vec::new(), priority_sample(candidates, self.size));
+        for batch in sampled.chunks(TRACES_PER_READ) {
+            let (traces, batch) = (
+                Vec::from_iter(batch.iter().map(|it| it.trace)),
+                batch.to_vec(),
+            );
             let summarize = move |columns: &SpanColumns| {
-                let profile = |(id, weight)| build_profile(columns, id, weight, is_weighted);
-                Vec::from_iter(weights.into_iter().filter_map(profile))
+                let weigh = |it: WeightedTrace| {
+                    Some((it.trace.id, total_weight(columns, it, is_weighted)?))
+                };
+                T::from_traces(columns, &batch.into_iter().filter_map(weigh).collect())
             };
             let read = Box::pin(reader.read(&traces, &projection, summarize)).await?;
             let mut lease = self.handle.new_memory_lease();
-            lease.resize(
-                COMPARISON_EXPANSION
-                    * read
-                        .iter()
-                        .map(TraceLatencyProfile::memory_bytes)
-                        .sum::<usize>(),
-            )?;
+            lease.resize(ANALYSIS_EXPANSION * read.iter().map(T::memory_bytes).sum::<usize>())?;
             self.handle.retain_lease(lease);
-            profiles.extend(read);
+            summaries.extend(read);
         }
         let QueryResponse {
             partial_reasons,
@@ -187,15 +192,20 @@ impl<'a> TraceSampler<'a> {
         for reason in partial_reasons {
             self.handle.mark_partial(reason);
         }
-        Ok(TraceSample { profiles, warnings })
+        Ok(TraceSample {
+            summaries,
+            traces: sampled.len(),
+            warnings,
+        })
     }
 }
 
-/// Runs up to `MAX_PROBES` limited searches in `range`. Returns each trace found, weighted by the number of stored
+/// Runs up to `max_probes` limited searches in `range`. Returns each trace found, weighted by the number of stored
 /// traces that it represents.
 async fn find_sample_candidates(
     reader: &mut TraceReader<'_>,
     range: Range<u64>,
+    max_probes: usize,
 ) -> Result<Vec<WeightedTrace>, QueryError> {
     let (mut strata, mut next) = (Vec::new(), Some(range));
     while let Some(range) = next {
@@ -204,7 +214,7 @@ async fn find_sample_candidates(
             .into_iter()
             .map(|trace| WeightedTrace { trace, weight: 1.0 });
         strata.push(SampledTimeRange::new(&range, found.collect()));
-        let may_continue = strata.len() < MAX_PROBES;
+        let may_continue = strata.len() < max_probes;
         next = (strata.iter_mut())
             .filter(|stratum| may_continue && !stratum.unread.is_empty())
             .max_by(|a, b| {
@@ -248,21 +258,14 @@ fn priority_sample(mut candidates: Vec<WeightedTrace>, size: usize) -> Vec<Weigh
     candidates
 }
 
-/// Builds the latency profile of the trace `id`. Returns `None` if the trace could not be read, or if its weight is
-/// zero. A restored trace has zero weight, because the traces that sampling kept already represent it.
-fn build_profile(
-    columns: &SpanColumns,
-    id: TraceId,
-    mut weight: f64,
-    is_weighted: bool,
-) -> Option<TraceLatencyProfile> {
-    let rows: Vec<u32> = columns.trace_rows(columns.traces.find(id)?).collect();
-    let first = rows
-        .iter()
-        .min_by_key(|&&row| columns.start[row as usize])?;
-    if is_weighted && let Some(state) = columns.trace_state.get(*first) {
+/// Multiplies the weight of a trace by the inverse of its sample rate. Returns `None` if the trace could not be read,
+/// or if its weight is zero. A restored trace has zero weight, because the traces that sampling kept already represent it.
+fn total_weight(columns: &SpanColumns, trace: WeightedTrace, is_weighted: bool) -> Option<f64> {
+    let rows = columns.trace_rows(columns.traces.find(trace.trace.id)?);
+    let first = rows.min_by_key(|&row| columns.start[row as usize])?;
+    let mut weight = trace.weight;
+    if is_weighted && let Some(state) = columns.trace_state.get(first) {
         weight *= takt_policy::trace_state::span_weight(columns.trace_states.text(state));
     }
-    let spans = rows.iter().map(|&row| TimedSpan::from_row(columns, row));
-    TraceLatencyProfile::new(id, weight, spans.collect()).filter(|_| weight > 0.0)
+    (weight > 0.0).then_some(weight)
 }

@@ -1,0 +1,143 @@
+//! The error groups of `/api/errors`: failures by the service in which they began, their type and their message.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use takt_model::TenantId;
+use takt_query::scan::ServiceSelection;
+use takt_query::{QueryError, QueryResponse, RequestContext};
+
+use crate::timeline::{
+    FailureSeries, Series, ServicePart, StepCounts, Steps, Timeline, TimelineRequest,
+    analyze_timeline, status_and_message,
+};
+
+const MAX_GROUPS: usize = 200;
+const MAX_LISTED: usize = 10;
+/// A group is new only if, at its rate since it first occurred, it would have occurred this often before.
+const MIN_MISSED_FAILURES: f64 = 3.0;
+
+/// The response of `/api/errors`. Times are Unix seconds.
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ErrorReport {
+    start: u64,
+    end: u64,
+    step_seconds: u64,
+    groups: Vec<ErrorGroup>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    omitted_groups: Option<usize>,
+    status: &'static str,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    message: String,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ErrorGroup {
+    service: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    namespace: String,
+    r#type: String,
+    message: String,
+    count: f64,
+    is_new: bool,
+    /// The start of the first step with a failure, and the end of the last one.
+    first_seen: u64,
+    last_seen: u64,
+    trend: Vec<f64>,
+    versions: Vec<NamedCount>,
+    operations: Vec<NamedCount>,
+}
+
+#[derive(Debug, Serialize)]
+struct NamedCount {
+    name: String,
+    count: f64,
+}
+
+/// Groups the failures of a time range. New groups come first, and then the most frequent ones.
+///
+/// # Errors
+/// Fails if the filter or the time range is invalid, no block can be read, or the query exceeds a limit.
+#[tracing::instrument(level = "debug", skip_all)]
+pub async fn error_report(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    request: &TimelineRequest,
+) -> Result<QueryResponse<ErrorReport>, QueryError> {
+    let selection = request.selection.clone();
+    let build = move |timeline: &Timeline<'_>| build_report(timeline, &selection);
+    let mut response = Box::pin(analyze_timeline(context, tenants, request, build)).await?;
+    (response.message.status, response.message.message) = status_and_message(&response);
+    Ok(response)
+}
+
+fn build_report(timeline: &Timeline<'_>, selection: &ServiceSelection) -> ErrorReport {
+    let selected = timeline.failures.iter();
+    let selected = selected.filter(|((service, _), _)| selection.includes(service.service_name()));
+    let mut groups =
+        Vec::from_iter(selected.filter_map(|(key, it)| build_group(timeline, *key, it)));
+    groups.sort_by(|a, b| b.is_new.cmp(&a.is_new).then(b.count.total_cmp(&a.count)));
+    let omitted_groups = groups.len().checked_sub(MAX_GROUPS).filter(|it| *it > 0);
+    groups.truncate(MAX_GROUPS);
+    let steps = timeline.steps;
+    ErrorReport {
+        start: steps.start_of(steps.history),
+        end: steps.start_of(steps.count()),
+        step_seconds: steps.seconds(),
+        groups,
+        omitted_groups,
+        ..ErrorReport::default()
+    }
+}
+
+/// Returns `None` if the group has no failure in the requested range.
+fn build_group<'a>(
+    timeline: &Timeline<'a>,
+    (service, description): ServicePart<'a>,
+    series: &FailureSeries<'_>,
+) -> Option<ErrorGroup> {
+    let (steps, failures) = (timeline.steps, series.all.by_step(timeline.steps));
+    let first = failures.iter().position(|it| it.total > 0.0)?;
+    let last = failures.iter().rposition(|it| it.total > 0.0);
+    let last = last.filter(|it| *it >= steps.history)?;
+    let (requests, count) = (
+        timeline.requests_of(service),
+        total(&failures[steps.history..]),
+    );
+    let (before, since) = requests.split_at(first);
+    let missed = count / total(since).max(count) * total(before);
+    let (kind, message) = description.split_once('\n').unwrap_or_default();
+    Some(ErrorGroup {
+        service: service.name.to_owned(),
+        namespace: service.namespace.to_owned(),
+        r#type: kind.to_owned(),
+        message: message.to_owned(),
+        count,
+        is_new: first >= steps.history && missed >= MIN_MISSED_FAILURES,
+        first_seen: steps.start_of(first),
+        last_seen: steps.start_of(last + 1),
+        trend: failures[steps.history..]
+            .iter()
+            .map(|it| it.total)
+            .collect(),
+        versions: most_frequent(&series.by_version, steps),
+        operations: most_frequent(&series.by_operation, steps),
+    })
+}
+
+fn most_frequent(series: &BTreeMap<&str, Series<'_>>, steps: Steps) -> Vec<NamedCount> {
+    let counts = series.iter().map(|(name, series)| NamedCount {
+        name: (*name).to_owned(),
+        count: total(&series.by_step(steps)[steps.history..]),
+    });
+    let mut counts = Vec::from_iter(counts.filter(|it| it.count > 0.0 && !it.name.is_empty()));
+    counts.sort_by(|a, b| b.count.total_cmp(&a.count));
+    counts.truncate(MAX_LISTED);
+    counts
+}
+
+fn total(steps: &[StepCounts]) -> f64 {
+    steps.iter().map(|it| it.total).sum()
+}

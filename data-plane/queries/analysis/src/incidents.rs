@@ -1,0 +1,248 @@
+//! Finds incidents: changes for the worse, their start and their causes (ADR 115).
+//!
+//! 1. [`symptoms`] tests the series of a timeline for [`changes`], and [`episodes`] merges the symptoms of one fault.
+//! 2. For each episode, [`anomalies`] compares traces from before and during it, [`suspects`] finds the part of the system
+//!    in which the unusual measurements are, and [`causes`] describes it.
+//!
+//! `docs/developers/incidents.md` describes the method and its thresholds.
+
+mod anomalies;
+mod causes;
+mod changes;
+mod episodes;
+mod report;
+mod suspects;
+mod symptoms;
+#[cfg(test)]
+mod tests;
+mod text;
+
+use std::ops::Range;
+
+use takt_model::{TenantId, TimeRange, UnixNano};
+use takt_query::scan::ServiceSelection;
+use takt_query::{QueryError, QueryResponse, RequestContext};
+use takt_trace::services::ServiceName;
+
+use self::episodes::{Episode, find_episodes};
+pub use self::report::{
+    AffectedEndpoint, Cause, CauseDetails, CauseKind, Incident, IncidentReport, Symptom,
+    SymptomChart, SymptomKind,
+};
+use crate::measurements::{MeasurementGroup, search_for};
+use crate::sample::{TraceSampler, TraceSetQuery};
+use crate::timeline::{Timeline, TimelineRequest, analyze_timeline, status_and_message};
+
+/// Maximum number of episodes for which one request reads traces.
+const MAX_EPISODES: usize = 10;
+const MAX_SYMPTOMS: usize = 20;
+/// Maximum number of traces to read from before an episode, and from during it.
+const SAMPLE_TRACES: usize = 1000;
+/// Maximum length of each of the two sampled periods. A period has at least two steps, if it can.
+const SAMPLED_MINUTES: u32 = 40;
+/// Two episodes with the same cause are one incident if at most this many minutes lie between them.
+const MAX_PAUSE_MINUTES: u32 = 10;
+
+/// Finds the incidents that overlap a time range.
+///
+/// # Errors
+/// Fails if the filter or the time range is invalid, no block can be read, or the query exceeds a limit.
+#[tracing::instrument(level = "debug", skip_all)]
+pub async fn find_incidents(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    request: &TimelineRequest,
+) -> Result<QueryResponse<IncidentReport>, QueryError> {
+    let detect = |timeline: &Timeline<'_>| (timeline.steps, find_episodes(timeline));
+    let detected = Box::pin(analyze_timeline(context, tenants, request, detect)).await?;
+    let (steps, mut episodes) = detected.message;
+    let mut notices = QueryResponse::new((), detected.partial_reasons);
+    notices.add_warnings(detected.warnings);
+    if episodes.len() > MAX_EPISODES {
+        episodes.sort_by_key(|it| !it.is_ongoing);
+        notices.add_warnings(vec![format!(
+            "only {MAX_EPISODES} of {} changes were examined; choose a shorter time range or a filter", episodes.len()
+        )]);
+        episodes.truncate(MAX_EPISODES);
+    }
+    let mut explained = Vec::new();
+    for episode in episodes {
+        let response = Box::pin(explain(context, tenants, request, episode)).await?;
+        notices.add_partial_reasons(response.partial_reasons);
+        notices.add_warnings(response.warnings);
+        add_episode(&mut explained, response.message);
+    }
+    explained.sort_by_key(|it| !it.episode.is_ongoing);
+    explained.retain(|it| it.involves(&request.selection));
+    let (status, message) = status_and_message(&notices);
+    let report = IncidentReport {
+        start: steps.start_of(steps.history),
+        end: steps.start_of(steps.count()),
+        step_seconds: steps.seconds(),
+        incidents: explained
+            .into_iter()
+            .map(ExplainedEpisode::into_incident)
+            .collect(),
+        status,
+        message,
+    };
+    Ok(QueryResponse {
+        warnings: notices.warnings,
+        ..QueryResponse::new(report, notices.partial_reasons)
+    })
+}
+
+struct ExplainedEpisode {
+    episode: Episode,
+    causes: Vec<Cause>,
+}
+
+/// Reads traces from before and during an episode, and finds its causes. If they cannot be read, the result is partial.
+async fn explain(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    request: &TimelineRequest,
+    mut episode: Episode,
+) -> Result<QueryResponse<ExplainedEpisode>, QueryError> {
+    let running = context.begin_query(tenants);
+    let sampler = TraceSampler::new(tenants, SAMPLE_TRACES, running.handle());
+    let services = Vec::from_iter(episode.deepest_services.iter().map(String::as_str));
+    let (mut samples, mut notices) = ([Vec::new(), Vec::new()], QueryResponse::new((), Vec::new()));
+    // If traffic only fell, there are no traces to compare.
+    for (groups, steps) in samples
+        .iter_mut()
+        .zip(sampled_periods(&episode))
+        .filter(|_| !services.is_empty())
+    {
+        let [start, end] = [steps.start, steps.end].map(|it| {
+            UnixNano(
+                episode
+                    .timeline_steps
+                    .start_of(it)
+                    .saturating_mul(1_000_000_000),
+            )
+        });
+        let set = TraceSetQuery {
+            query: search_for(request, &services, None),
+            range: TimeRange { start, end },
+        };
+        match Box::pin(sampler.sample::<MeasurementGroup>(context, &set)).await {
+            Ok(sample) => {
+                groups.extend(
+                    sample
+                        .summaries
+                        .into_iter()
+                        .filter(|it| it.is_in_environment(&request.selection)),
+                );
+                notices.add_warnings(sample.warnings);
+            }
+            Err(error) => running.handle().mark_partial(format!(
+                "cannot read the traces that would show an incident's cause: {error}"
+            )),
+        }
+    }
+    notices.add_partial_reasons(running.partial_reasons()?);
+    let analyze = move |_: &_| {
+        let mut causes = causes::find_causes(&episode, samples);
+        if causes.is_empty() {
+            causes.append(&mut episode.silent_services);
+        }
+        Ok(ExplainedEpisode { episode, causes })
+    };
+    let explained = context.workers().run(running.handle(), analyze).await?;
+    Ok(QueryResponse {
+        warnings: notices.warnings,
+        ..QueryResponse::new(explained, notices.partial_reasons)
+    })
+}
+
+/// Returns the steps of the baseline, and the first steps of the episode.
+fn sampled_periods(episode: &Episode) -> [Range<usize>; 2] {
+    let length = (SAMPLED_MINUTES / episode.timeline_steps.minutes).max(2) as usize;
+    let Range { start, end } = episode.steps;
+    [
+        start.saturating_sub(length)..start,
+        start..end.min(start + length),
+    ]
+}
+
+/// Adds an episode to a list, unless it belongs to an episode in the list or is only a change in the mix of requests.
+fn add_episode(list: &mut Vec<ExplainedEpisode>, mut new: ExplainedEpisode) {
+    let pause = (MAX_PAUSE_MINUTES / new.episode.timeline_steps.minutes) as usize;
+    let is_same = |known: &&mut ExplainedEpisode| {
+        let (one, other) = (&known.episode.steps, &new.episode.steps);
+        let is_within =
+            |pause: usize| one.start <= other.end + pause && other.start <= one.end + pause;
+        match (known.causes.first(), new.causes.first()) {
+            (Some(known), Some(new)) => known.is_same_as(new) && is_within(pause),
+            _ => is_within(0),
+        }
+    };
+    let Some(known) = list.iter_mut().find(is_same) else {
+        if !(new.causes.is_empty() && new.episode.may_be_mix) {
+            list.push(new);
+        }
+        return;
+    };
+    if known.causes.is_empty() && !new.causes.is_empty() {
+        std::mem::swap(known, &mut new);
+    }
+    let (episode, other) = (&mut known.episode, new.episode);
+    if new.causes.is_empty() == known.causes.is_empty() {
+        episode.steps =
+            episode.steps.start.min(other.steps.start)..episode.steps.end.max(other.steps.end);
+        episode.is_ongoing |= other.is_ongoing;
+    }
+    episode.symptoms.extend(other.symptoms);
+}
+
+impl ExplainedEpisode {
+    /// Whether a selected service has a symptom or is a cause.
+    fn involves(&self, selection: &ServiceSelection) -> bool {
+        let affected = self
+            .episode
+            .symptoms
+            .iter()
+            .map(|it| (&it.service, &it.namespace));
+        let mut services = affected.chain(self.causes.iter().map(|it| (&it.name, &it.namespace)));
+        services.any(|(name, namespace)| selection.includes(ServiceName { name, namespace }))
+    }
+
+    fn into_incident(self) -> Incident {
+        let (
+            Self {
+                mut episode,
+                causes,
+            },
+            mut endpoints,
+        ) = (self, Vec::new());
+        let (steps, [baseline, _]) = (episode.timeline_steps, sampled_periods(&episode));
+        for symptom in &episode.symptoms {
+            let endpoint = symptom.endpoint.clone().map(|name| AffectedEndpoint {
+                service: symptom.service.clone(),
+                namespace: symptom.namespace.clone(),
+                name,
+            });
+            endpoints.extend(endpoint.filter(|it| !endpoints.contains(it)));
+        }
+        episode.symptoms.truncate(MAX_SYMPTOMS);
+        let symptom = &episode.symptoms[0].summary;
+        let first_charted = steps.history.min(baseline.start);
+        Incident {
+            start: steps.start_of(episode.steps.start),
+            end: (!episode.is_ongoing).then(|| steps.start_of(episode.steps.end)),
+            baseline_start: steps.start_of(baseline.start),
+            summary: match causes.first() {
+                Some(cause) => format!("{symptom}, because {}", cause.summary),
+                None => format!("{symptom}, with no clear cause."),
+            },
+            symptoms: episode.symptoms,
+            endpoints,
+            causes,
+            chart: SymptomChart {
+                start: steps.start_of(first_charted),
+                values: episode.chart.split_off(first_charted),
+            },
+        }
+    }
+}

@@ -1,0 +1,419 @@
+//! Turns the findings about an episode into causes: narrows them down, and describes them in words.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use takt_trace::services::NodeKind;
+
+use super::anomalies::{Anomaly, AnomalyKind, Cell, Sides, find_anomalies, resolve_callees};
+use super::episodes::Episode;
+use super::report::{Cause, CauseDetails, CauseKind, SymptomKind};
+use super::suspects::{Facet, Finding, Level, Scope, find_suspects, suffering_services};
+use super::text::{duration, error_name, number, percent};
+use crate::measurements::{Component, Instance, MeasurementGroup, WorkKind, weighted_quantile};
+
+const MAX_CAUSES: usize = 3;
+/// A finding is left out if its impact is below this fraction of the highest one.
+const MIN_RELATIVE_IMPACT: f64 = 0.1;
+const MAX_EXAMPLES: usize = 3;
+/// A pod is missing if it has no requests where this many were to be expected.
+const MIN_MISSED_REQUESTS: f64 = 10.0;
+
+/// Compares the traces from before and during an episode, and returns its causes, the most likely first.
+pub(super) fn find_causes(
+    episode: &Episode,
+    mut samples: Sides<Vec<MeasurementGroup>>,
+) -> Vec<Cause> {
+    // The waits in a healthy queue come in bursts, which would look like a change.
+    if !episode
+        .symptoms
+        .iter()
+        .any(|it| it.kind == SymptomKind::QueueDelay)
+    {
+        samples
+            .iter_mut()
+            .for_each(|it| it.retain(|it| !matches!(it.work.kind, WorkKind::Wait(_))));
+    }
+    resolve_callees(&mut samples);
+    let cells = find_anomalies(&samples);
+    let findings = find_suspects(&cells);
+    let min_impact = MIN_RELATIVE_IMPACT * findings.first().map_or(0.0, |it| it.impact);
+    let mut causes = Vec::<Cause>::new();
+    for finding in findings.iter().filter(|it| it.impact >= min_impact) {
+        let description = Description {
+            finding,
+            all: &cells,
+        };
+        let mut cause = description.to_cause();
+        match causes.iter_mut().find(|it| it.is_same_as(&cause)) {
+            Some(known) => {
+                known.details.statement =
+                    known.details.statement.take().or(cause.details.statement);
+                known.evidence.push(cause.summary);
+                known.evidence.append(&mut cause.evidence);
+            }
+            None => {
+                description.add_circumstances(&mut cause, episode);
+                causes.push(cause);
+            }
+        }
+    }
+    causes.truncate(MAX_CAUSES);
+    causes
+}
+
+struct Description<'d, 'c, 'a> {
+    finding: &'d Finding<'c, 'a>,
+    all: &'c [Cell<'a>],
+}
+
+impl<'c, 'a> Description<'_, 'c, 'a> {
+    fn to_cause(&self) -> Cause {
+        let (kind, name, namespace) = match self.finding.suspect.scope {
+            Scope::Service(it, Facet::WaitsIn(_)) => {
+                (CauseKind::Consumer, &*it.name, &*it.namespace)
+            }
+            Scope::Service(it, _) => (CauseKind::Service, &*it.name, &*it.namespace),
+            Scope::Backend(it) if it.kind == NodeKind::Database => {
+                (CauseKind::Database, &*it.name, "")
+            }
+            Scope::Backend(it) if it.kind == NodeKind::Queue => (CauseKind::Queue, &*it.name, ""),
+            Scope::Backend(it) => (CauseKind::External, &*it.name, ""),
+            Scope::Location {
+                level: Level::Node,
+                name,
+                ..
+            } => (CauseKind::Node, name, ""),
+            Scope::Location {
+                level: Level::Zone,
+                name,
+                ..
+            } => (CauseKind::Zone, name, ""),
+        };
+        let details = self.details();
+        let subject = match (&details.version, &details.pod) {
+            (Some(version), pod) if pod.is_none() || self.is_new(|it| &it.version, version) => {
+                format!("{name} {version}")
+            }
+            (_, Some(pod)) => format!("{name} (pod {pod})"),
+            _ => name.to_owned(),
+        };
+        Cause {
+            kind,
+            name: name.to_owned(),
+            namespace: namespace.to_owned(),
+            summary: format!("{subject} {}.", self.predicate(&details)),
+            evidence: self.evidence(),
+            examples: self.examples(),
+            details,
+        }
+    }
+
+    fn anomalies(&self) -> impl Iterator<Item = (&'c Cell<'a>, &'c Anomaly<'a>)> {
+        let cells = self.finding.cells.iter().copied();
+        cells.flat_map(|cell| cell.anomalies[1].iter().map(move |it| (cell, it)))
+    }
+
+    /// Returns the value of `key` whose anomalies do the most harm.
+    fn worst<K: Ord>(&self, key: impl Fn(&Cell<'a>, &Anomaly<'a>) -> Option<K>) -> Option<K> {
+        let mut harm = BTreeMap::<K, f64>::new();
+        for (cell, anomaly) in self.anomalies() {
+            if let Some(key) = key(cell, anomaly) {
+                *harm.entry(key).or_default() += anomaly.weight * anomaly.severity;
+            }
+        }
+        Some(harm.into_iter().max_by(|a, b| a.1.total_cmp(&b.1))?.0)
+    }
+
+    /// Returns the cells that count all requests of the suspected service, or none if the suspect is not a service.
+    fn requests(&self) -> impl Iterator<Item = &'c Cell<'a>> {
+        let scope = self.finding.suspect.scope;
+        self.all.iter().filter(move |it| {
+            (it.kind, &it.work.kind) == (AnomalyKind::Failure, &WorkKind::Request)
+                && matches!(scope, Scope::Service(service, _) if *service == it.work.service)
+        })
+    }
+
+    /// Whether no request before the incident was handled by an instance whose `field` is `value`.
+    fn is_new(&self, field: fn(&Instance) -> &String, value: &str) -> bool {
+        !self
+            .requests()
+            .any(|it| it.measured[0].count > 0.0 && field(it.instance) == value)
+    }
+
+    fn details(&self) -> CauseDetails {
+        let (scope, cells) = (self.finding.suspect.scope, &self.finding.cells);
+        // A value narrows a cause down if all of its cells have it, and the service also has other values.
+        let distinctive = |values: BTreeSet<&String>, others: Vec<&String>| {
+            let only = values
+                .first()
+                .filter(|it| values.len() == 1 && !it.is_empty())?;
+            others.iter().any(|it| it != only).then(|| (*only).clone())
+        };
+        let of_instance = |field: fn(&Instance) -> &String| {
+            let values = cells.iter().map(|it| field(scope.member(it).1));
+            distinctive(
+                values.collect(),
+                self.requests().map(|it| field(it.instance)).collect(),
+            )
+        };
+        let endpoints = cells
+            .iter()
+            .map(|it| &it.work.operation)
+            .filter(|_| matches!(scope, Scope::Service(_, Facet::OwnWork)));
+        let names_statement =
+            matches!(scope, Scope::Service(_, Facet::OwnWork | Facet::CallsTo(_)));
+        let operation =
+            self.worst(|cell, _| Some((cell.operation, cell.is_statement && names_statement)));
+        CauseDetails {
+            version: of_instance(|it| &it.version),
+            pod: of_instance(|it| &it.pod),
+            endpoint: distinctive(
+                endpoints.collect(),
+                self.requests().map(|it| &it.work.operation).collect(),
+            ),
+            statement: operation.filter(|it| it.1).map(|it| it.0.to_owned()),
+            exception: self.worst(|_, it| it.failure).and_then(|description| {
+                let (kind, message) = description.split_once('\n')?;
+                [kind, message]
+                    .into_iter()
+                    .find(|it| !it.is_empty())
+                    .map(str::to_owned)
+            }),
+        }
+    }
+
+    /// Returns the typical unusual value, and the usual value of the same work.
+    fn typical_values(&self) -> [f64; 2] {
+        let median = |value: fn(&Cell<'a>, &Anomaly<'a>) -> f64| {
+            let values = self
+                .anomalies()
+                .map(|(cell, it)| (value(cell, it), it.weight));
+            weighted_quantile(values.collect(), 0.5).unwrap_or_default()
+        };
+        [median(|_, it| it.value), median(|cell, _| cell.usual)]
+    }
+
+    /// Returns the part of the sentence that follows the name of the cause.
+    fn predicate(&self, details: &CauseDetails) -> String {
+        let (suspect, [value, usual]) = (self.finding.suspect, self.typical_values());
+        let (times, added) = (
+            format!("{} instead of {}", duration(value), duration(usual)),
+            duration(value - usual),
+        );
+        let endpoint = details
+            .endpoint
+            .as_ref()
+            .map_or_else(String::new, |it| format!(" in {it}"));
+        let services = || match suffering_services(suspect.scope, &self.finding.cells)[..] {
+            [only] => only.name.clone(),
+            ref several => format!("{} services", several.len()),
+        };
+        let callee = |it: &Component| {
+            if it.name.is_empty() {
+                "another server".to_owned()
+            } else {
+                it.name.clone()
+            }
+        };
+        match (suspect.kind, suspect.scope) {
+            (AnomalyKind::MoreCalls, _) => self.calls_predicate(details) + &endpoint,
+            (AnomalyKind::Failure, Scope::Service(_, Facet::OwnWork)) => {
+                self.failure_predicate() + &endpoint
+            }
+            (AnomalyKind::Failure, Scope::Service(_, Facet::IncomingCalls)) => {
+                "does not respond".to_owned()
+            }
+            (AnomalyKind::Failure, Scope::Service(_, Facet::CallsTo(it))) => {
+                match &details.statement {
+                    Some(statement) => format!("fails to run `{statement}`"),
+                    None => format!("fails in its calls to {}", callee(it)),
+                }
+            }
+            (AnomalyKind::Failure, Scope::Service(..)) => {
+                "cannot reach the services that it depends on".to_owned()
+            }
+            (
+                AnomalyKind::Failure,
+                Scope::Location {
+                    is_network: false, ..
+                },
+            ) => format!("makes {} fail", services()),
+            (AnomalyKind::Failure, _) => format!("fails the calls of {}", services()),
+            (AnomalyKind::Slow, Scope::Service(_, facet)) => match (facet, &details.statement) {
+                (Facet::OwnWork, _) => format!("spends {times} outside its calls{endpoint}"),
+                (Facet::IncomingCalls, _) => {
+                    format!("takes {added} longer to receive or return each call")
+                }
+                (Facet::OutgoingCalls, _) => format!("loses {added} in each call that it makes"),
+                (Facet::Network, _) => {
+                    format!("has a slow network, which adds {added} to each call")
+                }
+                (Facet::CallsTo(_), Some(statement)) => format!("waits {times} for `{statement}`"),
+                (Facet::CallsTo(it), None) => {
+                    format!("loses {added} in each call to {}", callee(it))
+                }
+                (Facet::WaitsIn(queue), _) => format!("does not keep up with {}", queue.name),
+            },
+            (AnomalyKind::Slow, Scope::Backend(_)) => {
+                format!("takes {times} to serve {}", services())
+            }
+            (AnomalyKind::Slow, Scope::Location { is_network, .. }) => match is_network {
+                true => format!(
+                    "has a slow network, which adds {added} to the calls of {}",
+                    services()
+                ),
+                false => format!("slows down {}", services()),
+            },
+        }
+    }
+
+    fn calls_predicate(&self, details: &CauseDetails) -> String {
+        let operation = self
+            .worst(|cell, _| Some(cell.operation))
+            .unwrap_or_default();
+        let verb = if details.statement.is_some() {
+            "runs"
+        } else {
+            "calls"
+        };
+        match self
+            .typical_values()
+            .map(|it| (it > 0.0).then(|| number(it)))
+        {
+            [Some(now), Some(usual)] => {
+                format!("{verb} `{operation}` {now} times per request instead of {usual}")
+            }
+            [Some(now), None] if now != "1" => {
+                format!("{verb} `{operation}` {now} times per request")
+            }
+            _ => format!("{verb} `{operation}` in more requests than before"),
+        }
+    }
+
+    fn failure_predicate(&self) -> String {
+        let description = self.worst(|_, it| it.failure).unwrap_or_default();
+        let mut earlier = self.requests().flat_map(|it| &it.anomalies[0]);
+        let (is_new, name) = (
+            !earlier.any(|it| it.failure == Some(description)),
+            error_name(description),
+        );
+        let is_exception = name.ends_with("Exception") || name.ends_with("Error");
+        match (is_exception, is_new) {
+            (true, true) => format!("throws a new {name}"),
+            (true, false) => format!("throws {name} more often"),
+            (false, true) => format!("fails with a new {name} error"),
+            (false, false) => format!("fails with {name} errors more often"),
+        }
+    }
+
+    fn evidence(&self) -> Vec<String> {
+        let (suspect, cells) = (self.finding.suspect, &self.finding.cells);
+        let sum = |value: fn(&Cell<'a>) -> f64| cells.iter().map(|it| value(it)).sum::<f64>();
+        let (count, weight) = (
+            sum(|it| it.measured[1].count),
+            sum(|it| it.measured[1].weight),
+        );
+        let fraction = percent(self.anomalies().map(|it| it.1.weight).sum::<f64>() / weight);
+        let things = match cells[0].work.kind {
+            WorkKind::Request => "requests",
+            WorkKind::Call(_) => "calls",
+            WorkKind::Wait(_) => "messages",
+        };
+        let [value, usual] = self.typical_values();
+        let finding = match suspect.kind {
+            AnomalyKind::Failure => {
+                let description = self.worst(|_, it| it.failure).unwrap_or_default();
+                format!(
+                    "failed, most often with: {}",
+                    description.trim().replace('\n', ": ")
+                )
+            }
+            AnomalyKind::Slow => format!(
+                "were unusually slow, typically {} instead of {}",
+                duration(value),
+                duration(usual)
+            ),
+            AnomalyKind::MoreCalls => format!(
+                "made more calls than usual, typically {} instead of {}",
+                number(value),
+                number(usual)
+            ),
+        };
+        let mut evidence = vec![format!(
+            "{fraction} of {count} sampled {things} {}.",
+            finding.trim_end_matches(", most often with: ")
+        )];
+        if !matches!(suspect.scope, Scope::Service(..)) {
+            let names = suffering_services(suspect.scope, cells)
+                .into_iter()
+                .map(|it| &*it.name);
+            evidence.push(format!("It affects {}.", Vec::from_iter(names).join(", ")));
+        }
+        evidence
+    }
+
+    /// Returns traces with typical anomalies, because the worst ones may be outliers.
+    fn examples(&self) -> Vec<String> {
+        let mut anomalies = Vec::from_iter(self.anomalies().map(|it| it.1));
+        anomalies.sort_by(|a, b| b.severity.total_cmp(&a.severity));
+        let (mut seen, first) = (
+            BTreeSet::new(),
+            anomalies.len().saturating_sub(MAX_EXAMPLES) / 4,
+        );
+        let traces = anomalies[first..]
+            .iter()
+            .map(|it| it.trace)
+            .filter(|it| seen.insert(*it));
+        traces.take(MAX_EXAMPLES).map(|it| it.to_string()).collect()
+    }
+
+    /// Adds what else changed in the suspected service: a new version, missing pods, or a surge of requests.
+    fn add_circumstances(&self, cause: &mut Cause, episode: &Episode) {
+        let Scope::Service(service, _) = self.finding.suspect.scope else {
+            return;
+        };
+        if let Some(version) = cause
+            .details
+            .version
+            .as_ref()
+            .filter(|it| self.is_new(|it| &it.version, it))
+        {
+            cause.evidence.push(format!(
+                "Version {version} is in none of the sampled traces from before the incident."
+            ));
+        }
+        let mut pods = BTreeMap::<&str, Sides<f64>>::new();
+        for cell in self.requests().filter(|it| !it.instance.pod.is_empty()) {
+            let counts = pods.entry(&cell.instance.pod).or_default();
+            *counts = [0, 1].map(|side| counts[side] + cell.measured[side].count);
+        }
+        let [before, during] = [0, 1].map(|side| pods.values().map(|it| it[side]).sum::<f64>());
+        let is_missing = |counts: &Sides<f64>| {
+            counts[1] == 0.0 && counts[0] / before * during >= MIN_MISSED_REQUESTS
+        };
+        let missing = Vec::from_iter(pods.iter().filter(|it| is_missing(it.1)).map(|it| *it.0));
+        if !missing.is_empty() && pods.values().all(|it| it[0] > 0.0) {
+            cause.evidence.push(format!(
+                "{} of its {} pods no longer handle requests: {}.",
+                missing.len(),
+                pods.len(),
+                missing.join(", ")
+            ));
+        }
+        if let Some(surge) = episode.surges.iter().find(|it| it.service == *service) {
+            let (endpoint, baseline, current) = (
+                &surge.endpoint,
+                number(surge.baseline),
+                number(surge.current),
+            );
+            cause.summary = format!(
+                "{} is overloaded by {current} requests a minute to {endpoint}, instead of {baseline}.",
+                cause.name
+            );
+            cause.details = CauseDetails {
+                endpoint: Some(endpoint.clone()),
+                ..CauseDetails::default()
+            };
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! The response of `/api/incidents`. Times are Unix seconds. `docs/query-api.md` describes the fields.
+
+use serde::Serialize;
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct IncidentReport {
+    pub start: u64,
+    pub end: u64,
+    pub step_seconds: u64,
+    /// The incidents that overlap the range: first the ongoing ones, and then by severity.
+    pub incidents: Vec<Incident>,
+    /// `COMPLETE` or `PARTIAL`.
+    pub status: &'static str,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub message: String,
+}
+
+/// A change for the worse, with all of its symptoms.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Incident {
+    /// The start of the first affected step. It can be before the requested range.
+    pub start: u64,
+    /// Absent if the incident lasts until the end of the range.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub end: Option<u64>,
+    /// The start of the healthy period that the incident is compared with. That period ends at `start`.
+    pub baseline_start: u64,
+    /// One sentence with the first symptom and the first cause, or with the words "no clear cause".
+    pub summary: String,
+    /// The changes that were detected, starting with the one that is closest to the users. Never empty.
+    pub symptoms: Vec<Symptom>,
+    pub endpoints: Vec<AffectedEndpoint>,
+    /// The most likely cause first. Empty if there is no clear cause.
+    pub causes: Vec<Cause>,
+    /// The first symptom's measure over time.
+    pub chart: SymptomChart,
+}
+
+#[derive(Debug, Clone, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Symptom {
+    pub kind: SymptomKind,
+    pub service: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub namespace: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub endpoint: Option<String>,
+    /// A clause without a full stop, such as "checkout fails 12 % of requests to POST /orders".
+    pub summary: String,
+    /// The measure before and during the incident, in the unit of `kind`.
+    pub baseline: f64,
+    pub current: f64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum SymptomKind {
+    /// Measured as the fraction of requests or calls that fail.
+    Errors,
+    /// Measured as the mean time in seconds that messages wait.
+    QueueDelay,
+    /// Measured as the mean duration in seconds.
+    Latency,
+    /// Measured in requests per second.
+    Traffic,
+    /// Measured in calls to a dependency for each request.
+    Calls,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct AffectedEndpoint {
+    pub service: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub namespace: String,
+    pub name: String,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SymptomChart {
+    /// The start of the first step.
+    pub start: u64,
+    /// One value for each step of the report, or `null` for a step without requests.
+    pub values: Vec<Option<f64>>,
+}
+
+#[derive(Debug, Clone, Serialize)]
+pub struct Cause {
+    pub kind: CauseKind,
+    pub name: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub namespace: String,
+    /// One sentence, such as "payments 3.2.0 throws a new NullPointerException."
+    pub summary: String,
+    #[serde(flatten)]
+    pub details: CauseDetails,
+    /// Sentences with the measurements that support the cause.
+    pub evidence: Vec<String>,
+    /// The IDs of traces that show the cause.
+    pub examples: Vec<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum CauseKind {
+    Service,
+    /// A service that falls behind the queue that it consumes.
+    Consumer,
+    Database,
+    /// A message broker's queue or topic that several services send to.
+    Queue,
+    External,
+    Node,
+    Zone,
+}
+
+/// The parts of a service to which a cause is narrowed down.
+#[derive(Debug, Clone, Default, Serialize)]
+pub struct CauseDetails {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pod: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub endpoint: Option<String>,
+    /// A database statement without its literals.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub statement: Option<String>,
+    /// The type of the error, or its message if it has no type.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exception: Option<String>,
+}
+
+impl Cause {
+    /// Whether both causes blame the same service, backend or location.
+    pub(super) fn is_same_as(&self, other: &Self) -> bool {
+        (&self.name, &self.namespace) == (&other.name, &other.namespace)
+    }
+}

@@ -1,0 +1,185 @@
+//! Detection on generated timelines, which stand in for the rollups of a large system.
+
+use std::f64::consts::TAU;
+
+use takt_model::{TimeRange, UnixNano};
+use takt_query::scan::{CELLS_PER_SLOT, FIRST_TALLY, STORED_COUNT, ServiceMapNodeId};
+use takt_trace::services::NodeKind;
+use takt_trace::span_groups::{MINUTE, mix_bits};
+
+use super::SymptomKind;
+use super::episodes::{Episode, find_episodes};
+use crate::timeline::{Series, Steps, Timeline};
+
+const DAY: u64 = 24 * 60;
+
+struct Random(u64);
+
+impl Random {
+    fn uniform(&mut self) -> f64 {
+        self.0 = self.0.wrapping_add(1);
+        ((mix_bits(self.0) >> 11) as f64 + 0.5) / (1_u64 << 53) as f64
+    }
+
+    fn normal(&mut self) -> f64 {
+        (-2.0 * self.uniform().ln()).sqrt() * (TAU * self.uniform()).cos()
+    }
+
+    fn poisson(&mut self, mean: f64) -> f64 {
+        if mean > 20.0 {
+            return (mean + mean.sqrt() * self.normal()).round().max(0.0);
+        }
+        let (mut count, mut product) = (0.0, self.uniform());
+        while product > (-mean).exp() {
+            (count, product) = (count + 1.0, product * self.uniform());
+        }
+        count
+    }
+}
+
+/// The factors by which a fault multiplies the traffic, the durations and the errors of the first service.
+type Fault<'a> = &'a dyn Fn(u64) -> [f64; 3];
+
+/// Generates the counts of one service, which has 1 to 3,000 requests a minute at noon, and a tenth of that at night.
+/// Its requests take 40 % longer at noon, and their speed drifts by about 5 %. Every tenth service fails 2 % of them.
+fn generate(number: u64, steps: Steps, fault: Fault<'_>) -> [Vec<(u32, f64)>; 2] {
+    let random = &mut Random(number << 40);
+    let (peak, median) = (
+        3000_f64.powf(random.uniform()),
+        2e6 * 100_f64.powf(random.uniform()),
+    );
+    let error_ratio = if number.is_multiple_of(10) {
+        0.02
+    } else {
+        0.0005
+    };
+    random.0 += steps.start_of(0) << 8;
+    let (mut requests, mut failures, mut drift) = (Vec::new(), Vec::new(), 0.0);
+    for (step, slot) in (0..steps.count()).zip(1..) {
+        let minute = steps.start_of(step) / 60;
+        let [traffic, slowdown, errors] = if number == 0 { fault(minute) } else { [1.0; 3] };
+        let load = 0.55 - 0.45 * (TAU * minute as f64 / DAY as f64).cos();
+        drift = 0.8 * drift + 0.03 * random.normal();
+        let expected =
+            traffic * load * f64::from(steps.minutes) * if number == 0 { 100.0 } else { peak };
+        let centre = (median * slowdown * (1.0 + 0.4 * load)).ln() + drift;
+        let (first, mut total) = (slot * CELLS_PER_SLOT, 0.0);
+        for bucket in (280..560).step_by(4) {
+            let width = 2_f64.ln() / 4.0 / 0.5;
+            let deviation = (f64::from(bucket - 2) / 16.0 * 2_f64.ln() - centre) / 0.5;
+            if deviation.abs() < 3.5 {
+                let count = random
+                    .poisson(expected * width * (-deviation * deviation / 2.0).exp() / TAU.sqrt());
+                requests.extend((count > 0.0).then_some((first + bucket, count)));
+                total += count;
+            }
+        }
+        let failed = random.poisson(total * error_ratio * errors).min(total);
+        requests.extend([(first + FIRST_TALLY, failed), (first + STORED_COUNT, total)]);
+        failures.extend([(first, failed), (first + STORED_COUNT, failed)]);
+    }
+    [requests, failures]
+}
+
+/// Returns the episodes of `services` services from minute `start` to `end`.
+fn episodes(services: u64, start: u64, end: u64, fault: Fault<'_>) -> Vec<Episode> {
+    let [start, end] = [start, end].map(|it| UnixNano(it * MINUTE));
+    let steps = Steps::new(TimeRange { start, end }, UnixNano(100 * DAY * MINUTE)).unwrap();
+    let counts = Vec::from_iter(
+        (0..services).map(|it| (format!("service-{it}"), generate(it, steps, fault))),
+    );
+    let mut timeline = Timeline::empty(steps);
+    for (name, [requests, failures]) in &counts {
+        let service = ServiceMapNodeId {
+            kind: NodeKind::Service,
+            name,
+            namespace: "",
+            server: "",
+        };
+        let series = Series::new(requests);
+        timeline.requests.insert(service, series.clone());
+        timeline
+            .endpoints
+            .insert((service, "GET /"), series.clone());
+        timeline.own_times.insert((service, "GET /"), series);
+        timeline
+            .failures
+            .entry((service, "Declined\n"))
+            .or_default()
+            .all = Series::new(failures);
+    }
+    find_episodes(&timeline)
+}
+
+/// Returns the kind, the first minute and the end of each episode.
+fn periods(episodes: &[Episode]) -> Vec<(SymptomKind, u64, Option<u64>)> {
+    let period = |it: &Episode| {
+        let [start, end] =
+            [it.steps.start, it.steps.end].map(|step| it.timeline_steps.start_of(step) / 60);
+        (it.symptoms[0].kind, start, (!it.is_ongoing).then_some(end))
+    };
+    let mut periods = Vec::from_iter(episodes.iter().map(period));
+    periods.sort_by_key(|it| it.1);
+    periods
+}
+
+#[test]
+fn each_change_gets_its_start_and_end() {
+    let fault = |minute| match minute {
+        590..620 => [1.0, 3.0, 1.0],
+        650..660 => [1.0, 1.0, 20.0],
+        700.. => [0.0, 1.0, 1.0],
+        _ => [1.0; 3],
+    };
+    let expected = [
+        (SymptomKind::Latency, 590, Some(620)),
+        (SymptomKind::Errors, 650, Some(660)),
+        (SymptomKind::Traffic, 700, None),
+    ];
+    assert_eq!(periods(&episodes(5, 600, 720, &fault)), expected);
+    assert_eq!(periods(&episodes(5, 630, 720, &fault)), expected[1..]);
+    // A whole day has steps of ten minutes.
+    let slow_afternoon = |minute| {
+        [
+            1.0,
+            if (2220..2340).contains(&minute) {
+                3.0
+            } else {
+                1.0
+            },
+            1.0,
+        ]
+    };
+    let found = periods(&episodes(5, DAY, 2 * DAY, &slow_afternoon));
+    assert_eq!(found, [(SymptomKind::Latency, 2220, Some(2340))]);
+}
+
+#[test]
+fn more_load_faster_requests_and_a_single_bad_minute_are_no_incidents() {
+    let faults: [Fault<'_>; 3] = [
+        &|minute| [if minute < 660 { 1.0 } else { 3.0 }, 1.0, 1.0],
+        &|minute| [1.0, if minute < 660 { 1.0 } else { 0.3 }, 1.0],
+        &|minute| [1.0, if minute == 660 { 10.0 } else { 1.0 }, 1.0],
+    ];
+    for fault in faults {
+        assert_eq!(periods(&episodes(5, 600, 720, fault)), []);
+    }
+}
+
+#[test]
+#[ignore = "takes half a minute; run by make test-all"]
+fn seven_healthy_days_of_200_services_raise_at_most_one_incident_a_day() {
+    let healthy = |start, end| periods(&episodes(200, start, end, &|_| [1.0; 3]));
+    for day in 1..=7 {
+        // The whole day, and by the minute three of its hours, which are different ones each day.
+        let hours = day * DAY + day * 180;
+        let found = [
+            healthy(day * DAY, (day + 1) * DAY),
+            healthy(hours, hours + 180),
+        ]
+        .concat();
+        println!("day {day}: {found:?}");
+        assert!(found.len() <= 1, "day {day}: {found:?}");
+    }
+    assert_eq!(healthy(DAY, 8 * DAY), []);
+}

@@ -1,0 +1,395 @@
+//! Divides sampled traces into *measurements*: the own time of each request, the time of each call, and each queue delay.
+
+use std::collections::{BTreeMap, HashMap};
+
+use takt_model::TraceId;
+use takt_query::scan::{ServiceMapNodeId, ServiceSelection};
+use takt_trace::services::{
+    self, CallOutcome, ENVIRONMENT, Node, NodeKind, ServiceCall, ServiceModel, UNKNOWN_SERVICE,
+    replace_ids,
+};
+use takt_trace::{AttrTable, Column, Projection, SpanColumns, SpanKind, ValueRef};
+use takt_trace_view::statement::{STATEMENT_KEYS, SYSTEM_KEYS, statement_pattern};
+use takt_traceql::Static;
+
+use crate::sample::TraceSummary;
+use crate::timeline::TimelineRequest;
+
+const POD_KEYS: [&str; 3] = ["k8s.pod.name", "service.instance.id", "host.name"];
+const NODE_KEYS: [&str; 3] = ["k8s.node.name", "host.name", "host.id"];
+const ZONE_KEYS: [&str; 1] = ["cloud.availability_zone"];
+
+/// A service, database, queue or external host. Unlike a [`ServiceMapNodeId`], it owns its texts.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct Component {
+    pub(crate) kind: NodeKind,
+    pub(crate) name: String,
+    pub(crate) namespace: String,
+    pub(crate) server: String,
+}
+
+impl Component {
+    pub(crate) fn id(&self) -> ServiceMapNodeId<'_> {
+        ServiceMapNodeId {
+            kind: self.kind,
+            name: &self.name,
+            namespace: &self.namespace,
+            server: &self.server,
+        }
+    }
+}
+
+impl From<ServiceMapNodeId<'_>> for Component {
+    fn from(id: ServiceMapNodeId<'_>) -> Self {
+        Self {
+            kind: id.kind,
+            name: id.name.to_owned(),
+            namespace: id.namespace.to_owned(),
+            server: id.server.to_owned(),
+        }
+    }
+}
+
+/// The instance of a service that recorded a span. Unknown fields are empty.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Instance {
+    pub(crate) environment: String,
+    pub(crate) version: String,
+    pub(crate) pod: String,
+    pub(crate) node: String,
+    pub(crate) zone: String,
+}
+
+/// The work that a measurement is about. In a healthy system, measurements of the same work are alike.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Work {
+    pub(crate) service: Component,
+    pub(crate) kind: WorkKind,
+    /// The span's name without IDs, or a database statement without literals.
+    pub(crate) operation: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum WorkKind {
+    /// Handling a request. The measured time is the own time.
+    Request,
+    /// A call. If the callee is a service, the measured time is the part that is spent outside the callee's span.
+    Call(Component),
+    /// A message's wait in a queue, until the service processes it.
+    Wait(Component),
+}
+
+#[derive(Debug)]
+pub(crate) struct Measurement {
+    pub(crate) trace: TraceId,
+    pub(crate) weight: f64,
+    pub(crate) trace_seconds: f64,
+    /// `None` for a request with a failed call, whose time includes retries, and for a call whose callee's span is missing.
+    pub(crate) seconds: Option<f64>,
+    /// The description of the error, if a failure began in this work.
+    pub(crate) failure: Option<String>,
+    /// The calls that a request made.
+    pub(crate) calls: Vec<CallMade>,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct CallMade {
+    pub(crate) operation: String,
+    pub(crate) is_statement: bool,
+    pub(crate) seconds: f64,
+}
+
+/// The measurements of the same work on the same instances.
+#[derive(Debug)]
+pub(crate) struct MeasurementGroup {
+    pub(crate) work: Work,
+    pub(crate) instance: Instance,
+    /// The instance that answered a call.
+    pub(crate) peer: Instance,
+    /// The address at which an answered call reached its callee.
+    pub(crate) address: Option<Component>,
+    pub(crate) measurements: Vec<Measurement>,
+}
+
+impl MeasurementGroup {
+    /// Whether the work was done in the selected environment. An instance that names no environment is in all of them.
+    pub(crate) fn is_in_environment(&self, selection: &ServiceSelection) -> bool {
+        let (own, selected) = (&self.instance.environment, selection.environment.as_ref());
+        own.is_empty() || selected.is_none_or(|it| it == own)
+    }
+}
+
+impl TraceSummary for MeasurementGroup {
+    const MAX_PROBES: usize = 4;
+
+    fn columns() -> Projection {
+        let statements = STATEMENT_KEYS.map(|key| Column::Attr(key.to_owned()));
+        let model = services::columns().union(services::error_columns());
+        model.union(Projection::only(statements))
+    }
+
+    fn from_traces(spans: &SpanColumns, weights: &BTreeMap<TraceId, f64>) -> Vec<Self> {
+        let model = ServiceModel::new(spans);
+        let origins = model.failure_origins.iter();
+        let mut builder = GroupBuilder {
+            spans,
+            model: &model,
+            weights,
+            trace_seconds: Vec::from_iter(
+                (0..)
+                    .take(spans.traces.len())
+                    .map(|it| trace_seconds(spans, it)),
+            ),
+            failures: origins
+                .map(|it| (it.row, it.description.as_str()))
+                .collect(),
+            calls: HashMap::new(),
+            groups: BTreeMap::new(),
+        };
+        for call in &model.calls {
+            builder.add_call(call);
+        }
+        builder.add_failed_calls_without_address();
+        builder.add_requests();
+        builder.groups.into_values().collect()
+    }
+
+    fn memory_bytes(&self) -> usize {
+        /// Allowance for the texts of a group, and for those of a call or failure.
+        const GROUP_TEXTS: usize = 512;
+        const TEXT: usize = 96;
+        let bytes = |it: &Measurement| size_of::<Measurement>() + TEXT * (1 + it.calls.len());
+        size_of::<Self>() + GROUP_TEXTS + self.measurements.iter().map(bytes).sum::<usize>()
+    }
+}
+
+struct GroupBuilder<'a> {
+    spans: &'a SpanColumns,
+    model: &'a ServiceModel<'a>,
+    weights: &'a BTreeMap<TraceId, f64>,
+    trace_seconds: Vec<f64>,
+    /// The failure origins that no measurement has yet, by row.
+    failures: BTreeMap<u32, &'a str>,
+    /// The calls of each request, by its row. `None` if one of them failed.
+    calls: HashMap<u32, Option<Vec<CallMade>>>,
+    /// The groups by their work, and by the resources of their instances.
+    groups: BTreeMap<(u32, Option<u32>, String, WorkKind), MeasurementGroup>,
+}
+
+/// The values of one measurement that depend on the kind of work.
+struct Measured<'a> {
+    row: u32,
+    answer: Option<u32>,
+    /// The code of the node for [`MeasurementGroup::address`].
+    address: Option<u32>,
+    kind: WorkKind,
+    operation: String,
+    nanos: Option<u64>,
+    failure: Option<&'a str>,
+    calls: Vec<CallMade>,
+}
+
+impl<'a> GroupBuilder<'a> {
+    fn measure(&self, row: u32, kind: WorkKind, nanos: Option<u64>) -> Measured<'a> {
+        let spans = self.spans;
+        let statement = text(&spans.attrs, row, &STATEMENT_KEYS);
+        let operation = match &kind {
+            WorkKind::Call(callee)
+                if callee.kind == NodeKind::Database && !statement.is_empty() =>
+            {
+                statement_pattern(statement, text(&spans.attrs, row, &SYSTEM_KEYS))
+            }
+            _ => replace_ids(spans.names.text(spans.name[row as usize])).into_owned(),
+        };
+        Measured {
+            row,
+            answer: None,
+            address: None,
+            kind,
+            operation,
+            nanos,
+            failure: None,
+            calls: Vec::new(),
+        }
+    }
+
+    fn add_call(&mut self, call: &ServiceCall) {
+        let component = |node| Component::from(ServiceMapNodeId::new(self.model.nodes.get(node)));
+        let (caller, callee) = (component(call.caller), component(call.callee));
+        if call.queue_delay.is_some() {
+            self.add(self.measure(call.row, WorkKind::Wait(caller), call.queue_delay));
+        }
+        if call.waiting_span != Some(call.row) {
+            return;
+        }
+        let [start, duration] =
+            [&self.spans.start, &self.spans.duration].map(|column| |row: u32| column[row as usize]);
+        let (mut nanos, mut failure) = (duration(call.row), self.failures.remove(&call.row));
+        let seconds = nanos as f64 / 1e9;
+        if let Some(answer) = call.answer {
+            let waited = start(answer).saturating_sub(start(call.row));
+            let is_late = waited.saturating_add(duration(answer)) >= nanos;
+            nanos = nanos.saturating_sub(duration(answer));
+            // If the caller gave up on a slow callee, the timeout is an effect, and the slowness is the cause.
+            if call.outcome == CallOutcome::Unanswered && is_late {
+                (nanos, failure) = (nanos.max(waited), None);
+            }
+        }
+        let is_statement = callee.kind == NodeKind::Database;
+        let measured = Measured {
+            answer: call.answer,
+            address: call.address,
+            failure,
+            ..self.measure(call.row, WorkKind::Call(callee), Some(nanos))
+        };
+        if let Some(request) = self.model.enclosing_request(call.row) {
+            let calls = self.calls.entry(request).or_insert(Some(Vec::new()));
+            match (call.outcome, calls.as_mut()) {
+                (CallOutcome::Failed | CallOutcome::Unanswered, _) | (_, None) => *calls = None,
+                (_, Some(calls)) => calls.push(CallMade {
+                    operation: measured.operation.clone(),
+                    is_statement,
+                    seconds,
+                }),
+            }
+        }
+        self.add(measured);
+    }
+
+    /// Adds the failed client spans that do not name their callee. They get an external callee without a name.
+    fn add_failed_calls_without_address(&mut self) {
+        let spans = self.spans;
+        let is_client = |row: &u32, _: &mut &str| spans.kind[*row as usize] == SpanKind::CLIENT.0;
+        for (row, failure) in Vec::from_iter(self.failures.extract_if(.., is_client)) {
+            let callee = ServiceMapNodeId::new(&Node::new(NodeKind::External, "")).into();
+            self.add(Measured {
+                failure: Some(failure),
+                ..self.measure(row, WorkKind::Call(callee), None)
+            });
+        }
+    }
+
+    fn add_requests(&mut self) {
+        let model = self.model;
+        let in_request =
+            |(row, failure): (&u32, &&'a str)| Some((model.enclosing_request(*row)?, *failure));
+        let failures = HashMap::<_, _>::from_iter(self.failures.iter().filter_map(in_request));
+        for request in &model.requests {
+            let calls = self.calls.remove(&request.row).unwrap_or(Some(Vec::new()));
+            let nanos = calls.is_some().then_some(request.own_nanos);
+            self.add(Measured {
+                failure: failures.get(&request.row).copied(),
+                calls: calls.unwrap_or_default(),
+                ..self.measure(request.row, WorkKind::Request, nanos)
+            });
+        }
+    }
+
+    fn add(&mut self, measured: Measured<'_>) {
+        let (spans, model) = (self.spans, self.model);
+        let trace = spans.trace[measured.row as usize] as usize;
+        let Some(&weight) = self.weights.get(&spans.traces.id[trace]) else {
+            return;
+        };
+        let resource_of = |row: u32| spans.resource[row as usize];
+        let node_of = |resource: u32| model.nodes.get(model.resource_nodes[resource as usize]);
+        let instance = |resource: u32| {
+            let attribute = |keys: &[&str]| text(&spans.resources.attrs, resource, keys).to_owned();
+            Instance {
+                environment: node_of(resource).environment.clone(),
+                version: node_of(resource).version.clone(),
+                pod: attribute(&POD_KEYS),
+                node: attribute(&NODE_KEYS),
+                zone: attribute(&ZONE_KEYS),
+            }
+        };
+        let (resource, peer) = (resource_of(measured.row), measured.answer.map(resource_of));
+        let key = (resource, peer, measured.operation, measured.kind);
+        let group = self
+            .groups
+            .entry(key)
+            .or_insert_with_key(|(.., operation, kind)| MeasurementGroup {
+                work: Work {
+                    service: ServiceMapNodeId::new(node_of(resource)).into(),
+                    kind: kind.clone(),
+                    operation: operation.clone(),
+                },
+                instance: instance(resource),
+                peer: peer.map(instance).unwrap_or_default(),
+                address: measured
+                    .address
+                    .map(|it| ServiceMapNodeId::new(model.nodes.get(it)).into()),
+                measurements: Vec::new(),
+            });
+        group.measurements.push(Measurement {
+            trace: spans.traces.id[trace],
+            weight,
+            trace_seconds: self.trace_seconds[trace],
+            seconds: measured.nanos.map(|it| it as f64 / 1e9),
+            failure: measured.failure.map(str::to_owned),
+            calls: measured.calls,
+        });
+    }
+}
+
+/// Returns the duration of a trace's root span, or of its longest span if the root is missing.
+fn trace_seconds(spans: &SpanColumns, trace: u32) -> f64 {
+    let rows = spans.trace_rows(trace).map(|row| row as usize);
+    let longest = rows.map(|row| (spans.parent_id[row].is_zero(), spans.duration[row]));
+    longest.max().map_or(0.0, |(_, nanos)| nanos as f64 / 1e9)
+}
+
+/// Returns the first of the attributes `keys` that is a string, or an empty string.
+fn text<'a>(attributes: &'a AttrTable, row: u32, keys: &[&str]) -> &'a str {
+    let found = keys.iter().find_map(|key| match attributes.get(row, key)? {
+        ValueRef::String(text) if !text.is_empty() => Some(text),
+        _ => None,
+    });
+    found.unwrap_or_default()
+}
+
+/// Returns a TraceQL search for the traces of `request` that have a span of one of `services`, or of any service if there
+/// are none. That span must also meet `condition`.
+pub(crate) fn search_for(
+    request: &TimelineRequest,
+    services: &[&str],
+    condition: Option<&str>,
+) -> String {
+    let equals =
+        |key: &str, value: &str| format!("resource.{key} = {}", Static::String(value.to_owned()));
+    let any = |conditions: Vec<String>| format!("({})", conditions.join(" || "));
+    let mut conditions = Vec::from_iter(condition.map(str::to_owned));
+    if !services.is_empty() && !services.contains(&UNKNOWN_SERVICE) {
+        conditions.push(any(services
+            .iter()
+            .map(|it| equals("service.name", it))
+            .collect()));
+    }
+    if let Some(environment) = &request.selection.environment {
+        let named = ENVIRONMENT.iter().map(|key| equals(key, environment));
+        let absent = Vec::from_iter(
+            ENVIRONMENT
+                .iter()
+                .map(|key| format!("resource.{key} = nil")),
+        );
+        conditions.push(any(named
+            .chain([format!("({})", absent.join(" && "))])
+            .collect()));
+    }
+    let spans = format!("{{ {} }}", conditions.join(" && "));
+    match &request.filter {
+        Some(filter) => format!("{spans} && {filter}"),
+        None => spans,
+    }
+}
+
+/// Returns the lowest value that at least `fraction` of the weight does not exceed. Each pair is a value and its weight.
+pub(crate) fn weighted_quantile(mut values: Vec<(f64, f64)>, fraction: f64) -> Option<f64> {
+    values.sort_unstable_by(|a, b| a.0.total_cmp(&b.0));
+    let mut rest = fraction * values.iter().map(|it| it.1).sum::<f64>();
+    let found = values.iter().find(|(_, weight)| {
+        rest -= weight;
+        rest <= 0.0
+    });
+    found.or_else(|| values.last()).map(|it| it.0)
+}

@@ -1,0 +1,292 @@
+//! The *timeline*: a time series for each service, endpoint, call, queue and error group (ADR 115).
+
+use std::collections::BTreeMap;
+
+use takt_engine::{GroupStepValues, PartialMetrics};
+use takt_model::{TenantId, TimeRange, UnixNano};
+use takt_query::scan::{
+    CELLS_PER_SLOT, FIRST_TALLY, STORED_COUNT, ServiceMapNodeId, ServiceReportKey,
+    ServiceReportQuery, ServiceSelection, count_spans_by_service,
+};
+use takt_query::{InvalidRequest, QueryError, QueryResponse, RequestContext};
+use takt_trace::rollup::{FINE_PER_COARSE, TALLIES, fine_bucket_duration};
+use takt_trace::span_groups::MINUTE;
+
+use crate::services::edges::{CallEdgeBuilder, EdgeKey};
+use crate::services::report::{OTHER_VERSION, UNCOUNTABLE};
+use crate::services::stats::SparseCounts;
+
+/// The time before the requested range that a timeline also covers: this many minutes, or this many steps if that is more.
+const HISTORY_MINUTES: u32 = 120;
+const HISTORY_STEPS: u32 = 12;
+/// Number of steps beyond which a range gets steps of several hours.
+const MAX_STEPS: u32 = 360;
+/// Time after which most spans of a step are assumed to have arrived.
+const ARRIVAL_NANOS: u64 = 90_000_000_000;
+
+/// A request for an analysis of a time range.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TimelineRequest {
+    pub window: TimeRange,
+    pub selection: ServiceSelection,
+    /// A TraceQL spanset filter that selects the spans to count.
+    pub filter: Option<String>,
+}
+
+/// The steps of a timeline.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Steps {
+    /// The start of the first step, in minutes since the Unix epoch.
+    first_minute: u32,
+    /// The end of the last step, which can be shorter than the others.
+    end_minute: u32,
+    pub(crate) minutes: u32,
+    /// The number of steps before the requested range.
+    pub(crate) history: usize,
+    /// The number of whole steps that ended so long ago that their spans have arrived.
+    pub(crate) settled: usize,
+}
+
+impl Steps {
+    /// Chooses steps that are whole cells of a rollup. Returns `None` if the range starts in the future.
+    pub(crate) fn new(window: TimeRange, now: UnixNano) -> Option<Self> {
+        let start = u32::try_from(window.start.0 / MINUTE).ok()?;
+        let end = u32::try_from(window.end.min(now).0.div_ceil(MINUTE)).ok()?;
+        let minutes = match end.checked_sub(start)? {
+            ..=181 => 1,
+            182..=2881 => 10,
+            length => length.div_ceil(MAX_STEPS).next_multiple_of(60),
+        };
+        let start = start / minutes * minutes;
+        let first_minute = start.saturating_sub(HISTORY_MINUTES.max(HISTORY_STEPS * minutes));
+        let arrived = u32::try_from(now.0.saturating_sub(ARRIVAL_NANOS) / MINUTE).ok()?;
+        let end_minute = end.next_multiple_of(minutes).max(start + minutes);
+        Some(Self {
+            first_minute,
+            end_minute,
+            minutes,
+            history: ((start - first_minute) / minutes) as usize,
+            settled: (arrived.min(end_minute).saturating_sub(first_minute) / minutes) as usize,
+        })
+    }
+
+    pub(crate) fn count(self) -> usize {
+        ((self.end_minute - self.first_minute) / self.minutes) as usize
+    }
+
+    pub(crate) fn seconds(self) -> u64 {
+        u64::from(self.minutes) * 60
+    }
+
+    /// Returns the Unix time in seconds at which a step starts.
+    pub(crate) fn start_of(self, step: usize) -> u64 {
+        u64::from(self.first_minute) * 60 + step as u64 * self.seconds()
+    }
+}
+
+/// The requests, calls or messages of one step. All counts but `stored` include sample weights.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct StepCounts {
+    /// Pairs of a duration in seconds and a count.
+    pub(crate) durations: Vec<(f64, f64)>,
+    pub(crate) total: f64,
+    pub(crate) stored: f64,
+    pub(crate) tallies: [f64; TALLIES],
+}
+
+impl StepCounts {
+    /// Returns the sum of `value` over the durations.
+    pub(crate) fn sum(&self, value: impl Fn(f64) -> f64) -> f64 {
+        let amounts = self.durations.iter();
+        amounts
+            .map(|(seconds, count)| value(*seconds) * count)
+            .sum()
+    }
+}
+
+/// A time series, as the groups of counts that add up to it.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Series<'a>(Vec<&'a SparseCounts>);
+
+impl<'a> Series<'a> {
+    pub(crate) fn new(counts: &'a SparseCounts) -> Self {
+        Self(vec![counts])
+    }
+
+    pub(crate) fn add(&mut self, other: &Self) {
+        self.0.extend(&other.0);
+    }
+
+    pub(crate) fn by_step(&self, steps: Steps) -> Vec<StepCounts> {
+        let mut counts = vec![StepCounts::default(); steps.count()];
+        for &(index, amount) in self.0.iter().copied().flatten() {
+            let step = (index / CELLS_PER_SLOT).checked_sub(1);
+            let Some(step) = step.and_then(|it| counts.get_mut(it as usize)) else {
+                continue;
+            };
+            match index % CELLS_PER_SLOT {
+                STORED_COUNT => step.stored += amount,
+                offset @ FIRST_TALLY.. => {
+                    if let Some(tally) = step.tallies.get_mut((offset - FIRST_TALLY) as usize) {
+                        *tally += amount;
+                    }
+                }
+                last => {
+                    let last = u16::try_from(last).unwrap_or(u16::MAX);
+                    let middle = last.saturating_sub(FINE_PER_COARSE / 2);
+                    let seconds = fine_bucket_duration(middle) / 1e9;
+                    step.durations.push((seconds, amount));
+                    step.total += amount;
+                }
+            }
+        }
+        counts
+    }
+}
+
+/// The failures that began in one service, and have the same error type and message pattern.
+#[derive(Debug, Default)]
+pub(crate) struct FailureSeries<'a> {
+    pub(crate) all: Series<'a>,
+    pub(crate) by_version: BTreeMap<&'a str, Series<'a>>,
+    pub(crate) by_operation: BTreeMap<&'a str, Series<'a>>,
+}
+
+/// A service, and the name of one of its endpoints or the description of one of its errors.
+pub(crate) type ServicePart<'a> = (ServiceMapNodeId<'a>, &'a str);
+
+#[derive(Debug)]
+pub(crate) struct Timeline<'a> {
+    pub(crate) steps: Steps,
+    pub(crate) requests: BTreeMap<ServiceMapNodeId<'a>, Series<'a>>,
+    pub(crate) endpoints: BTreeMap<ServicePart<'a>, Series<'a>>,
+    pub(crate) own_times: BTreeMap<ServicePart<'a>, Series<'a>>,
+    pub(crate) failures: BTreeMap<ServicePart<'a>, FailureSeries<'a>>,
+    pub(crate) calls: BTreeMap<EdgeKey<'a>, Series<'a>>,
+    pub(crate) queue_delays: BTreeMap<EdgeKey<'a>, Series<'a>>,
+}
+
+impl<'a> Timeline<'a> {
+    /// Sorts the groups of `counts` by their kind. Adds to `missing` the reasons why they are incomplete.
+    fn new(counts: &'a PartialMetrics, steps: Steps, missing: &mut Vec<String>) -> Self {
+        let (mut timeline, mut edges) = (Self::empty(steps), CallEdgeBuilder::default());
+        let mut calls = Vec::new();
+        for group in &counts.groups {
+            let (Some(key), GroupStepValues::Counts(cells)) =
+                (ServiceReportKey::from_group(group), &group.cells)
+            else {
+                missing.push(OTHER_VERSION.to_owned());
+                continue;
+            };
+            let series = Series::new(cells);
+            match key {
+                ServiceReportKey::Uncountable => missing.push(UNCOUNTABLE.to_owned()),
+                ServiceReportKey::Requests(service) => {
+                    edges.add_service(service);
+                    timeline.requests.insert(service, series);
+                }
+                ServiceReportKey::Address { peer, service } => edges.add_address(peer, service),
+                // A poll of a queue waits for messages, so its duration says nothing about health.
+                ServiceReportKey::Calls { is_batch: true, .. } => {}
+                ServiceReportKey::Calls { caller, callee, .. } => {
+                    calls.push((caller, callee, series))
+                }
+                ServiceReportKey::QueueDelay { queue, consumer } => {
+                    timeline.queue_delays.insert((queue, consumer), series);
+                }
+                ServiceReportKey::Endpoint { service, name } => {
+                    timeline.endpoints.insert((service, name), series);
+                }
+                ServiceReportKey::OwnTime { service, name } => {
+                    timeline.own_times.insert((service, name), series);
+                }
+                ServiceReportKey::Failures {
+                    service,
+                    version,
+                    operation,
+                    description,
+                } => {
+                    let group = timeline.failures.entry((service, description)).or_default();
+                    group.all.add(&series);
+                    group.by_version.entry(version).or_default().add(&series);
+                    group
+                        .by_operation
+                        .entry(operation)
+                        .or_default()
+                        .add(&series);
+                }
+                _ => missing.push(OTHER_VERSION.to_owned()),
+            }
+        }
+        for (caller, callee, series) in calls {
+            let edge = (caller, edges.callee_node(caller, callee));
+            timeline.calls.entry(edge).or_default().add(&series);
+        }
+        if counts.groups_truncated {
+            let limit = counts.limits.groups;
+            missing.push(format!("there are more than {limit} time series of endpoints, calls and errors, so some were not examined"));
+        }
+        timeline
+    }
+
+    pub(crate) fn empty(steps: Steps) -> Self {
+        Self {
+            steps,
+            requests: BTreeMap::new(),
+            endpoints: BTreeMap::new(),
+            own_times: BTreeMap::new(),
+            failures: BTreeMap::new(),
+            calls: BTreeMap::new(),
+            queue_delays: BTreeMap::new(),
+        }
+    }
+
+    /// Returns the requests of a service in each step.
+    pub(crate) fn requests_of(&self, service: ServiceMapNodeId<'a>) -> Vec<StepCounts> {
+        let series = self.requests.get(&service).cloned();
+        series.unwrap_or_default().by_step(self.steps)
+    }
+}
+
+/// Counts the timeline of a request, and calls `analyze` with it on a worker thread.
+pub(crate) async fn analyze_timeline<T: Send + 'static>(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    request: &TimelineRequest,
+    analyze: impl FnOnce(&Timeline<'_>) -> T + Send + 'static,
+) -> Result<QueryResponse<T>, QueryError> {
+    let steps = Steps::new(request.window, context.executor().now())
+        .ok_or_else(|| InvalidRequest::message("the time range is in the future"))?;
+    let query = ServiceReportQuery {
+        selection: &ServiceSelection {
+            environment: request.selection.environment.clone(),
+            ..ServiceSelection::default()
+        },
+        filter: request.filter.as_deref(),
+        previous_start: steps.first_minute,
+        start: steps.first_minute,
+        end: steps.end_minute,
+        step: steps.minutes,
+        is_timeline: true,
+    };
+    let counts = Box::pin(count_spans_by_service(context, tenants, query)).await?;
+    let convert = move |counts: QueryResponse<PartialMetrics>| {
+        let mut missing = Vec::new();
+        let result = analyze(&Timeline::new(&counts.message, steps, &mut missing));
+        let mut response = QueryResponse::new(result, counts.partial_reasons);
+        response.add_partial_reasons(missing);
+        response.add_warnings(counts.warnings);
+        response
+    };
+    counts.map(context, convert).await
+}
+
+/// Returns the `status` and the `message` of a response.
+pub(crate) fn status_and_message<T>(response: &QueryResponse<T>) -> (&'static str, String) {
+    let status = match response.partial_reasons.is_empty() {
+        true => "COMPLETE",
+        false => "PARTIAL",
+    };
+    let notices = [&response.partial_reasons[..], &response.warnings].concat();
+    (status, notices.join("; "))
+}
