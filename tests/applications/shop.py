@@ -277,8 +277,10 @@ class Shop:
 
     def report(self) -> Json:
         """Returns Takt's service report for the current scenario."""
-        url = f"{self.url('takt')}/api/services?start={self.started - 60}&end={int(time.time()) + 60}"
-        request = urllib.request.Request(url, headers={"X-Scope-OrgID": self.relay.tenant})
+        return self.query(f"/api/services?start={self.started - 60}&end={int(time.time()) + 60}")
+
+    def query(self, path: str) -> Json:
+        request = urllib.request.Request(self.url("takt") + path, headers={"X-Scope-OrgID": self.relay.tenant})
         with HTTP.open(request, timeout=TIMEOUT_SECONDS) as response:
             return dict(json.load(response))
 

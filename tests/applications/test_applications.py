@@ -1,8 +1,9 @@
-"""Compares Takt's service report with the counts that real, automatically instrumented applications keep."""
+"""Checks Takt's service report and incidents against the counts and faults of real, instrumented applications."""
 
 import json
 import os
 import unittest
+from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import asdict
 from pathlib import Path
@@ -10,6 +11,7 @@ from pathlib import Path
 from opentelemetry.proto.trace.v1.trace_pb2 import Span
 
 from mocks import Json
+from replay import Trace, repeat, request_traces
 from shop import NAMESPACES, Count, Counts, Shop
 
 BATCH = 20
@@ -22,6 +24,7 @@ class Applications(unittest.TestCase):
     """The scenarios run in the order of their names. A stopped service does not restart, so those come last."""
 
     shop: Shop
+    healthy_orders: list[Trace]
     maxDiff = None
 
     @classmethod
@@ -36,24 +39,31 @@ class Applications(unittest.TestCase):
         self.look_up(200)
         self.look_up(404, orders=UNKNOWN)
         self.check(failing={})
+        traces = self.traces()
+        Applications.healthy_orders = traces[:BATCH]
+        self.check_incident(None, traces, traces)
 
     def test_2_java_service_throws(self) -> None:
         self.run_fault("stock-throws")
         self.check(failing={"storefront": "orders", "orders": "stock", "stock": None})
+        self.check_incident("stock")
 
     def test_3_python_service_throws(self) -> None:
         self.run_fault("orders-throws")
         self.check(failing={"storefront": "orders", "orders": None})
+        self.check_incident("orders")
 
     def test_4_provider_returns_503(self) -> None:
         self.run_fault("provider-503")
         self.check(failing={"storefront": "orders", "orders": "provider"})
+        self.check_incident("provider")
 
     def test_5_jobs_fail_among_polls(self) -> None:
         self.shop.begin("jobs-fail")
         self.order(201, "jobs-fail")
         self.shop.wait_for("the worker's background calls to Redis", lambda: self.background_calls() >= BATCH)
         self.check(failing={"worker": None})
+        self.check_incident("worker", self.healthy_orders, self.traces())
 
     def test_6_service_hangs(self) -> None:
         self.run_fault("stock-hangs")
@@ -61,6 +71,7 @@ class Applications(unittest.TestCase):
         self.shop.resume_file.touch()
         self.shop.wait_for("the hanging requests", lambda: self.shop.counts().services["stock"].requests == 2 * BATCH)
         self.check(failing={"storefront": "orders", "orders": "stock"})
+        self.check_incident("stock")
 
     def test_7_java_service_is_stopped(self) -> None:
         self.shop.begin("stock-stopped")
@@ -69,6 +80,7 @@ class Applications(unittest.TestCase):
         self.shop.stop("stock")
         self.order(502)
         self.check(failing={"storefront": "orders", "orders": "stock"})
+        self.check_incident("stock")
 
     def test_8_python_service_is_stopped(self) -> None:
         self.shop.begin("orders-stopped")
@@ -79,6 +91,7 @@ class Applications(unittest.TestCase):
         # The worker has no job in this scenario, so it must have no requests either.
         self.shop.wait_for("the worker's heartbeat", lambda: self.background_calls() > 0)
         self.check(failing={"storefront": "orders"})
+        self.check_incident("orders")
 
     def order(self, status: int, fault: str = "", products: range = KNOWN) -> None:
         query = f"?fault={fault}" if fault else ""
@@ -130,6 +143,22 @@ class Applications(unittest.TestCase):
             )
             for name in causes:
                 self.assertIn("failing", services[name]["problems"])
+
+    def traces(self) -> list[Trace]:
+        return request_traces(self.shop.relay.exports[self.shop.relay.tenant])
+
+    def check_incident(self, cause: str | None, healthy: Sequence[Trace] = (), faulty: Sequence[Trace] = ()) -> None:
+        """Replays 20 healthy minutes and 5 faulty ones. By default these are the scenario's first and second batch."""
+        traces, onset = self.traces(), self.shop.started // 60 * 60 - 3600
+        self.shop.begin(f"{self.shop.relay.tenant}-replayed")
+        self.shop.relay.forward("/v1/traces", repeat(healthy or traces[:BATCH], onset - 1200, onset))
+        self.shop.relay.forward("/v1/traces", repeat(faulty or traces[BATCH:], onset, onset + 300))
+        path = f"/api/incidents?start={onset - 600}&end={onset + 300}"
+        self.shop.wait_for("a complete result", lambda: self.shop.query(path)["status"] == "COMPLETE")
+        incidents = self.shop.query(path)["incidents"]
+        found = [(it["start"], [first["name"] for first in it["causes"][:1]]) for it in incidents]
+        name = self.shop.address(cause) if cause == "provider" else cause
+        self.assertEqual(found, [(onset, [name])] if cause else [], json.dumps(incidents, indent=1))
 
     def label(self, name: str) -> str:
         """Returns the label of the node that Takt should report for a name in the ledger."""
