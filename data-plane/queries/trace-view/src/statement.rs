@@ -5,6 +5,29 @@ pub const SYSTEM_KEYS: [&str; 2] = ["db.system.name", "db.system"];
 
 /// Databases whose statements have unquoted keys and values. Only the first word, the command, identifies such a call.
 const KEY_VALUE_STORES: [&str; 3] = ["redis", "valkey", "memcached"];
+/// Prefixes of the systems in which double quotes always enclose an identifier, and a backslash is an ordinary character.
+const STANDARD_SQL: [&str; 7] = [
+    "postgres",
+    "cockroach",
+    "oracle",
+    "mssql",
+    "microsoft.sql",
+    "db2",
+    "ibm.db2",
+];
+/// The SQL keywords after which double quotes enclose an identifier in every system.
+const BEFORE_TABLES: [&str; 5] = ["FROM", "JOIN", "INTO", "UPDATE", "TABLE"];
+/// The commands whose value is the name of a collection.
+const MONGODB_COMMANDS: [&str; 8] = [
+    "find",
+    "findAndModify",
+    "insert",
+    "update",
+    "delete",
+    "aggregate",
+    "count",
+    "distinct",
+];
 const MAX_PATTERN_BYTES: usize = 300;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,6 +76,7 @@ pub fn statement_pattern(statement: &str, system: &str) -> String {
     pattern
 }
 
+/// Splits a statement into tokens. In case of doubt a quoted text is a literal, because literals can be personal data.
 fn tokens<'a>(
     statement: &'a str,
     system: &str,
@@ -63,45 +87,76 @@ fn tokens<'a>(
     } else {
         usize::MAX
     };
-    let (mut rest, mut words, mut is_value) = (statement, 0, false);
+    let is_json = statement.trim_start().starts_with(['{', '[']);
+    let is_standard = !is_json && STANDARD_SQL.iter().any(|it| system.starts_with(it));
+    // `last` is the last token that is not a space.
+    let (mut rest, mut words, mut last_word, mut last) = (statement, 0, "", "");
     std::iter::from_fn(move || {
         let first = rest.chars().next().filter(|_| words < max_words)?;
+        let dollar_quoted = dollar_quoted_length(rest);
         let length = match first {
-            '\'' | '"' => quoted_string_length(rest, first),
+            '\'' | '"' => {
+                quoted_length(rest, first, !is_standard || last.eq_ignore_ascii_case("E"))
+            }
             _ if is_word(first) => rest.find(|c| !is_word(c)).unwrap_or(rest.len()),
             _ if first.is_whitespace() => rest.len() - rest.trim_start().len(),
-            _ => first.len_utf8(),
+            _ => dollar_quoted.unwrap_or_else(|| first.len_utf8()),
         };
-        let kind = match first {
-            // Double quotes enclose identifiers as well as values. The first value of a MongoDB command is its
-            // collection.
-            '"' if !is_value || words == 1 => TokenKind::Word,
-            '"' | '\'' | '?' | '0'..='9' => TokenKind::Literal,
-            _ if is_word(first) => TokenKind::Word,
-            _ if first.is_whitespace() => TokenKind::Space,
-            _ => TokenKind::Punctuation,
-        };
-        if kind != TokenKind::Space {
-            is_value = matches!(first, '=' | ':');
-        }
-        words += usize::from(kind == TokenKind::Word);
         let token;
         (token, rest) = rest.split_at(length);
+        let is_identifier = || match is_json {
+            true => {
+                rest.trim_start().starts_with(':')
+                    || (words == 1 && MONGODB_COMMANDS.contains(&last_word.trim_matches('"')))
+            }
+            false => {
+                is_standard
+                    || last == "."
+                    || rest.starts_with('.')
+                    || BEFORE_TABLES.iter().any(|it| it.eq_ignore_ascii_case(last))
+            }
+        };
+        let kind = match first {
+            '"' if is_identifier() => TokenKind::Word,
+            '"' | '\'' | '?' | '0'..='9' => TokenKind::Literal,
+            _ if dollar_quoted.is_some() => TokenKind::Literal,
+            _ if is_word(first) => TokenKind::Word,
+            _ if first.is_whitespace() => return Some((TokenKind::Space, token)),
+            _ => TokenKind::Punctuation,
+        };
+        last = token;
+        if kind == TokenKind::Word {
+            (words, last_word) = (words + 1, token);
+        }
         Some((kind, token))
     })
 }
 
 /// Returns the length in bytes of the quoted string at the start of `text`, including its quotes. If the closing quote
 /// is missing, returns the length of `text`.
-fn quoted_string_length(text: &str, quote: char) -> usize {
+fn quoted_length(text: &str, quote: char, has_escapes: bool) -> usize {
     let mut is_escaped = false;
     for (position, character) in text.char_indices().skip(1) {
         if character == quote && !is_escaped {
             return position + 1;
         }
-        is_escaped = character == '\\' && !is_escaped;
+        is_escaped = has_escapes && character == '\\' && !is_escaped;
     }
     text.len()
+}
+
+/// Like [`quoted_length`] for PostgreSQL's `$$text$$` and `$tag$text$tag$`. Returns `None` if `text` starts otherwise.
+fn dollar_quoted_length(text: &str) -> Option<usize> {
+    let after_tag = text
+        .strip_prefix('$')?
+        .trim_start_matches(|c: char| c.is_alphabetic() || c == '_');
+    let content = after_tag.strip_prefix('$')?;
+    let quote = &text[..text.len() - content.len()];
+    Some(
+        content
+            .find(quote)
+            .map_or(text.len(), |end| end + 2 * quote.len()),
+    )
 }
 
 #[cfg(test)]
@@ -130,6 +185,21 @@ mod tests {
                 r#"{"find": "users", "name": "Ann"}"#,
                 "mongodb",
                 r#"{"find": "users", "name": ?}"#,
+            ),
+            (
+                r#"{"email": "ann", "id": {"$in": ["a", "b"]}}"#,
+                "mongodb",
+                r#"{"email": ?, "id": {"$in": [?]}}"#,
+            ),
+            (
+                r#"SELECT a FROM t WHERE b LIKE "ann" OR c IN ("x")"#,
+                "mysql",
+                "SELECT a FROM t WHERE b LIKE ? OR c IN (?)",
+            ),
+            (
+                r#"SELECT "a" WHERE p = 'C:\' AND q = 'x' AND r = $t$y$t$"#,
+                "postgresql",
+                r#"SELECT "a" WHERE p = ? AND q = ? AND r = ?"#,
             ),
             ("SET session:secret token", "redis", "SET"),
         ] {
