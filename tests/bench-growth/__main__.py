@@ -10,6 +10,7 @@ steps:
   dashboards
             compares ten everyday queries on the store of `scans` with ClickHouse
   rollups   measures what dashboards read from 36 million shop spans, over 6 hours and over 14 days; not part of `all`
+  incidents measures what the incidents of 24 hours read from 100 million shop spans; not part of `all`
   simulate  runs `query` with a catalogue and indexes that are extended to --simulated-traces; not part of `all`
   differences
             times the first ranking of differences in 100 million spans, and compare() against --before if that
@@ -33,7 +34,7 @@ from differences import measure_first_ranking, measure_speedup
 from fill import FillOptions, Store, fill, print_fill
 from measure import Measurement, QueryOptions, measure_all, measure_each, print_queries
 from report import Report
-from rollups import QUERIES_BY_DATASET, ROLLUP_TRACES, measure_rollups
+from rollups import INCIDENT_TRACES, QUERIES_BY_DATASET, ROLLUP_TRACES, measure_incidents, measure_rollups
 from scans import SCAN_TRACES, compare_scans
 from services import service_queries
 from simulate import simulate
@@ -52,6 +53,7 @@ STEPS = [
     "scans",
     "dashboards",
     "rollups",
+    "incidents",
     "simulate",
     "differences",
     "all",
@@ -191,6 +193,9 @@ class Benchmark:
             for name in QUERIES_BY_DATASET:
                 store = self.store(self.binary, name, self.arguments.traces or ROLLUP_TRACES)
                 measure_rollups(self.binary, store, self.report)
+        if step == "incidents":
+            store = self.store(self.binary, "shop-24h", self.arguments.traces or INCIDENT_TRACES)
+            measure_incidents(self.binary, store, self.report)
         if step == "simulate":
             store = self.store(self.binary, data, sizes[data])
             simulate(self.binary, store, self.arguments.simulated_traces, self.query_options, self.report)

@@ -24,6 +24,7 @@ DATASETS: dict[str, Callable[[int, int], Dataset]] = {
     "two-span": TwoSpan,
     "shop": Shop,
     "shop-6h": functools.partial(Shop, seconds=6 * 3600),
+    "shop-24h": functools.partial(Shop, seconds=86400),
     "shop-14d": functools.partial(Shop, seconds=14 * 86400),
 }
 CONNECTIONS = 4

@@ -12,6 +12,7 @@ from services import decode_report
 from takt import Binary, Json, url
 
 ROLLUP_TRACES = 2_000_000
+INCIDENT_TRACES = 5_600_000
 PRODUCTION = 'resource.deployment.environment = "production"'
 # Every span meets this condition, but rollups cannot test it.
 NEEDS_SCAN = "duration < 1000h"
@@ -81,3 +82,16 @@ def measure_rollups(binary: Binary, store: Store, report: Report) -> None:
         times = [milliseconds(it.seconds) for it in (response, scan)]
         rows.append([query.name, "FAIL" if problem else "equal", read, *times])
     print_table(["query", "result", "bytes read", "time", "time of a scan"], rows)
+
+
+def measure_incidents(binary: Binary, store: Store, report: Report) -> None:
+    report.section(f"First request for incidents, {store.directory.name}")
+    with reading(binary, store, dict(SETTINGS)) as takt:
+        before = takt.bytes_read()
+        response = takt.get(url("/api/incidents", start=store.dataset.end - 86400, end=store.dataset.end))
+        read = report.at_most("incidents: bytes", takt.bytes_read() - before, 50 * MB, megabytes)
+    if response.status != 200 or response.json()["status"] != "COMPLETE":
+        report.fail(f"incidents: {response.summary}")
+        return
+    row = [str(len(response.json()["incidents"])), read, milliseconds(response.seconds)]
+    print_table(["incidents", "bytes read", "time"], [row])
