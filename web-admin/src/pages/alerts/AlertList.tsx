@@ -2,6 +2,7 @@ import { Link } from "@tanstack/react-router";
 import { formatPeriodInZone } from "../../format/timeZone";
 import { StatusBadge } from "../../ui/controls";
 import page from "../../ui/Page.module.css";
+import { TextWithCode } from "../../ui/TextWithCode";
 import { useTimeZone } from "../../ui/useTimeZone";
 import { incidentLink } from "../incidents/links";
 import css from "./Alerts.module.css";
@@ -29,7 +30,9 @@ function AlertItem({ alert, tenant }: { alert: FiringAlert; tenant: string | und
         <Link to="/alerts" search={{ tenant, group, rule }}>
           {rule}
         </Link>{" "}
-        <span>{summary}</span>
+        <span>
+          <TextWithCode>{summary}</TextWithCode>
+        </span>
       </div>
       <div className={page.links}>
         {incident && (

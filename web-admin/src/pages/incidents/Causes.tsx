@@ -1,6 +1,7 @@
 import { capitalize } from "../../format/text";
 import page from "../../ui/Page.module.css";
 import { KeyValueList, Section } from "../../ui/Section";
+import { TextWithCode } from "../../ui/TextWithCode";
 import { NodeLink } from "../services/NodeLink";
 import { ExampleTraces } from "../traces/ExampleTraces";
 import type { TracesSearch } from "../traces/range";
@@ -22,12 +23,14 @@ export const CausesSection = ({ causes, search }: { causes: readonly IncidentCau
           <li key={`${cause.kind} ${cause.namespace} ${cause.name} ${cause.summary}`}>
             <h3>
               {causes.length > 1 && <span className={page.faint}>{at + 1}. </span>}
-              {cause.summary}
+              <TextWithCode>{cause.summary}</TextWithCode>
             </h3>
             <CauseFacts cause={cause} search={search} />
             <ul className={css.evidence} aria-label="Evidence">
               {cause.evidence.map((sentence) => (
-                <li key={sentence}>{sentence}</li>
+                <li key={sentence}>
+                  <TextWithCode>{sentence}</TextWithCode>
+                </li>
               ))}
             </ul>
             {cause.examples.length > 0 && (

@@ -5,6 +5,7 @@ import { Breadcrumb } from "../../ui/Breadcrumb";
 import page from "../../ui/Page.module.css";
 import { Section, SectionList } from "../../ui/Section";
 import { SimpleTable } from "../../ui/SimpleTable";
+import { TextWithCode } from "../../ui/TextWithCode";
 import { useTimeZone } from "../../ui/useTimeZone";
 import { NodeLink } from "../services/NodeLink";
 import services from "../services/Services.module.css";
@@ -67,7 +68,9 @@ function IncidentDetails({ incident, report, search }: DetailsProps) {
     <>
       <div className={services.summary}>
         <div className={css.headline}>
-          <h2>{incident.summary}</h2>
+          <h2>
+            <TextWithCode>{incident.summary}</TextWithCode>
+          </h2>
           <p>{formatPeriodInZone(incident.start, incident.end, zone)}</p>
         </div>
         <nav aria-label="Investigate" className={services.actions}>

@@ -1,6 +1,7 @@
 import { Link } from "@tanstack/react-router";
 import { formatPeriodInZone } from "../../format/timeZone";
 import page from "../../ui/Page.module.css";
+import { TextWithCode } from "../../ui/TextWithCode";
 import { useTimeZone } from "../../ui/useTimeZone";
 import { readTracesSearch, type TracesSearch } from "../traces/range";
 import { ReportMessage } from "../traces/ScopedPage";
@@ -20,7 +21,10 @@ export function IncidentList({ incidents, search }: { incidents: readonly Incide
       {incidents.map((incident) => (
         <li key={`${incident.start} ${incident.summary}`}>
           <Link {...incidentLink(incident, search)} className={incident.end === undefined ? css.ongoing : undefined}>
-            <b>{incident.summary}</b> <span>{formatPeriodInZone(incident.start, incident.end, zone)}</span>
+            <b>
+              <TextWithCode>{incident.summary}</TextWithCode>
+            </b>{" "}
+            <span>{formatPeriodInZone(incident.start, incident.end, zone)}</span>
           </Link>
         </li>
       ))}
