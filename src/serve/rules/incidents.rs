@@ -28,7 +28,8 @@ pub(super) async fn evaluate(
     let tenants = slice::from_ref(tenant);
     let response = Box::pin(takt_analysis::find_incidents(context, tenants, &request)).await;
     let response = response.map_err(|failure| RuleQueryError::Failed(Box::new(failure)))?;
-    if !response.partial_reasons.is_empty() {
+    // An incident must be reported even if the traces that explain it cannot be read.
+    if !response.message.is_detection_complete {
         return Err(RuleQueryError::Partial(response.partial_reasons.join("; ")));
     }
     let mut page = takt_rules::console_url(external_url, "incidents", tenant);
@@ -138,6 +139,7 @@ mod tests {
                 incident(9300, None, None),
                 incident(7200, Some(7800), Some("users")),
             ],
+            is_detection_complete: true,
             status: "COMPLETE",
             message: String::new(),
         };

@@ -76,8 +76,15 @@ pub async fn error_report(
 fn build_report(timeline: &Timeline<'_>, selection: &ServiceSelection) -> ErrorReport {
     let selected = timeline.failures.iter();
     let selected = selected.filter(|((service, _), _)| selection.includes(service.service_name()));
-    let mut groups =
-        Vec::from_iter(selected.filter_map(|(key, it)| build_group(timeline, *key, it)));
+    let mut groups = Vec::new();
+    for of_service in Vec::from_iter(selected).chunk_by(|a, b| a.0.0 == b.0.0) {
+        let requests = timeline.requests_of(of_service[0].0.0);
+        groups.extend(
+            of_service
+                .iter()
+                .filter_map(|(key, it)| build_group(timeline.steps, **key, it, &requests)),
+        );
+    }
     groups.sort_by(|a, b| b.is_new.cmp(&a.is_new).then(b.count.total_cmp(&a.count)));
     let omitted_groups = groups.len().checked_sub(MAX_GROUPS).filter(|it| *it > 0);
     groups.truncate(MAX_GROUPS);
@@ -93,19 +100,17 @@ fn build_report(timeline: &Timeline<'_>, selection: &ServiceSelection) -> ErrorR
 }
 
 /// Returns `None` if the group has no failure in the requested range.
-fn build_group<'a>(
-    timeline: &Timeline<'a>,
-    (service, description): ServicePart<'a>,
+fn build_group(
+    steps: Steps,
+    (service, description): ServicePart<'_>,
     series: &FailureSeries<'_>,
+    requests: &[StepCounts],
 ) -> Option<ErrorGroup> {
-    let (steps, failures) = (timeline.steps, series.all.by_step(timeline.steps));
+    let failures = series.all.by_step(steps);
     let first = failures.iter().position(|it| it.total > 0.0)?;
     let last = failures.iter().rposition(|it| it.total > 0.0);
     let last = last.filter(|it| *it >= steps.history)?;
-    let (requests, count) = (
-        timeline.requests_of(service),
-        total(&failures[steps.history..]),
-    );
+    let count = total(&failures[steps.history..]);
     let (before, since) = requests.split_at(first);
     let missed = count / total(since).max(count) * total(before);
     let (kind, message) = description.split_once('\n').unwrap_or_default();
@@ -115,7 +120,7 @@ fn build_group<'a>(
         r#type: kind.to_owned(),
         message: message.to_owned(),
         count,
-        is_new: first >= steps.history && missed >= MIN_MISSED_FAILURES,
+        is_new: missed >= MIN_MISSED_FAILURES,
         first_seen: steps.start_of(first),
         last_seen: steps.start_of(last + 1),
         trend: failures[steps.history..]

@@ -18,8 +18,9 @@ mod tests;
 mod text;
 
 use std::ops::Range;
+use std::sync::atomic::AtomicU64;
 
-use takt_model::{TenantId, TimeRange, UnixNano};
+use takt_model::TenantId;
 use takt_query::scan::ServiceSelection;
 use takt_query::{QueryError, QueryResponse, RequestContext};
 use takt_trace::services::ServiceName;
@@ -30,15 +31,18 @@ pub use self::report::{
     SymptomChart, SymptomKind,
 };
 use crate::measurements::{MeasurementGroup, search_for};
-use crate::sample::{TraceSampler, TraceSetQuery};
+use crate::sample::{SampleLimits, TraceSampler, TraceSetQuery};
 use crate::timeline::{Timeline, TimelineRequest, analyze_timeline, status_and_message};
 
 /// Maximum number of episodes for which one request reads traces.
 const MAX_EPISODES: usize = 10;
 const MAX_SYMPTOMS: usize = 20;
-/// Maximum number of traces to read from before an episode, and from during it.
-const SAMPLE_TRACES: usize = 1000;
-/// Maximum length of each of the two sampled periods. A period has at least two steps, if it can.
+/// The limits of the sample from before an episode, and of the one from during it.
+const SAMPLE: SampleLimits = SampleLimits {
+    traces: 1000,
+    probes: 4,
+};
+/// Maximum length of each of the two sampled periods, unless that is less than two steps.
 const SAMPLED_MINUTES: u32 = 40;
 /// Two episodes with the same cause are one incident if at most this many minutes lie between them.
 const MAX_PAUSE_MINUTES: u32 = 10;
@@ -56,18 +60,26 @@ pub async fn find_incidents(
     let detect = |timeline: &Timeline<'_>| (timeline.steps, find_episodes(timeline));
     let detected = Box::pin(analyze_timeline(context, tenants, request, detect)).await?;
     let (steps, mut episodes) = detected.message;
+    let is_detection_complete = detected.partial_reasons.is_empty();
     let mut notices = QueryResponse::new((), detected.partial_reasons);
     notices.add_warnings(detected.warnings);
     if episodes.len() > MAX_EPISODES {
-        episodes.sort_by_key(|it| !it.is_ongoing);
+        let selected = request.selection.service.as_ref();
+        episodes.sort_by_key(|it| {
+            (
+                selected.is_some_and(|name| !it.reach.contains(name)),
+                it.may_be_mix,
+                !it.is_ongoing,
+            )
+        });
         notices.add_warnings(vec![format!(
             "only {MAX_EPISODES} of {} changes were examined; choose a shorter time range or a filter", episodes.len()
         )]);
         episodes.truncate(MAX_EPISODES);
     }
-    let mut explained = Vec::new();
+    let (mut explained, bytes_read) = (Vec::new(), AtomicU64::new(0));
     for episode in episodes {
-        let response = Box::pin(explain(context, tenants, request, episode)).await?;
+        let response = Box::pin(explain(context, tenants, request, episode, &bytes_read)).await?;
         notices.add_partial_reasons(response.partial_reasons);
         notices.add_warnings(response.warnings);
         add_episode(&mut explained, response.message);
@@ -83,6 +95,7 @@ pub async fn find_incidents(
             .into_iter()
             .map(ExplainedEpisode::into_incident)
             .collect(),
+        is_detection_complete,
         status,
         message,
     };
@@ -103,10 +116,11 @@ async fn explain(
     tenants: &[TenantId],
     request: &TimelineRequest,
     mut episode: Episode,
+    bytes_read: &AtomicU64,
 ) -> Result<QueryResponse<ExplainedEpisode>, QueryError> {
     let running = context.begin_query(tenants);
-    let sampler = TraceSampler::new(tenants, SAMPLE_TRACES, running.handle());
-    let services = Vec::from_iter(episode.deepest_services.iter().map(String::as_str));
+    let sampler = TraceSampler::new(tenants, SAMPLE, running.handle(), bytes_read);
+    let services = &episode.deepest_services;
     let (mut samples, mut notices) = ([Vec::new(), Vec::new()], QueryResponse::new((), Vec::new()));
     // If traffic only fell, there are no traces to compare.
     for (groups, steps) in samples
@@ -114,17 +128,9 @@ async fn explain(
         .zip(sampled_periods(&episode))
         .filter(|_| !services.is_empty())
     {
-        let [start, end] = [steps.start, steps.end].map(|it| {
-            UnixNano(
-                episode
-                    .timeline_steps
-                    .start_of(it)
-                    .saturating_mul(1_000_000_000),
-            )
-        });
         let set = TraceSetQuery {
-            query: search_for(request, &services, None),
-            range: TimeRange { start, end },
+            query: search_for(request, services, None),
+            range: episode.timeline_steps.time_range(steps),
         };
         match Box::pin(sampler.sample::<MeasurementGroup>(context, &set)).await {
             Ok(sample) => {
@@ -143,7 +149,7 @@ async fn explain(
     }
     notices.add_partial_reasons(running.partial_reasons()?);
     let analyze = move |_: &_| {
-        let mut causes = causes::find_causes(&episode, samples);
+        let mut causes = causes::find_causes(&mut episode, samples);
         if causes.is_empty() {
             causes.append(&mut episode.silent_services);
         }
@@ -156,12 +162,12 @@ async fn explain(
     })
 }
 
-/// Returns the steps of the baseline, and the first steps of the episode.
+/// Returns the steps of the baseline, and the first steps of the episode. The step between them may already be affected.
 fn sampled_periods(episode: &Episode) -> [Range<usize>; 2] {
     let length = (SAMPLED_MINUTES / episode.timeline_steps.minutes).max(2) as usize;
     let Range { start, end } = episode.steps;
     [
-        start.saturating_sub(length)..start,
+        start.saturating_sub(length)..start.saturating_sub(1),
         start..end.min(start + length),
     ]
 }
@@ -175,7 +181,9 @@ fn add_episode(list: &mut Vec<ExplainedEpisode>, mut new: ExplainedEpisode) {
             |pause: usize| one.start <= other.end + pause && other.start <= one.end + pause;
         match (known.causes.first(), new.causes.first()) {
             (Some(known), Some(new)) => known.is_same_as(new) && is_within(pause),
-            _ => is_within(0),
+            (Some(_), None) => is_within(0) && is_part_of(&new.episode, &known.episode, pause),
+            (None, Some(_)) => is_within(0) && is_part_of(&known.episode, &new.episode, pause),
+            (None, None) => is_within(0) && are_related(&new.episode, &known.episode),
         }
     };
     let Some(known) = list.iter_mut().find(is_same) else {
@@ -193,7 +201,30 @@ fn add_episode(list: &mut Vec<ExplainedEpisode>, mut new: ExplainedEpisode) {
             episode.steps.start.min(other.steps.start)..episode.steps.end.max(other.steps.end);
         episode.is_ongoing |= other.is_ongoing;
     }
-    episode.symptoms.extend(other.symptoms);
+    for (symptom, chart) in other.symptoms.into_iter().zip(other.charts) {
+        let key = |it: &Symptom| (it.kind, it.service.clone(), it.endpoint.clone());
+        if !episode.symptoms.iter().any(|it| key(it) == key(&symptom)) {
+            episode.symptoms.push(symptom);
+            episode.charts.push(chart);
+        }
+    }
+}
+
+/// Whether an episode without a cause of its own can be an effect of `whole`. It must not last much longer.
+fn is_part_of(part: &Episode, whole: &Episode, max_lag: usize) -> bool {
+    are_related(part, whole)
+        && part.steps.end <= whole.steps.end + max_lag
+        && (whole.is_ongoing || !part.is_ongoing)
+}
+
+/// Whether a service with a symptom in one episode is, or depends on, such a service in the other.
+fn are_related(one: &Episode, other: &Episode) -> bool {
+    let reaches = |from: &Episode, to: &Episode| {
+        to.symptoms
+            .iter()
+            .any(|it| from.reach.contains(&it.service))
+    };
+    reaches(one, other) || reaches(other, one)
 }
 
 impl ExplainedEpisode {
@@ -241,7 +272,7 @@ impl ExplainedEpisode {
             causes,
             chart: SymptomChart {
                 start: steps.start_of(first_charted),
-                values: episode.chart.split_off(first_charted),
+                values: episode.charts[0].split_off(first_charted),
             },
         }
     }

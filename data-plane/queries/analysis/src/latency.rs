@@ -1,6 +1,7 @@
 //! Latency analysis: runs the algorithms of `takt-trace-view` on stored traces.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicU64;
 
 use futures::future::try_join;
 use serde::Serialize;
@@ -12,10 +13,11 @@ use takt_trace_view::analysis::TraceAnalysis;
 use takt_trace_view::slowdown::{self, TraceLatencyProfile};
 use takt_trace_view::span_tree::TimedSpan;
 
-use crate::sample::{TraceSampler, TraceSetQuery, TraceSummary};
+use crate::sample::{SampleLimits, TraceSampler, TraceSetQuery, TraceSummary};
 
 /// Memory to reserve for the decoded spans, their tree and the result, as a multiple of the trace's encoded size.
 const ANALYSIS_EXPANSION: usize = 10;
+const MAX_PROBES: usize = 32;
 
 /// Two sets of traces whose latency is to be compared.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,8 +29,6 @@ pub struct LatencyComparisonRequest {
 }
 
 impl TraceSummary for TraceLatencyProfile {
-    const MAX_PROBES: usize = 32;
-
     fn columns() -> Projection {
         Projection::only([
             Column::SpanId,
@@ -116,7 +116,12 @@ pub async fn compare_latency(
     request: &LatencyComparisonRequest,
 ) -> Result<QueryResponse<Vec<u8>>, QueryError> {
     let running = context.begin_query(tenants);
-    let sampler = TraceSampler::new(tenants, request.sample_size, running.handle());
+    let limits = SampleLimits {
+        traces: request.sample_size,
+        probes: MAX_PROBES,
+    };
+    let bytes_read = AtomicU64::new(0);
+    let sampler = TraceSampler::new(tenants, limits, running.handle(), &bytes_read);
     let (baseline, current) = try_join(
         Box::pin(sampler.sample(context, &request.baseline)),
         Box::pin(sampler.sample(context, &request.current)),

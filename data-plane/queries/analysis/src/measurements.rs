@@ -13,6 +13,7 @@ use takt_trace_view::statement::{STATEMENT_KEYS, SYSTEM_KEYS, statement_pattern}
 use takt_traceql::Static;
 
 use crate::sample::TraceSummary;
+use crate::services::report::name_pattern;
 use crate::timeline::TimelineRequest;
 
 const POD_KEYS: [&str; 3] = ["k8s.pod.name", "service.instance.id", "host.name"];
@@ -120,8 +121,6 @@ impl MeasurementGroup {
 }
 
 impl TraceSummary for MeasurementGroup {
-    const MAX_PROBES: usize = 4;
-
     fn columns() -> Projection {
         let statements = STATEMENT_KEYS.map(|key| Column::Attr(key.to_owned()));
         let model = services::columns().union(services::error_columns());
@@ -348,22 +347,40 @@ fn text<'a>(attributes: &'a AttrTable, row: u32, keys: &[&str]) -> &'a str {
     found.unwrap_or_default()
 }
 
+/// A service whose traces are searched for.
+#[derive(Debug, Clone)]
+pub(crate) struct SearchedService {
+    pub(crate) name: String,
+    /// Limits the search to the spans with these names, unless it is empty.
+    pub(crate) endpoints: Vec<String>,
+}
+
 /// Returns a TraceQL search for the traces of `request` that have a span of one of `services`, or of any service if there
 /// are none. That span must also meet `condition`.
 pub(crate) fn search_for(
     request: &TimelineRequest,
-    services: &[&str],
+    services: &[SearchedService],
     condition: Option<&str>,
 ) -> String {
     let equals =
         |key: &str, value: &str| format!("resource.{key} = {}", Static::String(value.to_owned()));
     let any = |conditions: Vec<String>| format!("({})", conditions.join(" || "));
-    let mut conditions = Vec::from_iter(condition.map(str::to_owned));
-    if !services.is_empty() && !services.contains(&UNKNOWN_SERVICE) {
-        conditions.push(any(services
+    let is_service = |service: &SearchedService| {
+        let names = service
+            .endpoints
             .iter()
-            .map(|it| equals("service.name", it))
-            .collect()));
+            .map(|it| format!("name =~ {}", Static::String(name_pattern(it))));
+        match (
+            equals("service.name", &service.name),
+            service.endpoints.is_empty(),
+        ) {
+            (is_named, true) => is_named,
+            (is_named, false) => format!("({is_named} && {})", any(names.collect())),
+        }
+    };
+    let mut conditions = Vec::from_iter(condition.map(str::to_owned));
+    if !services.is_empty() && services.iter().all(|it| it.name != UNKNOWN_SERVICE) {
+        conditions.push(any(services.iter().map(is_service).collect()));
     }
     if let Some(environment) = &request.selection.environment {
         let named = ENVIRONMENT.iter().map(|key| equals(key, environment));

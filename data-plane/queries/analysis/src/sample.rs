@@ -39,9 +39,6 @@ pub struct TraceSetQuery {
 
 /// The part of a trace that an analysis keeps.
 pub(crate) trait TraceSummary: Sized + Send + 'static {
-    /// Maximum number of searches for the traces of one set. With fewer, the sample is less even, and reads fewer stripes.
-    const MAX_PROBES: usize;
-
     fn columns() -> Projection;
 
     /// Summarizes a batch of traces. `weights` has the number of requests that each trace represents, and lacks the
@@ -51,13 +48,21 @@ pub(crate) trait TraceSummary: Sized + Send + 'static {
     fn memory_bytes(&self) -> usize;
 }
 
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SampleLimits {
+    pub(crate) traces: usize,
+    /// Maximum number of searches for the traces of one set. With fewer, the sample is less even, and reads fewer stripes.
+    pub(crate) probes: usize,
+}
+
 /// Reads the trace samples that one request needs. The samples share the request's memory and byte limits.
 pub(crate) struct TraceSampler<'a> {
     tenants: &'a [TenantId],
-    size: usize,
+    limits: SampleLimits,
     /// Accounts for the memory of the samples, and collects the reasons why they are partial.
     handle: &'a QueryHandle,
-    bytes_read: AtomicU64,
+    /// The bytes that all samplers of the request have read.
+    bytes_read: &'a AtomicU64,
 }
 
 pub(crate) struct TraceSample<T> {
@@ -137,12 +142,17 @@ impl SampledTimeRange {
 }
 
 impl<'a> TraceSampler<'a> {
-    pub(crate) fn new(tenants: &'a [TenantId], size: usize, handle: &'a QueryHandle) -> Self {
+    pub(crate) fn new(
+        tenants: &'a [TenantId],
+        limits: SampleLimits,
+        handle: &'a QueryHandle,
+        bytes_read: &'a AtomicU64,
+    ) -> Self {
         Self {
             tenants,
-            size,
+            limits,
             handle,
-            bytes_read: AtomicU64::new(0),
+            bytes_read,
         }
     }
 
@@ -156,17 +166,18 @@ impl<'a> TraceSampler<'a> {
             self.tenants,
             &set.query,
             set.range,
-            &self.bytes_read,
+            self.bytes_read,
         );
         let mut reader = Box::pin(open).await?;
         let range = set.range.start.0..set.range.end.0;
-        let candidates = find_sample_candidates(&mut reader, range, T::MAX_PROBES).await?;
+        let candidates = find_sample_candidates(&mut reader, range, self.limits.probes).await?;
         let is_weighted = reader.is_weighted();
         // The trace states have the sample rates.
         let trace_states = is_weighted.then_some(Column::Rest);
         let projection = T::columns().union(Projection::only(trace_states));
 
-        let (mut summaries, sampled) = (Vec::new(), priority_sample(candidates, self.size));
+        let (mut summaries, sampled) =
+            (Vec::new(), priority_sample(candidates, self.limits.traces));
         for batch in sampled.chunks(TRACES_PER_READ) {
             let (traces, batch) = (
                 Vec::from_iter(batch.iter().map(|it| it.trace)),

@@ -1,6 +1,7 @@
 //! The *timeline*: a time series for each service, endpoint, call, queue and error group (ADR 115).
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use takt_engine::{GroupStepValues, PartialMetrics};
 use takt_model::{TenantId, TimeRange, UnixNano};
@@ -78,6 +79,12 @@ impl Steps {
         u64::from(self.minutes) * 60
     }
 
+    pub(crate) fn time_range(self, steps: Range<usize>) -> TimeRange {
+        let [start, end] =
+            [steps.start, steps.end].map(|it| UnixNano::from_secs(self.start_of(it)));
+        TimeRange { start, end }
+    }
+
     /// Returns the Unix time in seconds at which a step starts.
     pub(crate) fn start_of(self, step: usize) -> u64 {
         u64::from(self.first_minute) * 60 + step as u64 * self.seconds()
@@ -115,6 +122,18 @@ impl<'a> Series<'a> {
 
     pub(crate) fn add(&mut self, other: &Self) {
         self.0.extend(&other.0);
+    }
+
+    pub(crate) fn first_step(&self) -> Option<usize> {
+        let first = self
+            .0
+            .iter()
+            .filter_map(|it| it.first())
+            .map(|it| it.0)
+            .min()?;
+        (first / CELLS_PER_SLOT)
+            .checked_sub(1)
+            .map(|it| it as usize)
     }
 
     pub(crate) fn by_step(&self, steps: Steps) -> Vec<StepCounts> {

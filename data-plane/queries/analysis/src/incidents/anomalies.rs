@@ -18,6 +18,8 @@ const MIN_ADDED_SECONDS: f64 = 0.0005;
 const MIN_BASELINE: usize = 5;
 /// The factor by which the calls per request to an operation must grow for their number to be examined.
 const MIN_CALL_GROWTH: f64 = 1.5;
+/// Maximum number of such operations for one endpoint.
+const MAX_ADDED_OPERATIONS: usize = 5;
 /// An error is *chronic*, and is ignored, if the baseline has it this often and it has grown by less than this factor.
 const MIN_CHRONIC_FAILURES: f64 = 3.0;
 const MAX_CHRONIC_GROWTH: f64 = 2.0;
@@ -231,8 +233,10 @@ impl<'a> WorkComparison<'_, 'a> {
             }
         }
         per_request.retain(|_, [before, during]| *during >= MIN_CALL_GROWTH * *before);
+        let mut grown = Vec::from_iter(per_request);
+        grown.sort_by(|(_, a), (_, b)| (b[1] - b[0]).total_cmp(&(a[1] - a[0])));
         let mut cells = Vec::new();
-        for (operation, is_statement) in per_request.into_keys() {
+        for ((operation, is_statement), _) in grown.into_iter().take(MAX_ADDED_OPERATIONS) {
             // The number of a request's calls, and their total time. Retries of failed calls are an effect, not a cause.
             let totals = |request: &Measurement| {
                 let calls = request.calls.iter().filter(|it| it.operation == operation);
@@ -310,7 +314,11 @@ impl<'a> WorkComparison<'_, 'a> {
 /// Estimates the usual rates in the cells of one work. An instance that was always slower keeps a higher rate.
 fn set_usual_rates(cells: &mut [Cell<'_>]) {
     let unusual = |cell: &Cell<'_>| cell.anomalies[0].len() as f64;
-    let measured: f64 = cells.iter().map(|it| it.measured[0].count).sum();
+    let mut measured: f64 = cells.iter().map(|it| it.measured[0].count).sum();
+    // Failures are rare, also in an operation that has no baseline because it is new.
+    if cells.iter().all(|it| it.kind == AnomalyKind::Failure) {
+        measured = measured.max(PRIOR_MEASUREMENTS);
+    }
     let overall = (cells.iter().map(unusual).sum::<f64>() + 0.5) / (measured + 1.0);
     for cell in cells {
         let own = (unusual(cell) + PRIOR_MEASUREMENTS * overall)

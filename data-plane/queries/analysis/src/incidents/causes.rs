@@ -6,7 +6,7 @@ use takt_trace::services::NodeKind;
 
 use super::anomalies::{Anomaly, AnomalyKind, Cell, Sides, find_anomalies, resolve_callees};
 use super::episodes::Episode;
-use super::report::{Cause, CauseDetails, CauseKind, SymptomKind};
+use super::report::{Cause, CauseDetails, CauseKind, Symptom, SymptomKind};
 use super::suspects::{Facet, Finding, Level, Scope, find_suspects, suffering_services};
 use super::text::{duration, error_name, number, percent};
 use crate::measurements::{Component, Instance, MeasurementGroup, WorkKind, weighted_quantile};
@@ -18,9 +18,10 @@ const MAX_EXAMPLES: usize = 3;
 /// A pod is missing if it has no requests where this many were to be expected.
 const MIN_MISSED_REQUESTS: f64 = 10.0;
 
-/// Compares the traces from before and during an episode, and returns its causes, the most likely first.
+/// Compares the traces from before and during an episode, and returns its causes, the most likely first. Also puts a
+/// symptom first that the first cause can explain.
 pub(super) fn find_causes(
-    episode: &Episode,
+    episode: &mut Episode,
     mut samples: Sides<Vec<MeasurementGroup>>,
 ) -> Vec<Cause> {
     // The waits in a healthy queue come in bursts, which would look like a change.
@@ -35,7 +36,18 @@ pub(super) fn find_causes(
     }
     resolve_callees(&mut samples);
     let cells = find_anomalies(&samples);
-    let findings = find_suspects(&cells);
+    let mut findings = find_suspects(&cells);
+    // If only the number of calls has changed, an unrelated finding must not confirm that as an incident.
+    if episode
+        .symptoms
+        .iter()
+        .all(|it| it.kind == SymptomKind::Calls)
+    {
+        findings.retain(|it| it.suspect.kind == AnomalyKind::MoreCalls);
+    }
+    if let Some(first) = findings.first() {
+        lead_with_affected_endpoint(episode, first, &samples[1]);
+    }
     let min_impact = MIN_RELATIVE_IMPACT * findings.first().map_or(0.0, |it| it.impact);
     let mut causes = Vec::<Cause>::new();
     for finding in findings.iter().filter(|it| it.impact >= min_impact) {
@@ -48,7 +60,15 @@ pub(super) fn find_causes(
             Some(known) => {
                 known.details.statement =
                     known.details.statement.take().or(cause.details.statement);
-                known.evidence.push(cause.summary);
+                // The first sentence must name the error, even if slowness does more harm.
+                if known.details.exception.is_none() && cause.details.exception.is_some() {
+                    known.summary.pop();
+                    known.summary +=
+                        &format!(", and {}.", description.predicate(&CauseDetails::default()));
+                    known.details.exception = cause.details.exception;
+                } else {
+                    known.evidence.push(cause.summary);
+                }
                 known.evidence.append(&mut cause.evidence);
             }
             None => {
@@ -59,6 +79,36 @@ pub(super) fn find_causes(
     }
     causes.truncate(MAX_CAUSES);
     causes
+}
+
+/// Moves the first symptom to the front whose endpoint is in a trace with one of the finding's anomalies. If two faults
+/// begin together, the other symptoms can belong to the other fault.
+fn lead_with_affected_endpoint(
+    episode: &mut Episode,
+    finding: &Finding<'_, '_>,
+    sample: &[MeasurementGroup],
+) {
+    let traces = BTreeSet::from_iter(
+        finding
+            .cells
+            .iter()
+            .flat_map(|it| &it.anomalies[1])
+            .map(|it| it.trace),
+    );
+    let affected = sample
+        .iter()
+        .filter(|it| it.measurements.iter().any(|it| traces.contains(&it.trace)));
+    let affected =
+        BTreeSet::from_iter(affected.map(|it| (&it.work.service.name, &it.work.operation)));
+    let services = BTreeSet::from_iter(affected.iter().map(|it| it.0));
+    let is_affected = |symptom: &Symptom| match &symptom.endpoint {
+        Some(endpoint) => affected.contains(&(&symptom.service, endpoint)),
+        None => services.contains(&symptom.service),
+    };
+    if let Some(at) = episode.symptoms.iter().position(is_affected) {
+        episode.symptoms[..=at].rotate_right(1);
+        episode.charts[..=at].rotate_right(1);
+    }
 }
 
 struct Description<'d, 'c, 'a> {
@@ -90,8 +140,12 @@ impl<'c, 'a> Description<'_, 'c, 'a> {
             } => (CauseKind::Zone, name, ""),
         };
         let details = self.details();
+        let runs_elsewhere = |version: &str, pod: &str| {
+            let mut running = self.requests().filter(|it| it.measured[1].count > 0.0);
+            running.any(|it| it.instance.version == version && it.instance.pod != pod)
+        };
         let subject = match (&details.version, &details.pod) {
-            (Some(version), pod) if pod.is_none() || self.is_new(|it| &it.version, version) => {
+            (Some(version), pod) if pod.as_ref().is_none_or(|it| !runs_elsewhere(version, it)) => {
                 format!("{name} {version}")
             }
             (_, Some(pod)) => format!("{name} (pod {pod})"),
@@ -133,11 +187,11 @@ impl<'c, 'a> Description<'_, 'c, 'a> {
         })
     }
 
-    /// Whether no request before the incident was handled by an instance whose `field` is `value`.
-    fn is_new(&self, field: fn(&Instance) -> &String, value: &str) -> bool {
+    /// Whether this version handled no request before the incident.
+    fn is_new(&self, version: &str) -> bool {
         !self
             .requests()
-            .any(|it| it.measured[0].count > 0.0 && field(it.instance) == value)
+            .any(|it| it.measured[0].count > 0.0 && it.instance.version == version)
     }
 
     fn details(&self) -> CauseDetails {
@@ -166,7 +220,11 @@ impl<'c, 'a> Description<'_, 'c, 'a> {
             self.worst(|cell, _| Some((cell.operation, cell.is_statement && names_statement)));
         CauseDetails {
             version: of_instance(|it| &it.version),
-            pod: of_instance(|it| &it.pod),
+            // The last pod that still runs is not to blame for the others.
+            pod: of_instance(|it| &it.pod).filter(|pod| {
+                self.requests()
+                    .any(|it| it.measured[1].count > 0.0 && it.instance.pod != *pod)
+            }),
             endpoint: distinctive(
                 endpoints.collect(),
                 self.requests().map(|it| &it.work.operation).collect(),
@@ -242,7 +300,7 @@ impl<'c, 'a> Description<'_, 'c, 'a> {
             (AnomalyKind::Slow, Scope::Service(_, facet)) => match (facet, &details.statement) {
                 (Facet::OwnWork, _) => format!("spends {times} outside its calls{endpoint}"),
                 (Facet::IncomingCalls, _) => {
-                    format!("takes {added} longer to receive or return each call")
+                    format!("delays each incoming call by {added}")
                 }
                 (Facet::OutgoingCalls, _) => format!("loses {added} in each call that it makes"),
                 (Facet::Network, _) => {
@@ -255,7 +313,7 @@ impl<'c, 'a> Description<'_, 'c, 'a> {
                 (Facet::WaitsIn(queue), _) => format!("does not keep up with {}", queue.name),
             },
             (AnomalyKind::Slow, Scope::Backend(_)) => {
-                format!("takes {times} to serve {}", services())
+                format!("takes {times} per call from {}", services())
             }
             (AnomalyKind::Slow, Scope::Location { is_network, .. }) => match is_network {
                 true => format!(
@@ -372,12 +430,7 @@ impl<'c, 'a> Description<'_, 'c, 'a> {
         let Scope::Service(service, _) = self.finding.suspect.scope else {
             return;
         };
-        if let Some(version) = cause
-            .details
-            .version
-            .as_ref()
-            .filter(|it| self.is_new(|it| &it.version, it))
-        {
+        if let Some(version) = cause.details.version.as_ref().filter(|it| self.is_new(it)) {
             cause.evidence.push(format!(
                 "Version {version} is in none of the sampled traces from before the incident."
             ));
@@ -406,14 +459,17 @@ impl<'c, 'a> Description<'_, 'c, 'a> {
                 number(surge.baseline),
                 number(surge.current),
             );
-            cause.summary = format!(
-                "{} is overloaded by {current} requests a minute to {endpoint}, instead of {baseline}.",
-                cause.name
-            );
-            cause.details = CauseDetails {
-                endpoint: Some(endpoint.clone()),
-                ..CauseDetails::default()
-            };
+            let load = format!("{current} requests a minute to {endpoint}, instead of {baseline}");
+            // Callers also send more requests because they retry the failed ones.
+            if self.finding.suspect.kind == AnomalyKind::Slow && cause.details.version.is_none() {
+                cause.summary = format!("{} is overloaded by {load}.", cause.name);
+                cause.details = CauseDetails {
+                    endpoint: Some(endpoint.clone()),
+                    ..CauseDetails::default()
+                };
+            } else {
+                cause.evidence.push(format!("It gets {load}."));
+            }
         }
     }
 }

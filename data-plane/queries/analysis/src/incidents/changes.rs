@@ -8,6 +8,8 @@ use std::ops::{Add, Range, Sub};
 /// The lengths in steps of the periods that are tested.
 const TESTED_LENGTHS: [usize; 10] = [1, 2, 3, 4, 6, 8, 11, 15, 21, 30];
 const MAX_CHANGES: usize = 8;
+/// Maximum number of candidates in a series, including those that turn out to be too brief.
+const MAX_CANDIDATES: usize = 40;
 const MIN_BASELINE_OBSERVATIONS: f64 = 10.0;
 /// Lower limit on the variance of the logarithm of a duration. Equal values in a small sample do not prove it to be less.
 const MIN_VARIANCE: f64 = 0.02;
@@ -113,7 +115,7 @@ impl ChangeTest<'_> {
     pub(super) fn find_changes(&self, series: &[Sums], total_steps: usize) -> Vec<Change> {
         let mut steps = Vec::from_iter((0..series.len()).filter(|it| series[*it].count > 0.0));
         let mut changes = Vec::new();
-        for _ in 0..MAX_CHANGES {
+        for _ in 0..MAX_CANDIDATES {
             let observed = Vec::from_iter(steps.iter().map(|it| series[*it]));
             let Some(candidate) = self.best_candidate(&observed) else {
                 break;
@@ -158,6 +160,9 @@ impl ChangeTest<'_> {
                     scores: by_step,
                 });
             }
+            if changes.len() == MAX_CHANGES {
+                break;
+            }
             steps.drain(start..end);
         }
         changes
@@ -178,7 +183,7 @@ impl ChangeTest<'_> {
                 let during = totals[end] - totals[start];
                 if end - start < self.min_steps
                     || length > max_baseline
-                    || before.count < MIN_BASELINE_OBSERVATIONS
+                    || before.count.max(before.values) < MIN_BASELINE_OBSERVATIONS
                     || !(self.is_worse)(before, during)
                 {
                     continue;

@@ -10,13 +10,17 @@ use super::changes::best_length;
 use super::report::{Cause, CauseDetails, CauseKind, Symptom, SymptomKind};
 use super::symptoms::{DetectedSymptom, Signal, find_symptoms};
 use super::text::number;
-use crate::measurements::Component;
+use crate::measurements::{Component, SearchedService};
 use crate::timeline::{Series, StepCounts, Steps, Timeline};
 
 /// Symptoms begin together if their starts are at most this many minutes apart, or one step.
 const MAX_LAG_MINUTES: u32 = 3;
 /// They also do if the steps between their starts speak against that with at most this log-likelihood ratio.
 const MAX_DISAGREEMENT: f64 = 4.0;
+/// A symptom that begins more than this many minutes after another, or one step, can have a cause of its own.
+const MAX_EFFECT_MINUTES: u32 = 8;
+/// Only the traces of a service's affected endpoints are read if these have less than this fraction of its requests.
+const RARE_FRACTION: f64 = 0.1;
 /// Maximum number of services whose traces are read to find the cause.
 const MAX_SUSPECTED_SERVICES: usize = 8;
 /// An endpoint's traffic *surges* if it grows by this factor, and then takes at least half of its service's time.
@@ -29,12 +33,14 @@ pub(super) struct Episode {
     pub(super) is_ongoing: bool,
     /// The symptom that is closest to the users comes first.
     pub(super) symptoms: Vec<Symptom>,
-    /// The first symptom's measure in each step.
-    pub(super) chart: Vec<Option<f64>>,
+    /// For each symptom, its measure in each step.
+    pub(super) charts: Vec<Vec<Option<f64>>>,
     /// Whether a change in the mix of requests could explain all symptoms.
     pub(super) may_be_mix: bool,
     /// The services with symptoms that call no other such service. Their traces show the cause.
-    pub(super) deepest_services: Vec<String>,
+    pub(super) deepest_services: Vec<SearchedService>,
+    /// The names of the services with symptoms, and of all that they depend on.
+    pub(super) reach: BTreeSet<String>,
     pub(super) surges: Vec<Surge>,
     /// The services that fell silent although requests or messages are still sent to them.
     pub(super) silent_services: Vec<Cause>,
@@ -57,9 +63,14 @@ pub(super) fn find_episodes(timeline: &Timeline<'_>) -> Vec<Episode> {
     let mut symptoms = find_symptoms(timeline);
     symptoms.sort_by(|a, b| b.change.evidence.total_cmp(&a.change.evidence));
     let services = BTreeSet::from_iter(symptoms.iter().map(|it| it.subject.service));
+    let mut callees = Dependencies::new();
+    for (caller, callee) in timeline.calls.keys() {
+        callees.entry(*caller).or_default().insert(*callee);
+    }
     let dependencies =
-        Dependencies::from_iter(services.into_iter().map(|it| (it, reachable(timeline, it))));
-    let lag = (MAX_LAG_MINUTES / timeline.steps.minutes).max(1) as usize;
+        Dependencies::from_iter(services.into_iter().map(|it| (it, reachable(&callees, it))));
+    let [lag, effect_lag] = [MAX_LAG_MINUTES, MAX_EFFECT_MINUTES]
+        .map(|it| (it / timeline.steps.minutes).max(1) as usize);
     let mut groups = Vec::<Vec<DetectedSymptom<'_>>>::new();
     for symptom in symptoms {
         let together = groups
@@ -68,7 +79,7 @@ pub(super) fn find_episodes(timeline: &Timeline<'_>) -> Vec<Episode> {
         let follows = || {
             groups
                 .iter()
-                .position(|it| is_effect_of(&symptom, it, &dependencies))
+                .position(|it| is_effect_of(&symptom, it, &dependencies, effect_lag))
         };
         match together.or_else(follows) {
             Some(at) => groups[at].push(symptom),
@@ -84,13 +95,19 @@ pub(super) fn find_episodes(timeline: &Timeline<'_>) -> Vec<Episode> {
 }
 
 fn reachable<'a>(
-    timeline: &Timeline<'a>,
+    callees: &Dependencies<'a>,
     from: ServiceMapNodeId<'a>,
 ) -> BTreeSet<ServiceMapNodeId<'a>> {
     let (mut found, mut pending) = (BTreeSet::new(), vec![from]);
     while let Some(node) = pending.pop() {
-        let callees = timeline.calls.keys().filter(|edge| edge.0 == node);
-        pending.extend(callees.map(|edge| edge.1).filter(|it| found.insert(*it)));
+        pending.extend(
+            callees
+                .get(&node)
+                .into_iter()
+                .flatten()
+                .copied()
+                .filter(|it| found.insert(*it)),
+        );
     }
     found
 }
@@ -111,6 +128,7 @@ fn is_effect_of<'a>(
     symptom: &DetectedSymptom<'a>,
     group: &[DetectedSymptom<'a>],
     dependencies: &Dependencies<'a>,
+    max_lag: usize,
 ) -> bool {
     let service = symptom.subject.service;
     group.iter().any(|other| {
@@ -118,7 +136,9 @@ fn is_effect_of<'a>(
             Signal::Traffic => (other.subject.service, service),
             _ => (service, other.subject.service),
         };
-        overlap(&symptom.change.steps, &other.change.steps)
+        let (own, earlier) = (&symptom.change.steps, &other.change.steps);
+        overlap(own, earlier)
+            && own.start.abs_diff(earlier.start) <= max_lag
             && (caller == callee || dependencies[&caller].contains(&callee))
     })
 }
@@ -131,7 +151,19 @@ fn build_episode<'a>(
 ) -> Episode {
     let end = symptoms.iter().map(|it| it.change.steps.end).max();
     let steps = common_start(&symptoms)..end.unwrap_or_default();
-    let deepest_services = deepest_services(&symptoms, dependencies);
+    let deepest = deepest_services(&symptoms, dependencies).into_iter();
+    let deepest_services = deepest
+        .map(|it| choose_endpoints(timeline, it, &symptoms, &steps))
+        .collect();
+    let services = BTreeSet::from_iter(symptoms.iter().map(|it| it.subject.service));
+    let reach = services
+        .iter()
+        .flat_map(|it| dependencies[it].iter().chain([it]));
+    let reach = reach.map(|it| it.name.to_owned()).collect();
+    let is_ongoing = symptoms.iter().any(|it| it.change.is_ongoing);
+    // A change that grows in stages is found several times in one series.
+    let mut seen = BTreeSet::new();
+    symptoms.retain(|it| seen.insert((it.subject.signal, it.subject.service, it.subject.part)));
     let callers = |service| {
         dependencies
             .values()
@@ -149,10 +181,11 @@ fn build_episode<'a>(
     let silent = symptoms.iter().filter(|it| !has_traffic(it));
     Episode {
         timeline_steps: timeline.steps,
-        is_ongoing: symptoms.iter().any(|it| it.change.is_ongoing),
+        is_ongoing,
         symptoms: symptoms.iter().map(DetectedSymptom::describe).collect(),
         may_be_mix: symptoms.iter().all(|it| it.subject.signal.depends_on_mix()),
         deepest_services,
+        reach,
         surges: affected
             .into_iter()
             .filter_map(|it| find_surge(timeline, it, &steps))
@@ -160,7 +193,7 @@ fn build_episode<'a>(
         silent_services: silent
             .filter_map(|it| explain_silence(timeline, it))
             .collect(),
-        chart: std::mem::take(&mut symptoms[0].values),
+        charts: symptoms.into_iter().map(|it| it.values).collect(),
         steps,
     }
 }
@@ -189,7 +222,7 @@ fn common_start(symptoms: &[DetectedSymptom<'_>]) -> usize {
 fn deepest_services<'a>(
     symptoms: &[DetectedSymptom<'a>],
     dependencies: &Dependencies<'a>,
-) -> Vec<String> {
+) -> Vec<ServiceMapNodeId<'a>> {
     let mut services = Vec::new();
     for symptom in symptoms
         .iter()
@@ -213,10 +246,43 @@ fn deepest_services<'a>(
     let deepest = services
         .iter()
         .filter(|one| !services.iter().any(|other| is_above(**one, *other)));
-    deepest
-        .take(MAX_SUSPECTED_SERVICES)
-        .map(|it| it.name.to_owned())
-        .collect()
+    deepest.take(MAX_SUSPECTED_SERVICES).copied().collect()
+}
+
+/// Limits the search for a service's traces to its affected endpoints, if a sample of all would hardly contain these.
+fn choose_endpoints<'a>(
+    timeline: &Timeline<'a>,
+    service: ServiceMapNodeId<'a>,
+    symptoms: &[DetectedSymptom<'a>],
+    period: &Range<usize>,
+) -> SearchedService {
+    let of_service = symptoms
+        .iter()
+        .map(|it| it.subject)
+        .filter(|it| it.service == service);
+    let endpoints = BTreeSet::from_iter(
+        of_service
+            .filter(|it| it.signal.has_endpoint())
+            .map(|it| it.part),
+    );
+    let rate = |series: Option<&Series<'_>>| {
+        series.map_or(0.0, |it| {
+            rates_around(timeline, it, period, |it| it.total)[1]
+        })
+    };
+    let affected: f64 = endpoints
+        .iter()
+        .map(|it| rate(timeline.endpoints.get(&(service, *it))))
+        .sum();
+    let is_rare = affected < RARE_FRACTION * rate(timeline.requests.get(&service));
+    SearchedService {
+        name: service.name.to_owned(),
+        endpoints: endpoints
+            .into_iter()
+            .filter(|_| is_rare)
+            .map(str::to_owned)
+            .collect(),
+    }
 }
 
 /// Returns the mean of `value` per minute, before and during `period`. Steps before the first request do not count.
@@ -241,18 +307,25 @@ fn find_surge<'a>(
 ) -> Option<Surge> {
     let busy_seconds =
         |series| rates_around(timeline, series, period, |it| it.sum(|seconds| seconds))[1];
-    let service_seconds = busy_seconds(timeline.requests.get(&service)?);
+    let requests = timeline.requests.get(&service)?;
+    let (service_seconds, [all_before, all_during]) = (
+        busy_seconds(requests),
+        rates_around(timeline, requests, period, |it| it.total),
+    );
     let mut endpoints = timeline.endpoints.iter().filter(|it| it.0.0 == service);
     endpoints.find_map(|((_, endpoint), series)| {
         let [baseline, current] = rates_around(timeline, series, period, |it| it.total);
-        (current >= MIN_SURGE * baseline && busy_seconds(series) >= service_seconds / 2.0).then(
-            || Surge {
+        // A renamed endpoint only takes over the requests of another one.
+        let is_busier = all_during - all_before >= (current - baseline) / 2.0;
+        (current >= MIN_SURGE * baseline
+            && is_busier
+            && busy_seconds(series) >= service_seconds / 2.0)
+            .then(|| Surge {
                 service: service.into(),
                 endpoint: (*endpoint).to_owned(),
                 baseline,
                 current,
-            },
-        )
+            })
     })
 }
 

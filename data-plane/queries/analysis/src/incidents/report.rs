@@ -10,6 +10,9 @@ pub struct IncidentReport {
     pub step_seconds: u64,
     /// The incidents that overlap the range: first the ongoing ones, and then by severity.
     pub incidents: Vec<Incident>,
+    /// Whether all counts were read. The report can still be partial, if traces that would show a cause were not.
+    #[serde(skip)]
+    pub is_detection_complete: bool,
     /// `COMPLETE` or `PARTIAL`.
     pub status: &'static str,
     #[serde(skip_serializing_if = "String::is_empty")]

@@ -14,6 +14,8 @@ use super::changes::x_ln_y;
 use crate::measurements::{Component, Instance, WorkKind};
 
 const MIN_SCORE: f64 = 8.0;
+/// The accepted probability that chance alone makes one of many suspects a finding.
+const FALSE_FINDING_RATE: f64 = 0.005;
 /// The score at which one service counts as suffering from a shared database, queue, node or zone.
 const MIN_SUFFERING_SCORE: f64 = 3.0;
 /// The factor by which anomalies must be more frequent than usual, and on a node or zone more frequent than elsewhere.
@@ -179,6 +181,19 @@ pub(super) fn find_suspects<'c, 'a>(cells: &'c [Cell<'a>]) -> Vec<Finding<'c, 'a
             }
         }
     }
+    // Bonferroni's correction. A suspect with hardly any anomalies cannot become a finding, so it does not count.
+    suspects
+        .retain(|_, selected| Totals::of(selected.iter().map(|it| &cells[*it])).anomalies > 2.0);
+    let min_scores = [
+        AnomalyKind::Failure,
+        AnomalyKind::Slow,
+        AnomalyKind::MoreCalls,
+    ]
+    .map(|kind| {
+        let tests = suspects.keys().filter(|it| it.kind == kind).count() as f64;
+        (kind, MIN_SCORE.max((tests / FALSE_FINDING_RATE).ln()))
+    });
+    let min_scores = BTreeMap::from(min_scores);
     let (mut findings, mut is_explained) = (Vec::new(), vec![false; cells.len()]);
     while findings.len() < MAX_FINDINGS {
         let select = |positions: &[usize]| {
@@ -192,7 +207,12 @@ pub(super) fn find_suspects<'c, 'a>(cells: &'c [Cell<'a>]) -> Vec<Finding<'c, 'a
         let score = |(suspect, positions): (&Suspect<'a>, &Vec<usize>)| {
             (Totals::of(select(positions)).score(), *suspect)
         };
-        let mut ranked = Vec::from_iter(suspects.iter().map(score).filter(|it| it.0 >= MIN_SCORE));
+        let mut ranked = Vec::from_iter(
+            suspects
+                .iter()
+                .map(score)
+                .filter(|it| it.0 >= min_scores[&it.1.kind]),
+        );
         ranked.sort_by(|a, b| (b.0 - b.1.penalty()).total_cmp(&(a.0 - a.1.penalty())));
         let mut candidates = ranked
             .into_iter()

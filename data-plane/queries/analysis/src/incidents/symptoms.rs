@@ -10,7 +10,7 @@ use super::changes::{Change, ChangeTest, Distribution, Sums, sum};
 use super::report::{Symptom, SymptomKind};
 use super::text::{duration, error_name, number, percent};
 use crate::measurements::weighted_quantile;
-use crate::timeline::{StepCounts, Steps, Timeline};
+use crate::timeline::{Series, StepCounts, Steps, Timeline};
 
 /// The accepted probability that chance alone produces a symptom, for each [`Signal`] in one request.
 const FALSE_ALARM_RATE: f64 = 0.01;
@@ -30,6 +30,10 @@ const MIN_QUEUE_LENGTH: f64 = 8.0;
 const MIN_QUEUE_SECONDS: f64 = 1.0;
 /// Traffic must fall to this fraction, within a few steps.
 const MAX_REMAINING_TRAFFIC: f64 = 0.2;
+/// Before that, the service must have been busy in this fraction of the steps, unlike a batch job or a load test.
+const MIN_BUSY_FRACTION: f64 = 0.8;
+/// The shortest time to which that fraction refers, for a tenant that has only just begun to send spans.
+const MIN_BUSY_MINUTES: u32 = 20;
 /// A series of fewer events cannot show a change, and does not count as a test.
 const MIN_EVENTS: f64 = 4.0;
 
@@ -37,6 +41,7 @@ const MIN_EVENTS: f64 = 4.0;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Signal {
     EndpointErrors,
+    ServiceErrors,
     UnansweredCalls,
     ErrorGroup,
     QueueDelay,
@@ -50,7 +55,10 @@ pub(super) enum Signal {
 impl Signal {
     pub(super) fn kind(self) -> SymptomKind {
         match self {
-            Self::EndpointErrors | Self::UnansweredCalls | Self::ErrorGroup => SymptomKind::Errors,
+            Self::EndpointErrors
+            | Self::ServiceErrors
+            | Self::UnansweredCalls
+            | Self::ErrorGroup => SymptomKind::Errors,
             Self::QueueDelay => SymptomKind::QueueDelay,
             Self::EndpointLatency | Self::CallLatency | Self::OwnTime => SymptomKind::Latency,
             Self::Traffic => SymptomKind::Traffic,
@@ -58,9 +66,19 @@ impl Signal {
         }
     }
 
+    pub(super) fn has_endpoint(self) -> bool {
+        matches!(
+            self,
+            Self::EndpointErrors | Self::EndpointLatency | Self::OwnTime
+        )
+    }
+
     /// Whether the signal adds up several operations, so that another mix of requests can change it.
     pub(super) fn depends_on_mix(self) -> bool {
-        matches!(self, Self::CallLatency | Self::CallsPerRequest)
+        matches!(
+            self,
+            Self::ServiceErrors | Self::CallLatency | Self::CallsPerRequest
+        )
     }
 }
 
@@ -95,8 +113,9 @@ impl DetectedSymptom<'_> {
             Signal::EndpointErrors => {
                 format!("{name} fails {} of requests to {part}", percent(current))
             }
+            Signal::ServiceErrors => format!("{name} fails {} of its requests", percent(current)),
             Signal::UnansweredCalls => format!(
-                "{name} gets no response to {} of its calls to {part}",
+                "{name} sees {} of its calls to {part} fail",
                 percent(current)
             ),
             Signal::ErrorGroup => format!(
@@ -105,9 +124,9 @@ impl DetectedSymptom<'_> {
                 error_name(part)
             ),
             Signal::QueueDelay => format!("{name} gets messages from {part} after {}", times()),
-            Signal::EndpointLatency => format!("{name} answers {part} in {}", times()),
-            Signal::CallLatency => format!("{name} waits for {part} for {}", times()),
-            Signal::OwnTime => format!("{name} works on {part} for {}", times()),
+            Signal::EndpointLatency => format!("{name} takes {} to handle {part}", times()),
+            Signal::CallLatency => format!("{name} waits {} for {part}", times()),
+            Signal::OwnTime => format!("{name} spends {} outside its calls in {part}", times()),
             Signal::Traffic => format!(
                 "{name} handles {} requests a minute instead of {}",
                 number(60.0 * current),
@@ -119,15 +138,11 @@ impl DetectedSymptom<'_> {
                 number(baseline)
             ),
         };
-        let has_endpoint = matches!(
-            signal,
-            Signal::EndpointErrors | Signal::EndpointLatency | Signal::OwnTime
-        );
         Symptom {
             kind: signal.kind(),
             service: name.to_owned(),
             namespace: service.namespace.to_owned(),
-            endpoint: has_endpoint.then(|| part.to_owned()),
+            endpoint: signal.has_endpoint().then(|| part.to_owned()),
             summary,
             baseline,
             current,
@@ -137,6 +152,8 @@ impl DetectedSymptom<'_> {
 
 struct Detector<'a> {
     steps: Steps,
+    /// The first step in which any service has a request.
+    first_step: usize,
     /// The number of series of each signal that were tested.
     tests: BTreeMap<Signal, f64>,
     found: Vec<DetectedSymptom<'a>>,
@@ -146,6 +163,12 @@ struct Detector<'a> {
 pub(super) fn find_symptoms<'a>(timeline: &Timeline<'a>) -> Vec<DetectedSymptom<'a>> {
     let mut detector = Detector {
         steps: timeline.steps,
+        first_step: timeline
+            .requests
+            .values()
+            .filter_map(Series::first_step)
+            .min()
+            .unwrap_or(0),
         tests: BTreeMap::new(),
         found: Vec::new(),
     };
@@ -192,11 +215,19 @@ impl<'a> Detector<'a> {
             };
             let requests = series.by_step(self.steps);
             self.test_traffic(subject(Signal::Traffic, ""), &requests);
+            // Failures in a new or renamed endpoint show only in the service's total.
+            let has_failing_endpoint = |it: &DetectedSymptom<'a>| {
+                (it.subject.signal, it.subject.service) == (Signal::EndpointErrors, service)
+            };
+            if !self.found.iter().any(has_failing_endpoint) {
+                let errors = rates(&requests, |step| requests[step].tallies[tally::ERRORS]);
+                self.test_rate(subject(Signal::ServiceErrors, ""), &errors, MIN_ADDED_RATE);
+            }
             while let Some((&(owner, description), group)) = groups.next_if(|it| it.0.0 <= service)
             {
                 let failures = group.all.by_step(self.steps);
                 if owner == service {
-                    let errors = rates(&requests, |step| failures[step].total);
+                    let errors = failure_rates(&requests, &failures);
                     self.test_rate(
                         subject(Signal::ErrorGroup, description),
                         &errors,
@@ -327,10 +358,11 @@ impl<'a> Detector<'a> {
         let found = self.found.len();
         self.test(subject, Distribution::Poisson, &series, &has_fallen);
         // Traffic also falls every night, but not at once.
+        let around = if self.steps.minutes == 1 { 3 } else { 1 };
         let is_abrupt = |it: &DetectedSymptom<'a>| {
             let start = it.change.steps.start;
-            let earlier = sum(&series[start.saturating_sub(3)..start]);
-            let later = sum(&series[start + 1..series.len().min(start + 3).max(start + 1)]);
+            let earlier = sum(&series[start.saturating_sub(around)..start]);
+            let later = sum(&series[start + 1..series.len().min(start + 1 + around)]);
             has_fallen(
                 earlier,
                 if later.count > 0.0 {
@@ -340,8 +372,18 @@ impl<'a> Detector<'a> {
                 },
             )
         };
-        let abrupt = Vec::from_iter(self.found.drain(found..).filter(is_abrupt));
-        self.found.extend(abrupt);
+        let (first_step, (_, max_baseline)) = (self.first_step, self.baseline_steps());
+        let min_steps = (MIN_BUSY_MINUTES / self.steps.minutes) as usize;
+        let was_busy = |it: &DetectedSymptom<'a>| {
+            let start = it.change.steps.start;
+            let earlier = &series[start.saturating_sub(max_baseline).max(first_step)..start];
+            let busy = earlier
+                .iter()
+                .filter(|step| step.count > 0.0 && !has_fallen(it.change.before, **step));
+            busy.count() as f64 >= MIN_BUSY_FRACTION * earlier.len().max(min_steps) as f64
+        };
+        let losses = Vec::from_iter(self.found.drain(found..).filter(is_abrupt).filter(was_busy));
+        self.found.extend(losses);
     }
 
     fn test(
@@ -359,13 +401,12 @@ impl<'a> Detector<'a> {
             return;
         }
         *self.tests.entry(subject.signal).or_default() += 1.0;
-        let is_by_minute = self.steps.minutes == 1;
         let test = ChangeTest {
             distribution,
             // The number of tests is known only at the end.
             min_evidence: self.min_evidence(self.tests[&subject.signal]),
-            min_steps: if is_by_minute { 2 } else { 1 },
-            baseline_steps: if is_by_minute { (5, 60) } else { (3, 12) },
+            min_steps: if self.steps.minutes == 1 { 2 } else { 1 },
+            baseline_steps: self.baseline_steps(),
             is_worse,
         };
         for change in test.find_changes(series, self.steps.count()) {
@@ -377,6 +418,14 @@ impl<'a> Detector<'a> {
                 change,
                 values,
             });
+        }
+    }
+
+    fn baseline_steps(&self) -> (usize, usize) {
+        if self.steps.minutes == 1 {
+            (5, 60)
+        } else {
+            (3, 12)
         }
     }
 
@@ -402,6 +451,19 @@ fn rates(requests: &[StepCounts], events: impl Fn(usize) -> f64) -> Vec<Sums> {
         }
     };
     requests.iter().enumerate().map(rate).collect()
+}
+
+/// Like [`rates`], but scales the counts to the stored failures. Sampling often keeps all of those, and few other requests.
+fn failure_rates(requests: &[StepCounts], failures: &[StepCounts]) -> Vec<Sums> {
+    let total = |value: fn(&StepCounts) -> f64| failures.iter().map(value).sum::<f64>();
+    let scale = (total(|it| it.stored) / total(|it| it.total)).min(1.0);
+    let rate = |(requests, failures): (&StepCounts, &StepCounts)| Sums {
+        count: scale * requests.total,
+        values: scale * failures.total,
+        squares: 0.0,
+        measure: scale * failures.total,
+    };
+    requests.iter().zip(failures).map(rate).collect()
 }
 
 fn stored_fraction(step: &StepCounts) -> f64 {

@@ -27,6 +27,13 @@ pub(super) fn error_name(description: &str) -> String {
     match description.split_once('\n').unwrap_or_default() {
         ("", "") => "unspecified".to_owned(),
         ("", message) => format!("\"{message}\""),
-        (kind, _) => kind.to_owned(),
+        (kind, _) => {
+            // `TimeoutException` needs no package, but `Error` does.
+            let class = kind
+                .rsplit('.')
+                .next()
+                .filter(|it| it.matches(char::is_uppercase).count() > 1);
+            class.unwrap_or(kind).to_owned()
+        }
     }
 }

@@ -445,16 +445,18 @@ impl<'a> ReportBuilder<'a> {
             |(&(name, kind, cells), stats): (&(&str, &str, &SparseCounts), RequestStats)| {
                 OperationEntry {
                     name: name.to_owned(),
-                    name_pattern: name.contains(ID_PLACEHOLDER).then(|| {
-                        Vec::from_iter(name.split(ID_PLACEHOLDER).map(regex::escape))
-                            .join(ID_PATTERN)
-                    }),
+                    name_pattern: name.contains(ID_PLACEHOLDER).then(|| name_pattern(name)),
                     kind: kind.to_owned(),
                     stats: stats.with_series(cells, self.periods),
                 }
             };
         all.into_iter().map(entry).collect()
     }
+}
+
+/// Returns a regular expression for the span names of an operation, in whose name `{id}` can stand for IDs.
+pub(crate) fn name_pattern(operation: &str) -> String {
+    Vec::from_iter(operation.split(ID_PLACEHOLDER).map(regex::escape)).join(ID_PATTERN)
 }
 
 fn mark_new_versions(versions: &mut [VersionEntry], periods: ReportPeriods) {

@@ -372,3 +372,42 @@ async fn statements_are_listed_without_literals_and_slowest_first() {
     }
     fixture.close().await;
 }
+
+#[tokio::test]
+async fn statement_totals_do_not_grow_with_an_empty_part_of_the_range() {
+    let fixture = fixture(Fault::None).await;
+    let report = get(
+        &fixture,
+        &format!("/api/statements?start=60&end={END}&service=cart"),
+    )
+    .await;
+    assert_eq!(
+        report["statements"][0]["calls"].as_f64().unwrap().round(),
+        600.0
+    );
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn a_renamed_endpoint_that_fails_has_a_cause() {
+    let (fixture, random) = (Fixture::open(Settings::default()), &mut Random(7));
+    let spans = (START + 1..END).step_by(4).map(|second| {
+        let request = span(&format!("{second:x}"), 1)
+            .of("cart")
+            .kind(SERVER)
+            .at(second, 20);
+        match (second > ONSET, random.below(2)) {
+            (false, _) => request.named("GET /cart"),
+            (true, 0) => request.named("GET /basket"),
+            (true, _) => request.named("GET /basket").failed("no basket"),
+        }
+    });
+    fixture.send(SINGLE, &Vec::from_iter(spans)).await;
+    let summary =
+        get(&fixture, &incidents_from(START)).await["incidents"][0]["summary"].to_string();
+    assert!(
+        summary.contains("% of its requests, because cart fails with a new"),
+        "{summary}"
+    );
+    fixture.close().await;
+}
