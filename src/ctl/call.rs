@@ -19,6 +19,8 @@ use super::schema::MethodCommand;
 use crate::codec::BytesCodec;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// The server derives recommendations from the tenant's traces, which takes longer than reading settings.
+const RECOMMENDATION_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the client keeps retrying a request while the server responds that it is unavailable and asks for a retry.
 const RETRY_PERIOD: Duration = Duration::from_secs(10);
 
@@ -104,7 +106,10 @@ impl AdminClient {
         message: &DynamicMessage,
     ) -> Result<DynamicMessage, Status> {
         let mut request = self.request_with_auth_header(encode(message));
-        request.set_timeout(CALL_TIMEOUT);
+        request.set_timeout(match verb.grpc_path().contains("Recommendation") {
+            true => RECOMMENDATION_TIMEOUT,
+            false => CALL_TIMEOUT,
+        });
         let mut grpc = self.ready_client().await?;
         let path = verb.grpc_path().parse();
         let path = path.map_err(|_| Status::internal("the API method has an invalid path"))?;
