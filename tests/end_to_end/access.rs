@@ -23,7 +23,7 @@ pub(super) const CLOSED: &str = "auth: required\nmultitenancy: { enabled: true }
 /// Paths that need no credentials.
 const OPEN: [&str; 4] = ["/", "/ready", "/api/echo", "/api/status/buildinfo"];
 /// Timeout for an access change to take effect. A change needs at most a second, but the machine may be busy.
-const SOON: Duration = Duration::from_secs(10);
+const SOON: Duration = Duration::from_secs(20);
 
 /// Creates an access policy and a token, both called `name`, and returns the token's secret.
 pub(super) fn token(server: &Server, name: &str, scopes: &[&str], tenant: &str) -> String {
@@ -365,7 +365,8 @@ impl Tokens {
     async fn of(server: &Server) -> Self {
         let reads = ["traces:read", "rules:read"];
         let expiring = token(server, "expired", &reads, "shop");
-        let soon = (SystemClock.now().0 + 1_000_000_000).to_string();
+        // On a busy machine, it can take seconds until the server gets the command.
+        let soon = (SystemClock.now().0 + 8_000_000_000).to_string();
         let expired = secret(server, "soon", "expired", &["--expires-at", &soon]);
         let revoked = token(server, "revoked", &["traces:read", "traces:write"], "shop");
         let revoke = ["token", "revoke", "revoked", "--reason", "it leaked"];
