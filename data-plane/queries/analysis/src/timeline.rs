@@ -49,10 +49,16 @@ pub(crate) struct Steps {
 }
 
 impl Steps {
-    /// Chooses steps that are whole cells of a rollup. Returns `None` if the range starts in the future.
+    /// Chooses steps that are whole cells of a rollup. Returns `None` if their end overflows a timestamp.
     pub(crate) fn new(window: TimeRange, now: UnixNano) -> Option<Self> {
         let start = u32::try_from(window.start.0 / MINUTE).ok()?;
-        let end = u32::try_from(window.end.min(now).0.div_ceil(MINUTE)).ok()?;
+        // The steps after `now` would be empty, and would make an ongoing incident look long past.
+        let end = if window.start < now {
+            window.end.min(now)
+        } else {
+            window.end
+        };
+        let end = u32::try_from(end.0.div_ceil(MINUTE)).ok()?;
         let minutes = match end.checked_sub(start)? {
             ..=181 => 1,
             182..=2881 => 10,
@@ -62,6 +68,7 @@ impl Steps {
         let first_minute = start.saturating_sub(HISTORY_MINUTES.max(HISTORY_STEPS * minutes));
         let arrived = u32::try_from(now.0.saturating_sub(ARRIVAL_NANOS) / MINUTE).ok()?;
         let end_minute = end.next_multiple_of(minutes).max(start + minutes);
+        u64::from(end_minute).checked_mul(MINUTE)?;
         Some(Self {
             first_minute,
             end_minute,
@@ -275,7 +282,7 @@ pub(crate) async fn analyze_timeline<T: Send + 'static>(
     analyze: impl FnOnce(&Timeline<'_>) -> T + Send + 'static,
 ) -> Result<QueryResponse<T>, QueryError> {
     let steps = Steps::new(request.window, context.executor().now())
-        .ok_or_else(|| InvalidRequest::message("the time range is in the future"))?;
+        .ok_or_else(|| InvalidRequest::message("the time range is too far in the future"))?;
     let query = ServiceReportQuery {
         selection: &ServiceSelection {
             environment: request.selection.environment.clone(),
