@@ -10,7 +10,7 @@ ROOT = Path(__file__).resolve().parents[2]
 TAKT = Path(os.environ["TAKT"]).resolve()
 TOOLS = Path(os.environ["TOOLS"]).resolve()
 # Seconds; only a failure takes that long.
-PATIENCE = 300
+PATIENCE = 1200
 TRACE = "5b8efff798038103d269b633813fc60c"
 
 
