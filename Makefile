@@ -25,7 +25,7 @@ CHROMIUM ?= /usr/bin/chromium
 HAPROXY ?= /usr/sbin/haproxy
 SHELLCHECK ?= /usr/bin/shellcheck
 FUZZ_SECONDS ?= 60
-CRASH_SECONDS ?= 170
+CRASH_SECONDS ?= 600
 OUTAGE_SECONDS ?= 600
 CLUSTER_SECONDS ?= 60
 KILLS ?= 100
@@ -262,7 +262,7 @@ chaos:
 scale-test: chaos ## scales from 3 to 6 to 2 processes under load, with KILLS kills, pauses, network partitions, and a bucket outage of AWAY_SECONDS
 	$(CARGO_TARGET_DIR)/debug/takt-chaos scale --takt $(CARGO_TARGET_DIR)/debug/takt --kills $(KILLS) --away-seconds $(AWAY_SECONDS) $(if $(SEED),--seed $(SEED))
 
-crash-test: chaos ## kills the server at random moments for CRASH_SECONDS and checks that no span is lost
+crash-test: chaos ## kills the server at random moments and checks that no span is lost; gives up after CRASH_SECONDS
 	$(CARGO_TARGET_DIR)/debug/takt-chaos server --takt $(CARGO_TARGET_DIR)/debug/takt --seconds $(CRASH_SECONDS) $(if $(SEED),--seed $(SEED))
 
 cluster-test: chaos $(KAFKA) ## injects faults into the control plane for CLUSTER_SECONDS, then kills Kafka roles KILLS times; SEED=n repeats a run

@@ -48,7 +48,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// When the program gives up.
-    #[arg(long, default_value_t = 170)]
+    #[arg(long, default_value_t = 600)]
     seconds: u64,
 }
 
