@@ -283,7 +283,7 @@ fn count_spans_in_rollup(
     meta: &BlockMeta,
     handle: &QueryHandle,
 ) -> Result<Option<JobOutput>, QueryError> {
-    let rollup = match encoded.decode(meta) {
+    let rollup = match encoded.decode_detail(meta) {
         Ok(rollup) if rollup.detail == RollupDetailLevel::Full => rollup,
         Ok(_) => return Ok(None),
         Err(error) => {

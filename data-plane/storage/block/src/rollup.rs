@@ -1,8 +1,8 @@
 //! Encodes and decodes [rollups](Rollup). `docs/developers/rollup-format.md` specifies the bytes.
 //!
 //! A rollup summarizes spans in *cells*, one per group of similar spans and interval of time. It is stored in two parts. The *counts*
-//! serve TraceQL queries. The *detail* adds high-resolution histograms and the activity of services, and can be decoded only with its
-//! counts. Both parts store the cells by *series*, which are the cells that differ only in their time.
+//! serve TraceQL queries. The *detail* adds high-resolution histograms and the activity of services, and can be decoded only with the
+//! head of its counts. Both parts store the cells by *series*, which are the cells that differ only in their time.
 
 mod counts;
 mod detail;
@@ -145,19 +145,36 @@ impl RollupReader {
             let series = positions.map(|at| (&self.series[at as usize], is_wanted(at)));
             counts::read_chunk(&frame.payload, series, &mut self.rollup)?;
         }
-        if let Some(detail) = detail {
-            let DecodedFrame { version, payload } = DETAIL.decode_frame(detail)?;
-            let mut input = ByteReader::new(DETAIL.name, &payload);
-            if (version, u32::from_le_bytes(input.read_array()?)) != (self.version, self.checksum) {
-                return Err(input.corruption_error("it belongs to another rollup"));
-            }
-            let cells = (0..)
-                .zip(&self.series)
-                .map(|(at, it)| is_wanted(at).then_some(it.cells));
-            match version {
-                1 => version_1::read_detail(&mut input, &mut self.rollup)?,
-                _ => detail::read_detail(input, cells, &mut self.rollup)?,
-            }
+        match detail {
+            Some(detail) => self.with_detail(is_wanted, detail),
+            None => Ok(self.rollup),
+        }
+    }
+
+    /// Decodes all that a service report needs, without any chunk. The cells have only their parts, and so must not be
+    /// stored or used for TraceQL.
+    ///
+    /// # Errors
+    /// As [`decode`].
+    pub fn read_only_detail(self, detail: &[u8]) -> Result<Rollup, Error> {
+        self.with_detail(|_| true, detail)
+    }
+
+    fn with_detail(
+        mut self,
+        is_wanted: impl Fn(u32) -> bool,
+        detail: &[u8],
+    ) -> Result<Rollup, Error> {
+        let DecodedFrame { version, payload } = DETAIL.decode_frame(detail)?;
+        let mut input = ByteReader::new(DETAIL.name, &payload);
+        if (version, u32::from_le_bytes(input.read_array()?)) != (self.version, self.checksum) {
+            return Err(input.corruption_error("it belongs to another rollup"));
+        }
+        let series = (0..).zip(&self.series);
+        let series = series.map(|(at, it)| is_wanted(at).then_some(it));
+        match version {
+            1 => version_1::read_detail(&mut input, &mut self.rollup)?,
+            _ => detail::read_detail(input, series, &mut self.rollup)?,
         }
         Ok(self.rollup)
     }

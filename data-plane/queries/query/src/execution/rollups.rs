@@ -49,9 +49,11 @@ impl EncodedRollup {
         self.counts.len() + parts.map(Bytes::len).sum::<usize>()
     }
 
-    /// Decodes the whole rollup of the block or stripe `meta`.
-    pub(crate) fn decode(&self, meta: &BlockMeta) -> Result<Rollup, takt_block::Error> {
-        self.read_series(RollupReader::open(&self.counts)?, meta, |_| true)
+    /// Decodes what a service report needs from the rollup of the block `meta`.
+    pub(crate) fn decode_detail(&self, meta: &BlockMeta) -> Result<Rollup, takt_block::Error> {
+        let detail = self.detail.as_deref().unwrap_or_default();
+        let rollup = RollupReader::open(&self.counts)?.read_only_detail(detail)?;
+        Ok(end_with_block(rollup, meta))
     }
 
     /// Computes a metrics query from the rollup of the block or stripe `meta`.
@@ -87,13 +89,18 @@ impl EncodedRollup {
             Some(bytes) => Some(&bytes[..]),
             None => chunk_within(&self.counts, extent),
         };
-        let mut rollup = reader.read_series(is_wanted, chunk, self.detail.as_deref())?;
-        let last_minute = meta.takt.starts.map(|it| it.end.0.div_ceil(MINUTE));
-        if let Some(Ok(last)) = last_minute.map(u32::try_from) {
-            rollup.end_at(last);
-        }
-        Ok(rollup)
+        let rollup = reader.read_series(is_wanted, chunk, self.detail.as_deref())?;
+        Ok(end_with_block(rollup, meta))
     }
+}
+
+/// Shortens the last cells of a rollup to the minute in which the last span of its block or stripe starts.
+fn end_with_block(mut rollup: Rollup, meta: &BlockMeta) -> Rollup {
+    let last_minute = meta.takt.starts.map(|it| it.end.0.div_ceil(MINUTE));
+    if let Some(Ok(last)) = last_minute.map(u32::try_from) {
+        rollup.end_at(last);
+    }
+    rollup
 }
 
 /// Returns a test of whether a series of the rollup passes the filters of any of the query's metrics plans.
@@ -136,7 +143,8 @@ fn are_stripes_cheaper(tier: &RollupTier, meta: &BlockMeta, plan: &QueryPlan) ->
         && OVERHEAD * overlap < meta.end.since(meta.start)
 }
 
-/// Returns the smallest rollup of a block or stripe that can answer the query. It has a detail only if the query needs that.
+/// Returns the smallest rollup of a block or stripe that can answer the query. It has a detail only if the query needs that,
+/// and for a service report only the head of its counts.
 fn choose_rollup(rollups: &RollupSet, meta: &BlockMeta, plan: &QueryPlan) -> Option<RollupTier> {
     let (QueryPlan::Metrics(metrics), Some(starts)) = (plan, meta.takt.starts) else {
         return None;
@@ -159,6 +167,9 @@ fn choose_rollup(rollups: &RollupSet, meta: &BlockMeta, plan: &QueryPlan) -> Opt
         .copied()
         .filter_map(|mut tier| {
             tier.detail = tier.detail.filter(|_| needs_detail);
+            if metrics.services.is_some() {
+                tier.counts = tier.head();
+            }
             (tier.detail.is_some() == needs_detail && is_fine_enough(tier.minutes)).then_some(tier)
         });
     usable.min_by_key(stored_size)

@@ -2,11 +2,11 @@
 
 use takt_trace::rollup::{
     ActivityKey, ActivityKind, ActivityMeasures, MAX_FINE, NodeRoleDurations, Rollup,
-    RollupDetailLevel, ServiceActivity, WeightedCount,
+    RollupDetailLevel, ServiceActivity, SpanGroupRollup, WeightedCount,
 };
 use takt_trace::services::{Node, NodeKind, NodeTable, SpanWorkKind};
 
-use super::counts::add_minutes;
+use super::counts::{Series, add_minutes};
 use super::frame::DETAIL;
 use super::histogram::{put_histogram, put_weight, read_histogram, read_weight};
 use super::{Cell, split_into_series};
@@ -35,8 +35,10 @@ pub(super) fn put_detail(out: &mut ByteWriter, activity: &ServiceActivity, cells
     }
     put_dict(out, labels);
     for series in split_into_series(cells) {
-        let mut parts = ByteWriter::default();
-        for (_, cell) in series {
+        let (mut parts, mut previous) = (ByteWriter::default(), 0);
+        for (key, cell) in series {
+            parts.put_varint((key.minute - previous).into());
+            previous = key.minute;
             parts.put_usize(cell.parts.len());
             for part in &cell.parts {
                 parts.put_varint(part.node.into());
@@ -61,23 +63,30 @@ pub(super) fn put_detail(out: &mut ByteWriter, activity: &ServiceActivity, cells
     }
 }
 
-/// Decodes the detail, and adds it to a rollup that was decoded from its counts. `series` gives the number of cells of each
-/// stored series, or `None` if the rollup does not have that series.
-pub(super) fn read_detail(
+/// Decodes the detail, and adds it to a rollup. `series` has each stored series, or `None` if it is not wanted. The rollup
+/// has the cells of the wanted series, or no cells if its chunks were not read.
+pub(super) fn read_detail<'a>(
     mut input: ByteReader<'_>,
-    series: impl Iterator<Item = Option<usize>>,
+    series: impl Iterator<Item = Option<&'a Series>>,
     rollup: &mut Rollup,
 ) -> Result<(), Error> {
     let (nodes, labels) = (read_nodes(&mut input)?, read_dict(&mut input)?);
-    let (node_count, mut cells) = (nodes.as_slice().len(), rollup.cells.iter_mut());
-    for count in series {
+    let (node_count, mut position) = (nodes.as_slice().len(), 0);
+    for series in series {
         let mut parts = ByteReader::new(DETAIL.name, input.read_length_prefixed()?);
-        if let Some(count) = count {
-            for (_, cell) in cells.by_ref().take(count) {
-                cell.parts = read_node_role_durations(&mut parts, node_count)?;
+        let Some(&Series { mut key, cells, .. }) = series else {
+            continue;
+        };
+        for _ in 0..cells {
+            let difference = parts.read_varint32()?;
+            key.minute = add_minutes(&parts, key.minute, difference, rollup.minutes)?;
+            if position == rollup.cells.len() {
+                rollup.cells.push((key, SpanGroupRollup::default()));
             }
-            parts.expect_end()?;
+            rollup.cells[position].1.parts = read_node_role_durations(&mut parts, node_count)?;
+            position += 1;
         }
+        parts.expect_end()?;
     }
     let (count, mut minute) = (input.read_list_length(MIN_ENTRY_BYTES)?, 0);
     let entries = input.read_list(count, |input| {

@@ -241,6 +241,17 @@ fn only_the_chunks_of_the_wanted_series_are_needed() {
 }
 
 #[test]
+fn the_head_and_the_detail_give_all_parts_and_entries() {
+    let rollup = generate(5, 3, SampleWeights::Mixed);
+    let [counts, detail] = encode_both(&rollup);
+    let reader = RollupReader::open(first_frame(&counts)).unwrap();
+    let read = reader.read_only_detail(&detail).unwrap();
+    let parts = |it: &Rollup| Vec::from_iter(it.cells.iter().map(|it| (it.0, it.1.parts.clone())));
+    assert_eq!(parts(&read), parts(&rollup));
+    assert_eq!(read.activity.entries, rollup.activity.entries);
+}
+
+#[test]
 fn version_1_gives_its_counts_fine_histograms_and_first_exemplar() {
     let mut counts = b"\x01\x04shop\x01\x03GET".to_vec();
     // One cell of two spans in minute 5, with variances of 2.

@@ -45,8 +45,8 @@ async fn a_merge_keeps_each_span_once_and_each_trace_in_one_stripe() {
 }
 
 #[tokio::test]
-async fn a_block_has_a_rollup_if_its_stripes_share_their_cells() {
-    // Each trace has a span in 17 different minutes, which is one cell too many for the rollup of a stripe.
+async fn a_block_has_a_rollup_by_minute_if_its_stripes_share_their_cells() {
+    // Each trace has a span in 17 different minutes, which is one cell too many for a stripe's rollup by minute.
     let (tenant, mut sources) = (Tenant::new(), Vec::new());
     for hour in 0..17 {
         sources.push(tenant.put(hour, &spans(1..10, u64::from(hour) + 1)).await);
@@ -55,13 +55,11 @@ async fn a_block_has_a_rollup_if_its_stripes_share_their_cells() {
 
     let stored = tenant.checked().await;
     assert!(stored.groups.len() > 1);
+    let partitions = stored.partitions();
+    let rollups = partitions[0].blocks[0].rollups.as_set();
     assert_eq!(
-        stored.partitions()[0].blocks[0]
-            .rollups
-            .as_set()
-            .tiers
-            .len(),
-        1
+        Vec::from_iter(rollups.tiers.iter().map(|it| it.minutes)),
+        [1]
     );
 }
 
