@@ -9,8 +9,11 @@ pub const NAMESPACE: &str = "service.namespace";
 /// The keys of a resource's environment, in order of preference.
 pub const ENVIRONMENT: &[&str] = &["deployment.environment.name", "deployment.environment"];
 pub(super) const VERSION: &[&str] = &["service.version"];
-pub(super) const EXCEPTION_TYPE: &str = "exception.type";
-pub(super) const EXCEPTION_MESSAGE: &str = "exception.message";
+pub(super) const EXCEPTION_KEYS: [&str; 3] = [
+    "exception.type",
+    "exception.message",
+    "exception.stacktrace",
+];
 
 /// Defines [`SpanAttributes`] and the list of its keys from one table.
 macro_rules! span_attributes {
@@ -98,8 +101,7 @@ pub fn columns() -> Projection {
 /// messages.
 #[must_use]
 pub fn error_columns() -> Projection {
-    let exception =
-        [EXCEPTION_TYPE, EXCEPTION_MESSAGE].map(|key| Column::EventAttr(key.to_owned()));
+    let exception = EXCEPTION_KEYS.map(|key| Column::EventAttr(key.to_owned()));
     Projection::only(
         exception
             .into_iter()

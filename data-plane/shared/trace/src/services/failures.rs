@@ -2,8 +2,8 @@
 
 use hashbrown::{HashMap, HashSet};
 
-use super::attributes::{Attribute, EXCEPTION_MESSAGE, EXCEPTION_TYPE, SpanAttributes};
-use super::names::message_pattern;
+use super::attributes::{Attribute, EXCEPTION_KEYS, SpanAttributes};
+use super::names::{message_pattern, top_frame};
 use super::requests::RequestClassification;
 use super::tree::CallTree;
 use super::{CallFailureEffect, CallOutcome, ServiceCall, url_parts};
@@ -35,7 +35,8 @@ const MAX_TYPE_BYTES: usize = 128;
 #[derive(Debug)]
 pub struct FailureOrigin {
     pub row: u32,
-    /// The type of the error, a line break, and its message without the parts that vary.
+    /// The type of the error, a line break, and its message without the parts that vary. An exception without a message has
+    /// its top frame instead.
     pub description: String,
 }
 
@@ -174,8 +175,8 @@ pub(super) fn find_failure_origins(
     attributes: &SpanAttributes<'_>,
 ) -> Vec<FailureOrigin> {
     let spans = tree.spans;
-    let [types, messages] =
-        [EXCEPTION_TYPE, EXCEPTION_MESSAGE].map(|key| Attribute::new(&spans.events.attrs, &[key]));
+    let [types, messages, stack_traces] =
+        EXCEPTION_KEYS.map(|key| Attribute::new(&spans.events.attrs, &[key]));
     let describe = |row: u32| {
         let mut events = spans.event_rows(row).rev();
         let exception = events.find(|it| types.text(*it).or_else(|| messages.text(*it)).is_some());
@@ -184,11 +185,18 @@ pub(super) fn find_failure_origins(
             .or_else(|| attributes.error_type.text(row));
         let kind = kind.and_then(|it| it.lines().next()).unwrap_or_default();
         let status_message = || Some(spans.messages.text(spans.status_message.get(row)?));
-        let message = exception
-            .and_then(|it| messages.text(it))
-            .or_else(status_message);
+        let message = exception.and_then(|it| messages.text(it));
+        let frame = exception
+            .filter(|_| message.is_none())
+            .and_then(|it| top_frame(stack_traces.text(it)?));
         let kind = &kind[..kind.floor_char_boundary(MAX_TYPE_BYTES)];
-        format!("{kind}\n{}", message_pattern(message.unwrap_or_default()))
+        match frame {
+            Some(frame) => format!("{kind}\nat {frame}"),
+            None => {
+                let message = message.or_else(status_message).unwrap_or_default();
+                format!("{kind}\n{}", message_pattern(message))
+            }
+        }
     };
     let (mut has_failure_below, mut origins) = (vec![false; spans.len()], Vec::new());
     for &row in tree.top_down.iter().rev() {

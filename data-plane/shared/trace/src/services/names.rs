@@ -15,6 +15,9 @@ const MIN_CODE_BYTES: usize = 8;
 const MIN_RANDOM_BYTES: usize = 16;
 const MAX_NAME_BYTES: usize = 256;
 const MAX_MESSAGE_BYTES: usize = 200;
+const MAX_FRAME_BYTES: usize = 160;
+/// The names of functions in the runtimes of Java, .NET and Node.js start with one of these.
+const RUNTIME_PREFIXES: [&str; 4] = ["java.", "jdk.", "System.", "node:"];
 
 /// Replaces the numbers, UUIDs and other generated codes in a span name or a URL path with [`ID_PLACEHOLDER`].
 #[must_use]
@@ -54,15 +57,60 @@ pub(super) fn message_pattern(message: &str) -> String {
         }
         let quote = core.chars().next().filter(|it| matches!(it, '"' | '\''));
         open_quote = quote.filter(|it| !core[1..].contains(*it));
-        let varies = quote.is_some()
-            || core.contains(|it: char| it.is_ascii_digit() || matches!(it, '@' | '/'));
-        pattern.extend([if varies { "?" } else { word }, " "]);
+        let varies =
+            |text: &str| text.contains(|it: char| it.is_ascii_digit() || matches!(it, '@' | '/'));
+        if quote.is_some() || word.contains('@') {
+            pattern.push('?');
+        } else {
+            // Chinese and Japanese have no spaces, so a word also ends where their characters begin.
+            for part in split_by_script(word) {
+                pattern.push_str(if varies(part) { "?" } else { part });
+            }
+        }
+        pattern.push(' ');
         if pattern.len() > MAX_MESSAGE_BYTES {
             break;
         }
     }
     pattern.truncate(pattern.floor_char_boundary(pattern.trim_end().len().min(MAX_MESSAGE_BYTES)));
     pattern
+}
+
+/// Splits a text where it changes between characters of East Asian scripts and other characters.
+fn split_by_script(mut text: &str) -> impl Iterator<Item = &str> {
+    let is_east_asian = |it: char| it >= '\u{2e80}';
+    std::iter::from_fn(move || {
+        let first = is_east_asian(text.chars().next()?);
+        let length = text
+            .find(|it| is_east_asian(it) != first)
+            .unwrap_or(text.len());
+        let part;
+        (part, text) = text.split_at(length);
+        Some(part)
+    })
+}
+
+/// Returns the innermost function of a stack trace that is not part of the language's runtime. It has no line number,
+/// because that changes between versions. Understands the formats of Java, .NET, JavaScript and Python.
+pub(super) fn top_frame(stack_trace: &str) -> Option<&str> {
+    let lines = stack_trace.lines().map(str::trim);
+    let calls = lines.clone().filter_map(|it| it.strip_prefix("at "));
+    let mut functions = calls.map(|call| {
+        let name = call.split('(').next().unwrap_or_default().trim_end();
+        // An anonymous function of JavaScript has only a file, a line and a column.
+        match name.contains(':') {
+            true => name.trim_end_matches(|it: char| it.is_ascii_digit() || it == ':'),
+            false => name,
+        }
+    });
+    let is_own = |name: &&str| !RUNTIME_PREFIXES.iter().any(|it| name.starts_with(it));
+    // Python lists the innermost frame last.
+    let in_python = || {
+        let frame = lines.rev().find(|it| it.starts_with("File \""))?;
+        Some(frame.rsplit_once(", in ")?.1)
+    };
+    let name = functions.find(is_own).or_else(in_python)?;
+    Some(&name[..name.floor_char_boundary(MAX_FRAME_BYTES)]).filter(|it| !it.is_empty())
 }
 
 /// Splits `text` into words, and returns each with its byte offset. A word is a UUID or a sequence of ASCII letters and
@@ -144,10 +192,33 @@ mod tests {
                 "no product ? in ? sorry",
             ),
             ("can't open /tmp/x: 'unfinished quote", "can't open ? ?"),
+            ("用户123不存在：商品a42", "用户?不存在：商品?"),
             ("", ""),
         ] {
             assert_eq!(message_pattern(message), expected);
         }
         assert!(message_pattern(&"é".repeat(500)).len() <= MAX_MESSAGE_BYTES);
+    }
+
+    #[test]
+    fn the_top_frame_is_the_innermost_function_of_the_application() {
+        for (stack_trace, expected) in [
+            (
+                "java.lang.NullPointerException\n\tat java.base/java.util.Objects.requireNonNull(Objects.java:233)\n\tat shop.Card.charge(Card.java:77)",
+                Some("shop.Card.charge"),
+            ),
+            (
+                "Error\n    at charge (/app/card.js:7:3)\n    at main (/app/main.js:1:1)",
+                Some("charge"),
+            ),
+            ("Error\n    at /app/card.js:7:3", Some("/app/card.js")),
+            (
+                "Traceback (most recent call last):\n  File \"a.py\", line 3, in main\n    charge()\n  File \"a.py\", line 1, in charge\nAssertionError",
+                Some("charge"),
+            ),
+            ("goroutine 1 [running]:", None),
+        ] {
+            assert_eq!(top_frame(stack_trace), expected);
+        }
     }
 }
