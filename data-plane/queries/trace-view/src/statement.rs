@@ -35,6 +35,7 @@ enum TokenKind {
     Word,
     /// A string, a number or a placeholder.
     Literal,
+    /// White space or a comment.
     Space,
     Punctuation,
 }
@@ -58,6 +59,7 @@ pub fn statement_pattern(statement: &str, system: &str) -> String {
                     false => pattern = pattern.trim_end_matches('$').to_owned() + "?",
                 }
             }
+            TokenKind::Space if pattern.is_empty() || pattern.ends_with(' ') => {}
             TokenKind::Space => pattern.push(' '),
             TokenKind::Word | TokenKind::Punctuation => pattern.push_str(token),
         }
@@ -73,7 +75,7 @@ pub fn statement_pattern(statement: &str, system: &str) -> String {
             return pattern + "…";
         }
     }
-    pattern
+    pattern.trim_end().to_owned()
 }
 
 /// Splits a statement into tokens. In case of doubt a quoted text is a literal, because literals can be personal data.
@@ -89,18 +91,25 @@ fn tokens<'a>(
     };
     let is_json = statement.trim_start().starts_with(['{', '[']);
     let is_standard = !is_json && STANDARD_SQL.iter().any(|it| system.starts_with(it));
+    let is_mysql = system.starts_with("mysql") || system.starts_with("mariadb");
     // `last` is the last token that is not a space.
     let (mut rest, mut words, mut last_word, mut last) = (statement, 0, "", "");
     std::iter::from_fn(move || {
         let first = rest.chars().next().filter(|_| words < max_words)?;
-        let dollar_quoted = dollar_quoted_length(rest);
+        if let Some(length) = comment_length(rest, is_mysql).filter(|_| !is_json) {
+            rest = &rest[length..];
+            return Some((TokenKind::Space, " "));
+        }
+        let unquoted = dollar_quoted_length(rest).or_else(|| uuid_length(rest));
         let length = match first {
             '\'' | '"' => {
                 quoted_length(rest, first, !is_standard || last.eq_ignore_ascii_case("E"))
             }
-            _ if is_word(first) => rest.find(|c| !is_word(c)).unwrap_or(rest.len()),
+            _ if unquoted.is_none() && is_word(first) => {
+                rest.find(|c| !is_word(c)).unwrap_or(rest.len())
+            }
             _ if first.is_whitespace() => rest.len() - rest.trim_start().len(),
-            _ => dollar_quoted.unwrap_or_else(|| first.len_utf8()),
+            _ => unquoted.unwrap_or_else(|| first.len_utf8()),
         };
         let token;
         (token, rest) = rest.split_at(length);
@@ -119,7 +128,7 @@ fn tokens<'a>(
         let kind = match first {
             '"' if is_identifier() => TokenKind::Word,
             '"' | '\'' | '?' | '0'..='9' => TokenKind::Literal,
-            _ if dollar_quoted.is_some() => TokenKind::Literal,
+            _ if unquoted.is_some() => TokenKind::Literal,
             _ if is_word(first) => TokenKind::Word,
             _ if first.is_whitespace() => return Some((TokenKind::Space, token)),
             _ => TokenKind::Punctuation,
@@ -143,6 +152,30 @@ fn quoted_length(text: &str, quote: char, has_escapes: bool) -> usize {
         is_escaped = has_escapes && character == '\\' && !is_escaped;
     }
     text.len()
+}
+
+/// Returns the length of the SQL comment at the start of `text`. Comments can have personal data, and unpaired quotes.
+fn comment_length(text: &str, has_hash_comments: bool) -> Option<usize> {
+    let end = match text.as_bytes() {
+        [b'/', b'*', ..] => text[2..].find("*/").map(|it| it + 4),
+        // Cypher writes relationships as `(a)-->(b)` and `(a)--(b)`.
+        [b'-', b'-', b'>' | b'(', ..] => return None,
+        [b'-', b'-', ..] => text.find('\n'),
+        [b'#', ..] if has_hash_comments => text.find('\n'),
+        _ => return None,
+    };
+    Some(end.unwrap_or(text.len()))
+}
+
+/// Returns the length of the UUID at the start of `text`. Cassandra does not quote them.
+fn uuid_length(text: &str) -> Option<usize> {
+    const LENGTH: usize = 36;
+    let fits = |(at, byte): (usize, &u8)| match at {
+        8 | 13 | 18 | 23 => *byte == b'-',
+        _ => byte.is_ascii_hexdigit(),
+    };
+    let bytes = text.as_bytes().get(..LENGTH)?;
+    bytes.iter().enumerate().all(fits).then_some(LENGTH)
 }
 
 /// Like [`quoted_length`] for PostgreSQL's `$$text$$` and `$tag$text$tag$`. Returns `None` if `text` starts otherwise.
@@ -201,6 +234,22 @@ mod tests {
                 "postgresql",
                 r#"SELECT "a" WHERE p = ? AND q = ? AND r = ?"#,
             ),
+            (
+                "/* don't */ SELECT a -- it's me\n FROM t WHERE b = 'ann' /* bob@example.com",
+                "postgresql",
+                "SELECT a FROM t WHERE b = ?",
+            ),
+            (
+                "SELECT a # it's\nWHERE b = 'ann'",
+                "mysql",
+                "SELECT a WHERE b = ?",
+            ),
+            (
+                "SELECT a WHERE id = ab12cd34-ef56-4a78-9b00-c0ffee123456",
+                "cassandra",
+                "SELECT a WHERE id = ?",
+            ),
+            ("MATCH (a)-->(b)--(c)", "neo4j", "MATCH (a)-->(b)--(c)"),
             ("SET session:secret token", "redis", "SET"),
         ] {
             assert_eq!(statement_pattern(statement, system), pattern);
