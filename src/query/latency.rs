@@ -75,7 +75,7 @@ pub(super) fn render_comparison(body: &Value, screen: &TerminalScreen) -> String
         TerminalTable::new([("CAUSE", Left), ("PER REQUEST", Right), ("EVIDENCE", Left)]);
     for cause in array_field(body, "causes") {
         let mut evidence = format!(
-            "{:.1} times the time in {:.0}% of requests",
+            "{:.1} times the time in steps that {:.0}% of requests use",
             f64_field(cause, "slowdownFactor"),
             100.0 * f64_field(cause, "affectedFraction"),
         );
@@ -255,7 +255,7 @@ mod tests {
                 "Not compared: 2 of 900 baseline traces (no request of the same type on the other side).",
                 "Not compared: 100 of 800 current traces (no request of the same type on the other side).",
                 "CAUSE PER REQUEST EVIDENCE",
-                "cart +32.0ms 6.0 times the time in 75% of requests, such as f00",
+                "cart +32.0ms 6.0 times the time in steps that 75% of requests use, such as f00",
                 "load +25.0ms 5.00ms -> 30.0ms per call",
                 "gap web -> cart: load +7.00ms 1.00 -> 2.50 calls per request",
             ]

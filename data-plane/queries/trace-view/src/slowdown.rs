@@ -161,10 +161,9 @@ pub fn compare<'a>(
         traces.map(|it| it.len()),
     );
     let mut of_all = compare_request_types(&types, sampled, MIN_TRACES);
-    if matches!(
-        of_all.verdict,
-        LatencyVerdict::Slower | LatencyVerdict::InsufficientData
-    ) {
+    if of_all.verdict == LatencyVerdict::InsufficientData
+        || (of_all.verdict == LatencyVerdict::Slower && of_all.added_nanos >= 0.0)
+    {
         return of_all;
     }
     let comparable = Vec::from_iter(types.iter().filter(|it| it.is_in_both_samples()));
@@ -180,10 +179,13 @@ pub fn compare<'a>(
             }
         }
     }
-    if !of_slower_types.is_empty() {
+    let has_more_errors =
+        failures.p_value <= FALSE_ALARM_RATE && failures.difference >= MIN_RELATIVE_CHANGE;
+    if has_more_errors && of_slower_types.is_empty() {
+        // Handling the errors can add a little time, although requests fail early.
+        (of_all.verdict, of_all.causes) = (LatencyVerdict::MoreErrors, Vec::new());
+    } else if !of_slower_types.is_empty() && of_all.verdict != LatencyVerdict::Slower {
         (of_all.verdict, of_all.causes) = (LatencyVerdict::Slower, of_slower_types);
-    } else if failures.p_value <= FALSE_ALARM_RATE && failures.difference >= MIN_RELATIVE_CHANGE {
-        of_all.verdict = LatencyVerdict::MoreErrors;
     }
     of_all
 }

@@ -214,8 +214,8 @@ fn responsible_service<'a>(
     }
 }
 
-/// Whether all gaps of the caller of `edge` gained about the same time. If the caller has only this gap, another caller of
-/// the callee must be unaffected.
+/// Whether all gaps of the caller of `edge` gained about the same time. If the caller has only this gap, the other callers
+/// of the callee must be unaffected. If there are none, another of its operations, such as a database call, must have gained that time.
 fn all_gaps_grew<'a>(edge: &LatencyTestResults<'a>, parts: &[LatencyTestResults<'a>]) -> bool {
     let gain = |part: &LatencyTestResults<'_>| {
         let mut times = BaselineAndCurrent::<CallTimes>::default();
@@ -223,8 +223,7 @@ fn all_gaps_grew<'a>(edge: &LatencyTestResults<'a>, parts: &[LatencyTestResults<
             times.baseline += operation.times.baseline;
             times.current += operation.times.current;
         }
-        let per_call = times.map(|it| ratio(it.self_nanos, it.calls));
-        per_call.current - per_call.baseline
+        gain_per_call(times)
     };
     let alike = gain(edge) / MAX_GAP_RATIO..=gain(edge) * MAX_GAP_RATIO;
     let others = parts.iter().filter(|it| {
@@ -241,7 +240,19 @@ fn all_gaps_grew<'a>(edge: &LatencyTestResults<'a>, parts: &[LatencyTestResults<
     let mut of_callee = others
         .filter(|it| it.part.service == edge.part.service)
         .peekable();
-    of_callee.peek().is_some() && of_callee.all(|it| gain(it) < *alike.start())
+    if of_callee.peek().is_some() {
+        return of_callee.all(|it| gain(it) < *alike.start());
+    }
+    let own = (parts.iter())
+        .filter(|it| it.part.caller.is_none() && Some(it.part.service) == edge.part.caller);
+    own.filter(|it| it.self_time.p_value <= MAX_SUPPORTING_P_VALUE)
+        .flat_map(|it| it.operations.values())
+        .any(|it| it.times.baseline.calls > 0.0 && alike.contains(&gain_per_call(it.times)))
+}
+
+fn gain_per_call(times: BaselineAndCurrent<CallTimes>) -> f64 {
+    let per_call = times.map(|it| ratio(it.self_nanos, it.calls));
+    per_call.current - per_call.baseline
 }
 
 fn build_cause<'a>(

@@ -534,7 +534,8 @@ fn the_result_counts_the_outliers_that_it_leaves_out() {
     }
 }
 
-/// Returns requests in which `web` calls each of `callees` and spends 20 ms in each of three other steps.
+/// Returns requests in which `web` calls each of `callees` and spends 60 ms in other steps. A callee without a name
+/// sends no spans, like a database.
 fn calls_with_gap(callees: &[&'static str], gap_millis: u64) -> Vec<TraceLatencyProfile> {
     let profile = |number: u8| {
         let (mut spans, mut now) = (Vec::new(), 60 * MS + u64::from(number));
@@ -546,11 +547,12 @@ fn calls_with_gap(callees: &[&'static str], gap_millis: u64) -> Vec<TraceLatency
         for (id, callee) in (10..).step_by(2).zip(callees) {
             let (start, end) = (now, now + (10 + gap_millis) * MS);
             spans.push(labelled("web", SpanKind::Client, span(id, 3, start, end)));
-            spans.push(labelled(
-                callee,
-                SpanKind::Server,
-                span(id + 1, id, start, start + 10 * MS),
-            ));
+            if callee.is_empty() {
+                spans.last_mut().unwrap().name = "SELECT";
+            } else {
+                let server = span(id + 1, id, start, start + 10 * MS);
+                spans.push(labelled(callee, SpanKind::Server, server));
+            }
             now = end;
         }
         spans.push(labelled("web", SpanKind::Server, span(3, 2, MS, now)));
@@ -567,8 +569,10 @@ fn calls_with_gap(callees: &[&'static str], gap_millis: u64) -> Vec<TraceLatency
 
 #[test]
 fn a_caller_whose_calls_all_gain_the_same_gap_is_the_cause() {
-    let [baseline, current] = [1, 50].map(|gap| calls_with_gap(&["cart", "price"], gap));
-    assert_eq!(services(&compare(&baseline, &current)), ["web"]);
+    for callees in [["cart", "price"], ["cart", ""]] {
+        let [baseline, current] = [1, 50].map(|gap| calls_with_gap(&callees, gap));
+        assert_eq!(services(&compare(&baseline, &current)), ["web"]);
+    }
     let [baseline, current] = [1, 50].map(|gap| calls_with_gap(&["cart"], gap));
     assert_eq!(services(&compare(&baseline, &current)), ["cart"]);
 }
@@ -605,11 +609,18 @@ fn a_rare_request_type_does_not_cancel_a_slower_endpoint() {
 fn requests_that_fail_early_are_not_faster() {
     let sample = |millis: u64, has_failed| {
         Vec::from_iter((1..100_u8).map(|number| {
+            // The root needs a little more time to handle a failure.
+            let own = if has_failed { 2 * MS } else { MS } + u64::from(number);
             let root = TimedSpan {
+                service: "web",
                 has_failed,
-                ..span(1, 0, 0, millis * MS + u64::from(number))
+                ..span(1, 0, 0, millis * MS + own)
             };
-            TraceLatencyProfile::new(TraceId([number; 16]), 1.0, vec![root]).unwrap()
+            let query = TimedSpan {
+                service: "db",
+                ..span(2, 1, 0, millis * MS)
+            };
+            TraceLatencyProfile::new(TraceId([number; 16]), 1.0, vec![root, query]).unwrap()
         }))
     };
     let baseline = sample(100, false);
