@@ -4,6 +4,7 @@ import page from "../../ui/Page.module.css";
 import { Section } from "../../ui/Section";
 import { CausesSection } from "../incidents/Causes";
 import { IncidentList } from "../incidents/IncidentList";
+import { SymptomChart } from "../incidents/Symptoms";
 import { formatNumber, lineColours, seriesName, stepEnds, valuesAt } from "../traces/explore/series";
 import { useSeries } from "../traces/explore/useSeries";
 import { ReportMessage } from "../traces/ScopedPage";
@@ -14,13 +15,16 @@ const MAX_LINES = 12;
 
 type Props = { alert: FiringAlert; tenant: string | undefined };
 
-/** The chart of an alert's rule, and the incident that overlaps the alert. */
+/** The chart of an alert's rule, and the incident that overlaps the alert. An incident rule has the incident's chart. */
 export function AlertDetails({ alert, tenant }: Props) {
   const { incident, search, report, error } = useAlertIncident(alert, tenant);
   const absence = report ? "No incident overlaps this alert." : "Looking for incidents…";
   return (
     <>
       {alert.query && <AlertChart alert={alert} query={alert.query} tenant={tenant} />}
+      {!alert.query && incident && report && (
+        <SymptomChart incident={incident} stepSeconds={report.stepSeconds} search={search} />
+      )}
       <Section title="Incident">
         {incident ? (
           <IncidentList incidents={[incident]} search={search} />

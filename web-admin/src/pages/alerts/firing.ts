@@ -1,5 +1,5 @@
 import { parseQuery } from "../../traceql/query";
-import { type Incident, nearestIncident } from "../incidents/report";
+import { type Incident, involves, nearestIncident } from "../incidents/report";
 import { ALL_ENVIRONMENTS, RANGE_PRESETS, type TracesSearch } from "../traces/range";
 
 type Texts = Record<string, string>;
@@ -23,6 +23,7 @@ export type FiringAlert = {
 const CHART_MARGIN = 1800;
 /** A rule evaluates the recent past, so its alert can begin this many seconds after the end of an incident. */
 const ALERT_DELAY = 600;
+const SUBJECT_LABELS = ["resource_service_name", "service", "cause"];
 
 const describeLabels = (labels: Texts) =>
   Object.entries(labels)
@@ -61,8 +62,10 @@ export function incidentScope({ activeAt }: FiringAlert, tenant: string | undefi
   return { tenant, environment: ALL_ENVIRONMENTS, since };
 }
 
-/** Returns the incident that overlaps an alert, preferably in a service that the alert's labels name. */
+/** Returns the incident that overlaps an alert. If the alert's labels name a service or a cause, the incident must have it. */
 export function overlappingIncident(alert: Pick<FiringAlert, "activeAt" | "labels">, incidents: readonly Incident[]) {
   const overlapping = incidents.filter(({ end }) => end === undefined || end >= alert.activeAt - ALERT_DELAY);
-  return nearestIncident(overlapping, alert.activeAt, Object.values(alert.labels));
+  const named = SUBJECT_LABELS.flatMap((label) => alert.labels[label] ?? []);
+  const related = overlapping.filter((incident) => named.length === 0 || involves(incident, named));
+  return nearestIncident(related, alert.activeAt, Object.values(alert.labels));
 }

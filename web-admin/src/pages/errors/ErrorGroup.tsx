@@ -14,6 +14,7 @@ import { useTimeZone } from "../../ui/useTimeZone";
 import { NodeLink } from "../services/NodeLink";
 import { searchWithConditions } from "../services/report";
 import css from "../services/Services.module.css";
+import { useVersionMarks } from "../services/versionMarks";
 import { formatNumber } from "../traces/explore/series";
 import type { TracesSearch } from "../traces/range";
 import { ScopedPage } from "../traces/ScopedPage";
@@ -70,6 +71,7 @@ function GroupDetails({ group, report: { start, end, stepSeconds }, search }: De
   );
   const failure = failureConditions(group);
   const failures = searchWithConditions(spans, ...failure);
+  const versions = useVersionMarks(name, namespace, search);
   const series = useMemo(() => {
     const times = trend.map((_, at) => Math.min(end, start + (at + 1) * stepSeconds));
     const values = hideIncompleteSteps(trend, times, Date.now() / 1000);
@@ -97,7 +99,7 @@ function GroupDetails({ group, report: { start, end, stepSeconds }, search }: De
           </Link>
         </nav>
       </div>
-      <LineChart title="Failures" format={formatNumber} {...series} />
+      <LineChart title="Failures" format={formatNumber} annotations={versions} {...series} />
       <ErrorExamples failures={failures} />
       <div className={css.calls}>
         <CountsSection title="Operations" column="Operation" rows={group.operations} />

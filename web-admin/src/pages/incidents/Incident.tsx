@@ -82,7 +82,7 @@ function IncidentDetails({ incident, report, search }: DetailsProps) {
           </Link>
         </nav>
       </div>
-      <SymptomChart incident={incident} stepSeconds={report.stepSeconds} />
+      <SymptomChart incident={incident} stepSeconds={report.stepSeconds} search={search} />
       <CausesSection causes={incident.causes} search={search} />
       <SymptomsSection symptoms={incident.symptoms} />
       {incident.endpoints.length > 0 && (

@@ -6,8 +6,10 @@ import { SimpleTable } from "../../ui/SimpleTable";
 import type { Column } from "../../ui/Table";
 import { formatRate, formatRoundedPercent } from "../services/metrics";
 import { displayName } from "../services/report";
+import { useVersionMarks } from "../services/versionMarks";
 import { formatNumber, formatSeconds } from "../traces/explore/series";
-import type { Incident, Symptom, SymptomKind } from "./report";
+import type { TracesSearch } from "../traces/range";
+import { type Incident, responsibleService, type Symptom, type SymptomKind } from "./report";
 
 const MEASURES: Record<SymptomKind, { name: string; format: (value: number) => string }> = {
   errors: { name: "Error rate", format: formatRoundedPercent },
@@ -30,8 +32,12 @@ export const SymptomsSection = ({ symptoms }: { symptoms: readonly Symptom[] }) 
   </Section>
 );
 
-/** Draws the first symptom over time, and marks the incident's start and end. */
-export function SymptomChart({ incident, stepSeconds }: { incident: Incident; stepSeconds: number }) {
+type ChartProps = { incident: Incident; stepSeconds: number; search: TracesSearch };
+
+/** Draws the first symptom over time, and marks the incident's start and end, and the responsible service's deploys. */
+export function SymptomChart({ incident, stepSeconds, search }: ChartProps) {
+  const responsible = responsibleService(incident);
+  const versions = useVersionMarks(responsible.name, responsible.namespace, search);
   const { kind, service, namespace, endpoint } = incident.symptoms[0];
   const name = [displayName({ name: service, namespace }), endpoint].filter(Boolean).join(" ");
   const series = useMemo(() => {
@@ -41,8 +47,12 @@ export function SymptomChart({ incident, stepSeconds }: { incident: Incident; st
     return {
       times,
       lines: [{ name, colour: kind === "errors" ? "--bad" : "--service-1", values }],
-      annotations: [{ time: start, label: "Start" }, ...(end === undefined ? [] : [{ time: end, label: "End" }])],
+      annotations: [
+        ...versions,
+        { time: start, label: "Start" },
+        ...(end === undefined ? [] : [{ time: end, label: "End" }]),
+      ],
     };
-  }, [incident, stepSeconds, kind, name]);
+  }, [incident, stepSeconds, kind, name, versions]);
   return <LineChart title={MEASURES[kind].name} format={MEASURES[kind].format} height={160} {...series} />;
 }

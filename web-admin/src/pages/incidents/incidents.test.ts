@@ -22,10 +22,10 @@ test("a link finds its incident after the start has moved, even if another one b
   expect(nearestIncident(all, 2000, ["gone"])).toBe(all[2]);
 });
 
-test("an alert is not linked to an incident that was over long before it", () => {
+test("an alert is not linked to an incident that was over long before it, or is in another service", () => {
   const alert = { activeAt: 9000, labels: { resource_service_name: "checkout" } };
-  const [over, ongoing] = [incident("checkout", 3000, 4000), incident("cart", 8000)];
-  expect(overlappingIncident(alert, [over])).toBeUndefined();
+  const [over, ongoing] = [incident("checkout", 3000, 4000), incident("checkout", 8000)];
+  expect(overlappingIncident(alert, [over, incident("cart", 8000)])).toBeUndefined();
   expect(overlappingIncident(alert, [over, ongoing])).toBe(ongoing);
 });
 

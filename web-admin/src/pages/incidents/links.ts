@@ -5,7 +5,7 @@ import type { DifferencesSearch } from "../differences/search";
 import { searchWithConditions } from "../services/report";
 import type { SlowerSearch } from "../slower/search";
 import { rangeParams, readTracesSearch, type TracesSearch } from "../traces/range";
-import { type Incident, isService } from "./report";
+import { type Incident, responsibleService } from "./report";
 
 /** Returns the link to an incident that was found in the scope `search`. */
 export const incidentLink = ({ start, symptoms }: Incident, search: TracesSearch) => ({
@@ -27,8 +27,7 @@ export function slowerSearch(incident: Incident, end: number, search: TracesSear
 /** Compares the spans of the responsible service before and during an incident that lasts until `end`. */
 export function differencesSearch(incident: Incident, end: number, search: TracesSearch): DifferencesSearch {
   const [symptom] = incident.symptoms;
-  const [cause] = incident.causes;
-  const { name, namespace } = cause && isService(cause) ? cause : { ...symptom, name: symptom.service };
+  const { name, namespace } = responsibleService(incident);
   return {
     ...searchWithConditions(search, ...serviceConditions(name, namespace)),
     ...rangeParams({ from: incident.baselineStart, to: end }),

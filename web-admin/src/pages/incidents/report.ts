@@ -42,15 +42,21 @@ export type IncidentReport = ReportStatus & { start: number; end: number; stepSe
 
 export const isService = ({ kind }: IncidentCause) => kind === "service" || kind === "consumer";
 
+/** Returns the service that is the first cause, or else the one with the first symptom. */
+export function responsibleService({ causes: [cause], symptoms: [symptom] }: Incident) {
+  return cause && isService(cause) ? cause : { name: symptom.service, namespace: symptom.namespace };
+}
+
+export const involves = ({ symptoms, endpoints, causes }: Incident, services: readonly string[]) =>
+  [...symptoms, ...endpoints].some(({ service }) => services.includes(service)) ||
+  causes.some(({ name }) => services.includes(name));
+
 /**
  * Returns the incident that began closest to `start`, because incidents have no ID and their start can move.
  * Incidents that involve one of `services` take precedence.
  */
 export function nearestIncident(incidents: readonly Incident[], start: number, services: readonly string[] = []) {
-  const involved = incidents.filter(
-    ({ symptoms, causes }) =>
-      symptoms.some(({ service }) => services.includes(service)) || causes.some(({ name }) => services.includes(name)),
-  );
+  const involved = incidents.filter((incident) => involves(incident, services));
   const distance = (incident: Incident) => Math.abs(incident.start - start);
   return (involved.length > 0 ? involved : incidents).toSorted((a, b) => distance(a) - distance(b))[0];
 }

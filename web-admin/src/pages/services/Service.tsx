@@ -37,6 +37,7 @@ import {
 import css from "./Services.module.css";
 import { StatementsSection } from "./Statements";
 import { VersionsSection } from "./Versions";
+import { versionMarks } from "./versionMarks";
 
 const FAILED = "status = error";
 const anyOf = (conditions: string[]) =>
@@ -172,9 +173,7 @@ function ServiceCharts({ series, report }: { series: RequestSeries; report: Serv
     const line = (name: string, colour: string, values: ChartLine["values"]): ChartLine => ({ name, colour, values });
     return {
       times: seriesTimestamps(series, report),
-      annotations: (report.versions ?? []).flatMap(({ version, firstSeen }) =>
-        firstSeen === undefined ? [] : { time: firstSeen, label: version || "(no version)" },
-      ),
+      annotations: versionMarks(report),
       rate: [line("requests", "--service-1", series.rate)],
       errors: [line("failed requests", "--bad", series.errorRatio)],
       percentiles: (["p50", "p95", "p99"] as const).map((name) => line(name, PERCENTILE_COLOURS[name], series[name])),
