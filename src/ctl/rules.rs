@@ -203,7 +203,12 @@ fn validate_rule_query(rule: &Rule) -> Result<Vec<String>, String> {
         }
         return Ok(takt_traceql::warnings(filter));
     }
-    let query = takt_traceql::parse(&rule.expr).map_err(|error| error.explain(&rule.expr))?;
+    let query = takt_traceql::parse(&rule.expr).map_err(|error| {
+        match rule.expr.contains("incidents()") {
+            true => "a rule with incidents must be `incidents()` or `{ filter } | incidents()`; to wait until an incident has lasted, set `for`".to_owned(),
+            false => error.explain(&rule.expr),
+        }
+    })?;
     let QueryBody::Metrics(metrics) = &query.body else {
         return Err("this is a search query; a rule needs a metrics query, such as `{ status = error } | rate() > 1`".to_owned());
     };
@@ -294,6 +299,8 @@ groups:
         for expr in ["{ kind = } | incidents()", "{ } | rate() | incidents()"] {
             check(expr).unwrap_err();
         }
+        let error = check("incidents() > 300").unwrap_err().to_string();
+        assert!(error.contains("set `for`"), "{error}");
     }
 
     #[test]
