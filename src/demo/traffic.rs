@@ -319,9 +319,7 @@ struct SplitMix(u64);
 impl SplitMix {
     fn bits(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let bits = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        bits ^ (bits >> 31)
+        takt_trace::span_groups::mix_bits(self.0)
     }
 
     fn id(&mut self) -> Vec<u8> {

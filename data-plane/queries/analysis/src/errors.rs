@@ -7,15 +7,18 @@ use takt_model::TenantId;
 use takt_query::scan::ServiceSelection;
 use takt_query::{QueryError, QueryResponse, RequestContext};
 
+use crate::status_and_message;
 use crate::timeline::{
     FailureSeries, Series, ServicePart, StepCounts, Steps, Timeline, TimelineRequest,
-    analyze_timeline, status_and_message,
+    analyze_timeline,
 };
 
 const MAX_GROUPS: usize = 200;
 const MAX_LISTED: usize = 10;
 /// A group is new only if, at its rate since it first occurred, it would have occurred this often before.
 const MIN_MISSED_FAILURES: f64 = 3.0;
+/// It must also have this many stored failures. Otherwise each variant of a message with a name in it would be new.
+const MIN_NEW_FAILURES: f64 = 3.0;
 
 /// The response of `/api/errors`. Times are Unix seconds.
 #[derive(Debug, Default, Serialize)]
@@ -120,7 +123,8 @@ fn build_group(
         r#type: kind.to_owned(),
         message: message.to_owned(),
         count,
-        is_new: missed >= MIN_MISSED_FAILURES,
+        is_new: missed >= MIN_MISSED_FAILURES
+            && failures.iter().map(|it| it.stored).sum::<f64>() >= MIN_NEW_FAILURES,
         first_seen: steps.start_of(first),
         last_seen: steps.start_of(last + 1),
         trend: failures[steps.history..]

@@ -30,9 +30,10 @@ pub use self::report::{
     AffectedEndpoint, Cause, CauseDetails, CauseKind, Incident, IncidentReport, Symptom,
     SymptomChart, SymptomKind,
 };
-use crate::measurements::{MeasurementGroup, search_for};
+use crate::measurements::{MeasurementGroup, SearchedService, search_for};
 use crate::sample::{SampleLimits, TraceSampler, TraceSetQuery};
-use crate::timeline::{Timeline, TimelineRequest, analyze_timeline, status_and_message};
+use crate::status_and_message;
+use crate::timeline::{Timeline, TimelineRequest, analyze_timeline};
 
 /// Maximum number of episodes for which one request reads traces.
 const MAX_EPISODES: usize = 10;
@@ -57,9 +58,15 @@ pub async fn find_incidents(
     tenants: &[TenantId],
     request: &TimelineRequest,
 ) -> Result<QueryResponse<IncidentReport>, QueryError> {
-    let detect = |timeline: &Timeline<'_>| (timeline.steps, find_episodes(timeline));
+    let selection = request.selection.clone();
+    let detect = move |timeline: &Timeline<'_>| {
+        let callees = timeline.calls.keys().map(|it| &it.1);
+        let mut nodes = timeline.requests.keys().chain(callees);
+        let is_known = nodes.any(|it| selection.includes(it.service_name()));
+        (timeline.steps, find_episodes(timeline), is_known)
+    };
     let detected = Box::pin(analyze_timeline(context, tenants, request, detect)).await?;
-    let (steps, mut episodes) = detected.message;
+    let (steps, mut episodes, is_service_known) = detected.message;
     let is_detection_complete = detected.partial_reasons.is_empty();
     let mut notices = QueryResponse::new((), detected.partial_reasons);
     notices.add_warnings(detected.warnings);
@@ -86,6 +93,13 @@ pub async fn find_incidents(
     }
     explained.sort_by_key(|it| !it.episode.is_ongoing);
     explained.retain(|it| it.involves(&request.selection));
+    if let (Some(service), false, []) =
+        (&request.selection.service, is_service_known, &explained[..])
+    {
+        notices.add_warnings(vec![format!(
+            "no service `{service}` has requests in this time range"
+        )]);
+    }
     let (status, message) = status_and_message(&notices);
     let report = IncidentReport {
         start: steps.start_of(steps.history),
@@ -120,6 +134,10 @@ async fn explain(
 ) -> Result<QueryResponse<ExplainedEpisode>, QueryError> {
     let running = context.begin_query(tenants);
     let sampler = TraceSampler::new(tenants, SAMPLE, running.handle(), bytes_read);
+    let mark_unreadable = |error: QueryError| {
+        let reason = format!("cannot read the traces that would show an incident's cause: {error}");
+        running.handle().mark_partial(reason);
+    };
     let services = &episode.deepest_services;
     let (mut samples, mut notices) = ([Vec::new(), Vec::new()], QueryResponse::new((), Vec::new()));
     // If traffic only fell, there are no traces to compare.
@@ -142,16 +160,37 @@ async fn explain(
                 );
                 notices.add_warnings(sample.warnings);
             }
-            Err(error) => running.handle().mark_partial(format!(
-                "cannot read the traces that would show an incident's cause: {error}"
-            )),
+            Err(error) => mark_unreadable(error),
+        }
+    }
+    // The examples of a silent service are the last traces that it took part in.
+    let [baseline, _] = sampled_periods(&episode);
+    let range = episode
+        .timeline_steps
+        .time_range(baseline.start..episode.steps.start + 1);
+    episode.silent_services.truncate(causes::MAX_CAUSES);
+    for cause in &mut episode.silent_services {
+        let service = SearchedService {
+            name: cause.name.clone(),
+            endpoints: Vec::new(),
+        };
+        let set = TraceSetQuery {
+            query: search_for(request, &[service], None),
+            range,
+        };
+        match Box::pin(sampler.newest(context, &set, causes::MAX_EXAMPLES)).await {
+            Ok(traces) => cause.examples = traces.iter().map(ToString::to_string).collect(),
+            Err(error) => mark_unreadable(error),
         }
     }
     notices.add_partial_reasons(running.partial_reasons()?);
     let analyze = move |_: &_| {
         let mut causes = causes::find_causes(&mut episode, samples);
-        if causes.is_empty() {
-            causes.append(&mut episode.silent_services);
+        for silent in episode.silent_services.drain(..) {
+            if causes.len() < causes::MAX_CAUSES && !causes.iter().any(|it| it.is_same_as(&silent))
+            {
+                causes.push(silent);
+            }
         }
         Ok(ExplainedEpisode { episode, causes })
     };
@@ -176,11 +215,10 @@ fn sampled_periods(episode: &Episode) -> [Range<usize>; 2] {
 fn add_episode(list: &mut Vec<ExplainedEpisode>, mut new: ExplainedEpisode) {
     let pause = (MAX_PAUSE_MINUTES / new.episode.timeline_steps.minutes) as usize;
     let is_same = |known: &&mut ExplainedEpisode| {
-        let (one, other) = (&known.episode.steps, &new.episode.steps);
-        let is_within =
-            |pause: usize| one.start <= other.end + pause && other.start <= one.end + pause;
+        let is_within = |pause| are_within(&known.episode, &new.episode, pause);
         match (known.causes.first(), new.causes.first()) {
             (Some(known), Some(new)) => known.is_same_as(new) && is_within(pause),
+            _ if recurs(&known.episode, &new.episode, pause) => true,
             (Some(_), None) => is_within(0) && is_part_of(&new.episode, &known.episode, pause),
             (None, Some(_)) => is_within(0) && is_part_of(&known.episode, &new.episode, pause),
             (None, None) => is_within(0) && are_related(&new.episode, &known.episode),
@@ -192,22 +230,31 @@ fn add_episode(list: &mut Vec<ExplainedEpisode>, mut new: ExplainedEpisode) {
         }
         return;
     };
+    let is_burst = recurs(&known.episode, &new.episode, pause);
     if known.causes.is_empty() && !new.causes.is_empty() {
         std::mem::swap(known, &mut new);
     }
     let (episode, other) = (&mut known.episode, new.episode);
-    if new.causes.is_empty() == known.causes.is_empty() {
+    if new.causes.is_empty() == known.causes.is_empty() || is_burst {
         episode.steps =
             episode.steps.start.min(other.steps.start)..episode.steps.end.max(other.steps.end);
         episode.is_ongoing |= other.is_ongoing;
     }
-    for (symptom, chart) in other.symptoms.into_iter().zip(other.charts) {
-        let key = |it: &Symptom| (it.kind, it.service.clone(), it.endpoint.clone());
-        if !episode.symptoms.iter().any(|it| key(it) == key(&symptom)) {
+    for symptom in other.symptoms {
+        if !episode.symptoms.iter().any(|it| it.is_same_as(&symptom)) {
             episode.symptoms.push(symptom);
-            episode.charts.push(chart);
         }
     }
+}
+
+fn are_within(one: &Episode, other: &Episode, pause: usize) -> bool {
+    one.steps.start <= other.steps.end + pause && other.steps.start <= one.steps.end + pause
+}
+
+/// Whether two episodes are bursts of one fault. A later burst can lack a cause, because its baseline has the earlier ones.
+fn recurs(one: &Episode, other: &Episode, pause: usize) -> bool {
+    are_within(one, other, pause)
+        && (other.symptoms.iter()).any(|it| it.is_same_as(&one.symptoms[0]))
 }
 
 /// Whether an episode without a cause of its own can be an effect of `whole`. It must not last much longer.
@@ -219,11 +266,8 @@ fn is_part_of(part: &Episode, whole: &Episode, max_lag: usize) -> bool {
 
 /// Whether a service with a symptom in one episode is, or depends on, such a service in the other.
 fn are_related(one: &Episode, other: &Episode) -> bool {
-    let reaches = |from: &Episode, to: &Episode| {
-        to.symptoms
-            .iter()
-            .any(|it| from.reach.contains(&it.service))
-    };
+    let reaches =
+        |from: &Episode, to: &Episode| to.descriptions().any(|it| from.reach.contains(&it.service));
     reaches(one, other) || reaches(other, one)
 }
 
@@ -232,8 +276,7 @@ impl ExplainedEpisode {
     fn involves(&self, selection: &ServiceSelection) -> bool {
         let affected = self
             .episode
-            .symptoms
-            .iter()
+            .descriptions()
             .map(|it| (&it.service, &it.namespace));
         let mut services = affected.chain(self.causes.iter().map(|it| (&it.name, &it.namespace)));
         services.any(|(name, namespace)| selection.includes(ServiceName { name, namespace }))
@@ -248,7 +291,7 @@ impl ExplainedEpisode {
             mut endpoints,
         ) = (self, Vec::new());
         let (steps, [baseline, _]) = (episode.timeline_steps, sampled_periods(&episode));
-        for symptom in &episode.symptoms {
+        for symptom in episode.descriptions() {
             let endpoint = symptom.endpoint.clone().map(|name| AffectedEndpoint {
                 service: symptom.service.clone(),
                 namespace: symptom.namespace.clone(),
@@ -256,8 +299,8 @@ impl ExplainedEpisode {
             });
             endpoints.extend(endpoint.filter(|it| !endpoints.contains(it)));
         }
-        episode.symptoms.truncate(MAX_SYMPTOMS);
-        let symptom = &episode.symptoms[0].summary;
+        let symptoms = Vec::from_iter(episode.descriptions().take(MAX_SYMPTOMS).cloned());
+        let symptom = &symptoms[0].summary;
         let first_charted = steps.history.min(baseline.start);
         Incident {
             start: steps.start_of(episode.steps.start),
@@ -267,12 +310,12 @@ impl ExplainedEpisode {
                 Some(cause) => format!("{symptom}, because {}", cause.summary),
                 None => format!("{symptom}, with no clear cause."),
             },
-            symptoms: episode.symptoms,
+            symptoms,
             endpoints,
             causes,
             chart: SymptomChart {
                 start: steps.start_of(first_charted),
-                values: episode.charts[0].split_off(first_charted),
+                values: episode.symptoms[0].values.split_off(first_charted),
             },
         }
     }

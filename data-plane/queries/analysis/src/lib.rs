@@ -25,3 +25,13 @@ pub use sample::TraceSetQuery;
 pub use services::{ServiceReport, ServicesRequest, service_report};
 pub use statements::{StatementReport, statement_report};
 pub use timeline::TimelineRequest;
+
+/// Returns the `status` and the `message` of a response.
+fn status_and_message<T>(response: &takt_query::QueryResponse<T>) -> (&'static str, String) {
+    let status = match response.partial_reasons.is_empty() {
+        true => "COMPLETE",
+        false => "PARTIAL",
+    };
+    let notices = [&response.partial_reasons[..], &response.warnings].concat();
+    (status, notices.join("; "))
+}

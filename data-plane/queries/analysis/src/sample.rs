@@ -17,7 +17,7 @@ use std::sync::atomic::AtomicU64;
 use takt_model::{TenantId, TimeRange, TraceId};
 use takt_query::scan::{TraceReader, TraceTimes};
 use takt_query::work::QueryHandle;
-use takt_query::{QueryError, QueryResponse, RequestContext};
+use takt_query::{QueryError, RequestContext};
 use takt_trace::span_groups::exemplar_trace_rank;
 use takt_trace::{Column, Projection, SpanColumns};
 
@@ -156,19 +156,50 @@ impl<'a> TraceSampler<'a> {
         }
     }
 
-    pub(crate) async fn sample<T: TraceSummary>(
+    /// Returns the newest traces of a set, without reading their spans.
+    pub(crate) async fn newest(
         &self,
         context: &RequestContext,
         set: &TraceSetQuery,
-    ) -> Result<TraceSample<T>, QueryError> {
-        let open = TraceReader::open(
+        limit: usize,
+    ) -> Result<Vec<TraceId>, QueryError> {
+        let mut reader = self.open(context, set).await?;
+        let range = set.range.start.0..set.range.end.0;
+        let found = Box::pin(reader.find_newest(&range, limit)).await?;
+        self.finish(reader)?;
+        Ok(found.iter().take(limit).map(|it| it.id).collect())
+    }
+
+    async fn open(
+        &self,
+        context: &RequestContext,
+        set: &TraceSetQuery,
+    ) -> Result<TraceReader<'a>, QueryError> {
+        Box::pin(TraceReader::open(
             context,
             self.tenants,
             &set.query,
             set.range,
             self.bytes_read,
-        );
-        let mut reader = Box::pin(open).await?;
+        ))
+        .await
+    }
+
+    /// Records what the reader could not read, and returns its warnings.
+    fn finish(&self, reader: TraceReader<'_>) -> Result<Vec<String>, QueryError> {
+        let response = reader.finish()?;
+        for reason in response.partial_reasons {
+            self.handle.mark_partial(reason);
+        }
+        Ok(response.warnings)
+    }
+
+    pub(crate) async fn sample<T: TraceSummary>(
+        &self,
+        context: &RequestContext,
+        set: &TraceSetQuery,
+    ) -> Result<TraceSample<T>, QueryError> {
+        let mut reader = self.open(context, set).await?;
         let range = set.range.start.0..set.range.end.0;
         let candidates = find_sample_candidates(&mut reader, range, self.limits.probes).await?;
         let is_weighted = reader.is_weighted();
@@ -195,14 +226,7 @@ impl<'a> TraceSampler<'a> {
             self.handle.retain_lease(lease);
             summaries.extend(read);
         }
-        let QueryResponse {
-            partial_reasons,
-            warnings,
-            ..
-        } = reader.finish()?;
-        for reason in partial_reasons {
-            self.handle.mark_partial(reason);
-        }
+        let warnings = self.finish(reader)?;
         Ok(TraceSample {
             summaries,
             traces: sampled.len(),

@@ -14,7 +14,8 @@ use crate::measurements::{
     Measurement, MeasurementGroup, SearchedService, WorkKind, search_for, weighted_quantile,
 };
 use crate::sample::{SampleLimits, TraceSampler, TraceSetQuery};
-use crate::timeline::{Timeline, TimelineRequest, analyze_timeline, status_and_message};
+use crate::status_and_message;
+use crate::timeline::{Timeline, TimelineRequest, analyze_timeline};
 
 const SAMPLE: SampleLimits = SampleLimits {
     traces: 500,

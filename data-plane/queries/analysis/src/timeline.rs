@@ -306,13 +306,3 @@ pub(crate) async fn analyze_timeline<T: Send + 'static>(
     };
     counts.map(context, convert).await
 }
-
-/// Returns the `status` and the `message` of a response.
-pub(crate) fn status_and_message<T>(response: &QueryResponse<T>) -> (&'static str, String) {
-    let status = match response.partial_reasons.is_empty() {
-        true => "COMPLETE",
-        false => "PARTIAL",
-    };
-    let notices = [&response.partial_reasons[..], &response.warnings].concat();
-    (status, notices.join("; "))
-}

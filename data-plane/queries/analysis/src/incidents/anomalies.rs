@@ -129,10 +129,15 @@ pub(super) fn find_anomalies(samples: &Sides<Vec<MeasurementGroup>>) -> Vec<Cell
                 .extend(&group.measurements);
         }
     }
-    let (chronic, mut cells) = (chronic_failures(samples), Vec::new());
+    // A service's rate stays the same if an endpoint is renamed, and an endpoint's rate if the mix of requests changes.
+    let of_service = chronic_failures(samples, |work| &work.service);
+    let (of_work, mut cells) = (chronic_failures(samples, |work| work), Vec::new());
     for (work, instances) in &works {
         let comparison = WorkComparison { work, instances };
-        let is_chronic = |description: &str| chronic.contains(&(&work.service, description));
+        let is_chronic = |description: &str| {
+            of_service.contains(&(&work.service, description))
+                || of_work.contains(&(*work, description))
+        };
         cells.extend(comparison.failures(&is_chronic));
         cells.extend(comparison.slow_times());
         cells.extend(comparison.added_calls());
@@ -140,27 +145,30 @@ pub(super) fn find_anomalies(samples: &Sides<Vec<MeasurementGroup>>) -> Vec<Cell
     cells
 }
 
-/// Returns the errors that each service had about as often before the incident.
-fn chronic_failures(samples: &Sides<Vec<MeasurementGroup>>) -> BTreeSet<(&Component, &str)> {
+/// Returns the errors that were about as frequent before the incident, among the measurements with the same `key`.
+fn chronic_failures<'a, K: Ord + Copy>(
+    samples: &'a Sides<Vec<MeasurementGroup>>,
+    key: impl Fn(&'a Work) -> K,
+) -> BTreeSet<(K, &'a str)> {
     let (mut totals, mut failures) = (
         BTreeMap::<_, Sides<f64>>::new(),
         BTreeMap::<_, Sides<f64>>::new(),
     );
     for (side, groups) in samples.iter().enumerate() {
         for group in groups {
-            let service = &group.work.service;
-            totals.entry(service).or_default()[side] += group.measurements.len() as f64;
+            let key = key(&group.work);
+            totals.entry(key).or_default()[side] += group.measurements.len() as f64;
             for description in group
                 .measurements
                 .iter()
                 .filter_map(|it| it.failure.as_deref())
             {
-                failures.entry((service, description)).or_default()[side] += 1.0;
+                failures.entry((key, description)).or_default()[side] += 1.0;
             }
         }
     }
-    failures.retain(|(service, _), [before, during]| {
-        let [all_before, all_during] = totals[service];
+    failures.retain(|(key, _), [before, during]| {
+        let [all_before, all_during] = totals[key];
         *before >= MIN_CHRONIC_FAILURES
             && *during * all_before < MAX_CHRONIC_GROWTH * *before * all_during
     });

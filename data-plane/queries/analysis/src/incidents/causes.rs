@@ -11,10 +11,10 @@ use super::suspects::{Facet, Finding, Level, Scope, find_suspects, suffering_ser
 use super::text::{duration, error_name, number, percent};
 use crate::measurements::{Component, Instance, MeasurementGroup, WorkKind, weighted_quantile};
 
-const MAX_CAUSES: usize = 3;
+pub(super) const MAX_CAUSES: usize = 3;
 /// A finding is left out if its impact is below this fraction of the highest one.
 const MIN_RELATIVE_IMPACT: f64 = 0.1;
-const MAX_EXAMPLES: usize = 3;
+pub(super) const MAX_EXAMPLES: usize = 3;
 /// A pod is missing if it has no requests where this many were to be expected.
 const MIN_MISSED_REQUESTS: f64 = 10.0;
 
@@ -26,8 +26,7 @@ pub(super) fn find_causes(
 ) -> Vec<Cause> {
     // The waits in a healthy queue come in bursts, which would look like a change.
     if !episode
-        .symptoms
-        .iter()
+        .descriptions()
         .any(|it| it.kind == SymptomKind::QueueDelay)
     {
         samples
@@ -39,18 +38,22 @@ pub(super) fn find_causes(
     let mut findings = find_suspects(&cells);
     // If only the number of calls has changed, an unrelated finding must not confirm that as an incident.
     if episode
-        .symptoms
-        .iter()
+        .descriptions()
         .all(|it| it.kind == SymptomKind::Calls)
     {
         findings.retain(|it| it.suspect.kind == AnomalyKind::MoreCalls);
     }
+    let min_impact = MIN_RELATIVE_IMPACT * findings.first().map_or(0.0, |it| it.impact);
+    findings.retain(|it| it.impact >= min_impact);
+    // Of two faults that began together, the one that lasts matters more.
+    findings.sort_by_key(|it| {
+        episode.is_ongoing && matches!(it.suspect.scope, Scope::Service(service, _) if episode.has_recovered(service))
+    });
     if let Some(first) = findings.first() {
         lead_with_affected_endpoint(episode, first, &samples[1]);
     }
-    let min_impact = MIN_RELATIVE_IMPACT * findings.first().map_or(0.0, |it| it.impact);
     let mut causes = Vec::<Cause>::new();
-    for finding in findings.iter().filter(|it| it.impact >= min_impact) {
+    for finding in &findings {
         let description = Description {
             finding,
             all: &cells,
@@ -105,9 +108,9 @@ fn lead_with_affected_endpoint(
         Some(endpoint) => affected.contains(&(&symptom.service, endpoint)),
         None => services.contains(&symptom.service),
     };
-    if let Some(at) = episode.symptoms.iter().position(is_affected) {
+    let first_affected = episode.descriptions().position(is_affected);
+    if let Some(at) = first_affected {
         episode.symptoms[..=at].rotate_right(1);
-        episode.charts[..=at].rotate_right(1);
     }
 }
 

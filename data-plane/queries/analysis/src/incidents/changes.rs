@@ -17,6 +17,8 @@ const MIN_VARIANCE: f64 = 0.02;
 const DRIFT_FRACTION: f64 = 1.0 / 3.0;
 /// The log-likelihood ratio with which later steps must speak for a recovery.
 const RECOVERY_EVIDENCE: f64 = 4.0;
+/// The number of clearly healthy steps that one change can contain.
+const MAX_PAUSE_STEPS: usize = 10;
 
 /// The sums of the observations in one or more steps.
 #[derive(Debug, Clone, Copy, Default)]
@@ -36,6 +38,11 @@ impl Sums {
 
     pub(super) fn mean_measure(self) -> f64 {
         self.measure / self.count
+    }
+
+    /// Returns 0 for counts of events, which have no squares.
+    pub(super) fn variance_of_mean(self) -> f64 {
+        self.squared_deviations().max(0.0) / self.count.powi(2)
     }
 
     fn squared_deviations(self) -> f64 {
@@ -131,7 +138,8 @@ impl ChangeTest<'_> {
             let mut end = peak + 1 + best_length(&scores[peak + 1..]);
             let is_brief = end - start < self.min_steps;
             let has_recovered = scores.len() - end >= self.min_steps
-                && scores[end..].iter().sum::<f64>() < -RECOVERY_EVIDENCE;
+                && (scores[end..].iter().sum::<f64>() < -RECOVERY_EVIDENCE
+                    || starts_with_long_pause(&scores[end..]));
             let is_long_ago = total_steps - steps[end - 1] > self.baseline_steps.1;
             let is_ongoing = !has_recovered && !is_long_ago;
             if is_ongoing {
@@ -212,7 +220,10 @@ impl ChangeTest<'_> {
             Distribution::Normal => {
                 let variance =
                     pooled_variance(before, during) * (1.0 / before.count + 1.0 / during.count);
-                (during.mean() - before.mean()).powi(2) / variance / 2.0
+                let squared_score = (during.mean() - before.mean()).powi(2) / variance;
+                // The variance is only an estimate, so a small sample proves less than its score suggests.
+                let count = before.count + during.count;
+                count / 2.0 * (squared_score / count).ln_1p()
             }
             Distribution::Poisson => {
                 let term = |it: Sums| x_ln_y(it.values, it.mean());
@@ -263,13 +274,29 @@ pub(super) fn sum(steps: &[Sums]) -> Sums {
     steps.iter().copied().fold(Sums::default(), Sums::add)
 }
 
-/// Returns how many of the first `scores` have the highest sum.
+/// Whether the sum of the first `scores` shows a [long pause](is_long_pause), whatever follows.
+fn starts_with_long_pause(scores: &[f64]) -> bool {
+    let mut total = 0.0;
+    scores.iter().zip(1..).any(|(score, steps)| {
+        total += score;
+        is_long_pause(steps, total)
+    })
+}
+
+/// Whether some steps with this sum of scores separate two changes.
+fn is_long_pause(steps: usize, score: f64) -> bool {
+    steps > MAX_PAUSE_STEPS && score < -3.0 * RECOVERY_EVIDENCE
+}
+
+/// Returns how many of the first `scores` have the highest sum, without crossing a [long pause](is_long_pause).
 pub(super) fn best_length<'a>(scores: impl IntoIterator<Item = &'a f64>) -> usize {
     let (mut total, mut best, mut length) = (0.0, 0.0, 0);
     for (at, score) in scores.into_iter().enumerate() {
         total += score;
         if total > best {
             (best, length) = (total, at + 1);
+        } else if is_long_pause(at + 1 - length, total - best) {
+            break;
         }
     }
     length

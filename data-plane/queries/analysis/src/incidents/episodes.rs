@@ -31,10 +31,8 @@ pub(super) struct Episode {
     pub(super) timeline_steps: Steps,
     pub(super) steps: Range<usize>,
     pub(super) is_ongoing: bool,
-    /// The symptom that is closest to the users comes first.
-    pub(super) symptoms: Vec<Symptom>,
-    /// For each symptom, its measure in each step.
-    pub(super) charts: Vec<Vec<Option<f64>>>,
+    /// Ongoing symptoms come first, and of those the one that is closest to the users.
+    pub(super) symptoms: Vec<EpisodeSymptom>,
     /// Whether a change in the mix of requests could explain all symptoms.
     pub(super) may_be_mix: bool,
     /// The services with symptoms that call no other such service. Their traces show the cause.
@@ -44,6 +42,51 @@ pub(super) struct Episode {
     pub(super) surges: Vec<Surge>,
     /// The services that fell silent although requests or messages are still sent to them.
     pub(super) silent_services: Vec<Cause>,
+}
+
+#[derive(Debug)]
+pub(super) struct EpisodeSymptom {
+    pub(super) description: Symptom,
+    /// The endpoint, the description of the error, or the name of the callee or queue.
+    part: String,
+    is_ongoing: bool,
+    /// The measure in each step.
+    pub(super) values: Vec<Option<f64>>,
+}
+
+impl EpisodeSymptom {
+    /// Whether both symptoms have the same kind, and concern the same part of a service.
+    pub(super) fn is_same_as(&self, other: &Self) -> bool {
+        let (own, theirs) = (&self.description, &other.description);
+        (own.kind, &own.service, &own.namespace, &self.part)
+            == (theirs.kind, &theirs.service, &theirs.namespace, &other.part)
+    }
+}
+
+impl From<DetectedSymptom<'_>> for EpisodeSymptom {
+    fn from(symptom: DetectedSymptom<'_>) -> Self {
+        Self {
+            description: symptom.describe(),
+            part: symptom.subject.part.to_owned(),
+            is_ongoing: symptom.change.is_ongoing,
+            values: symptom.values,
+        }
+    }
+}
+
+impl Episode {
+    /// Whether a service has symptoms, and all of them have ended.
+    pub(super) fn has_recovered(&self, service: &Component) -> bool {
+        let mut own = self.symptoms.iter().filter(|it| {
+            (&it.description.service, &it.description.namespace)
+                == (&service.name, &service.namespace)
+        });
+        own.clone().next().is_some() && own.all(|it| !it.is_ongoing)
+    }
+
+    pub(super) fn descriptions(&self) -> impl Iterator<Item = &Symptom> {
+        self.symptoms.iter().map(|it| &it.description)
+    }
 }
 
 /// An endpoint whose traffic grew so much that it can slow down its service. Rates are in requests per minute.
@@ -61,6 +104,9 @@ type Dependencies<'a> = BTreeMap<ServiceMapNodeId<'a>, BTreeSet<ServiceMapNodeId
 /// Returns the episodes of a timeline that reach into the requested range, by descending evidence.
 pub(super) fn find_episodes(timeline: &Timeline<'_>) -> Vec<Episode> {
     let mut symptoms = find_symptoms(timeline);
+    let [lag, effect_lag] = [MAX_LAG_MINUTES, MAX_EFFECT_MINUTES]
+        .map(|it| (it / timeline.steps.minutes).max(1) as usize);
+    remove_redundant_totals(&mut symptoms, effect_lag);
     symptoms.sort_by(|a, b| b.change.evidence.total_cmp(&a.change.evidence));
     let services = BTreeSet::from_iter(symptoms.iter().map(|it| it.subject.service));
     let mut callees = Dependencies::new();
@@ -69,8 +115,6 @@ pub(super) fn find_episodes(timeline: &Timeline<'_>) -> Vec<Episode> {
     }
     let dependencies =
         Dependencies::from_iter(services.into_iter().map(|it| (it, reachable(&callees, it))));
-    let [lag, effect_lag] = [MAX_LAG_MINUTES, MAX_EFFECT_MINUTES]
-        .map(|it| (it / timeline.steps.minutes).max(1) as usize);
     let mut groups = Vec::<Vec<DetectedSymptom<'_>>>::new();
     for symptom in symptoms {
         let together = groups
@@ -92,6 +136,21 @@ pub(super) fn find_episodes(timeline: &Timeline<'_>) -> Vec<Episode> {
     episodes
         .filter(|it| it.steps.end > timeline.steps.history)
         .collect()
+}
+
+/// Removes each rise in a service's total errors that begins with a rise in one of its endpoints. The others show failures in
+/// new or renamed endpoints.
+fn remove_redundant_totals(symptoms: &mut Vec<DetectedSymptom<'_>>, max_lag: usize) {
+    let in_endpoints = symptoms
+        .iter()
+        .filter(|it| it.subject.signal == Signal::EndpointErrors);
+    let starts = Vec::from_iter(in_endpoints.map(|it| (it.subject.service, it.change.steps.start)));
+    symptoms.retain(|it| {
+        it.subject.signal != Signal::ServiceErrors
+            || !starts.iter().any(|&(service, start)| {
+                service == it.subject.service && start.abs_diff(it.change.steps.start) <= max_lag
+            })
+    });
 }
 
 fn reachable<'a>(
@@ -163,6 +222,7 @@ fn build_episode<'a>(
     let is_ongoing = symptoms.iter().any(|it| it.change.is_ongoing);
     // A change that grows in stages is found several times in one series.
     let mut seen = BTreeSet::new();
+    symptoms.sort_by_key(|it| !it.change.is_ongoing);
     symptoms.retain(|it| seen.insert((it.subject.signal, it.subject.service, it.subject.part)));
     let callers = |service| {
         dependencies
@@ -170,7 +230,13 @@ fn build_episode<'a>(
             .filter(|it| it.contains(&service))
             .count()
     };
-    symptoms.sort_by_cached_key(|it| (it.subject.signal, callers(it.subject.service)));
+    symptoms.sort_by_cached_key(|it| {
+        (
+            !it.change.is_ongoing,
+            it.subject.signal,
+            callers(it.subject.service),
+        )
+    });
     let has_traffic = |it: &&DetectedSymptom<'a>| it.subject.signal != Signal::Traffic;
     let affected = BTreeSet::from_iter(
         symptoms
@@ -182,7 +248,6 @@ fn build_episode<'a>(
     Episode {
         timeline_steps: timeline.steps,
         is_ongoing,
-        symptoms: symptoms.iter().map(DetectedSymptom::describe).collect(),
         may_be_mix: symptoms.iter().all(|it| it.subject.signal.depends_on_mix()),
         deepest_services,
         reach,
@@ -193,7 +258,7 @@ fn build_episode<'a>(
         silent_services: silent
             .filter_map(|it| explain_silence(timeline, it))
             .collect(),
-        charts: symptoms.into_iter().map(|it| it.values).collect(),
+        symptoms: symptoms.into_iter().map(EpisodeSymptom::from).collect(),
         steps,
     }
 }

@@ -34,6 +34,8 @@ const MAX_REMAINING_TRAFFIC: f64 = 0.2;
 const MIN_BUSY_FRACTION: f64 = 0.8;
 /// The shortest time to which that fraction refers, for a tenant that has only just begun to send spans.
 const MIN_BUSY_MINUTES: u32 = 20;
+/// A step of a baseline is taken for an earlier fault if it is worse than the change by this factor.
+const MAX_BASELINE_FACTOR: f64 = 4.0;
 /// A series of fewer events cannot show a change, and does not count as a test.
 const MIN_EVENTS: f64 = 4.0;
 
@@ -77,7 +79,7 @@ impl Signal {
     pub(super) fn depends_on_mix(self) -> bool {
         matches!(
             self,
-            Self::ServiceErrors | Self::CallLatency | Self::CallsPerRequest
+            Self::ServiceErrors | Self::ErrorGroup | Self::CallLatency | Self::CallsPerRequest
         )
     }
 }
@@ -196,17 +198,19 @@ impl<'a> Detector<'a> {
             self.test_durations(subject(Signal::EndpointLatency), &requests, 0.0);
             if let Some(own) = timeline.own_times.get(&(service, part)) {
                 let min_added = MIN_ADDED_FRACTION * median_seconds(&requests);
+                let found = self.found.len();
                 self.test_durations(
                     subject(Signal::OwnTime),
                     &own.by_step(self.steps),
                     min_added,
                 );
+                // If the spans of calls are lost, their time counts as own time, but requests take no longer.
+                self.retain_if_total_grew(found, &duration_sums(&requests, &|seconds| seconds));
             }
         }
     }
 
     fn test_services(&mut self, timeline: &Timeline<'a>) {
-        let mut groups = timeline.failures.iter().peekable();
         for (&service, series) in &timeline.requests {
             let subject = |signal, part| Subject {
                 signal,
@@ -215,26 +219,9 @@ impl<'a> Detector<'a> {
             };
             let requests = series.by_step(self.steps);
             self.test_traffic(subject(Signal::Traffic, ""), &requests);
-            // Failures in a new or renamed endpoint show only in the service's total.
-            let has_failing_endpoint = |it: &DetectedSymptom<'a>| {
-                (it.subject.signal, it.subject.service) == (Signal::EndpointErrors, service)
-            };
-            if !self.found.iter().any(has_failing_endpoint) {
-                let errors = rates(&requests, |step| requests[step].tallies[tally::ERRORS]);
-                self.test_rate(subject(Signal::ServiceErrors, ""), &errors, MIN_ADDED_RATE);
-            }
-            while let Some((&(owner, description), group)) = groups.next_if(|it| it.0.0 <= service)
-            {
-                let failures = group.all.by_step(self.steps);
-                if owner == service {
-                    let errors = failure_rates(&requests, &failures);
-                    self.test_rate(
-                        subject(Signal::ErrorGroup, description),
-                        &errors,
-                        MIN_ADDED_RATE,
-                    );
-                }
-            }
+            let errors = rates(&requests, |step| requests[step].tallies[tally::ERRORS]);
+            self.test_rate(subject(Signal::ServiceErrors, ""), &errors, MIN_ADDED_RATE);
+            self.test_error_groups(timeline, service, &requests);
         }
         for (&(queue, service), series) in &timeline.queue_delays {
             let (signal, part) = (Signal::QueueDelay, queue.name);
@@ -250,6 +237,49 @@ impl<'a> Detector<'a> {
                 min_wait.max(MIN_QUEUE_SECONDS),
             );
         }
+    }
+
+    fn test_error_groups(
+        &mut self,
+        timeline: &Timeline<'a>,
+        service: ServiceMapNodeId<'a>,
+        requests: &[StepCounts],
+    ) {
+        let (found, mut all) = (self.found.len(), Series::default());
+        let groups = timeline.failures.range((service, "")..);
+        for (&(_, part), group) in groups.take_while(|it| it.0.0 == service) {
+            let subject = Subject {
+                signal: Signal::ErrorGroup,
+                service,
+                part,
+            };
+            let errors = failure_rates(requests, &group.all.by_step(self.steps));
+            self.test_rate(subject, &errors, MIN_ADDED_RATE);
+            all.add(&group.all);
+        }
+        // An error that only got another message takes the place of the old one.
+        self.retain_if_total_grew(found, &failure_rates(requests, &all.by_step(self.steps)));
+    }
+
+    /// Removes the symptoms from position `first` on whose gain clearly does not show in `total`, of which they measure a part.
+    fn retain_if_total_grew(&mut self, first: usize, total: &[Sums]) {
+        let (_, max_baseline) = self.baseline_steps();
+        let shows_in_total = |symptom: &DetectedSymptom<'a>| {
+            let (change, start) = (&symptom.change, symptom.change.steps.start);
+            // An earlier fault raises the mean of the baseline, so leave out the steps in which the total was much higher.
+            let during = sum(&total[change.steps.clone()]);
+            let baseline = total[start.saturating_sub(max_baseline)..start]
+                .iter()
+                .copied();
+            let usual =
+                baseline.filter(|it| it.values <= MAX_BASELINE_FACTOR * during.mean() * it.count);
+            let before = sum(&Vec::from_iter(usual));
+            let margin = 2.0 * (before.variance_of_mean() + during.variance_of_mean()).sqrt();
+            let gain = change.during.mean_measure() - change.before.mean_measure();
+            before.count == 0.0 || during.mean() - before.mean() + margin >= gain / 2.0
+        };
+        let kept = Vec::from_iter(self.found.drain(first..).filter(shows_in_total));
+        self.found.extend(kept);
     }
 
     fn test_calls(&mut self, timeline: &Timeline<'a>) {
@@ -290,22 +320,11 @@ impl<'a> Detector<'a> {
 
     /// Tests whether typical durations grew. If they did not, tests whether very long ones became more frequent.
     fn test_durations(&mut self, subject: Subject<'a>, steps: &[StepCounts], min_added: f64) {
-        let series = |value: &dyn Fn(f64) -> f64| {
-            Vec::from_iter(steps.iter().map(|step| {
-                let scale = stored_fraction(step);
-                Sums {
-                    count: scale * step.total,
-                    values: scale * step.sum(value),
-                    squares: scale * step.sum(|it| value(it).powi(2)),
-                    measure: scale * step.sum(|it| it),
-                }
-            }))
-        };
         let adds_time = |before: Sums, during: Sums| {
             during.mean_measure() - before.mean_measure() >= min_added.max(MIN_ADDED_SECONDS)
         };
         // The offset keeps changes of a few microseconds, and durations of zero, from dominating.
-        let logarithms = series(&|seconds| (seconds + MIN_ADDED_SECONDS / 10.0).ln());
+        let logarithms = duration_sums(steps, &|seconds| (seconds + MIN_ADDED_SECONDS / 10.0).ln());
         let found = self.found.len();
         self.test(
             subject,
@@ -318,7 +337,7 @@ impl<'a> Detector<'a> {
         let typical = found..self.found.len();
 
         let threshold = TAIL_FACTOR * median_seconds(steps);
-        let tail = series(&|seconds| f64::from(seconds > threshold));
+        let tail = duration_sums(steps, &|seconds| f64::from(seconds > threshold));
         self.test(subject, Distribution::Poisson, &tail, &|before, during| {
             has_grown(before, during, MIN_ADDED_RATE)
                 && during.mean_measure() >= MIN_SLOWDOWN * before.mean_measure()
@@ -437,6 +456,19 @@ impl<'a> Detector<'a> {
 
 fn has_grown(before: Sums, during: Sums, min_added: f64) -> bool {
     during.mean() >= (MIN_GROWTH * before.mean()).max(before.mean() + min_added)
+}
+
+/// Returns the series of a function of the durations in seconds.
+fn duration_sums(steps: &[StepCounts], value: &dyn Fn(f64) -> f64) -> Vec<Sums> {
+    Vec::from_iter(steps.iter().map(|step| {
+        let scale = stored_fraction(step);
+        Sums {
+            count: scale * step.total,
+            values: scale * step.sum(value),
+            squares: scale * step.sum(|it| value(it).powi(2)),
+            measure: scale * step.sum(|it| it),
+        }
+    }))
 }
 
 /// Returns the series of `events` per request. Counts are scaled to the stored requests, which decide how certain a rate is.

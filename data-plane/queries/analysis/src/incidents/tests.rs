@@ -40,8 +40,8 @@ impl Random {
 /// The factors by which a fault multiplies the traffic, the durations and the errors of the first service.
 type Fault<'a> = &'a dyn Fn(u64) -> [f64; 3];
 
-/// Generates the counts of one service, which has 1 to 3,000 requests a minute at noon, and a tenth of that at night.
-/// Its requests take 40 % longer at noon, and their speed drifts by about 5 %. Every tenth service fails 2 % of them.
+/// Generates the counts of one endpoint, which has 1 to 3,000 requests a minute at noon, and a tenth of that at night.
+/// Its requests take 40 % longer at noon, and their speed drifts by about 5 %. Every tenth endpoint fails 2 % of them.
 fn generate(number: u64, steps: Steps, fault: Fault<'_>) -> [Vec<(u32, f64)>; 2] {
     let random = &mut Random(number << 40);
     let (peak, median) = (
@@ -82,31 +82,50 @@ fn generate(number: u64, steps: Steps, fault: Fault<'_>) -> [Vec<(u32, f64)>; 2]
 }
 
 /// Returns the episodes of `services` services from minute `start` to `end`.
-fn episodes(services: u64, start: u64, end: u64, fault: Fault<'_>) -> Vec<Episode> {
+///
+/// A service has one to three endpoints. Its second one calls a database, and its third one consumes a queue.
+fn episodes(services: usize, start: u64, end: u64, fault: Fault<'_>) -> Vec<Episode> {
     let [start, end] = [start, end].map(|it| UnixNano(it * MINUTE));
     let steps = Steps::new(TimeRange { start, end }, UnixNano(100 * DAY * MINUTE)).unwrap();
-    let counts = Vec::from_iter(
-        (0..services).map(|it| (format!("service-{it}"), generate(it, steps, fault))),
-    );
+    let counts = Vec::from_iter((0..services).map(|service| {
+        let numbers = (0..=service % 3).map(|endpoint| (1000 * endpoint + service) as u64);
+        let endpoints = Vec::from_iter(numbers.map(|it| generate(it, steps, fault)));
+        (format!("service-{service}"), endpoints)
+    }));
     let mut timeline = Timeline::empty(steps);
-    for (name, [requests, failures]) in &counts {
-        let service = ServiceMapNodeId {
-            kind: NodeKind::Service,
+    for (name, endpoints) in &counts {
+        let node = |kind| ServiceMapNodeId {
+            kind,
             name,
             namespace: "",
             server: "",
         };
-        let series = Series::new(requests);
-        timeline.requests.insert(service, series.clone());
-        timeline
-            .endpoints
-            .insert((service, "GET /"), series.clone());
-        timeline.own_times.insert((service, "GET /"), series);
-        timeline
-            .failures
-            .entry((service, "Declined\n"))
-            .or_default()
-            .all = Series::new(failures);
+        let service = node(NodeKind::Service);
+        for ([requests, failures], endpoint) in endpoints.iter().zip(["GET /", "POST /", "process"])
+        {
+            let series = Series::new(requests);
+            timeline.requests.entry(service).or_default().add(&series);
+            timeline
+                .endpoints
+                .insert((service, endpoint), series.clone());
+            timeline
+                .own_times
+                .insert((service, endpoint), series.clone());
+            let group = timeline
+                .failures
+                .entry((service, "Declined\n"))
+                .or_default();
+            group.all.add(&Series::new(failures));
+            match endpoint {
+                "POST /" => timeline
+                    .calls
+                    .insert((service, node(NodeKind::Database)), series),
+                "process" => timeline
+                    .queue_delays
+                    .insert((node(NodeKind::Queue), service), series),
+                _ => None,
+            };
+        }
     }
     find_episodes(&timeline)
 }
@@ -116,7 +135,11 @@ fn periods(episodes: &[Episode]) -> Vec<(SymptomKind, u64, Option<u64>)> {
     let period = |it: &Episode| {
         let [start, end] =
             [it.steps.start, it.steps.end].map(|step| it.timeline_steps.start_of(step) / 60);
-        (it.symptoms[0].kind, start, (!it.is_ongoing).then_some(end))
+        (
+            it.symptoms[0].description.kind,
+            start,
+            (!it.is_ongoing).then_some(end),
+        )
     };
     let mut periods = Vec::from_iter(episodes.iter().map(period));
     periods.sort_by_key(|it| it.1);
@@ -152,6 +175,26 @@ fn each_change_gets_its_start_and_end() {
     };
     let found = periods(&episodes(5, DAY, 2 * DAY, &slow_afternoon));
     assert_eq!(found, [(SymptomKind::Latency, 2220, Some(2340))]);
+}
+
+#[test]
+fn two_faults_with_a_quarter_of_an_hour_between_them_are_separate() {
+    let fault = |minute| {
+        [
+            1.0,
+            1.0,
+            if matches!(minute, 640..645 | 660..) {
+                25.0
+            } else {
+                1.0
+            },
+        ]
+    };
+    let expected = [
+        (SymptomKind::Errors, 640, Some(645)),
+        (SymptomKind::Errors, 660, None),
+    ];
+    assert_eq!(periods(&episodes(5, 600, 720, &fault)), expected);
 }
 
 #[test]
@@ -194,17 +237,24 @@ fn a_late_symptom_is_not_taken_for_an_effect_of_an_old_one() {
 }
 
 #[test]
-#[ignore = "takes half a minute; run by make test-all"]
+#[ignore = "takes a minute; run by make test-all"]
 fn seven_healthy_days_of_200_services_raise_at_most_one_incident_a_day() {
-    let healthy = |start, end| periods(&episodes(200, start, end, &|_| [1.0; 3]));
+    let healthy = |start, end| {
+        let found = episodes(200, start, end, &|_| [1.0; 3]);
+        let describe = |it: &Episode| {
+            let minute = it.timeline_steps.start_of(it.steps.start) / 60;
+            format!("minute {minute}: {}", it.symptoms[0].description.summary)
+        };
+        Vec::from_iter(found.iter().map(describe))
+    };
+    let has_all_hours = std::env::var_os("TAKT_ALL_HOURS").is_some();
     for day in 1..=7 {
-        // The whole day, and by the minute three of its hours, which are different ones each day.
-        let hours = day * DAY + day * 180;
-        let found = [
-            healthy(day * DAY, (day + 1) * DAY),
-            healthy(hours, hours + 180),
-        ]
-        .concat();
+        // The whole day, and by the minute all of its hours, or three that are different ones each day.
+        let mut found = healthy(day * DAY, (day + 1) * DAY);
+        for part in (0..8).filter(|it| has_all_hours || *it == day) {
+            let start = day * DAY + part * 180;
+            found.extend(healthy(start, start + 180));
+        }
         println!("day {day}: {found:?}");
         assert!(found.len() <= 1, "day {day}: {found:?}");
     }

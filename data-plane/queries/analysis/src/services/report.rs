@@ -14,6 +14,7 @@ use super::environments::FailuresByEnvironment;
 use super::health::{ServiceHealth, ServiceProblem};
 use super::periods::ReportPeriods;
 use super::stats::{PeriodTotals, RequestStats, SparseCounts};
+use crate::status_and_message;
 
 const MAX_OPERATIONS: usize = 100;
 const MAX_ERROR_GROUPS: usize = 20;
@@ -232,18 +233,14 @@ pub(super) fn build_report(
         start: seconds(periods.start),
         end: seconds(periods.end),
         step_seconds: seconds(periods.step),
-        status: if reasons.is_empty() {
-            "COMPLETE"
-        } else {
-            "PARTIAL"
-        },
-        message: [&reasons[..], &warnings].concat().join("; "),
         ..builder.finish()
     };
-    QueryResponse {
+    let mut response = QueryResponse {
         warnings,
         ..QueryResponse::new(report, reasons)
-    }
+    };
+    (response.message.status, response.message.message) = status_and_message(&response);
+    response
 }
 
 impl<'a> ReportBuilder<'a> {

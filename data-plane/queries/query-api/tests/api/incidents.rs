@@ -19,6 +19,8 @@ const ONSET: u64 = 7800;
 const END: u64 = 8400;
 const SERVER: i32 = 2;
 const CLIENT: i32 = 3;
+const PRODUCER: i32 = 4;
+const CONSUMER: i32 = 5;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Fault {
@@ -388,26 +390,213 @@ async fn statement_totals_do_not_grow_with_an_empty_part_of_the_range() {
     fixture.close().await;
 }
 
-#[tokio::test]
-async fn a_renamed_endpoint_that_fails_has_a_cause() {
-    let (fixture, random) = (Fixture::open(Settings::default()), &mut Random(7));
-    let spans = (START + 1..END).step_by(4).map(|second| {
-        let request = span(&format!("{second:x}"), 1)
-            .of("cart")
-            .kind(SERVER)
-            .at(second, 20);
-        match (second > ONSET, random.below(2)) {
-            (false, _) => request.named("GET /cart"),
-            (true, 0) => request.named("GET /basket"),
-            (true, _) => request.named("GET /basket").failed("no basket"),
-        }
+/// Returns the incidents of a service that handles `requests(second)` every four seconds, each in a trace of its own.
+async fn incidents_of(mut requests: impl FnMut(u64, &dyn Fn(u64) -> Span) -> Vec<Span>) -> Value {
+    let fixture = Fixture::open(Settings::default());
+    let spans = (START + 1..END).step_by(4).flat_map(|second| {
+        requests(second, &|number| {
+            span(&format!("{second:x}{number:02x}"), 1)
+                .of("cart")
+                .kind(SERVER)
+        })
     });
     fixture.send(SINGLE, &Vec::from_iter(spans)).await;
-    let summary =
-        get(&fixture, &incidents_from(START)).await["incidents"][0]["summary"].to_string();
-    assert!(
-        summary.contains("% of its requests, because cart fails with a new"),
-        "{summary}"
-    );
+    let incidents = get(&fixture, &incidents_from(START)).await["incidents"].take();
     fixture.close().await;
+    incidents
+}
+
+#[tokio::test]
+async fn a_renamed_endpoint_that_fails_has_a_cause_even_after_an_earlier_fault() {
+    let random = &mut Random(7);
+    let incidents = incidents_of(|second, request| {
+        let request = request(0).at(second, 20);
+        vec![match (second, random.below(2)) {
+            (6600..6900, 0) => request.named("GET /cart").failed("no cart"),
+            (..=ONSET, _) => request.named("GET /cart"),
+            (_, 0) => request.named("GET /basket"),
+            _ => request.named("GET /basket").failed("no basket"),
+        }]
+    })
+    .await;
+    let expected = [
+        "% of its requests, because cart fails",
+        "% of requests to GET /cart, because",
+    ];
+    assert_eq!(incidents.as_array().unwrap().len(), 2, "{incidents:#}");
+    for (at, words) in expected.into_iter().enumerate() {
+        assert!(
+            incidents[at]["summary"].to_string().contains(words),
+            "{incidents:#}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_surge_of_requests_that_slows_a_service_down_is_the_cause() {
+    let random = &mut Random(7);
+    let incidents = incidents_of(|second, request| {
+        let (exports, factor) = if second > ONSET { (6, 5) } else { (1, 1) };
+        Vec::from_iter((0..=exports).map(|number| {
+            let name = if number == 0 {
+                "GET /cart"
+            } else {
+                "GET /export"
+            };
+            request(number)
+                .named(name)
+                .at(second, factor * (15 + random.below(10) as u64))
+        }))
+    })
+    .await;
+    let expected = "cart is overloaded by 90 requests a minute to GET /export, instead of 15.";
+    assert_eq!(
+        incidents[0]["causes"][0]["summary"], expected,
+        "{incidents:#}"
+    );
+}
+
+#[tokio::test]
+async fn a_rare_endpoint_that_fails_is_sampled_by_itself() {
+    let incidents = incidents_of(|second, request| {
+        let mut requests =
+            Vec::from_iter((1..=12).map(|it| request(it).named("GET /cart").at(second, 20)));
+        let rare = request(0).named("DELETE /cart").at(second, 20);
+        requests.push(if second > ONSET {
+            rare.failed("locked")
+        } else {
+            rare
+        });
+        requests
+    })
+    .await;
+    // A sample of all requests would have a thirteenth of 1,000 traces, and not all 150.
+    let evidence = &incidents[0]["causes"][0]["evidence"][0];
+    assert!(
+        evidence
+            .to_string()
+            .contains("of 150 sampled requests failed"),
+        "{incidents:#}"
+    );
+}
+
+#[tokio::test]
+async fn a_constant_error_is_no_incident_if_it_is_reworded_or_its_endpoint_gets_busier() {
+    for (is_reworded, later_payments) in [(true, 1), (false, 4)] {
+        let incidents = incidents_of(|second, request| {
+            let payments = if second > ONSET { later_payments } else { 1 };
+            let message = if is_reworded && second > ONSET {
+                "card was declined"
+            } else {
+                "declined"
+            };
+            Vec::from_iter((0..5).map(|number| {
+                match (number < payments, second / 4 % 5) {
+                    (true, 0) => request(number).named("POST /pay").failed(message),
+                    (true, _) => request(number).named("POST /pay"),
+                    (false, _) => request(number).named("GET /cart"),
+                }
+                .at(second, 20)
+            }))
+        })
+        .await;
+        assert_eq!(incidents, json!([]));
+    }
+}
+
+#[tokio::test]
+async fn an_exception_without_a_message_is_told_apart_by_its_top_frame() {
+    let incidents = incidents_of(|second, request| {
+        let request = request(0).named("POST /pay").at(second, 20);
+        let function = match second / 4 % 10 {
+            0 => "Coupon.apply",
+            1..=5 if second > ONSET => "Card.charge",
+            _ => return vec![request],
+        };
+        let stack_trace = format!("NullPointerException\n\tat {function}(Shop.java:7)");
+        let request = request
+            .failed("")
+            .event("exception")
+            .saying("exception.type", "NullPointerException");
+        vec![request.saying("exception.stacktrace", &*stack_trace)]
+    })
+    .await;
+    let cause = &incidents[0]["causes"][0];
+    assert_eq!(
+        cause["summary"], "cart throws a new NullPointerException.",
+        "{incidents:#}"
+    );
+    assert!(
+        cause["evidence"].to_string().contains("at Card.charge"),
+        "{cause:#}"
+    );
+}
+
+#[tokio::test]
+async fn of_two_faults_that_begin_together_the_one_that_lasts_comes_first() {
+    let incidents = incidents_of(|second, request| {
+        let [cart, stock] = [0, 1].map(|it| request(it).named("GET /").at(second, 20));
+        let stock = stock.of("stock");
+        vec![
+            if (7200..ONSET).contains(&second) {
+                cart.failed("no cart")
+            } else {
+                cart
+            },
+            if second > 7200 && second / 4 % 3 == 0 {
+                stock.failed("no stock")
+            } else {
+                stock
+            },
+        ]
+    })
+    .await;
+    let names = [0, 1].map(|it| &incidents[0]["causes"][it]["name"]);
+    assert_eq!(names, ["stock", "cart"], "{incidents:#}");
+    assert_eq!(incidents[0]["symptoms"][0]["service"], "stock");
+}
+
+#[tokio::test]
+async fn a_stopped_consumer_is_a_cause_beside_another_fault_and_has_examples() {
+    let incidents = incidents_of(|second, request| {
+        let message = |id, kind| {
+            let span = span(&format!("{second:x}00"), id)
+                .kind(kind)
+                .under(id - 1)
+                .at(second, 5);
+            span.with("messaging.system", "kafka")
+                .with("messaging.destination.name", "orders")
+        };
+        let (root, sent) = (
+            request(0).named("GET /").at(second, 20),
+            message(2, PRODUCER).of("cart"),
+        );
+        match second > ONSET {
+            true => vec![root.failed("no cart"), sent],
+            false => vec![root, sent, message(3, CONSUMER).of("mailer")],
+        }
+    })
+    .await;
+    let cause = &incidents[0]["causes"][1];
+    assert_eq!(
+        cause["summary"], "mailer has stopped consuming kafka/orders.",
+        "{incidents:#}"
+    );
+    assert_eq!(cause["examples"].as_array().unwrap().len(), 3);
+}
+
+#[tokio::test]
+async fn the_lost_spans_of_calls_are_no_slowdown() {
+    let incidents = incidents_of(|second, request| {
+        let query = span(&format!("{second:x}00"), 2)
+            .of("cart")
+            .kind(CLIENT)
+            .under(1);
+        let query = query.at(second, 95).with("db.system.name", "postgresql");
+        let is_lost = second > ONSET && second / 4 % 3 == 0;
+        let root = request(0).named("GET /").at(second, 100);
+        Vec::from_iter([root].into_iter().chain((!is_lost).then_some(query)))
+    })
+    .await;
+    assert_eq!(incidents, json!([]));
 }
