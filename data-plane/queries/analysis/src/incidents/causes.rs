@@ -43,6 +43,14 @@ pub(super) fn find_causes(
     {
         findings.retain(|it| it.suspect.kind == AnomalyKind::MoreCalls);
     }
+    // Nor must it, or a known error that is more frequent by chance, confirm errors that no single endpoint shows.
+    if episode.may_be_mix
+        && episode
+            .descriptions()
+            .all(|it| it.kind == SymptomKind::Errors)
+    {
+        findings.retain(|it| is_new_failure(it, &cells));
+    }
     let min_impact = MIN_RELATIVE_IMPACT * findings.first().map_or(0.0, |it| it.impact);
     findings.retain(|it| it.impact >= min_impact);
     // Of two faults that began together, the one that lasts matters more.
@@ -82,6 +90,23 @@ pub(super) fn find_causes(
     }
     causes.truncate(MAX_CAUSES);
     causes
+}
+
+/// Whether most of a finding's anomalies are errors that the same work did not have in the baseline.
+fn is_new_failure<'a>(finding: &Finding<'_, 'a>, cells: &[Cell<'a>]) -> bool {
+    let mut known = BTreeSet::new();
+    for cell in cells {
+        known.extend(cell.anomalies[0].iter().map(|it| (cell.work, it.failure)));
+    }
+    let (mut new, mut all) = (0, 0);
+    for cell in &finding.cells {
+        let failures = cell.anomalies[1].iter().filter_map(|it| it.failure);
+        new += failures
+            .filter(|it| !known.contains(&(cell.work, Some(*it))))
+            .count();
+        all += cell.anomalies[1].len();
+    }
+    2 * new > all
 }
 
 /// Moves the first symptom to the front whose endpoint is in a trace with one of the finding's anomalies. If two faults
