@@ -49,10 +49,20 @@ test("a failed call is found, opened and explained by what it said", async ({ pa
   await editor.waitFor();
   await page.keyboard.press("/");
   await expect(editor).toBeFocused();
-  await editor.fill("{ status = error }");
-  await editor.press("Enter");
   const traces = page.getByRole("table", { name: "Traces" });
   await expect(traces.getByRole("row").nth(1)).toBeVisible();
+  // The rows of the previous search stay until the response arrives, and are marked as busy.
+  let respond = () => {};
+  const released = new Promise<void>((resolve) => {
+    respond = resolve;
+  });
+  await page.route(/api\/search\?.*error/, (route) => released.then(() => route.continue()));
+  await editor.fill("{ status = error }");
+  await editor.press("Enter");
+  const previousResults = page.locator("[aria-busy=true]", { has: traces });
+  await expect(previousResults).toBeVisible();
+  respond();
+  await expect(previousResults).toBeHidden();
   await traces.getByRole("row").nth(1).click();
   const span = page.getByRole("complementary", { name: "Span" });
   await expect(span).toContainText("upstream gave no answer");

@@ -55,7 +55,7 @@ export function SearchResults({ scope, found, hasDropped }: Props) {
   return (
     <>
       <ResultNotes notes={pages?.flatMap(({ remarks }) => remarks) ?? []} />
-      <div ref={scroller} className={`${page.body} ${css.body}`}>
+      <div ref={scroller} className={`${page.body} ${css.body}`} aria-busy={found.isPlaceholderData}>
         {pages && (
           <div style={{ minWidth: fields.length + keys.length > 0 ? 130 * columns.length : undefined }}>
             <VirtualTable
