@@ -72,6 +72,7 @@ test("why is checkout failing: the first page says so, and one click shows the e
   await expect(page.getByRole("heading", { level: 3 }).first()).toHaveText(CAUSE);
   await expect(list(page, "Evidence").getByRole("listitem").first()).toBeVisible();
   await expect(page.getByRole("figure")).toContainText(/Marked at .*: Start/);
+  await expect(page.getByRole("figure")).toContainText(/Marked at .*3\.2\.0/);
   await expect(table(page, "Affected endpoints")).toContainText("POST /checkout");
   await review(page, "incident");
 
@@ -99,6 +100,7 @@ test("which exception is new since the deploy: one click", async ({ page }) => {
   await expect(table(page, "Affected endpoints")).toContainText("checkout POST /checkout");
   await expect(table(page, "Versions")).toContainText("3.2.0");
   await expect(investigate(page, "What is different?")).toHaveAttribute("href", /selection=.*NullPointerException/);
+  await expect(page.getByRole("figure")).toContainText(/Marked at .*3\.2\.0/);
   await review(page, "error-group");
   await openExampleTrace(page);
 
