@@ -1,5 +1,7 @@
 //! Removes the literals from database statements, so that statements which differ only in their values are equal.
 
+use takt_trace::services::uuid_length;
+
 pub const STATEMENT_KEYS: [&str; 2] = ["db.query.text", "db.statement"];
 pub const SYSTEM_KEYS: [&str; 2] = ["db.system.name", "db.system"];
 
@@ -91,15 +93,16 @@ fn tokens<'a>(
     };
     let is_json = statement.trim_start().starts_with(['{', '[']);
     let is_standard = !is_json && STANDARD_SQL.iter().any(|it| system.starts_with(it));
-    let is_mysql = system.starts_with("mysql") || system.starts_with("mariadb");
+    let line_comments = line_comment_markers(system);
     // `last` is the last token that is not a space.
     let (mut rest, mut words, mut last_word, mut last) = (statement, 0, "", "");
     std::iter::from_fn(move || {
         let first = rest.chars().next().filter(|_| words < max_words)?;
-        if let Some(length) = comment_length(rest, is_mysql).filter(|_| !is_json) {
+        if let Some(length) = comment_length(rest, line_comments).filter(|_| !is_json) {
             rest = &rest[length..];
             return Some((TokenKind::Space, " "));
         }
+        // Cassandra does not quote UUIDs.
         let unquoted = dollar_quoted_length(rest).or_else(|| uuid_length(rest));
         let length = match first {
             '\'' | '"' => {
@@ -154,28 +157,25 @@ fn quoted_length(text: &str, quote: char, has_escapes: bool) -> usize {
     text.len()
 }
 
-/// Returns the length of the SQL comment at the start of `text`. Comments can have personal data, and unpaired quotes.
-fn comment_length(text: &str, has_hash_comments: bool) -> Option<usize> {
-    let end = match text.as_bytes() {
-        [b'/', b'*', ..] => text[2..].find("*/").map(|it| it + 4),
+/// Returns the texts that start a comment which ends with its line.
+fn line_comment_markers(system: &str) -> &'static [&'static str] {
+    match system {
+        _ if system.starts_with("mysql") || system.starts_with("mariadb") => &["--", "#"],
+        "cassandra" => &["--", "//"],
         // Cypher writes relationships as `(a)-->(b)` and `(a)--(b)`.
-        [b'-', b'-', b'>' | b'(', ..] => return None,
-        [b'-', b'-', ..] => text.find('\n'),
-        [b'#', ..] if has_hash_comments => text.find('\n'),
-        _ => return None,
-    };
-    Some(end.unwrap_or(text.len()))
+        "neo4j" => &["//"],
+        _ => &["--"],
+    }
 }
 
-/// Returns the length of the UUID at the start of `text`. Cassandra does not quote them.
-fn uuid_length(text: &str) -> Option<usize> {
-    const LENGTH: usize = 36;
-    let fits = |(at, byte): (usize, &u8)| match at {
-        8 | 13 | 18 | 23 => *byte == b'-',
-        _ => byte.is_ascii_hexdigit(),
+/// Returns the length of the comment at the start of `text`. Comments can have personal data, and unpaired quotes.
+fn comment_length(text: &str, line_comments: &[&str]) -> Option<usize> {
+    let end = match text.strip_prefix("/*") {
+        Some(comment) => comment.find("*/").map(|it| it + 4),
+        None if line_comments.iter().any(|it| text.starts_with(it)) => text.find('\n'),
+        None => return None,
     };
-    let bytes = text.as_bytes().get(..LENGTH)?;
-    bytes.iter().enumerate().all(fits).then_some(LENGTH)
+    Some(end.unwrap_or(text.len()))
 }
 
 /// Like [`quoted_length`] for PostgreSQL's `$$text$$` and `$tag$text$tag$`. Returns `None` if `text` starts otherwise.
@@ -249,7 +249,16 @@ mod tests {
                 "cassandra",
                 "SELECT a WHERE id = ?",
             ),
-            ("MATCH (a)-->(b)--(c)", "neo4j", "MATCH (a)-->(b)--(c)"),
+            (
+                "SELECT a --> it's\nWHERE b = 'ann'",
+                "postgresql",
+                "SELECT a WHERE b = ?",
+            ),
+            (
+                "MATCH (a)-->(b)--(c) // it's\nWHERE a.n = 'ann'",
+                "neo4j",
+                "MATCH (a)-->(b)--(c) WHERE a.n = ?",
+            ),
             ("SET session:secret token", "redis", "SET"),
         ] {
             assert_eq!(statement_pattern(statement, system), pattern);

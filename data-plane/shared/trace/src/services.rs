@@ -19,7 +19,7 @@ pub use self::backends::url_parts;
 pub(crate) use self::calls::CallFailureEffect;
 pub use self::calls::{CallOutcome, ServiceCall};
 pub use self::failures::FailureOrigin;
-pub use self::names::{ID_PATTERN, ID_PLACEHOLDER, replace_ids};
+pub use self::names::{ID_PATTERN, ID_PLACEHOLDER, replace_ids, uuid_length};
 pub use self::node::{Node, NodeKind, NodeTable, ServiceName, UNKNOWN_SERVICE};
 pub use self::own_time::HandledRequest;
 pub use self::requests::SpanWorkKind;

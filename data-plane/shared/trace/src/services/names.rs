@@ -65,6 +65,10 @@ pub(super) fn message_pattern(message: &str) -> String {
             // Chinese and Japanese have no spaces, so a word also ends where their characters begin.
             for part in split_by_script(word) {
                 pattern.push_str(if varies(part) { "?" } else { part });
+                // The rest of the word may belong to the path, and name a person.
+                if part.contains('/') {
+                    break;
+                }
             }
         }
         pattern.push(' ');
@@ -95,7 +99,7 @@ fn split_by_script(mut text: &str) -> impl Iterator<Item = &str> {
 pub(super) fn top_frame(stack_trace: &str) -> Option<&str> {
     let lines = stack_trace.lines().map(str::trim);
     let calls = lines.clone().filter_map(|it| it.strip_prefix("at "));
-    let mut functions = calls.map(|call| {
+    let mut functions = calls.filter(|it| !it.contains("(node:")).map(|call| {
         let name = call.split('(').next().unwrap_or_default().trim_end();
         // An anonymous function of JavaScript has only a file, a line and a column.
         match name.contains(':') {
@@ -120,19 +124,20 @@ fn words(text: &str) -> impl Iterator<Item = (usize, &str)> {
     std::iter::from_fn(move || {
         let start = end + text[end..].find(|it: char| it.is_ascii_alphanumeric())?;
         let rest = &text[start..];
-        let length = match rest.get(..UUID_BYTES).is_some_and(is_uuid) {
-            true => UUID_BYTES,
-            false => rest
-                .find(|it: char| !it.is_ascii_alphanumeric())
-                .unwrap_or(rest.len()),
-        };
+        let length = uuid_length(rest)
+            .or_else(|| rest.find(|it: char| !it.is_ascii_alphanumeric()))
+            .unwrap_or(rest.len());
         end = start + length;
         Some((start, &rest[..length]))
     })
 }
 
-fn is_uuid(text: &str) -> bool {
-    text.split('-').map(str::len).eq([8, 4, 4, 4, 12]) && is_hexadecimal(text)
+/// Returns the length of the UUID at the start of `text`, if there is one.
+#[must_use]
+pub fn uuid_length(text: &str) -> Option<usize> {
+    let uuid = text.get(..UUID_BYTES)?;
+    let is_uuid = is_hexadecimal(uuid) && uuid.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
+    is_uuid.then_some(UUID_BYTES)
 }
 
 fn is_hexadecimal(word: &str) -> bool {
@@ -193,6 +198,7 @@ mod tests {
             ),
             ("can't open /tmp/x: 'unfinished quote", "can't open ? ?"),
             ("用户123不存在：商品a42", "用户?不存在：商品?"),
+            ("无法打开/home/张三/a.txt now", "无法打开? now"),
             ("", ""),
         ] {
             assert_eq!(message_pattern(message), expected);
@@ -212,6 +218,10 @@ mod tests {
                 Some("charge"),
             ),
             ("Error\n    at /app/card.js:7:3", Some("/app/card.js")),
+            (
+                "Error\n    at Object.openSync (node:fs:573:18)\n    at load (/app/card.js:7:3)",
+                Some("load"),
+            ),
             (
                 "Traceback (most recent call last):\n  File \"a.py\", line 3, in main\n    charge()\n  File \"a.py\", line 1, in charge\nAssertionError",
                 Some("charge"),
