@@ -295,7 +295,7 @@ impl<'a> ServerBuilder<'a> {
             dropped: self.stores.dropped.clone(),
             view: view.clone(),
             clock: Arc::clone(&self.clock),
-            metrics: takt_lane::Metrics::register(&mut self.registry),
+            metrics: takt_lane::Metrics::register(&mut self.registry, self.problems.clone()),
         };
         let start = IngestionDeps {
             control: &control,

@@ -8,6 +8,7 @@ mod isolation;
 mod policy_sources;
 mod segments;
 pub(crate) mod timing;
+mod trace_ids;
 
 use std::collections::BTreeMap;
 use std::process::Command;

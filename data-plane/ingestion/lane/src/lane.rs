@@ -341,6 +341,7 @@ fn spawn_sampler(
             meter: Some(meter.clone()),
             samplers,
             metrics: parts.metrics.sampler.clone(),
+            id_warning: parts.metrics.id_warning.clone(),
         },
     );
     let sampling = sampler.run(stages.sample.clone());

@@ -12,6 +12,7 @@ mod arriving;
 mod checkpoints;
 mod copy;
 mod handle;
+mod id_warning;
 mod metrics;
 mod stats_file;
 mod time_budgets;
@@ -40,6 +41,7 @@ use arriving::IncomingSpanDecoder;
 use checkpoints::{DecisionRecordEncoder, LatestStatsCheckpoints};
 use copy::{KeptAndDroppedRecords, SpanCopier, SpanCopyPass};
 pub use handle::SamplerHandle;
+pub use id_warning::TraceIdWarning;
 pub use metrics::Metrics;
 use time_budgets::PolicyTimeBudgets;
 
@@ -76,6 +78,7 @@ pub struct SamplerDeps {
     /// Returns the number of samplers in the cluster among which a tenant's traces and sampling budgets are divided.
     pub samplers: fn(&View, &TenantId) -> usize,
     pub metrics: Metrics,
+    pub id_warning: TraceIdWarning,
 }
 
 /// Applies tail sampling to one journal of arrivals (acknowledged spans that wait for a sampling decision).
@@ -208,6 +211,8 @@ impl Sampler {
                 let view = self.deps.view.load();
                 let samples = |tenant: &TenantId| view.sampling.tail_policies(tenant).is_some();
                 self.window.lock().clear_obsolete_root_waits(samples);
+                let detected = self.window.lock().take_tenants_with_non_random_ids();
+                self.deps.id_warning.update(detected, Instant::now());
                 self.truncate_journals().await;
                 truncate_at = Instant::now() + TRUNCATE_EVERY;
             }
@@ -468,6 +473,13 @@ impl Sampler {
                 tracing::warn!(%error, "cannot truncate the sampler's journal; it keeps records that are already sampled")
             }
         }
+    }
+}
+
+impl Drop for Sampler {
+    /// Clears the warning about trace IDs, which would never expire in a process that has no other sampler.
+    fn drop(&mut self) {
+        self.deps.id_warning.clear();
     }
 }
 

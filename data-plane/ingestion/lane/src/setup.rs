@@ -7,7 +7,7 @@ use prometheus_client::registry::Registry;
 use takt_follower::ViewHandle;
 use takt_generator::Generators;
 use takt_journal::{JournalEngine, OpenError, OpenedLog, Topic};
-use takt_kit::{Clock, Tasks};
+use takt_kit::{Clock, Problems, Tasks};
 use takt_store::Catalogue;
 
 use crate::{FirstViewGate, builder, sampler};
@@ -54,6 +54,7 @@ pub struct LaneDeps {
 #[derive(Debug, Clone, Default)]
 pub struct Metrics {
     pub(crate) sampler: sampler::Metrics,
+    pub(crate) id_warning: sampler::TraceIdWarning,
     pub(crate) kept: LaneMetrics,
     pub(crate) dropped: LaneMetrics,
 }
@@ -65,14 +66,16 @@ pub(crate) struct LaneMetrics {
 }
 
 impl Metrics {
+    /// Registers the metrics. The lanes report conditions that need an operator to `problems`.
     #[must_use]
-    pub fn register(registry: &mut Registry) -> Self {
+    pub fn register(registry: &mut Registry, problems: Problems) -> Self {
         let of_lane = |registry: &mut Registry| LaneMetrics {
             live: takt_live::Metrics::register(registry),
             builder: builder::metrics::Metrics::register(registry),
         };
         Self {
             sampler: sampler::Metrics::register(registry),
+            id_warning: sampler::TraceIdWarning::new(problems),
             kept: of_lane(registry),
             dropped: of_lane(registry.sub_registry_with_prefix("dropped")),
         }

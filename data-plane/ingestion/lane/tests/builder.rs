@@ -20,7 +20,7 @@ use takt_journal::{
     AppendError, Checkpoint, JournalEngine as _, LocalJournals, Log, LogBatch, LogId, Offset,
     OpenedLog, ReadError, Topic,
 };
-use takt_kit::{Clock as _, SystemClock, Tasks};
+use takt_kit::{Clock as _, Problems, SystemClock, Tasks};
 use takt_lane::{
     Lane, LaneContext, LaneDeps, LaneStageTasks, LiveAndBuilderSettings, Metrics, builder,
 };
@@ -150,7 +150,7 @@ impl Run {
             dropped: catalogue.clone(),
             view: ViewHandle::default(),
             clock: Arc::new(SystemClock),
-            metrics: Metrics::register(&mut registry),
+            metrics: Metrics::register(&mut registry, Problems::default()),
         };
         let tasks = Tasks::default();
         let stages = LaneStageTasks {

@@ -8,6 +8,7 @@ pub(crate) mod budget;
 pub(crate) mod days;
 pub(crate) mod diversity;
 pub(crate) mod rates;
+mod trace_ids;
 mod waits;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -67,6 +68,8 @@ pub struct TrafficStats {
     pub(crate) days: days::LastTwoDaysCounts,
     #[serde(default)]
     pub(crate) waits: waits::RootSpanWaitTimes,
+    #[serde(skip)]
+    pub(crate) id_check: trace_ids::TraceIdCheck,
     /// The number of other samplers that get an equal part of the tenant's traces.
     #[serde(skip)]
     others: u32,

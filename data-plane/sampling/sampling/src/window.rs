@@ -102,6 +102,7 @@ pub struct SamplingWindow {
     cache: SamplingDecisionCache,
     traffic_stats: TrafficStatsByTenant,
     tally: PolicyEffectCounts,
+    tenants_with_non_random_ids: BTreeSet<TenantId>,
 }
 
 /// The number of traces by tenant, policy and effect.
@@ -149,6 +150,7 @@ impl SamplingWindow {
             cache: SamplingDecisionCache::default(),
             traffic_stats,
             tally: PolicyEffectCounts::new(),
+            tenants_with_non_random_ids: BTreeSet::new(),
         }
     }
 
@@ -273,6 +275,9 @@ impl SamplingWindow {
             stands.policy_effect().into_iter().for_each(&mut count);
             day.traces += 1;
             day.kept += u64::from(decision.is_kept);
+            if traffic.id_check.add(trace, stands.threshold) {
+                self.tenants_with_non_random_ids.insert(tenant.clone());
+            }
         }
         self.cache.record(tenant, made);
         for ((policy, effect), traces) in counts {
@@ -366,6 +371,11 @@ impl SamplingWindow {
     /// Returns how many traces each policy has kept or dropped (or would have) since the last call.
     pub fn take_effect_counts(&mut self) -> PolicyEffectCounts {
         std::mem::take(&mut self.tally)
+    }
+
+    /// Returns the tenants whose trace IDs were found not to be random since the last call.
+    pub fn take_tenants_with_non_random_ids(&mut self) -> BTreeSet<TenantId> {
+        std::mem::take(&mut self.tenants_with_non_random_ids)
     }
 
     /// Returns the traffic statistics, so that the caller can read them, save them or remove a tenant.
