@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use super::{ExpectedInput, ParseError, SyntaxErrorKind};
-use crate::names::{closest_match, suggest_keyword};
+use crate::names::{closest_match, scoped_intrinsics, suggest_keyword};
 
 /// Number of characters of a long line to show on each side of the error.
 const CONTEXT: usize = 60;
@@ -36,7 +36,7 @@ impl ParseError {
         if let Some(description) = describe_expected(problem) {
             let _ = write!(text, "\nexpected {description}");
         }
-        if let Some(hint) = suggest_fix(problem, &word_at(shown, column - 1)) {
+        if let Some(hint) = suggest_fix(problem, shown, column - 1) {
             let _ = write!(text, "\n{hint}");
         }
         text
@@ -84,43 +84,110 @@ const FOREIGN: [(&str, &str); 6] = [
     ("NOT", "!"),
 ];
 
-/// Suggests a correction for `word`, which is at the position of the error.
-fn suggest_fix(problem: &SyntaxErrorKind, word: &str) -> Option<String> {
-    let foreign = FOREIGN.iter().find(|(theirs, _)| *theirs == word);
-    if let (
-        SyntaxErrorKind::Unexpected { .. } | SyntaxErrorKind::UnknownIdentifier(_),
-        Some((_, ours)),
-    ) = (problem, foreign)
-    {
+/// The words with which an attribute can start.
+const ATTRIBUTE_SCOPES: [&str; 6] = [
+    "span",
+    "resource",
+    "event",
+    "link",
+    "instrumentation",
+    "parent",
+];
+
+/// Namespaces of OpenTelemetry's semantic conventions that describe a resource.
+const RESOURCE_NAMESPACES: [&str; 8] = [
+    "cloud",
+    "container",
+    "deployment",
+    "host",
+    "k8s",
+    "os",
+    "service",
+    "telemetry",
+];
+
+/// Suggests a correction for the text at `column` of `line`, which is the position of the error.
+fn suggest_fix(problem: &SyntaxErrorKind, line: &str, column: usize) -> Option<String> {
+    if !matches!(
+        problem,
+        SyntaxErrorKind::Unexpected { .. } | SyntaxErrorKind::UnknownIdentifier(_)
+    ) {
+        return None;
+    }
+    let word = word_at(line, column);
+    if let Some((_, ours)) = FOREIGN.iter().find(|(theirs, _)| *theirs == word) {
         return Some(format!("did you mean `{ours}`?"));
+    }
+    if let Some(name) = dotted_name_at(line, column).filter(|name| name.contains('.')) {
+        return suggest_scope(name);
     }
     let meant = match problem {
         SyntaxErrorKind::Unexpected {
             expected: ExpectedInput::Tokens(tokens),
             ..
-        } => closest_match(word, tokens.iter().copied()).or_else(|| suggest_keyword(word)),
-        SyntaxErrorKind::Unexpected { .. } | SyntaxErrorKind::UnknownIdentifier(_) => {
-            suggest_keyword(word)
-        }
-        SyntaxErrorKind::OutOfRange(_)
-        | SyntaxErrorKind::DivisionByZero
-        | SyntaxErrorKind::DurationInArithmetic
-        | SyntaxErrorKind::DurationInMetrics
-        | SyntaxErrorKind::LimitExceeded(_) => None,
+        } => closest_match(&word, tokens.iter().copied()).or_else(|| suggest_keyword(&word)),
+        _ => suggest_keyword(&word),
     };
     match (meant, problem) {
         (Some(meant), _) => Some(format!("did you mean `{meant}`?")),
-        (None, SyntaxErrorKind::UnknownIdentifier(name)) => Some(format!(
-            "attributes need a scope: `span.{name}`, `resource.{name}`, or `.{name}` for any scope; strings need quotes"
-        )),
+        (None, SyntaxErrorKind::UnknownIdentifier(name)) => Some(list_scopes(name)),
         (None, _) => None,
     }
+}
+
+/// Suggests a scope for a dotted name, such as `service.name`. Returns `None` if the name has a scope.
+fn suggest_scope(name: &str) -> Option<String> {
+    let (first, rest) = name.split_once('.')?;
+    if !first.starts_with(char::is_alphabetic) || ATTRIBUTE_SCOPES.contains(&first) {
+        return None;
+    }
+    let mut intrinsics = scoped_intrinsics("trace:").iter();
+    if first == "trace" && intrinsics.any(|(known, _)| *known == rest) {
+        return Some(format!("did you mean `trace:{rest}`?"));
+    }
+    if RESOURCE_NAMESPACES.contains(&first) {
+        return Some(format!(
+            "attributes need a scope; did you mean `resource.{name}`?"
+        ));
+    }
+    // A word that resembles a scope can also be part of the attribute's name, as in `source.address`.
+    Some(match closest_match(first, ATTRIBUTE_SCOPES.into_iter()) {
+        Some(scope) => format!(
+            "did you mean `{scope}.{rest}`? If not, {}",
+            list_scopes(name)
+        ),
+        None => list_scopes(name),
+    })
+}
+
+fn list_scopes(name: &str) -> String {
+    format!(
+        "attributes need a scope: `span.{name}`, `resource.{name}`, or `.{name}` for any scope; strings need quotes"
+    )
+}
+
+/// Returns the name at `column`, including its dots. If the name starts with a keyword, as `error.type` does, the
+/// parser reports the error at the first dot, so the name can start before `column`.
+fn dotted_name_at(line: &str, column: usize) -> Option<&str> {
+    let (at, found) = line.char_indices().nth(column)?;
+    if found != '.' && !is_word_char(found) {
+        return None;
+    }
+    let rest = &line[line[..at].trim_end_matches(is_word_char).len()..];
+    let name = rest
+        .split(|c: char| !is_word_char(c) && !"./-".contains(c))
+        .next()?;
+    Some(name.trim_end_matches('.'))
+}
+
+fn is_word_char(c: char) -> bool {
+    c.is_alphanumeric() || c == '_'
 }
 
 /// Returns the word that starts at `column`, or an empty string if there is none.
 fn word_at(line: &str, column: usize) -> String {
     line.chars()
         .skip(column)
-        .take_while(|c| c.is_alphanumeric() || *c == '_')
+        .take_while(|c| is_word_char(*c))
         .collect()
 }

@@ -352,3 +352,35 @@ did you mean `&&`?",
     assert!(explained.starts_with("invalid regex: `(`\n"), "{explained}");
     assert!(explained.contains("unclosed group"), "{explained}");
 }
+
+#[test]
+fn a_suggested_scope_keeps_the_whole_attribute_name() {
+    for (query, hint) in [
+        (
+            "{ service.name = `a` }",
+            "did you mean `resource.service.name`?",
+        ),
+        (
+            "{ } | rate() by (k8s.pod.name)",
+            "did you mean `resource.k8s.pod.name`?",
+        ),
+        (
+            "{ http.request.header.x-id=`a` }",
+            "`span.http.request.header.x-id`,",
+        ),
+        ("{ name = `é` && error.type = `a` }", "`span.error.type`,"),
+        ("{ server.address = `a` }", "`span.server.address`,"),
+        ("{ source.address = `a` }", "`span.source.address`,"),
+        (
+            "{ resourc.host.name = `a` }",
+            "did you mean `resource.host.name`?",
+        ),
+        ("{ trace.id = `a` }", "did you mean `trace:id`?"),
+        ("{ .a = 1 span.b }", "expected an operator or `}`"),
+        ("{ .a = 1 .b }", "expected an operator or `}`"),
+    ] {
+        let explained = parse(query).unwrap_err().explain(query);
+        let last_line = explained.lines().last().unwrap();
+        assert!(last_line.contains(hint), "{explained}");
+    }
+}
