@@ -28,6 +28,7 @@ use takt_traceql::{MetricsExpr, QueryBody};
 
 use self::client::QueryClient;
 use self::screen::TerminalScreen;
+use self::services::ServiceReportSection;
 
 /// Options of a query.
 #[derive(Debug, Parser)]
@@ -49,7 +50,7 @@ pub(crate) struct Args {
     /// End of the time range (Unix seconds or RFC 3339).
     #[arg(long, global = true, requires = "start")]
     end: Option<String>,
-    /// Maximum number of traces, tag names or values to return.
+    /// Maximum number of results, such as traces, tag names, values, incidents or services.
     #[arg(long, global = true)]
     limit: Option<u32>,
     /// For searches: maximum number of spans shown per spanset.
@@ -98,7 +99,7 @@ pub(crate) struct ServerArgs {
 pub(crate) enum QueryOutputFormat {
     /// Tables, trees and charts.
     Text,
-    /// The server's JSON response, unchanged.
+    /// The server's JSON response.
     Json,
 }
 
@@ -160,7 +161,7 @@ enum ResponseKind {
     Values,
     Differences,
     Incidents,
-    Services(services::ServiceReportSection),
+    Services(ServiceReportSection),
 }
 
 /// Runs the query. Prints the result to standard output, and warnings to standard error.
@@ -171,7 +172,11 @@ enum ResponseKind {
 pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let request = build_request(&args)?;
     let client = QueryClient::new(&args.server)?;
-    let response = client.get(&request.path, &request.params).await?;
+    let mut response = client.get(&request.path, &request.params).await?;
+    if let Some(limit) = args.limit {
+        let remark = apply_limit(&request.kind, &mut response.body, limit as usize);
+        response.remarks.extend(remark);
+    }
     // Print warnings first, because missing data may explain an empty result.
     let mut stderr = std::io::stderr().lock();
     for remark in response.remarks {
@@ -187,6 +192,40 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     };
     writeln!(std::io::stdout().lock(), "{}", text.trim_end())?;
     Ok(())
+}
+
+/// Applies `--limit` to a response whose route has no `limit` parameter. Returns a line for the user if results were
+/// removed, or if the response has no list to shorten. A limit of 0 removes nothing.
+fn apply_limit(kind: &ResponseKind, body: &mut Value, limit: usize) -> Option<String> {
+    let (field, noun) = match kind {
+        ResponseKind::Search
+        | ResponseKind::Slower
+        | ResponseKind::Find
+        | ResponseKind::Tags
+        | ResponseKind::Values
+        | ResponseKind::Differences => return None,
+        ResponseKind::Range(_) | ResponseKind::Instant(_) => {
+            return Some(format!(
+                "warning: `--limit` has no effect on a metrics query; to get fewer series, add `| topk({limit})`"
+            ));
+        }
+        ResponseKind::Trace(_) | ResponseKind::Analysis => {
+            return Some("warning: `--limit` has no effect on a single trace".to_owned());
+        }
+        ResponseKind::Incidents => ("incidents", "incidents"),
+        ResponseKind::Services(ServiceReportSection::Services) => ("services", "services"),
+        ResponseKind::Services(ServiceReportSection::Service(_)) => ("operations", "operations"),
+        ResponseKind::Services(ServiceReportSection::Calls) => ("edges", "calls"),
+    };
+    let items = body.get_mut(field)?.as_array_mut()?;
+    let total = items.len();
+    if limit == 0 || total <= limit {
+        return None;
+    }
+    items.truncate(limit);
+    Some(format!(
+        "showing {limit} of {total} {noun}; for more, raise --limit"
+    ))
 }
 
 fn build_request(args: &Args) -> anyhow::Result<ApiRequest> {
@@ -229,7 +268,7 @@ fn build_request(args: &Args) -> anyhow::Result<ApiRequest> {
                 own_params.push(("service", name.clone()));
                 own_params.push(("namespace", namespace.clone()));
                 own_params.push(("environment", environment.clone()));
-                let view = services::ServiceReportSection::new(name.as_deref(), *calls);
+                let view = ServiceReportSection::new(name.as_deref(), *calls);
                 ("api/services".to_owned(), ResponseKind::Services(view))
             }
         },

@@ -2,8 +2,11 @@
 
 use std::process::Output;
 
-use serde_json::Value;
+use axum::Router;
+use serde_json::{Value, json};
+use takt_kit::Tasks;
 use takt_testkit::Server;
+use tokio::net::TcpListener;
 use tokio::process::Command;
 
 use super::{LIVE, directory, send, shop, start};
@@ -100,4 +103,31 @@ async fn a_mistake_is_shown_without_a_server() {
         said.contains("\n  { duration >> 2s }\n  ") && said.contains('^'),
         "{said}"
     );
+}
+
+#[tokio::test]
+async fn the_limit_shortens_a_report_or_gets_a_warning() {
+    let items = json!([{}, {}, {}]);
+    let report =
+        json!({"incidents": items, "services": items, "operations": items, "edges": items});
+    let report = report.to_string();
+    let router = Router::new().fallback(move || async move { report });
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let endpoint = format!("http://{}", listener.local_addr().unwrap());
+    let tasks = Tasks::default();
+    tasks.spawn("server", axum::serve(listener, router).into_future());
+    for (command, field, count, remark) in [
+        (&["incidents"][..], "incidents", 2, "2 of 3 incidents"),
+        (&["services"], "services", 2, "2 of 3 services"),
+        (&["services", "cart"], "operations", 2, "2 of 3 operations"),
+        (&["services", "--calls"], "edges", 2, "2 of 3 calls"),
+        (&["{ } | rate()"], "services", 3, "`--limit` has no effect"),
+    ] {
+        let arguments = [command, &["--limit", "2", "-o", "json"]].concat();
+        let output = takt(&endpoint, &arguments).await;
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(stderr.contains(remark), "{command:?}: {stderr}");
+        let body: Value = serde_json::from_slice(&output.stdout).unwrap();
+        assert_eq!(body[field].as_array().unwrap().len(), count, "{command:?}");
+    }
 }
