@@ -12,14 +12,14 @@ use std::io::{BufRead as _, Write as _};
 
 use anyhow::{Context as _, Result, bail};
 use clap::{Arg, ArgAction, ArgMatches, Command};
-use prost_reflect::{DynamicMessage, Kind, MessageDescriptor};
+use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, ReflectMessage as _};
 use serde_json::{Map, Value};
 
 use documents::ResourceDocument;
 
 use super::call::{AdminClient, reason_code};
 use super::schema::{AdminSchema, CHANGE, MethodCommand, ServiceCommand};
-use super::{flags, show, update, warnings};
+use super::{flags, show, text, update, warnings};
 
 /// A prepared request that creates, changes or deletes one resource.
 struct ApplyStep<'a> {
@@ -358,7 +358,15 @@ pub(super) fn describe_dry_run(response: &DynamicMessage) -> Result<Vec<String>>
     let Some(outcome) = update::get_nested_message(response, "outcome") else {
         return Ok(Vec::new());
     };
-    let json = show::message_to_json(&outcome)?;
+    let mut json = show::message_to_json(&outcome)?;
+    text::for_each_leaf(&outcome.descriptor(), &mut json, &mut |leaf, value| {
+        if let Some(number) = value.as_u64()
+            && let Some(with_unit) = text::format_with_unit(leaf.field.name(), number)
+        {
+            *value = with_unit.into();
+        }
+        Ok(())
+    })?;
     let events = json["events"].as_array().into_iter().flatten();
     let events = events.map(Value::to_string);
     let warnings = show::format_warnings(&outcome.transcode_to()?);

@@ -9,6 +9,7 @@ use prost_reflect::{
     DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, ReflectMessage as _,
     SerializeOptions, Value,
 };
+use serde::{Serialize, Serializer};
 use takt_domain::ledger::Currency;
 use takt_wire::takt::admin::v1::Outcome;
 use uuid::Uuid;
@@ -44,9 +45,40 @@ pub(super) fn format_response(message: &DynamicMessage, output: CtlOutputFormat)
                 "\n",
             ) + "\n"
         }
-        CtlOutputFormat::Yaml => serde_saphyr::to_string(&message_to_json(message)?)?,
+        CtlOutputFormat::Yaml => serde_saphyr::to_string(&WithUnitComments {
+            field: "",
+            value: &message_to_json(message)?,
+        })?,
         CtlOutputFormat::Table => format_text(message)?,
     })
+}
+
+/// Serializes a field's value as YAML, with a comment after billionths and nanoseconds: `share: 300000000 # 30%`. The
+/// numbers stay as they are in the API, because programs read them.
+struct WithUnitComments<'a> {
+    field: &'a str,
+    value: &'a serde_json::Value,
+}
+
+impl Serialize for WithUnitComments<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Self { field, value } = *self;
+        if let Some(fields) = value.as_object() {
+            let fields = fields.iter();
+            return serializer
+                .collect_map(fields.map(|(field, value)| (field, Self { field, value })));
+        }
+        if let Some(items) = value.as_array() {
+            return serializer.collect_seq(items.iter().map(|value| Self { field, value }));
+        }
+        match value
+            .as_u64()
+            .and_then(|number| text::format_with_unit(field, number))
+        {
+            Some(comment) => serde_saphyr::Commented(value, comment).serialize(serializer),
+            None => value.serialize(serializer),
+        }
+    }
 }
 
 /// Converts a message to JSON with the protobuf field names and unquoted 64-bit integers, omitting unset fields.
@@ -374,7 +406,9 @@ fn truncate_cell(text: String) -> String {
 
 /// Formats a value on one line: lists with commas, and maps and messages as `a=b`.
 fn format_inline(field: &FieldDescriptor, value: &Value) -> String {
-    if let Some(text) = money::format_value(field, value) {
+    let number = value.as_u64().or_else(|| value.as_u32().map(u64::from));
+    let with_unit = number.and_then(|number| text::format_with_unit(field.name(), number));
+    if let Some(text) = with_unit.or_else(|| money::format_value(field, value)) {
         return text;
     }
     match value {

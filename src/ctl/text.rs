@@ -1,5 +1,7 @@
 //! Converts single values between their command-line form and their API form.
 
+use std::time::Duration;
+
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use chrono::{DateTime, SecondsFormat, Utc};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
@@ -148,7 +150,7 @@ pub(super) fn expand_shorthands(message: &MessageDescriptor, document: &mut Valu
             }
             // A user who writes 0.3 or 30 does not mean billionths, which would keep almost nothing.
             (Kind::Uint32, Value::Number(_) | Value::String(_))
-                if is_fraction_field(field.name()) =>
+                if RATE_FIELDS.contains(&field.name()) =>
             {
                 let billionths = value.as_u64().or_else(|| value.as_str()?.parse().ok());
                 ensure!(
@@ -162,8 +164,27 @@ pub(super) fn expand_shorthands(message: &MessageDescriptor, document: &mut Valu
     })
 }
 
+/// The fields in billionths that reject a number from 1 to 100 without `%`.
+const RATE_FIELDS: [&str; 4] = ["share", "max_share", "false_discovery", "min_change"];
+
+/// Whether a field counts billionths.
 fn is_fraction_field(field: &str) -> bool {
-    ["share", "max_share", "false_discovery", "min_change"].contains(&field)
+    RATE_FIELDS.contains(&field) || ["weight", "age_out"].contains(&field)
+}
+
+/// Formats the billionths or nanoseconds of a field as users write them, such as `30%` or `1s`. Returns `None` if the
+/// name `field` implies neither unit.
+pub(super) fn format_with_unit(field: &str, number: u64) -> Option<String> {
+    if is_fraction_field(field) {
+        return Some(format!(
+            "{}%",
+            money::format_fixed_point(number.into(), 7, 0)
+        ));
+    }
+    let duration = Duration::from_nanos(number);
+    field
+        .ends_with("_ns")
+        .then(|| takt_model::format_duration(duration))
 }
 
 /// Parses `text` in the unit that the name `field` implies: `1s` as nanoseconds, `2Ki` as bytes, or `12.5%` as
@@ -174,7 +195,8 @@ fn is_fraction_field(field: &str) -> bool {
     reason = "it has no sign, and too much is refused later"
 )]
 fn parse_with_unit(field: &str, text: &str) -> Result<u64> {
-    if let Some(number) = takt_model::parse_whole_number(text).filter(|_| !is_fraction_field(field))
+    if let Some(number) =
+        takt_model::parse_whole_number(text).filter(|_| !RATE_FIELDS.contains(&field))
     {
         return Ok(number);
     }

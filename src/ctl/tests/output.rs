@@ -85,3 +85,36 @@ fn the_warnings_of_a_dry_run_are_shown_by_commands_and_by_apply() {
     );
     assert_eq!(apply::describe_dry_run(&dry_run).unwrap(), [warning]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sample_rates_and_durations_are_shown_with_their_units() {
+    let server = Server::start().await;
+    server.ctl("tenant create a").await;
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let path = file.path().display().to_string();
+    for (name, rule, field, with_unit, number) in [
+        ("rest", "probabilistic", "share", "12.5%", 125_000_000),
+        ("slow", "latency", "above_ns", "1s500ms", 1_500_000_000),
+    ] {
+        let spec = format!("{{ name: {name}, rule: {{ {rule}: {{ {field}: {with_unit} }} }} }}");
+        std::fs::write(&file, format!("kind: policy\ntenant: a\nspec: {spec}\n")).unwrap();
+        let applied = server.ctl(&format!("apply -f {path} --yes")).await;
+        assert!(applied.contains(with_unit), "{applied}");
+        for (output, expected) in [
+            ("table", format!("{field}={with_unit}")),
+            ("yaml", format!("{field}: {number} # {with_unit}\n")),
+            ("json", format!("\"{field}\": {number}\n")),
+        ] {
+            let shown = server
+                .ctl(&format!("policy get a {name} -o {output}"))
+                .await;
+            assert!(shown.contains(&expected), "{shown}");
+        }
+    }
+    let yaml = server.ctl("policy get-policy-set a -o yaml").await;
+    std::fs::write(&file, yaml).unwrap();
+    let replace = format!("policy replace-policy-set a -f {path}");
+    let unchanged = server.ctl(&replace).await;
+    assert!(unchanged.contains("nothing to do"), "{unchanged}");
+    server.stop().await;
+}
