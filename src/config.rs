@@ -107,7 +107,7 @@ fn parse(
 /// # Errors
 /// Fails if [`load`] fails.
 pub(crate) fn check(path: Option<&Path>, target: Option<TargetRoles>) -> anyhow::Result<ExitCode> {
-    if let Some(warning) = load(path, target)?.settings.storage.unused_section {
+    for warning in load(path, target)?.settings.warnings() {
         println!("warning: {}; {}", warning.summary, warning.detail);
     }
     match path {

@@ -26,6 +26,7 @@ mod sign_in;
 mod storage;
 mod target;
 mod telemetry;
+mod warnings;
 
 use std::path::PathBuf;
 use std::time::Duration;

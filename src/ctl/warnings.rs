@@ -4,6 +4,7 @@ use std::io::Write as _;
 
 use prost_reflect::MessageDescriptor;
 use serde_json::Value;
+use takt_domain::overrides::retention_unit_warning;
 
 use super::{money, text};
 
@@ -29,6 +30,11 @@ fn short_duration_warnings(request: &MessageDescriptor, document: &Value) -> Vec
             warnings.push(format!(
                 "`{name}` is {nanos} nanoseconds; add a unit, such as `{nanos}ms` or `{nanos}ns`"
             ));
+        }
+        if let Some(written) = value.as_str()
+            && text::is_overrides_map(leaf.field)
+        {
+            warnings.extend(retention_unit_warning(leaf.name, written));
         }
         Ok(())
     });

@@ -31,13 +31,7 @@ pub(super) fn check_configuration(settings: &Settings) -> Vec<CheckResult> {
     let mut findings = vec![CheckResult::ok("all fields are valid")];
     let server = &settings.server;
     findings.extend(check_credential_files(settings));
-    findings.extend(
-        settings
-            .storage
-            .unused_section
-            .clone()
-            .map(CheckResult::from),
-    );
+    findings.extend(settings.warnings().into_iter().map(CheckResult::from));
     if !server.http_listen_address.ip().is_loopback() {
         if settings.gateway.auth != AuthMode::Required {
             findings.push(CheckResult::warning(

@@ -49,7 +49,7 @@ impl ObjectStoreHandles {
             disk_cache: settings.storage.disk_cache.clone(),
             ..wiring::store_settings(settings)
         };
-        if let Some(warning) = &settings.storage.unused_section {
+        for warning in settings.warnings() {
             tracing::warn!("{}; {}", warning.summary, warning.detail);
         }
         let store = Store::open(&with_cache, metrics.clone())?;

@@ -61,3 +61,35 @@ async fn an_implausibly_small_amount_is_accepted_with_a_warning() {
         "{credits}"
     );
 }
+
+#[tokio::test]
+async fn a_retention_in_minutes_is_accepted_with_a_warning() {
+    let dir = directory();
+    let server = start(&dir, "").await;
+    let set = |value| {
+        complaint(
+            &server,
+            &["overrides", "change", "--defaults", "--set", value],
+        )
+    };
+    assert_eq!(
+        set("compaction.block_retention=6m"),
+        "warning: `compaction.block_retention`: `6m` is in minutes, not months; if you mean months, write `180d`\n"
+    );
+    let stored = ctl(&server, &["overrides", "get", "--defaults"]);
+    assert!(stored.contains("compaction.block_retention=6m"), "{stored}");
+    for value in [
+        "compaction.keep=90d { status = error }\n12m { duration > 5s }",
+        "sampling.dropped_retention=1m",
+    ] {
+        let warning = set(value);
+        assert!(warning.contains("in minutes, not months"), "{warning}");
+    }
+    for value in [
+        "compaction.block_retention=1h30m",
+        "compaction.keep=90d { duration > 5m }",
+        "read.max_search_duration=6m",
+    ] {
+        assert_eq!(set(value), "", "{value}");
+    }
+}

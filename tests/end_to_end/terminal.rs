@@ -58,6 +58,18 @@ receivers: []
 }
 
 #[test]
+fn check_config_warns_about_a_retention_in_minutes() {
+    let dir = directory();
+    let file = dir.path().join("takt.yaml");
+    let yaml = "overrides: { defaults: { compaction: { block_retention: 6m } } }";
+    fs::write(&file, yaml).expect("a file in a temporary directory");
+    let output = takt(&["check-config", "--config", &file.display().to_string()]);
+    assert!(output.status.success(), "{output:?}");
+    let printed = text(&output.stdout);
+    assert!(printed.contains("in minutes, not months"), "{printed}");
+}
+
+#[test]
 fn print_config_prints_a_file_that_check_config_accepts() {
     let printed = takt(&["print-config"]);
     assert!(printed.status.success(), "{printed:?}");

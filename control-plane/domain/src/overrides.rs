@@ -104,6 +104,29 @@ pub fn effective_limits(state: &State, base: &Limits, tenant: &TenantId) -> Limi
     })
 }
 
+/// Returns a warning if the override `name` is a retention and `value` gives it in minutes, such as `6m`. The user
+/// probably means months, and would lose almost all traces.
+#[must_use]
+pub fn retention_unit_warning(name: &str, value: &str) -> Option<String> {
+    let retentions = [
+        "compaction.block_retention",
+        "compaction.keep",
+        "sampling.dropped_retention",
+    ];
+    if !retentions.contains(&name) {
+        return None;
+    }
+    // Each line of `compaction.keep` starts with a duration.
+    value.lines().find_map(|line| {
+        let duration = line.split_whitespace().next()?;
+        let minutes: u32 = duration.strip_suffix('m')?.parse().ok()?;
+        let days = u64::from(minutes) * 30;
+        (minutes > 0).then(|| {
+            format!("`{name}`: `{duration}` is in minutes, not months; if you mean months, write `{days}d`")
+        })
+    })
+}
+
 /// An atomic change to one layer of overrides: the defaults, or those of one tenant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Command {
