@@ -18,6 +18,7 @@ mod aliases;
 mod billing;
 mod files;
 mod output;
+mod single_tenant;
 
 #[derive(Debug, Parser)]
 struct Cli {

@@ -85,7 +85,6 @@ async fn an_alert_on_traces_is_told_and_a_series_is_written() {
 
     let file = dir.path().join("rules.yaml");
     std::fs::write(&file, RULES).expect("a file in a temporary directory");
-    ctl(&server, &["tenant", "create", "single-tenant"]);
     let file = file.display().to_string();
     ctl(&server, &["rules", "set", "single-tenant", "--file", &file]);
 

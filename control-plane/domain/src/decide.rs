@@ -1,7 +1,7 @@
 //! Turns a command into events or a rejection. Runs on the leader only.
 
 use derive_more::From;
-use takt_model::UnixNano;
+use takt_model::{BlockFormat, TenantId, UnixNano};
 
 use crate::{
     CommandError, CommandId, Event, State, access, cluster, decisions, jobs, ledger, licences,
@@ -22,6 +22,13 @@ pub enum Command {
     Job(jobs::Command),
     Node(nodes::Command),
     Cluster(cluster::Command),
+    /// Runs `command`. If it is about [`TenantId::SINGLE`] and that tenant does not exist, also creates the tenant,
+    /// with this block format.
+    #[from(skip)]
+    WithSingleTenant {
+        command: Box<Command>,
+        block_format: BlockFormat,
+    },
 }
 
 /// The inputs of [`decide`] other than the state and the command. The leader reads them once per command.
@@ -57,8 +64,43 @@ pub fn decide(
         Command::Job(command) => jobs::decide(state, command, context).map(wrap_events),
         Command::Node(command) => nodes::decide(state, command).map(wrap_events),
         Command::Cluster(command) => cluster::decide(state, command, context).map(wrap_events),
+        Command::WithSingleTenant {
+            command,
+            block_format,
+        } => {
+            return decide_with_single_tenant(state, command, *block_format, context);
+        }
     }?;
     licences::check_features(state, context.at, &events)?;
+    Ok(events)
+}
+
+/// Decides [`Command::WithSingleTenant`]. A command that is rejected or changes nothing does not create the tenant.
+fn decide_with_single_tenant(
+    state: &State,
+    command: &Command,
+    block_format: BlockFormat,
+    context: &CommandContext,
+) -> DecideResult<Event> {
+    let tenant = match decide(state, command, context) {
+        Err(CommandError::TenantUnknown(tenant)) if tenant.as_str() == TenantId::SINGLE => tenant,
+        result => return result,
+    };
+    let profile = tenants::TenantFieldChanges {
+        block_format: Some(block_format),
+        ..tenants::TenantFieldChanges::default()
+    };
+    let create = Command::Tenant(tenants::Command::Create { tenant, profile });
+    let mut events = decide(state, &create, context)?;
+    let mut with_tenant = state.clone();
+    for event in &events {
+        with_tenant.apply_event(event, context.at);
+    }
+    let changes = decide(&with_tenant, command, context)?;
+    if changes.is_empty() {
+        return Ok(changes);
+    }
+    events.extend(changes);
     Ok(events)
 }
 

@@ -11,7 +11,9 @@ use crate::{access, cluster, decisions, jobs, ledger, licences, nodes, policies,
 pub enum CommandError {
     #[error(transparent)]
     Tenant(#[from] tenants::TenantError),
-    #[error("tenant `{0}` is unknown; create it with `takt ctl tenant create {0}`")]
+    #[error(
+        "tenant `{0}` is unknown; sending spans does not create a tenant, so run `takt ctl tenant create {0}`"
+    )]
     TenantUnknown(TenantId),
     #[error("tenant `{0}` is deleted, and its id cannot be reused")]
     TenantDeleted(TenantId),

@@ -81,7 +81,7 @@ impl State {
         self.recent_commands.revision(command)
     }
 
-    fn apply_event(&mut self, event: &Event, at: UnixNano) {
+    pub(crate) fn apply_event(&mut self, event: &Event, at: UnixNano) {
         let version = Revision(self.revision.0 + 1);
         match event {
             Event::Tenant(event) => tenants::apply_event(self, event, at, version),

@@ -284,6 +284,15 @@ impl AdminCallContext {
     }
 
     async fn propose(&self, id: CommandId, command: Command) -> Result<ChangeResult, Status> {
+        // Without multi-tenancy, users should not have to create the only tenant before they can configure it.
+        let is_setting = matches!(command, Command::Overrides(_) | Command::Policy(_));
+        let command = match is_setting && !self.shared.multitenancy {
+            true => Command::WithSingleTenant {
+                command: Box::new(command),
+                block_format: self.shared.default_block_format,
+            },
+            false => command,
+        };
         let proposal = Proposal {
             id,
             actor: self.actor.clone(),

@@ -215,8 +215,9 @@ async fn validate_expressions(call: &AdminCallContext, specs: Vec<Spec>) -> Resu
     .await
 }
 
+/// Checks that the settings of `tenant` can be read. Those of the default tenant can be read before it is created.
 pub(crate) fn require_tenant(state: &State, tenant: &TenantId) -> Result<(), Status> {
-    if state.tenants.contains_key(tenant) {
+    if state.tenants.contains_key(tenant) || tenant.as_str() == TenantId::SINGLE {
         return Ok(());
     }
     Err(command_rejection_status(&CommandError::TenantUnknown(
