@@ -9,6 +9,7 @@ mod federation;
 mod google;
 mod network;
 mod protection;
+mod refresh;
 #[cfg(test)]
 mod tests;
 mod url;

@@ -20,7 +20,7 @@ const SERVICE: &str = "kafka-cluster";
 /// The lifetime that AWS's own signers use.
 const LIFETIME_SECONDS: &str = "900";
 /// How often a new token is signed. A token expires with the AWS credentials that signed it, and the credentials
-/// provider may return credentials that are valid for only five more minutes.
+/// provider may return credentials that are valid for only about four more minutes.
 const REFRESH_AFTER: Duration = Duration::from_secs(60);
 
 impl TokenRefresher {

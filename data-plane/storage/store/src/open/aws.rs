@@ -8,8 +8,9 @@ use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key};
 use object_store::client::HttpConnector;
 
 use super::container::{ContainerAuthToken, TokenInjector};
-use super::credentials::{CloudIdentity, with_validation};
+use super::credentials::CloudIdentity;
 use super::network::{self, check_header, check_url};
+use super::refresh::with_background_refresh;
 use super::{Environment, S3, S3Encryption, Settings, read_file};
 use crate::Error;
 
@@ -86,7 +87,7 @@ pub(super) fn build_client(
     };
     if let Some(url) = &identity.token_url {
         let unchecked = builder.clone().build().map_err(Error::Open)?;
-        builder = builder.with_credentials(with_validation(unchecked.credentials(), url));
+        builder = builder.with_credentials(with_background_refresh(unchecked.credentials(), url));
     }
     // Restore the plain connector: `use_container_role` may have set one that would send its token to the bucket.
     let client = builder.with_http_connector(connector).build();

@@ -5,8 +5,9 @@ use std::path::Path;
 use object_store::azure::{MicrosoftAzure, MicrosoftAzureBuilder, authority_hosts, split_sas};
 use object_store::client::HttpConnector;
 
-use super::credentials::{CloudIdentity, with_validation};
+use super::credentials::CloudIdentity;
 use super::network::{self, check_header, check_url};
+use super::refresh::with_background_refresh;
 use super::{Azure, Environment, Settings, read_file};
 use crate::Error;
 
@@ -56,7 +57,7 @@ pub(super) fn build_client(
     };
     if let Some(url) = &identity.token_url {
         let unchecked = builder.clone().build().map_err(Error::Open)?;
-        builder = builder.with_credentials(with_validation(unchecked.credentials(), url));
+        builder = builder.with_credentials(with_background_refresh(unchecked.credentials(), url));
     }
     Ok((builder.build().map_err(Error::Open)?, identity.description))
 }

@@ -10,23 +10,21 @@ use bytes::Bytes;
 use http::Request;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::request::Builder;
-use object_store::CredentialProvider;
 use object_store::client::{HttpClient, HttpRequestBody};
 use object_store::gcp::GcpCredential;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use super::credentials::CloudIdentity;
 use super::network::check_url;
 use super::read_file;
+use super::refresh::{
+    CredentialSource, RefreshingProvider, SharedCredentialProvider, TimedCredential,
+};
 use crate::Error;
 
 const SCOPE: &str = "https://www.googleapis.com/auth/cloud-platform";
 const DEFAULT_LIFETIME_SECONDS: u32 = 3600;
-/// Time between two attempts to refresh a token that is still valid.
-const RETRY_AFTER: Duration = Duration::from_secs(30);
 
 pub(super) type CloudRequestError = Box<dyn std::error::Error + Send + Sync>;
 
@@ -86,22 +84,13 @@ impl TokenExchangeResponse {
     }
 }
 
-/// Provides access tokens, and refreshes each one after half of its lifetime. `Debug` omits the tokens.
-#[derive(derive_more::Debug)]
-#[debug("FederatedTokenProvider({})", account.audience)]
-pub(super) struct FederatedTokenProvider {
+/// Fetches access tokens. Each one is due for a refresh after half of its lifetime.
+pub(super) struct FederatedTokenSource {
     account: ExternalAccount,
     client: HttpClient,
-    cached: Mutex<Option<CachedToken>>,
 }
 
-struct CachedToken {
-    credential: Arc<GcpCredential>,
-    refresh_at: Instant,
-    expires_at: Instant,
-}
-
-impl FederatedTokenProvider {
+impl FederatedTokenSource {
     pub(super) fn new(account: ExternalAccount, client: HttpClient) -> Result<Self, Error> {
         let (source, origin) = (&account.credential_source, "the Google credentials file");
         match (&source.environment_id, &source.file, &source.url) {
@@ -116,14 +105,15 @@ impl FederatedTokenProvider {
         if let Some(url) = &account.service_account_impersonation_url {
             check_url(url, origin)?;
         }
-        Ok(Self {
-            account,
-            client,
-            cached: Mutex::new(None),
-        })
+        Ok(Self { account, client })
     }
 
-    pub(super) fn identity(&self) -> CloudIdentity {
+    pub(super) fn into_provider(self) -> SharedCredentialProvider<GcpCredential> {
+        let token_url = self.account.token_url.clone();
+        Arc::new(RefreshingProvider::new(self, &token_url))
+    }
+
+    pub(super) fn describe_identity(&self) -> String {
         let url = self.account.service_account_impersonation_url.as_deref();
         let identity = match url.and_then(|url| url.rsplit('/').next()) {
             Some(call) => {
@@ -132,8 +122,7 @@ impl FederatedTokenProvider {
             }
             None => format!("a principal of `{}`", self.account.audience),
         };
-        let description = format!("{identity}, through workload identity federation");
-        CloudIdentity::from_token_endpoint(&self.account.token_url, description)
+        format!("{identity}, through workload identity federation")
     }
 
     /// Reads the external identity provider's token from its file or URL. It is not cached, because it may be rotated.
@@ -188,36 +177,17 @@ impl FederatedTokenProvider {
 }
 
 #[async_trait]
-impl CredentialProvider for FederatedTokenProvider {
-    type Credential = GcpCredential;
-
-    async fn get_credential(&self) -> object_store::Result<Arc<GcpCredential>> {
-        let mut cached = self.cached.lock().await;
+impl CredentialSource<GcpCredential> for FederatedTokenSource {
+    async fn fetch(&self) -> Result<TimedCredential<GcpCredential>, String> {
         let began = Instant::now();
-        if let Some(token) = cached.as_ref().filter(|it| began < it.refresh_at) {
-            return Ok(Arc::clone(&token.credential));
-        }
-        let (bearer, seconds) = match self.exchange_token().await {
-            Ok(exchanged) => exchanged,
-            Err(source) => {
-                let now = Instant::now();
-                let Some(token) = cached.as_mut().filter(|it| now < it.expires_at) else {
-                    let store = "GCS";
-                    return Err(object_store::Error::Generic { store, source });
-                };
-                tracing::warn!(error = %source, "cannot refresh the Google access token; using the current token until it expires");
-                token.refresh_at = token.expires_at.min(now + RETRY_AFTER);
-                return Ok(Arc::clone(&token.credential));
-            }
-        };
-        let credential = Arc::new(GcpCredential { bearer });
+        let exchanged = self.exchange_token().await;
+        let (bearer, seconds) = exchanged.map_err(|error| takt_kit::root_cause(&*error))?;
         let lifetime = Duration::from_secs(u64::from(seconds));
-        *cached = Some(CachedToken {
-            credential: Arc::clone(&credential),
+        Ok(TimedCredential {
+            credential: Arc::new(GcpCredential { bearer }),
             refresh_at: began + lifetime / 2,
-            expires_at: began + lifetime,
-        });
-        Ok(credential)
+            valid_until: began + lifetime,
+        })
     }
 }
 

@@ -1,7 +1,6 @@
 //! The client for Google Cloud Storage, and the choice of its identity.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use object_store::ClientOptions;
 use object_store::client::HttpConnector;
@@ -9,8 +8,9 @@ use object_store::gcp::{GoogleCloudStorage, GoogleCloudStorageBuilder};
 use serde::Deserialize as _;
 use serde_json::Value;
 
-use super::credentials::{CloudIdentity, with_validation};
-use super::federation::{ExternalAccount, FederatedTokenProvider};
+use super::credentials::CloudIdentity;
+use super::federation::{ExternalAccount, FederatedTokenSource};
+use super::refresh::with_background_refresh;
 use super::{Environment, Gcs, Settings, network, read_file};
 use crate::Error;
 
@@ -52,7 +52,7 @@ pub(super) fn build_client(
     let mut builder = builder.with_http_connector(connector);
     if let Some(url) = &identity.token_url {
         let unchecked = builder.clone().build().map_err(Error::Open)?;
-        builder = builder.with_credentials(with_validation(unchecked.credentials(), url));
+        builder = builder.with_credentials(with_background_refresh(unchecked.credentials(), url));
     }
     Ok((builder.build().map_err(Error::Open)?, identity.description))
 }
@@ -103,9 +103,15 @@ fn from_file(
             let client = connector.connect(&options.with_allow_http(true));
             let account = ExternalAccount::deserialize(&json);
             let account = account.map_err(|error| unusable(error.to_string()))?;
-            let federation = FederatedTokenProvider::new(account, client.map_err(Error::Open)?)?;
-            let identity = federation.identity();
-            (builder.with_credentials(Arc::new(federation)), identity)
+            let federation = FederatedTokenSource::new(account, client.map_err(Error::Open)?)?;
+            let identity = CloudIdentity {
+                description: federation.describe_identity(),
+                token_url: None,
+            };
+            (
+                builder.with_credentials(federation.into_provider()),
+                identity,
+            )
         }
         Some(other) => {
             return Err(unusable(format!(

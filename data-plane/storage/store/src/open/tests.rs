@@ -7,18 +7,24 @@ mod azure;
 mod google;
 mod mock;
 mod network;
+mod refresh;
 mod url;
 
 use std::time::Duration;
 
+use anyhow::ensure;
 use object_store::ObjectStoreExt as _;
 use object_store::path::Path;
+use takt_testkit::eventually;
 use tempfile::NamedTempFile;
 
 use self::mock::Mock;
 use super::{
     Azure, Backend, BackendClient, CredentialsError, Environment, S3, Settings, delete_temp_files,
 };
+
+/// Time limit for something that must happen.
+const SOON: Duration = Duration::from_secs(20);
 
 type Variables<'a> = &'a [(&'a str, &'a str)];
 
@@ -54,6 +60,18 @@ async fn try_put(client: &BackendClient) -> object_store::Result<()> {
 
 async fn put(client: &BackendClient) {
     try_put(client).await.unwrap();
+}
+
+/// Writes objects until a write is authorized with `token`.
+async fn put_until_token_is(token: &str, client: &BackendClient, mock: &Mock) {
+    let used = eventually(SOON, || async {
+        try_put(client).await?;
+        let (received, expected) = (mock.take_requests(), format!("Bearer {token}"));
+        let mut headers = received.iter().map(|it| it.header("authorization"));
+        ensure!(headers.any(|it| it == expected), "{received:?}");
+        Ok(())
+    });
+    used.await.unwrap();
 }
 
 /// Returns the cause of a write that fails for lack of credentials.

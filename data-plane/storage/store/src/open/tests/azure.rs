@@ -1,6 +1,9 @@
 //! Identities of Azure.
 
-use super::{Mock, TextFile, assert_contains, connect, credentials_error, put, setup_error};
+use super::{
+    Mock, TextFile, assert_contains, connect, credentials_error, put, put_until_token_is,
+    setup_error,
+};
 use crate::{Azure, Backend};
 
 const CLIENT: (&str, &str) = ("AZURE_CLIENT_ID", "client-1");
@@ -53,6 +56,22 @@ async fn a_service_principal_signs_in_with_its_secret() {
     assert_eq!(sign_in.url, TOKEN_URL);
     assert_contains(&sign_in.body, "client_secret=hidden");
     assert_eq!(stored.header("authorization"), "Bearer issued");
+}
+
+/// The background refresh relies on this behavior of `object_store`, which shares it with the providers for AWS.
+#[tokio::test]
+async fn a_token_with_less_than_four_minutes_left_is_replaced() {
+    let mock = Mock::start().await;
+    mock.respond(
+        "/token",
+        200,
+        r#"{"access_token":"first","expires_in":239}"#,
+    );
+    let variables = [CLIENT, TENANT, ("AZURE_CLIENT_SECRET", "hidden")];
+    let client = connect(&mock, Backend::Azure(keyless()), &variables);
+    put(&client).await;
+    issue(&mock, "second");
+    put_until_token_is("second", &client, &mock).await;
 }
 
 #[tokio::test]

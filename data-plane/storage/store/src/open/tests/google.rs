@@ -2,10 +2,14 @@
 
 use std::time::Duration;
 
+use anyhow::Context as _;
 use serde_json::{Value, json};
+use takt_testkit::eventually;
+use tokio::time::timeout;
 
 use super::{
-    Mock, TextFile, assert_contains, connect, credentials_error, put, settings, setup_error,
+    Mock, SOON, TextFile, assert_contains, connect, credentials_error, put, put_until_token_is,
+    settings, setup_error,
 };
 use crate::open::BackendClient;
 use crate::{Backend, DeletedObjectRetention, Gcs};
@@ -67,44 +71,80 @@ async fn a_service_account_key_signs_its_own_token() {
 #[tokio::test]
 async fn a_user_account_redeems_its_refresh_token() {
     let mock = Mock::start().await;
-    issue(&mock, "issued");
+    mock.respond(
+        "/token",
+        200,
+        r#"{"access_token":"issued","expires_in":239}"#,
+    );
     let credentials = json!({
         "type": "authorized_user",
         "client_id": "a",
         "client_secret": "b",
         "refresh_token": "c",
     });
-    put(&connect_with(&mock, &credentials)).await;
+    let client = connect_with(&mock, &credentials);
+    put(&client).await;
     let [refresh, stored] = mock.requests();
     assert_contains(&refresh.body, "refresh_token=c");
     assert_eq!(stored.header("authorization"), "Bearer issued");
+
+    // The background refresh relies on `object_store` to replace a token that has less than four minutes left.
+    issue(&mock, "next");
+    put_until_token_is("next", &client, &mock).await;
+}
+
+/// Returns a federated client that has written with the access token `first`, and the file with its subject token.
+async fn federated_client(mock: &Mock) -> (BackendClient, TextFile) {
+    let file = TextFile::new("external\n");
+    let client = connect_with(mock, &external_account(&json!({ "file": file.path() })));
+    issue(mock, "first");
+    put(&client).await;
+    put(&client).await;
+    let [exchange, _, stored] = mock.requests();
+    let body: Value = serde_json::from_str(&exchange.body).unwrap();
+    assert_eq!(exchange.url, STS);
+    assert_eq!(body["subjectToken"], "external");
+    assert_eq!(body["audience"], "//iam.googleapis.com/pool");
+    assert_eq!(stored.header("authorization"), "Bearer first");
+    (client, file)
+}
+
+/// Advances the clock past half of the token's lifetime, and returns the body of the token exchange that follows.
+async fn next_exchange(mock: &Mock) -> String {
+    advance(31).await;
+    let exchange = eventually(SOON, || async {
+        let found = mock.take_requests().into_iter().find(|it| it.url == STS);
+        found.context("the token is not refreshed")
+    });
+    exchange.await.unwrap().body
 }
 
 #[tokio::test]
 async fn federation_refreshes_its_token_and_keeps_a_valid_one_during_an_outage() {
-    let (mock, file) = (Mock::start().await, TextFile::new(""));
-    let client = connect_with(&mock, &external_account(&json!({ "file": file.path() })));
-    for token in ["first", "second"] {
-        file.write(&format!("{token}\n"));
-        issue(&mock, token);
-        put(&client).await;
-        put(&client).await;
-        let [exchange, _, stored] = mock.requests();
-        let body: Value = serde_json::from_str(&exchange.body).unwrap();
-        assert_eq!(exchange.url, STS);
-        assert_eq!(body["subjectToken"], token);
-        assert_eq!(body["audience"], "//iam.googleapis.com/pool");
-        assert_eq!(stored.header("authorization"), format!("Bearer {token}"));
-        advance(31).await;
-    }
+    let mock = Mock::start().await;
+    let (client, file) = federated_client(&mock).await;
+    file.write("rotated");
+    issue(&mock, "second");
+    assert_contains(&next_exchange(&mock).await, r#""subjectToken":"rotated""#);
+    put_until_token_is("second", &client, &mock).await;
 
     mock.respond(STS, 503, "overloaded");
-    put(&client).await;
-    put(&client).await;
-    let [_, _, stored] = mock.requests();
-    assert_eq!(stored.header("authorization"), "Bearer second");
+    next_exchange(&mock).await;
+    put_until_token_is("second", &client, &mock).await;
     advance(30).await;
     assert_contains(&credentials_error(&client).await, "overloaded");
+}
+
+#[tokio::test]
+async fn a_hanging_token_endpoint_does_not_block_requests_while_the_token_is_valid() {
+    let mock = Mock::start().await;
+    let (client, _file) = federated_client(&mock).await;
+    mock.hang(STS);
+    next_exchange(&mock).await;
+    let written = timeout(SOON, put(&client)).await;
+    written.expect("the write does not wait for the token endpoint");
+    let [stored] = mock.requests();
+    assert_eq!(stored.header("authorization"), "Bearer first");
 }
 
 #[tokio::test]

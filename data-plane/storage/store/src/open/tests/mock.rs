@@ -29,8 +29,8 @@ pub(super) struct Mock {
 #[derive(Debug)]
 struct Canned {
     part_of_url: &'static str,
-    status: StatusCode,
-    body: String,
+    /// `None` if the request hangs.
+    response: Option<(StatusCode, String)>,
 }
 
 #[derive(Debug)]
@@ -69,15 +69,25 @@ impl Mock {
     pub(super) fn respond(&self, part_of_url: &'static str, status: u16, body: &str) {
         self.responses.lock().push(Canned {
             part_of_url,
-            status: StatusCode::from_u16(status).unwrap(),
-            body: body.to_owned(),
+            response: Some((StatusCode::from_u16(status).unwrap(), body.to_owned())),
         });
     }
 
     /// Returns the requests since the last call. There must be exactly `N`.
     pub(super) fn requests<const N: usize>(&self) -> [Received; N] {
-        let received = std::mem::take(&mut *self.received.lock());
-        received.try_into().unwrap()
+        self.take_requests().try_into().unwrap()
+    }
+
+    pub(super) fn take_requests(&self) -> Vec<Received> {
+        std::mem::take(&mut *self.received.lock())
+    }
+
+    /// Records requests to URLs that contain `part_of_url`, but never responds to them.
+    pub(super) fn hang(&self, part_of_url: &'static str) {
+        self.responses.lock().push(Canned {
+            part_of_url,
+            response: None,
+        });
     }
 }
 
@@ -88,15 +98,19 @@ async fn handle(State(mock): State<Mock>, request: Request) -> Response {
         Some(url) => url.to_str().unwrap().to_owned(),
         None => parts.uri.to_string(),
     };
-    let responses = mock.responses.lock();
-    let canned = responses.iter().rfind(|it| url.contains(it.part_of_url));
+    let canned = {
+        let responses = mock.responses.lock();
+        let canned = responses.iter().rfind(|it| url.contains(it.part_of_url));
+        canned.map(|it| it.response.clone())
+    };
     mock.received.lock().push(Received {
         url,
         body: String::from_utf8_lossy(&body).into_owned(),
         headers: parts.headers,
     });
     match canned {
-        Some(canned) => (canned.status, canned.body.clone()).into_response(),
+        Some(Some(response)) => response.into_response(),
+        Some(None) => std::future::pending().await,
         None => [("etag", "\"1\"")].into_response(),
     }
 }
