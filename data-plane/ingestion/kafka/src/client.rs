@@ -23,6 +23,8 @@ pub(crate) const REQUESTS_PER_BROKER: usize = 4;
 /// Bytes by which a produce batch may exceed the maximum record size. The margin covers Kafka's framing and the
 /// record's headers, mainly the padding header that the `record` module adds.
 pub(crate) const BATCH_MARGIN: usize = 768 << 10;
+/// The highest `max.message.bytes` that Amazon MSK Serverless allows.
+pub(crate) const MANAGED_MAX_MESSAGE_BYTES: usize = 8 << 20;
 
 /// The librdkafka callback context. It records background errors and holds the SASL tokens. Clones share the state.
 #[derive(Debug, Clone)]

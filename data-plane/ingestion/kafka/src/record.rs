@@ -14,6 +14,8 @@ use takt_trace::split::split_by_trace;
 use takt_trace::{stamp, walk};
 use uuid::Uuid;
 
+use crate::client::{BATCH_MARGIN, MANAGED_MAX_MESSAGE_BYTES};
+
 /// The Kafka header with the number of bytes to bill for a record's spans (8 bytes, big-endian). A record without this
 /// header is billed by the encoded length of its spans.
 const SIZE: &str = "takt-size";
@@ -26,6 +28,8 @@ const PADDING: &str = "takt-padding";
 const MAX_COMPRESSION_RATIO: usize = 128;
 /// Maximum encoding overhead of one trace in a record: two field tags, two lengths and the trace ID.
 const ENTRY_MARGIN: usize = 32;
+/// Size above which spans are split by trace even if the limit is higher, so that their records fit managed services.
+const TARGET_BYTES: usize = MANAGED_MAX_MESSAGE_BYTES - BATCH_MARGIN;
 const MILLISECOND: u64 = 1_000_000;
 
 /// The fields of Tempo's `tempopb.PushBytesRequest` that Takt uses.
@@ -88,7 +92,8 @@ fn random_padding(bytes: usize) -> Vec<u8> {
 }
 
 /// Encodes a journal record as Kafka records of at most `limit` bytes each. Splits the spans by trace if they do not
-/// fit into one record. If `for_tempo` is set, also groups the spans of a single record by trace, as Tempo requires.
+/// fit into one record, or exceed [`TARGET_BYTES`]. If `for_tempo` is set, also groups the spans of a single record by
+/// trace, as Tempo requires.
 ///
 /// # Errors
 /// Fails if the spans of one trace exceed `limit`, or the request cannot be split by trace.
@@ -115,6 +120,10 @@ pub(crate) fn encode(
             })
         }
         true => pack_by_trace(body, limit)?,
+        // The spans are within the limit, so they stay in one record if they cannot be split.
+        false if body.len() + ENTRY_MARGIN > TARGET_BYTES => {
+            pack_by_trace(body, limit).unwrap_or_else(|_| whole(Vec::new()))
+        }
         false => whole(Vec::new()),
     };
     let says_so = |batch| walk::resource_attributes(batch).any(stamp::is_metrics_opt_out);
@@ -155,7 +164,7 @@ fn pack_by_trace(body: &[u8], limit: usize) -> Result<Vec<PushBytesRequest>, App
         }
         if bytes > remaining {
             requests.push(PushBytesRequest::default());
-            remaining = limit;
+            remaining = limit.min(TARGET_BYTES).max(bytes);
         }
         remaining -= bytes;
         if let Some(request) = requests.last_mut() {
@@ -427,6 +436,15 @@ mod tests {
         assert_eq!(billed, long.body.len() as u64);
         let refused = encode(&append(request(&[1, 1, 1], 400)), false, 1000);
         assert!(matches!(refused, Err(AppendError::TooLarge { .. })));
+    }
+
+    #[test]
+    fn only_a_single_trace_makes_a_record_larger_than_8_mib() {
+        for (traces, expected_mib) in [([1, 2, 3], vec![6, 3]), ([1, 1, 1], vec![9])] {
+            let encoded = encode(&append(request(&traces, 3 << 20)), false, 15 << 20).unwrap();
+            let mib: Vec<usize> = encoded.iter().map(|it| it.value.len() >> 20).collect();
+            assert_eq!(mib, expected_mib);
+        }
     }
 
     #[test]

@@ -1,11 +1,11 @@
-//! Topic metadata and offsets: which partitions exist, which brokers lead them, and where they start and end. Also
-//! creates topics and partitions.
+//! Topic metadata and offsets: which partitions exist, which brokers lead them, and where they start and end.
 
+mod create;
 mod risks;
 
 use std::time::Duration;
 
-use rdkafka::admin::{AdminClient, AdminOptions, NewPartitions, NewTopic, TopicReplication};
+use rdkafka::admin::AdminClient;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _};
 use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
 use rdkafka::{Offset as Position, TopicPartitionList};
@@ -13,9 +13,7 @@ use takt_journal::{Log, Offset, Topic};
 use takt_model::UnixNano;
 use tokio::time::{Instant, sleep};
 
-use crate::client::{
-    self, BATCH_MARGIN, CallbackContext, Client, REQUEST_TIMEOUT, run_on_own_thread,
-};
+use crate::client::{self, CallbackContext, Client, REQUEST_TIMEOUT, run_on_own_thread};
 use crate::generations::log_offset_relative_to;
 use crate::{Error, Kafka};
 
@@ -23,8 +21,6 @@ const TICK: Duration = Duration::from_millis(250);
 /// How often a topic's metadata is refreshed. `REFRESH_RETRY` applies while the topic has too few partitions.
 const REFRESH_EVERY: Duration = Duration::from_secs(5);
 const REFRESH_RETRY: Duration = Duration::from_millis(500);
-/// The replication factor that selects the brokers' default.
-const DEFAULT_REPLICAS: i32 = -1;
 
 /// The cached metadata of one topic.
 #[derive(Debug, Default)]
@@ -169,54 +165,6 @@ impl Kafka {
     fn admin_client(&self) -> KafkaResult<Client<AdminClient<CallbackContext>>> {
         let config = client::base_config(&self.0.settings.connection);
         Client::new(&config, &self.0.context)
-    }
-
-    /// Creates a topic, or extends it to `wanted` partitions. Several processes may do this concurrently.
-    async fn create_partitions(&self, topic: Topic, wanted: u32) -> Result<(), String> {
-        let (settings, name, has) = (
-            &self.0.settings,
-            self.topic_name(topic),
-            self.partition_count(topic),
-        );
-        let lacks = |why: &str| {
-            format!(
-                "Kafka topic `{name}` has {has} partitions and needs {wanted}; create them manually, because {why}"
-            )
-        };
-        let Some(min) = settings.create_partitions else {
-            return Err(lacks("`ingest.kafka.auto_create_topic_enabled` is off"));
-        };
-        let refused = |error: &dyn std::fmt::Display| {
-            lacks(&format!(
-                "Kafka rejected the request to create them: {error}"
-            ))
-        };
-        let admin = self.admin_client().map_err(|error| refused(&error))?;
-        let options = AdminOptions::new().request_timeout(Some(REFRESH_EVERY));
-        let grown = async {
-            if has == 0 {
-                let longest = (settings.max_record_bytes + BATCH_MARGIN).to_string();
-                let replicas = TopicReplication::Fixed(DEFAULT_REPLICAS);
-                let new = NewTopic::new(&name, wanted.max(min).cast_signed(), replicas);
-                let new = new.set("max.message.bytes", &longest);
-                admin.create_topics([&new], &options).await
-            } else {
-                let new = NewPartitions::new(&name, wanted as usize);
-                admin.create_partitions([&new], &options).await
-            }
-        };
-        // This second timeout ends the wait even if librdkafka never reports a result.
-        let grown = tokio::time::timeout(2 * REFRESH_EVERY, grown).await;
-        let grown = grown.map_err(|_| lacks("Kafka did not respond to the request"))?;
-        match grown.map_err(|error| refused(&error))?.pop() {
-            Some(Err((
-                _,
-                RDKafkaErrorCode::TopicAlreadyExists | RDKafkaErrorCode::InvalidPartitions,
-            ))) => {}
-            Some(Err((_, code))) => return Err(refused(&code)),
-            Some(Ok(_)) | None => tracing::info!(topic = name, "created Kafka partitions"),
-        }
-        Ok(())
     }
 
     /// Returns the partitions selected by `is_selected` that have records not covered by their committed offset.
