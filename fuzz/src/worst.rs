@@ -21,7 +21,7 @@ use shape::RequestShape;
 use transport::{Payload, RequestFactory, Transport};
 
 /// Defaults of `receivers.otlp`, which these requests fill.
-const MAX_REQUEST_BYTES: usize = 16 << 20;
+const MAX_REQUEST_BYTES: usize = 64 << 20;
 const MAX_DECOMPRESSED_BYTES: usize = 64 << 20;
 
 /// Cost limits for any request of the allowed size. Memory is a multiple of `MAX_DECOMPRESSED_BYTES`.

@@ -37,6 +37,15 @@ fn a_small_journal_has_smaller_segments() {
     assert_eq!(small.settings.journal.segment_bytes, 5 << 20);
 }
 
+#[test]
+fn the_request_size_defaults_to_the_decompressed_size() {
+    let lowered = "receivers: { otlp: { max_decompressed_bytes: 32MiB } }";
+    for (text, size) in [("", ByteSize::mib(64)), (lowered, ByteSize::mib(32))] {
+        let receivers = read(text).unwrap().settings.receivers;
+        assert_eq!(receivers.max_request_bytes, size);
+    }
+}
+
 /// Returns the cluster configuration that `docs/scaling.md` shows.
 fn shared_file() -> String {
     let guide = include_str!("../../docs/scaling.md");

@@ -262,12 +262,11 @@ pub(super) fn receiver_settings(settings: &Settings) -> takt_receive::Settings {
     takt_receive::Settings {
         multitenancy: settings.multitenancy.enabled,
         max_request_bytes: receivers.max_request_bytes.as_usize(),
-        max_decompressed_bytes: receivers.max_decompressed_bytes.as_usize(),
         read_timeout: receivers.read_timeout,
         cors: receivers.cors.as_ref().map(cors::otlp_layer),
         traces_path: receivers.traces_path.clone(),
         sender_keys: receivers.sender_keys.clone(),
         parse_string_tags: receivers.extra.parse_string_tags,
-        ..takt_receive::Settings::default()
+        ..takt_receive::Settings::for_request_size(receivers.max_decompressed_bytes.as_usize())
     }
 }

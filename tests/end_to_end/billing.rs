@@ -180,7 +180,10 @@ async fn what_was_sent_is_received_or_refused_to_the_byte() {
     sent.grpc(&server, b"no spans".to_vec(), malformed).await;
     let unknown = Some("encoding_unsupported");
     sent.http(&server, request(5), "br", unknown).await;
-    let burst = ["--set", "ingestion.burst_size_bytes=1000"];
+    let burst = [
+        "--set=ingestion.burst_size_bytes=1000",
+        "--set=ingestion.rate_limit_bytes=100",
+    ];
     let change = ["overrides", "change", "--defaults"];
     ctl(&server, &[&change[..], &burst].concat());
     let limited = eventually(SOON, || async {

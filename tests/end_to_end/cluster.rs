@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use futures::future::join_all;
+use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, TracesData};
+use prost::Message as _;
 use takt_testkit::{Bucket, Cluster, Corpus, ReplayOptions, Server, eventually, spans_by_trace};
 use tempfile::TempDir;
 
@@ -92,6 +94,45 @@ pub(super) async fn finds(server: &Server, hint: &str, spans: u64) {
 
 async fn metric(server: &Server, name: &str) -> u64 {
     server.metric(name).await.expect("an answer")
+}
+
+/// Returns a request of exactly 64 MiB, with 512 spans of one trace.
+fn largest_request() -> Vec<u8> {
+    let request = |padding: usize| {
+        let span = |number: u64| Span {
+            trace_id: vec![1; 16],
+            span_id: number.to_be_bytes().to_vec(),
+            name: "x".repeat(131_000 + if number == 1 { padding } else { 0 }),
+            start_time_unix_nano: 1_700_000_000_000_000_000,
+            end_time_unix_nano: 1_700_000_001_000_000_000,
+            ..Span::default()
+        };
+        let scope_spans = vec![ScopeSpans {
+            spans: (1..=512).map(span).collect(),
+            ..ScopeSpans::default()
+        }];
+        let resource_spans = vec![ResourceSpans {
+            scope_spans,
+            ..ResourceSpans::default()
+        }];
+        TracesData { resource_spans }
+    };
+    let padding = (64 << 20) - request(0).encoded_len();
+    request(padding).encode_to_vec()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cluster_stores_a_request_of_64_mib_with_the_default_rate_limit() {
+    let mut world = World::new("").await;
+    world.more = "overrides: { defaults: { compaction: { block_retention: 0 }, read: { max_metrics_duration: 0 }, global: { max_bytes_per_trace: 0 } } }\n".to_owned();
+    let started = world.cluster(QUICK).start(["a", "b"]).await;
+    let [a, b] = started.expect("the processes start");
+    let request = largest_request();
+    assert_eq!(request.len(), 64 << 20);
+    let mut sender = a.sender().await.expect("OTLP is served");
+    let response = sender.send(request.into()).await;
+    assert_eq!(response.expect("the request is accepted").rejected_spans, 0);
+    finds(&b, "", 512).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -14,8 +14,9 @@ use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncReadExt as _, ReadBuf};
 use tokio::net::tcp::OwnedReadHalf;
 
-/// Maximum number of bytes to discard after the last response.
-pub(crate) const MAX_LINGER_BYTES: u64 = 64 << 20;
+/// Maximum number of bytes to discard after the last response. It is well above the size limit of a request, so that a
+/// client that sends an oversized body before it reads still gets the error.
+pub(crate) const MAX_LINGER_BYTES: u64 = 256 << 20;
 const MAX_LINGER_TIME: Duration = Duration::from_secs(5);
 
 /// A shared handle to the read half of a socket. `hyper` consumes one clone, so the server keeps another to discard

@@ -116,7 +116,7 @@ async fn a_client_that_sends_its_whole_body_first_gets_an_early_response() {
 #[tokio::test]
 async fn the_server_discards_only_a_limited_part_of_an_unread_body() {
     let limit = linger::MAX_LINGER_BYTES >> 20;
-    post_unread(4 * limit).await.unwrap_err();
+    post_unread(2 * limit).await.unwrap_err();
 }
 
 #[tokio::test]

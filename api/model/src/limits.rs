@@ -332,7 +332,7 @@ const SHARE: LimitType<f64> = LimitType {
 limits! {
     /// Ingestion rate limit in bytes per second. Requests above it are rejected with a retry hint.
     ingestion_rate_limit = "ingestion.rate_limit_bytes": BYTES as ByteSize, per "second", default ByteSize(30_000_000), zero Allowed;
-    /// Bytes that may arrive in a burst above the rate limit. Like the rate limit, it is divided between the processes. It is also the maximum size of a single request.
+    /// Bytes that may arrive in a burst above the rate limit. Like the rate limit, it is divided between the processes. A single request may have this size, or ten times the rate limit if that is more.
     ingestion_burst = "ingestion.burst_size_bytes": BYTES as ByteSize, default ByteSize(30_000_000), zero Allowed;
     /// Whether the rate limit is split equally between all ingesting processes (`global`) or applies to each one (`local`). Tempo's default is `local`.
     ingestion_rate_is_shared = "ingestion.rate_strategy": STRATEGY as bool, default true, zero Allowed;

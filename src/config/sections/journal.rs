@@ -51,7 +51,7 @@ pub(super) fn read_section(
         let max_bytes: Option<ByteSize> = fields.optional_value(
             "max_bytes",
             "the whole disk minus `reserve_bytes`",
-            "Maximum size of the journal, which grows while Takt cannot write blocks. Above this size, writes are rejected with a retry hint.",
+            "Maximum size of the journal, which grows while Takt cannot write blocks. Above this size, writes are rejected with a retry hint. One request may have at most a third of this size.",
         );
         if segment_bytes < ByteSize::mib(1) {
             fields.reject_field("segment_bytes", format!("`{segment_bytes}` would create too many files; use at least 1MiB"));

@@ -44,15 +44,16 @@ impl ReceiversConfig {
     ) -> Self {
         fields.section("receivers", "The endpoints that receive spans.", |fields| {
             let otlp = fields.section("otlp", "The OpenTelemetry protocol.", |fields| {
-                let max_request_bytes = fields.value(
-                    "max_request_bytes",
-                    "16MiB",
-                    "Maximum size of a request before decompression. A larger request is rejected without being read to the end.",
-                );
-                let max_decompressed_bytes = fields.value(
+                let max_decompressed_bytes: ByteSize = fields.value(
                     "max_decompressed_bytes",
                     "64MiB",
-                    "Maximum size of a request after decompression. It protects against compression bombs.",
+                    "Maximum size of a request after decompression. It protects against compression bombs. The receivers use up to four times this size, and at least 256MiB, for requests in flight.",
+                );
+                let max_request_bytes = fields.value_or(
+                    "max_request_bytes",
+                    max_decompressed_bytes,
+                    "`max_decompressed_bytes`",
+                    "Maximum size of a request before decompression. A larger request is rejected without being read to the end.",
                 );
                 if max_decompressed_bytes < max_request_bytes {
                     fields.reject_field(

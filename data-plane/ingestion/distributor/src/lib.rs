@@ -37,7 +37,8 @@ use crate::validation::SpanValidation;
 /// The delay that a retryable error suggests to the client.
 pub const RETRY_AFTER: std::time::Duration = std::time::Duration::from_secs(5);
 
-/// A tenant may send this many seconds' worth of its span rate limit in one burst.
+/// A tenant may send this many seconds' worth of its span rate limit in one burst, and of its byte rate limit in one
+/// request. The debt of a larger request would block the tenant for longer than exporters retry.
 const BURST_SECONDS: u64 = 10;
 
 /// Factor by which a request may grow in memory during decoding before the byte rate limit charges for the growth. The
@@ -172,7 +173,7 @@ impl Distributor {
     #[tracing::instrument(level = "debug", skip_all, fields(%tenant, bytes = request.len()))]
     pub async fn push(&self, tenant: &TenantId, request: Bytes) -> Result<PushResponse, PushError> {
         let started = Instant::now();
-        let accepted = self.process_push(started, tenant, request).await;
+        let accepted = self.process_push(tenant, request).await;
         let seconds = started.elapsed().as_secs_f64();
         self.metrics.push_duration.observe(seconds);
         accepted
@@ -186,13 +187,15 @@ impl Distributor {
         let view = self.view_if_writable()?;
         view.ensure_tenant_may_write(tenant)?;
         let now = Instant::now();
-        let check = |unit, amount, rate| self.limiter(unit).check(tenant, amount, rate, now);
+        let check = |unit, amount, rate| {
+            self.limiter(unit)
+                .check(tenant, required_tokens(amount, rate), rate, now)
+        };
         apply_rate_limits(tenant, &view, (bytes, bytes.min(1)), check)
     }
 
     async fn process_push(
         &self,
-        started: Instant,
         tenant: &TenantId,
         request: Bytes,
     ) -> Result<PushResponse, PushError> {
@@ -216,7 +219,7 @@ impl Distributor {
             let charged = bytes.max(
                 (bytes + validated.scan.column_bytes_without_strings() as u64) / FREE_EXPANSION,
             );
-            self.charge_rate_limits(tenant, &view, (charged, spans), started)?;
+            self.charge_rate_limits(tenant, &view, (charged, spans))?;
             self.route_valid_spans(tenant, &view, validated, bytes)
                 .await
         };
@@ -270,8 +273,8 @@ impl Distributor {
         tenant: &TenantId,
         view: &View,
         (bytes, spans): (u64, u64),
-        now: Instant,
     ) -> Result<(), ApiError> {
+        let now = Instant::now();
         apply_rate_limits(tenant, view, (bytes, spans), |unit, amount, rate| {
             let owed = match unit {
                 RateUnit::Spans => 0,
@@ -281,9 +284,12 @@ impl Distributor {
                         / FREE_EXPANSION
                 }
             };
-            let taken = self
-                .limiter(unit)
-                .try_acquire(tenant, amount, owed, rate, now);
+            let (limiter, required) = (self.limiter(unit), required_tokens(amount, rate));
+            let taken = limiter.try_acquire(tenant, required, owed, rate, now);
+            if taken.is_ok() && amount > required {
+                // The limiter deducts the rest as a debt, whatever it returns.
+                let _in_debt = limiter.try_acquire(tenant, 0, amount - required, rate, now);
+            }
             if taken.is_err() && unit == RateUnit::Bytes {
                 self.span_rates.refund(tenant, spans);
             }
@@ -344,6 +350,9 @@ impl Distributor {
             RouteError::OutcomeUnknown => journal_api_error(&AppendError::Failed(
                 "the bucket is not responding".to_owned(),
             )),
+            RouteError::Journal(AppendError::TooLarge { bytes, limit }) => {
+                record_size_error(&self.placement, bytes, limit)
+            }
             RouteError::Journal(error) => journal_api_error(&error),
         })?;
         let rejected_spans = scan.spans.min(scan.rejected + partial.rejected_spans);
@@ -380,8 +389,19 @@ enum RateUnit {
     Bytes,
 }
 
+/// Returns the tokens that a bucket must have to accept a request that costs `amount`.
+///
+/// A large request needs only half a burst, and leaves the bucket in debt. If it needed a full bucket, the tenant's
+/// other traffic could keep it out forever.
+fn required_tokens(amount: u64, rate: RateLimit) -> u64 {
+    match amount > rate.max_request {
+        true => amount,
+        false => amount.min(rate.burst.div_ceil(2)),
+    }
+}
+
 /// Calls `charge` with `spans` for the tenant's span rate limit, if there is one, and then with `bytes` for the byte
-/// rate limit. Converts the first failure into a `RATE_LIMITED` error.
+/// rate limit. Converts the first failure into a `RATE_LIMITED` error, which is retryable only if waiting can help.
 fn apply_rate_limits(
     tenant: &TenantId,
     view: &View,
@@ -389,30 +409,46 @@ fn apply_rate_limits(
     charge: impl Fn(RateUnit, u64, RateLimit) -> Result<(), RateError>,
 ) -> Result<(), ApiError> {
     let limits = view.limits(tenant);
-    let rejected = |rate_error, message| {
-        let error = ApiError::new(ErrorCode::Exhausted, "RATE_LIMITED", message);
-        match rate_error {
-            RateError::TooFast if limits.retry_info_enabled => error.with_retry_after(RETRY_AFTER),
-            RateError::TooFast | RateError::LargerThanBurst => error,
-        }
+    let (all, burst) = (limits.ingestion_rate_limit.0, limits.ingestion_burst.0);
+    if all == 0 || burst == 0 {
+        let message = format!(
+            "RATE_LIMITED: tenant `{tenant}` may not send spans; \
+             set `ingestion.rate_limit_bytes` and `ingestion.burst_size_bytes` above 0"
+        );
+        return Err(ApiError::new(ErrorCode::Denied, "RATE_LIMITED", message));
+    }
+    let rejected = |rate_error: RateError, message: String| match rate_error {
+        RateError::TooFast => ApiError {
+            retry_after: limits.retry_info_enabled.then_some(RETRY_AFTER),
+            ..ApiError::new(ErrorCode::Exhausted, "RATE_LIMITED", message)
+        },
+        RateError::LargerThanBurst => ApiError::new(ErrorCode::Invalid, "RATE_LIMITED", message),
     };
     let span_rate = limits.ingestion_span_rate;
     if span_rate > 0 {
         let rate = RateLimit::new(span_rate, span_rate.saturating_mul(BURST_SECONDS));
         charge(RateUnit::Spans, spans, view.per_process_rate_limit(limits, rate)).map_err(|rate_error| {
+            let advice = match rate_error {
+                RateError::TooFast => "send less",
+                RateError::LargerThanBurst => "send smaller batches",
+            };
             let text = format!(
                 "RATE_LIMITED: {spans} spans exceed the span rate limit for user {tenant} ({span_rate} spans/s); \
-                 send less or raise `ingestion.rate_limit_spans`"
+                 {advice} or raise `ingestion.rate_limit_spans`"
             );
             rejected(rate_error, text)
         })?;
     }
-    let all = limits.ingestion_rate_limit.0;
-    let rate = view.per_process_rate_limit(limits, RateLimit::new(all, limits.ingestion_burst.0));
+    let rate = RateLimit {
+        per_second: all,
+        burst,
+        max_request: burst.max(all.saturating_mul(BURST_SECONDS)),
+    };
+    let rate = view.per_process_rate_limit(limits, rate);
     charge(RateUnit::Bytes, bytes, rate).map_err(|rate_error| {
         rejected(
             rate_error,
-            rate_limit_message(rate_error, rate, all, bytes, tenant),
+            rate_limit_message(rate_error, rate, limits, bytes, tenant),
         )
     })
 }
@@ -447,7 +483,8 @@ fn validate_request(
     }
     if !found.fits_memory_budget(&request, room) {
         let message = "request has too many spans, events, links or distinct attribute keys to fit into memory; \
-            send smaller batches, and put variable data in attribute values, not in attribute keys";
+            send smaller batches, put variable data in attribute values instead of keys, \
+            or raise `receivers.otlp.max_decompressed_bytes`";
         return Err(PushError {
             reject: ApiError::new(ErrorCode::Invalid, "REQUEST_TOO_LARGE", message),
             spans: found.spans,
@@ -495,15 +532,12 @@ fn too_many_traces_error(tenant: &TenantId, view: &View) -> ApiError {
 fn rate_limit_message(
     rate_error: RateError,
     rate: RateLimit,
-    all: u64,
+    limits: &Limits,
     bytes: u64,
     tenant: &TenantId,
 ) -> String {
-    let RateLimit {
-        per_second,
-        max_request: burst,
-        ..
-    } = rate;
+    let (all, burst) = (limits.ingestion_rate_limit.0, limits.ingestion_burst.0);
+    let per_second = rate.per_second;
     // If several processes share the limit, the message also shows the limit for all of them together.
     let global = if per_second < all { all } else { 0 };
     let limits =
@@ -518,6 +552,21 @@ fn rate_limit_message(
              send less or raise `ingestion.rate_limit_bytes`"
         ),
     }
+}
+
+/// Returns the permanent error for `bytes` of spans that cannot be split into journal records of `limit` bytes.
+fn record_size_error(placement: &Placement, bytes: usize, limit: usize) -> ApiError {
+    let message = match placement {
+        Placement::Kafka(_) => format!(
+            "a span and its resource have {bytes} bytes, but a Kafka record allows only {limit}; \
+             send smaller spans or raise `ingest.kafka.producer_max_record_size_bytes`"
+        ),
+        Placement::Local(_) | Placement::Bucket(_) => format!(
+            "request of {bytes} bytes is larger than the journal's limit of {limit} bytes; \
+             send smaller batches or raise `journal.max_bytes`"
+        ),
+    };
+    ApiError::new(ErrorCode::Invalid, "REQUEST_TOO_LARGE", message)
 }
 
 fn journal_api_error(error: &AppendError) -> ApiError {

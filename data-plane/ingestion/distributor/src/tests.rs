@@ -407,7 +407,7 @@ async fn what_is_over_the_rate_is_refused_by_its_length_alone() {
     let request = request(vec![span(&TRACE, &SPAN)], Vec::new());
     let bytes = request.encoded_len() as u64;
     world.limit(|limits| {
-        limits.ingestion_rate_limit = ByteSize(bytes);
+        limits.ingestion_rate_limit = ByteSize(1);
         limits.ingestion_burst = ByteSize(bytes);
     });
     let check = |bytes| {
@@ -428,12 +428,15 @@ async fn what_is_over_the_rate_is_refused_by_its_length_alone() {
 #[tokio::test]
 async fn a_request_no_bucket_can_hold_is_not_worth_a_retry() {
     let world = world();
-    world.limit(|limits| limits.ingestion_burst = ByteSize(10));
+    world.limit(|limits| {
+        limits.ingestion_rate_limit = ByteSize(1);
+        limits.ingestion_burst = ByteSize(10);
+    });
     let request = request(vec![span(&TRACE, &SPAN)], Vec::new());
     let refused = world.push(&request).await.unwrap_err().reject;
     assert_eq!(
         (refused.code, refused.retry_after),
-        (ErrorCode::Exhausted, None)
+        (ErrorCode::Invalid, None)
     );
     assert!(
         refused.message.starts_with("RATE_LIMITED: batch size ("),
@@ -443,6 +446,28 @@ async fn a_request_no_bucket_can_hold_is_not_worth_a_retry() {
         refused.message.contains("exceeds ingestion limit"),
         "{refused}"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_above_the_burst_needs_half_a_bucket_and_leaves_a_debt() {
+    let (world, tenant) = (world(), TenantId::for_single_tenant_mode());
+    let (distributor, view) = (&world.distributor, world.view.load());
+    let charge = |bytes: u64| {
+        let checked = distributor.precheck_write(&tenant, bytes);
+        let charged = distributor.charge_rate_limits(&tenant, &view, (bytes, 1));
+        assert_eq!(checked, charged);
+        charged.map_err(|error| error.retry_after)
+    };
+    // The default rate and burst are 30 MB, so these two requests leave a debt of 47 MB.
+    assert_eq!(charge(10_000_000), Ok(()));
+    assert_eq!(charge(64 << 20), Ok(()));
+    tokio::time::advance(Duration::from_secs(1)).await;
+    assert_eq!(charge(1), Err(Some(RETRY_AFTER)));
+    tokio::time::advance(Duration::from_secs(1)).await;
+    assert_eq!(charge(1), Ok(()));
+    assert_eq!(charge(64 << 20), Err(Some(RETRY_AFTER)));
+    tokio::time::advance(Duration::from_secs(1)).await;
+    assert_eq!(charge(64 << 20), Ok(()));
 }
 
 #[tokio::test]

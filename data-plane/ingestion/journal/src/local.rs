@@ -152,6 +152,9 @@ struct Inner {
     shared: Arc<SharedSegmentFiles>,
     pub(crate) writer: Writer,
     max_record_bytes: usize,
+    /// Maximum size of a client's request. A log with a size limit never deletes its newest segment, so a record of
+    /// more than a third of that limit might never fit.
+    max_append_bytes: usize,
     log: LogId,
     metrics: Metrics,
     /// The bytes that this log last added to the gauge of bytes on disk, which several logs share.
@@ -209,6 +212,7 @@ impl LocalLog {
             end: watch::Sender::new(end),
         });
         let max_record_bytes = settings.max_record_bytes;
+        let capacity = settings.max_bytes.and_then(|max| usize::try_from(max).ok());
         let writer = Writer::start(
             settings.clone(),
             Arc::clone(&shared),
@@ -220,6 +224,7 @@ impl LocalLog {
             shared,
             writer: writer.map_err(io)?,
             max_record_bytes,
+            max_append_bytes: max_record_bytes.min(capacity.unwrap_or(usize::MAX) / 3),
             log,
             metrics,
             disk_bytes: AtomicI64::new(0),
@@ -304,7 +309,7 @@ impl Appender for LocalLog {
         received: UnixNano,
         body: Bytes,
     ) -> Result<(), AppendError> {
-        let (bytes, limit) = (body.len(), self.inner.max_record_bytes);
+        let (bytes, limit) = (body.len(), self.inner.max_append_bytes);
         if bytes > limit {
             return Err(AppendError::TooLarge { bytes, limit });
         }

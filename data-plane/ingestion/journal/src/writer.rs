@@ -15,7 +15,7 @@ use crate::disk::Disk;
 use crate::local::{Fsync, Settings, SharedSegmentFiles};
 use crate::record::{self, SyncMarker};
 use crate::segment::{SegmentFile, WrittenEntry};
-use crate::{AppendError, Checkpoint, CheckpointState, Metrics, NewRecord, Offset};
+use crate::{AppendError, Checkpoint, CheckpointState, Metrics, NewRecord, Offset, queue_accepts};
 
 type WriteResult = Result<Offset, AppendError>;
 
@@ -115,8 +115,7 @@ impl Writer {
         if waiting.closed {
             return Err(AppendError::Closed);
         }
-        // An empty queue accepts a record of any size.
-        if waiting.bytes > 0 && waiting.bytes + item.size() > self.limit && item.has_records() {
+        if item.has_records() && !queue_accepts(waiting.bytes, item.size(), self.limit) {
             return Err(AppendError::Busy);
         }
         waiting.bytes += item.size();

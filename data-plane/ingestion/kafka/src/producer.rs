@@ -132,8 +132,8 @@ impl Kafka {
             true => takt_kit::blocking(encode).await?,
             false => encode()?,
         };
-        // Cap the counted size, so that an append larger than the whole buffer can still be sent alone.
-        let max = (producer.buffer.limit() / encoded.len().max(1)).max(MIN_WRITE_BYTES);
+        // An append counts as at most two thirds of the buffer, so that one of any size fits beside small ones.
+        let max = (producer.buffer.limit() / 3 * 2 / encoded.len().max(1)).max(MIN_WRITE_BYTES);
         let counted = encoded
             .values()
             .map(|it| total_bytes(it).clamp(MIN_WRITE_BYTES, max));

@@ -9,7 +9,7 @@ use prost::Message as _;
 use rdkafka::message::{Header, Headers as _, Message, OwnedHeaders};
 use takt_journal::{AppendError, LogId, NewRecord, Offset, Record, RecordOrigin};
 use takt_model::{TenantId, UnixNano};
-use takt_trace::filter::{original_size, record_original_size};
+use takt_trace::filter::{SpanAction, filter_spans, original_size, record_original_size};
 use takt_trace::split::split_by_trace;
 use takt_trace::{stamp, walk};
 use uuid::Uuid;
@@ -96,7 +96,7 @@ fn random_padding(bytes: usize) -> Vec<u8> {
 /// trace, as Tempo requires.
 ///
 /// # Errors
-/// Fails if the spans of one trace exceed `limit`, or the request cannot be split by trace.
+/// Fails if one span with its resource exceeds `limit`, or the request cannot be split.
 pub(crate) fn encode(
     append: &NewRecord,
     for_tempo: bool,
@@ -157,10 +157,20 @@ fn pack_by_trace(body: &[u8], limit: usize) -> Result<Vec<PushBytesRequest>, App
     let traces = split_by_trace(body).ok().flatten();
     let traces = traces.ok_or(AppendError::Repetitive)?;
     let (mut requests, mut remaining) = (Vec::<PushBytesRequest>::new(), 0);
-    for (id, spans) in traces {
+    // The next entry is on top of this stack.
+    let mut pending = Vec::from_iter(traces.into_iter().rev());
+    while let Some((id, spans)) = pending.pop() {
         let bytes = spans.len() + ENTRY_MARGIN;
-        if bytes > limit {
-            return Err(AppendError::TooLarge { bytes, limit });
+        if bytes > limit.min(TARGET_BYTES) {
+            match split_in_half(&spans, limit) {
+                Ok([first, second]) => {
+                    pending.extend([(id, second), (id, first)]);
+                    continue;
+                }
+                Err(error) if bytes > limit => return Err(error),
+                // The spans are within the limit, so they get a record of their own.
+                Err(_) => {}
+            }
         }
         if bytes > remaining {
             requests.push(PushBytesRequest::default());
@@ -173,6 +183,34 @@ fn pack_by_trace(body: &[u8], limit: usize) -> Result<Vec<PushBytesRequest>, App
         }
     }
     Ok(requests)
+}
+
+/// Splits a request into two requests, each with half of its spans. `limit` is the record size for the error message.
+fn split_in_half(request: &[u8], limit: usize) -> Result<[Vec<u8>; 2], AppendError> {
+    let count = walk::resource_spans(request).flat_map(walk::spans).count();
+    if count < 2 {
+        let bytes = request.len() + ENTRY_MARGIN;
+        return Err(AppendError::TooLarge { bytes, limit });
+    }
+    let half = |is_first: bool| {
+        let mut number = 0;
+        let filtered = filter_spans(request, |_, _| {
+            number += 1;
+            match (number <= count / 2) == is_first {
+                true => SpanAction::Keep,
+                false => SpanAction::Drop,
+            }
+        });
+        let mut part = filtered.map_err(|_| AppendError::Repetitive)?.request;
+        part.shrink_to_fit();
+        Ok::<_, AppendError>(part)
+    };
+    let (first, second) = (half(true)?, half(false)?);
+    // Both halves repeat the resource. If that is most of the request, further splits could multiply its size.
+    match first.len() + second.len() > request.len() / 2 * 3 {
+        true => Err(AppendError::Repetitive),
+        false => Ok([first, second]),
+    }
 }
 
 /// Decodes a Kafka message into a journal record.
@@ -434,14 +472,31 @@ mod tests {
         assert!(records.iter().all(|record| record.origin == origin));
         let billed: u64 = records.iter().map(|it| original_size(&it.body)).sum();
         assert_eq!(billed, long.body.len() as u64);
-        let refused = encode(&append(request(&[1, 1, 1], 400)), false, 1000);
-        assert!(matches!(refused, Err(AppendError::TooLarge { .. })));
     }
 
     #[test]
-    fn only_a_single_trace_makes_a_record_larger_than_8_mib() {
-        for (traces, expected_mib) in [([1, 2, 3], vec![6, 3]), ([1, 1, 1], vec![9])] {
-            let encoded = encode(&append(request(&traces, 3 << 20)), false, 15 << 20).unwrap();
+    fn a_trace_that_exceeds_one_record_is_split_between_its_spans() {
+        let sent = request(&[2, 1, 1, 1, 1, 1, 3], 400);
+        for for_tempo in [false, true] {
+            let encoded = encode(&append(sent.clone()), for_tempo, 1000).unwrap();
+            assert!(encoded.iter().all(|it| it.value.len() <= 1000));
+            let bodies = Vec::from_iter(encoded.iter().map(|it| read_back(it).body));
+            assert_eq!(sorted_spans(&bodies.concat()), sorted_spans(&sent));
+            let billed: u64 = bodies.iter().map(|it| original_size(it)).sum();
+            assert_eq!(billed, sent.len() as u64);
+        }
+        let rejected = encode(&append(request(&[1, 1], 1000)), false, 1000);
+        assert!(matches!(rejected, Err(AppendError::TooLarge { .. })));
+    }
+
+    #[test]
+    fn only_a_single_span_makes_a_record_larger_than_8_mib() {
+        for (traces, name, expected_mib) in [
+            (vec![1, 2, 3], 3 << 20, vec![6, 3]),
+            (vec![1, 1, 1], 3 << 20, vec![3, 6]),
+            (vec![1], 9 << 20, vec![9]),
+        ] {
+            let encoded = encode(&append(request(&traces, name)), false, 15 << 20).unwrap();
             let mib: Vec<usize> = encoded.iter().map(|it| it.value.len() >> 20).collect();
             assert_eq!(mib, expected_mib);
         }

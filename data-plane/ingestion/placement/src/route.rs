@@ -221,6 +221,14 @@ async fn split_by_owner(spans: Bytes, owners: &[u32]) -> impl Iterator<Item = (u
             all.iter().position(|it| Some(*it) == owner).unwrap_or(0)
         };
         match takt_trace::split::split(&spans, all.len(), index) {
+            // A part has an extra field with its billed size, which could make the only part too large for the journal.
+            Ok(Some(parts)) if parts.iter().filter(|part| !part.is_empty()).count() == 1 => {
+                let whole = |part: &Vec<u8>| match part.is_empty() {
+                    true => Bytes::new(),
+                    false => spans.clone(),
+                };
+                parts.iter().map(whole).collect()
+            }
             Ok(Some(parts)) => parts.into_iter().map(Bytes::from).collect(),
             // The first owner gets the whole request. Queries also find spans that are not stored at their owner.
             Ok(None) | Err(_) => vec![spans],

@@ -42,11 +42,15 @@ pub(crate) enum ReceiveError {
         "content encoding `{0}` is not supported, use gzip, zstd, snappy, lz4, deflate, zlib or none"
     )]
     Encoding(String),
-    #[error("request is larger than {limit} bytes; send smaller batches")]
-    TooLarge { limit: usize },
-    #[error("request is larger than {limit} bytes after decompression; send smaller batches")]
+    #[error(
+        "request is larger than {limit} bytes; send smaller batches or raise `receivers.otlp.{key}`"
+    )]
+    TooLarge { limit: usize, key: &'static str },
+    #[error(
+        "request is larger than {limit} bytes after decompression; send smaller batches or raise `receivers.otlp.max_decompressed_bytes`"
+    )]
     DecompressedTooLarge { limit: usize },
-    #[error("request body was not received within {seconds} s")]
+    #[error("request body was not received within {seconds} s (`receivers.otlp.read_timeout`)")]
     Slow { seconds: u64 },
     #[error("connection was lost while reading the request")]
     ConnectionLost,
@@ -81,6 +85,7 @@ impl ReceiveError {
             Self::TooLarge { .. } | Self::DecompressedTooLarge { .. } => {
                 StatusCode::PAYLOAD_TOO_LARGE
             }
+            Self::Rejected(reject) if is_too_large(reject) => StatusCode::PAYLOAD_TOO_LARGE,
             Self::Slow { .. }
             | Self::NoTenant
             | Self::ManyTenants
@@ -173,6 +178,17 @@ impl ReceiveError {
     }
 }
 
+/// Returns whether the gateway or the distributor has rejected a request permanently because of its size.
+fn is_too_large(error: &ApiError) -> bool {
+    error.code == ErrorCode::Invalid
+        && (error.reason == "REQUEST_TOO_LARGE" || is_rate_limit(error))
+}
+
+/// Returns whether a rate limit caused the error. Another cell reports that only in the prefix of its message.
+pub(crate) fn is_rate_limit(error: &ApiError) -> bool {
+    error.message.starts_with("RATE_LIMITED:")
+}
+
 #[cfg(test)]
 mod tests {
     use tonic_types::StatusExt as _;
@@ -222,7 +238,7 @@ mod tests {
         for error in [
             ReceiveError::NoTenant,
             ReceiveError::Encoding("br".to_owned()),
-            ReceiveError::TooLarge { limit: 1 },
+            ReceiveError::TooLarge { limit: 1, key: "" },
             ReceiveError::DecompressedTooLarge { limit: 1 },
             ReceiveError::Json("syntax error".to_owned()),
             rejected(ErrorCode::Invalid, CELL_REFUSED),

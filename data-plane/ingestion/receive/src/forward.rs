@@ -194,6 +194,12 @@ impl Forwarders {
     }
 }
 
+/// Returns the bytes that a request counts towards a queue's `limit`: its length, but at most two thirds of the limit.
+/// So a request of any size fits beside some small ones, but not beside a second large one.
+pub(crate) fn counted_bytes(request: &[u8], limit: usize) -> usize {
+    request.len().min(limit / 3 * 2)
+}
+
 impl ForwardQueue {
     /// Queues a copy of a request. Returns false if the queue has no capacity for it.
     fn try_enqueue(&self, tenant: &TenantId, request: &Bytes) -> bool {
@@ -202,7 +208,7 @@ impl ForwardQueue {
             .register_active_tenant(tenant.clone(), None)
             .new_reservation();
         reservation
-            .grow(request.len().max(MIN_REQUEST_BYTES))
+            .grow(counted_bytes(request, MAX_QUEUED_BYTES).max(MIN_REQUEST_BYTES))
             .is_ok()
             && {
                 let copy = QueuedRequest {
@@ -446,5 +452,25 @@ impl ForwarderMetrics {
         if (self.count(forwarder, outcome) + 1).is_power_of_two() {
             tracing::warn!(forwarder, %tenant, why, "forwarding spans failed; `takt_forwarder_requests_total` counts every failure");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_queue_accepts_one_request_of_64_mib_beside_small_ones() {
+        let (copies, _queued) = mpsc::channel(8);
+        let queue = ForwardQueue {
+            budget: FairBudget::new(MAX_QUEUED_BYTES, MAX_QUEUED_BYTES / 4),
+            waiting_bytes: Gauge::default(),
+            copies,
+        };
+        let tenant = TenantId::for_single_tenant_mode();
+        let large = Bytes::from(vec![0_u8; 64 << 20]);
+        let small = large.slice(..1000);
+        let accepted = [&small, &large, &large, &small].map(|it| queue.try_enqueue(&tenant, it));
+        assert_eq!(accepted, [true, true, false, true]);
     }
 }

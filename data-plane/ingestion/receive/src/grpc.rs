@@ -74,6 +74,8 @@ async fn handle_export(
     let (frame, reservation) = receiver.read_body(&sender, body, PREFIX, sent).await?;
     let named = request_encoding(&head.headers)?;
     let (is_packed, packed) = parse_frame(&frame)?;
+    // Decompression frees the message only if this other reference to its buffer is gone.
+    drop(frame);
     let encoding = match (is_packed, named) {
         (false, _) => Encoding::Identity,
         (true, Encoding::Identity) => {

@@ -22,6 +22,7 @@ use takt_kit::{ApiError, ErrorCode, MemoryBudget, Tasks};
 use takt_model::TenantId;
 use tonic_types::pb::Status;
 
+use crate::forward::counted_bytes;
 use mirror::MirrorQueue;
 
 /// Maximum total size of the requests that are being sent to one cell. The limit leaves the receivers memory for other
@@ -73,7 +74,8 @@ impl CellSenders {
         tenant: &TenantId,
         request: Bytes,
     ) -> Result<PushResponse, PushError> {
-        let pushed = match self.0[cell.name()].in_flight.reserve(request.len()) {
+        let bytes = counted_bytes(&request, MAX_IN_FLIGHT_BYTES);
+        let pushed = match self.0[cell.name()].in_flight.reserve(bytes) {
             Ok(_reserved) => export(cell, tenant, request.clone()).await,
             Err(full) => Err(cell.record_unavailable(&format!(
                 "too much data is already being sent to the cell: {full}"

@@ -255,6 +255,15 @@ impl Receiver {
         found.map(|(_, acceptor)| acceptor)
     }
 
+    /// Returns the maximum size of a request after decompression. Jaeger and Zipkin have a lower limit, because each
+    /// byte takes several times longer to process than in OTLP.
+    fn max_decompressed_bytes(&self, form: BodyFormat) -> usize {
+        match form {
+            BodyFormat::Protobuf | BodyFormat::Json => self.settings().max_decompressed_bytes,
+            BodyFormat::Other(_) => self.settings().max_decompressed_bytes / 4,
+        }
+    }
+
     /// Reads a request body, and returns it with its memory reservation. The body may have `max_request_bytes`, plus
     /// `framing` bytes for a protocol's prefix. Records the size in `sent`.
     pub(crate) async fn read_body(
@@ -266,14 +275,18 @@ impl Receiver {
     ) -> Result<(Bytes, FairReservation), ReceiveError> {
         let settings = self.settings();
         let mut held = sender.account.new_reservation();
-        let limit = settings.max_request_bytes.saturating_add(framing);
+        let (max, key) = match self.max_decompressed_bytes(sender.form) {
+            max if max <= settings.max_request_bytes => (max, "max_decompressed_bytes"),
+            _ => (settings.max_request_bytes, "max_request_bytes"),
+        };
+        let limit = max.saturating_add(framing);
         // Reject a body whose declared length is too large without reading it.
         let declared = body.size_hint().lower();
         sent.bytes = declared
             .saturating_sub(framing as u64)
             .min(MAX_DECLARED_BYTES);
         if declared > limit as u64 {
-            return Err(ReceiveError::TooLarge { limit });
+            return Err(ReceiveError::TooLarge { limit: max, key });
         }
         self.precheck_rate_limits(sender, declared)?;
         let hold = |bytes: usize| {
@@ -282,7 +295,7 @@ impl Receiver {
         };
         let read = read_body(body, limit, settings.read_timeout, hold).await;
         let bytes = read.map_err(|why| match why {
-            BodyError::TooLarge => ReceiveError::TooLarge { limit },
+            BodyError::TooLarge => ReceiveError::TooLarge { limit: max, key },
             BodyError::TimedOut => ReceiveError::Slow {
                 seconds: settings.read_timeout.as_secs(),
             },
@@ -342,8 +355,7 @@ impl Receiver {
             is_cell, is_copy, ..
         } = arrived.sender;
         let is_other = matches!(arrived.sender.form, BodyFormat::Other(_));
-        // Jaeger and Zipkin have a lower limit, because each byte takes several times longer to process than in OTLP.
-        let limit = self.settings().max_decompressed_bytes / if is_other { 4 } else { 1 };
+        let limit = self.max_decompressed_bytes(arrived.sender.form);
         let options = ZipkinOptions {
             now: self.0.deps.clock.now(),
             parse_string_tags: self.settings().parse_string_tags,
@@ -465,7 +477,7 @@ impl Receiver {
 }
 
 /// Decompresses a request and converts it to OTLP protobuf, on a blocking thread. Uncompressed OTLP protobuf is
-/// returned unchanged.
+/// returned unchanged. Each step releases the memory of its input, so that the largest request fits into the budget.
 async fn decode_to_otlp(
     arrived: RawRequest,
     limit: usize,
@@ -486,19 +498,27 @@ async fn decode_to_otlp(
     }
     on_blocking_thread(move || {
         let plain = encoding.decompress(body, limit, &mut reservation)?;
+        shrink_reservation(&mut reservation, plain.len());
         let request = match form {
             BodyFormat::Protobuf => plain,
-            BodyFormat::Json => json_to_protobuf(&plain, &mut reservation)?,
+            BodyFormat::Json => json_to_protobuf(plain, &mut reservation)?,
             BodyFormat::Other(format) => {
                 convert_to_otlp(format, &plain, options, limit, &mut reservation)?
             }
         };
+        shrink_reservation(&mut reservation, request.len());
         Ok(OtlpRequest {
             request,
             reservation,
         })
     })
     .await
+}
+
+/// Releases all but `bytes` of a reservation.
+fn shrink_reservation(reservation: &mut FairReservation, bytes: usize) {
+    let excess = reservation.bytes().saturating_sub(bytes);
+    reservation.shrink(excess);
 }
 
 /// Spans that were rejected because their resource lacks a required attribute value, or cannot be decoded.
@@ -567,26 +587,23 @@ fn resource_rejection_message(stamps: &[EnforcedAttribute], refused: u64) -> Str
 ///
 /// If the JSON has invalid text, the converter makes a repaired copy of the JSON. The reservation therefore also covers
 /// such a copy during the conversion.
-fn json_to_protobuf(json: &[u8], held: &mut FairReservation) -> Result<Bytes, ReceiveError> {
-    let json = takt_formats::strip_bom(json);
+fn json_to_protobuf(mut json: Bytes, held: &mut FairReservation) -> Result<Bytes, ReceiveError> {
+    json = json.slice_ref(takt_formats::strip_bom(&json));
     // The protobuf is not longer than the JSON, unless invalid text has to be repaired.
     held.grow(json.len()).map_err(ReceiveError::Busy)?;
-    let for_repair = json.len() + MAX_REPAIR_GROWTH;
-    let converted = if held.grow(for_repair).is_ok() {
-        let converted = from_otlp_json(json);
-        let length = converted.as_ref().map_or(0, Vec::len);
-        held.shrink(for_repair - length.saturating_sub(json.len()));
-        converted
-    } else {
-        // Memory is short. Scanning first avoids rejecting a request that needs no copy.
-        let repaired = repair_json(json);
-        if let Cow::Owned(copy) = &repaired {
-            let bytes = 2 * copy.len() - json.len();
-            held.grow(bytes).map_err(ReceiveError::Busy)?;
+    if held.grow(json.len() + MAX_REPAIR_GROWTH).is_err() {
+        // Memory is short. Repairing first takes longer, but frees the original before the protobuf is allocated.
+        let repaired = match repair_json(&json) {
+            Cow::Owned(copy) => Some(copy),
+            Cow::Borrowed(_) => None,
+        };
+        if let Some(copy) = repaired {
+            let growth = copy.len().saturating_sub(json.len());
+            held.grow(2 * growth).map_err(ReceiveError::Busy)?;
+            json = Bytes::from(copy);
         }
-        from_otlp_json(repaired.as_bytes())
-    };
-    converted
+    }
+    from_otlp_json(&json)
         .map(Bytes::from)
         .map_err(|error| ReceiveError::Json(error.to_string()))
 }

@@ -41,13 +41,28 @@ pub struct Settings {
     pub listen_ports: Vec<(Transport, u16)>,
 }
 
+/// The request size that the OTLP specification recommends accepting.
+const DEFAULT_REQUEST_BYTES: usize = 64 << 20;
+
+/// Size of the in-flight budget as a multiple of the largest request. A request needs a little more than twice its size
+/// while it is decompressed or converted, and one credential may use five eighths of the budget.
+const IN_FLIGHT_FACTOR: usize = 4;
+
 impl Default for Settings {
     fn default() -> Self {
+        Self::for_request_size(DEFAULT_REQUEST_BYTES)
+    }
+}
+
+impl Settings {
+    /// Returns the default settings for requests of up to `bytes`, with an in-flight budget that fits such a request.
+    #[must_use]
+    pub fn for_request_size(bytes: usize) -> Self {
         Self {
             multitenancy: false,
-            max_request_bytes: 16 << 20,
-            max_decompressed_bytes: 64 << 20,
-            max_in_flight_bytes: 256 << 20,
+            max_request_bytes: bytes,
+            max_decompressed_bytes: bytes,
+            max_in_flight_bytes: IN_FLIGHT_FACTOR.saturating_mul(bytes.max(DEFAULT_REQUEST_BYTES)),
             max_connections: 1024,
             read_timeout: Duration::from_secs(30),
             idle_timeout: Duration::from_secs(120),

@@ -3,7 +3,7 @@
 use takt_formats::Format;
 use takt_kit::ErrorCode;
 
-use crate::error::ReceiveError;
+use crate::error::{ReceiveError, is_rate_limit};
 
 takt_model::named! {
     /// A way in which spans arrive: a port with its protocol, or a Kafka topic. Its name appears in metrics and logs.
@@ -46,11 +46,12 @@ impl Transport {
     }
 
     /// Returns whether to retry a message that was rejected with `error`. Only Kafka messages are retried, and not if
-    /// the message itself is invalid or too large.
+    /// the message itself is invalid or too large. A message above a rate limit waits until an operator raises it.
     pub(crate) fn should_retry(self, error: &ReceiveError) -> bool {
         self == Self::Kafka && {
             let reject = error.to_api_error();
             reject.reason == "TENANT_INVALID"
+                || is_rate_limit(&reject)
                 || reject.code != ErrorCode::Invalid && reject.reason != "REQUEST_TOO_LARGE"
         }
     }

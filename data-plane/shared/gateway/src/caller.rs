@@ -242,16 +242,20 @@ impl Gateway {
             view.per_process_rate_limit(limits, rate),
         );
         asked.map_err(|refused| {
+            let (code, advice, retry_after) = match refused {
+                TooMuch::TooFast => (ErrorCode::Exhausted, "send less", Some(RETRY_AFTER)),
+                TooMuch::LargerThanBurst => (ErrorCode::Invalid, "send smaller batches", None),
+            };
             let text = format!(
                 "RATE_LIMITED: {bytes} bytes exceed the rate limit of these credentials for tenant `{tenant}` ({all} bytes/s); \
-                 send less or raise `ingestion.credential_rate_limit_bytes`"
+                 {advice} or raise `ingestion.credential_rate_limit_bytes`"
             );
-            let error = ApiError::new(ErrorCode::Exhausted, "CREDENTIAL_RATE_LIMITED", text);
+            let error = ApiError::new(code, "CREDENTIAL_RATE_LIMITED", text);
             let asked = (&shown.headers, shown.peer.as_ref(), shown.scope);
             self.record_rejection(&view.access, &error, Some(&shown.identity), asked);
-            match refused {
-                TooMuch::TooFast => error.with_retry_after(RETRY_AFTER),
-                TooMuch::LargerThanBurst => error,
+            ApiError {
+                retry_after,
+                ..error
             }
         })
     }

@@ -19,6 +19,7 @@ use super::takeover::RecoveredLog;
 use crate::faults::JournalFault;
 use crate::{
     AppendError, Appender, Checkpoint, Log, LogBatch, LogId, NewRecord, Offset, ReadError, Record,
+    queue_accepts,
 };
 
 /// If the write of an entry takes longer than this, new client requests are rejected instead of queued.
@@ -146,7 +147,7 @@ impl BucketLog {
                 state.check_accepts_appends()?;
             }
             let held = state.queued + state.sent;
-            if waiting.bytes > 0 && held > 0 && held + waiting.bytes > self.settings.queue_bytes {
+            if waiting.bytes > 0 && !queue_accepts(held, waiting.bytes, self.settings.queue_bytes) {
                 return Err(AppendError::Busy);
             }
             state.queued += waiting.bytes;

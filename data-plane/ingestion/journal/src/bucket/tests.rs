@@ -90,6 +90,21 @@ async fn all_that_wait_share_one_entry_and_more_than_the_bound_are_refused() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_record_as_large_as_the_queue_is_accepted_while_small_ones_wait() {
+    let world = World::new();
+    let (_held, taken) = world.begin().await;
+    let tenant = TenantId::for_single_tenant_mode();
+    let appends = [100, 1000, 1000].map(|bytes: usize| {
+        let body = Bytes::from(vec![1_u8; bytes]);
+        taken.appender.append(&tenant, UnixNano(1), body)
+    });
+    assert_eq!(
+        join_all(appends).await,
+        [Ok(()), Ok(()), Err(AppendError::Busy)]
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_new_log_stores_nothing_while_a_listing_without_it_holds() {
     let (_held, taken) = World::new().begin().await;
     let began = Instant::now();

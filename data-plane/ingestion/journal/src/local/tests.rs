@@ -568,6 +568,21 @@ fn a_log_does_not_grow_past_its_bound() {
     assert!(append(&journal, &[1; 100]).is_ok());
 }
 
+#[test]
+fn a_request_that_can_never_fit_into_the_log_is_too_large() {
+    let dir = tempfile::tempdir().unwrap();
+    let journal = open(Settings {
+        max_bytes: Some(3000),
+        ..small(dir.path())
+    });
+    let (tenant, bytes, limit) = (TenantId::for_single_tenant_mode(), 4000, 1000);
+    let appended = journal.append(&tenant, UnixNano(0), vec![0; bytes].into());
+    assert_eq!(
+        runtime().block_on(appended),
+        Err(AppendError::TooLarge { bytes, limit })
+    );
+}
+
 #[derive(Debug, Clone)]
 enum Step {
     Append(Vec<u8>),

@@ -12,6 +12,7 @@ use takt_trace::scan::{ScannedSpan, scan};
 use tokio::sync::mpsc;
 
 use super::Metrics;
+use crate::forward::counted_bytes;
 
 const MAX_QUEUED_REQUESTS: usize = 4096;
 const MAX_QUEUED_BYTES: usize = 32 << 20;
@@ -60,7 +61,7 @@ impl MirrorQueue {
     pub(super) fn enqueue(&self, tenant: &TenantId, fraction: f64, request: &Bytes) {
         let copy = self
             .memory
-            .reserve(request.len())
+            .reserve(counted_bytes(request, MAX_QUEUED_BYTES))
             .map(|memory| QueuedMirrorRequest {
                 tenant: tenant.clone(),
                 fraction,

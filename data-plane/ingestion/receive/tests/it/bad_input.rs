@@ -199,12 +199,12 @@ async fn json_may_start_with_a_byte_order_mark() {
 }
 
 #[tokio::test]
-async fn only_json_that_needs_a_repair_needs_memory_for_a_copy() {
+async fn json_that_needs_a_repair_is_accepted_when_memory_is_short() {
     // The budget has room for two copies of the request, but not for three.
     let world = World::with(|settings| settings.max_in_flight_bytes = 1_000).await;
-    for (end, status) in [(r"\u00e9", 200), (r"\ud83d", 429)] {
+    for end in [r"\u00e9", r"\ud83d"] {
         let json = json_with_name(&("x".repeat(230) + end));
         let response = world.post_json(json).send().await.unwrap();
-        assert_eq!(response.status(), status, "{end}");
+        assert_eq!(response.status(), 200, "{end}");
     }
 }

@@ -220,14 +220,17 @@ async fn who_is_refused_before_sending_all_is_told_that_the_connection_ends() {
 #[tokio::test]
 async fn what_is_over_the_rate_is_neither_read_nor_unpacked() {
     let world = World::start().await;
-    world.limit(|limits| limits.ingestion_burst = ByteSize(1_000));
+    world.limit(|limits| {
+        limits.ingestion_rate_limit = ByteSize(100);
+        limits.ingestion_burst = ByteSize(1_000);
+    });
     let mut stream = TcpStream::connect(world.http).await.unwrap();
     let head = "POST /v1/traces HTTP/1.1\r\nhost: x\r\ncontent-type: application/x-protobuf\r\ncontent-length: 100000\r\n\r\n";
     stream.write_all(head.as_bytes()).await.unwrap();
     let told = read_all(stream).await;
-    assert!(told.starts_with("HTTP/1.1 429"), "{told}");
+    assert!(told.starts_with("HTTP/1.1 413"), "{told}");
     assert!(told.contains("connection: close\r\n"), "{told}");
-    for (length, status) in [(500, 400), (20_000, 429)] {
+    for (length, status) in [(500, 400), (20_000, 413)] {
         let no_gzip = world.post(vec![1; length]);
         let answer = no_gzip.header("content-encoding", "gzip").send();
         assert_eq!(answer.await.unwrap().status(), status);

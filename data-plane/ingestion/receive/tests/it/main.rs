@@ -4,6 +4,7 @@
 mod bad_input;
 mod grpc;
 mod http;
+mod large_requests;
 mod limits;
 mod ports;
 mod tls;
