@@ -14,6 +14,7 @@ mod kafka;
 mod nodes;
 mod peer_http;
 mod receivers;
+mod reload;
 pub(crate) mod retention_preview;
 mod ring;
 mod roles;
@@ -44,7 +45,7 @@ use takt_journal::LocalJournals;
 use takt_kit::{Clock, SystemClock};
 use takt_lane::JournalTopics;
 use takt_lane::quarantine::QuarantineDir;
-use takt_log::{Dialer, TlsCredentials};
+use takt_log::Dialer;
 use takt_meter::Meter;
 use takt_model::UnixNano;
 use takt_oidc::KeyCache;
@@ -75,8 +76,8 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
     let telemetry = telemetry::start(&settings.telemetry)?;
     // Bind first, so that a port conflict is reported before any storage is opened.
     let mut ports = edge::BoundPorts::bind(settings).await?;
-    let tls = tls::api_acceptor(&settings.server)?;
     let mut server = ServerBuilder::new(settings)?;
+    let tls = tls::api_acceptor(&settings.server, &server.reloader)?;
     // This can wait for a long time. No spans have been accepted yet, so a signal can exit without draining.
     let discovered = tokio::select! {
         discovered = server.discover_cluster_or_restore_log() => discovered?,
@@ -108,7 +109,7 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
         &storage,
         (distributor, &frontend),
         singletons.for_nodes,
-    )?;
+    );
     let (membership, ring) = server
         .join_cluster(&storage.placement, &control.following)
         .await;
@@ -160,8 +161,9 @@ struct ServerBuilder<'a> {
     /// Start time, which distinguishes this run from earlier runs on the same disk.
     started: UnixNano,
     /// TLS certificates for connections between nodes, or `None` if `control.tls` is not set.
-    credentials: Option<TlsCredentials>,
+    node_tls: Option<nodes::NodeTls>,
     dial: Arc<dyn Dialer>,
+    reloader: reload::FileReloader,
     stages: ShutdownStages,
     registry: Registry,
     journal: takt_journal::Metrics,
@@ -228,9 +230,14 @@ impl<'a> ServerBuilder<'a> {
             "Version of this Takt build, in the `version` label",
             build,
         );
-        let credentials = nodes::load_credentials(&settings.control.nodes)?;
         let problems = takt_kit::Problems::register(&mut registry);
         let (stages, clock): (_, Arc<dyn Clock>) = (ShutdownStages::default(), clock);
+        let reloader = reload::FileReloader {
+            tasks: stages.control.clone(),
+            problems: problems.clone(),
+            clock: Arc::clone(&clock),
+        };
+        let node_tls = nodes::load_tls(&settings.control.nodes, &reloader)?;
         let purge = allocator::release_memory_near_limit(settings.server.max_memory.0);
         stages.control.spawn_until_stopped("allocator", purge);
         let stores = store::ObjectStoreHandles::open(
@@ -244,8 +251,9 @@ impl<'a> ServerBuilder<'a> {
             settings,
             started: clock.now(),
             clock,
-            dial: nodes::build_dialer(credentials.as_ref()),
-            credentials,
+            dial: nodes::build_dialer(node_tls.as_ref()),
+            node_tls,
+            reloader,
             stages,
             journal: takt_journal::Metrics::register(&mut registry),
             problems,
@@ -444,9 +452,9 @@ impl<'a> ServerBuilder<'a> {
         storage: &SpanStorage,
         (distributor, frontend): (Arc<Distributor>, &Executor),
         singleton_routes: Router,
-    ) -> Result<()> {
+    ) {
         let Some(port) = port else {
-            return Ok(());
+            return;
         };
         let more = |routes: Routes| {
             let Some(peers) = storage.peers() else {
@@ -474,12 +482,7 @@ impl<'a> ServerBuilder<'a> {
             }
             (Some(admin), _) => admin.services.peer_routes(voters, more),
         };
-        nodes::serve(
-            port,
-            routes,
-            self.credentials.as_ref(),
-            &self.stages.control,
-        )
+        nodes::serve(port, routes, self.node_tls.as_ref(), &self.stages.control);
     }
 
     fn start_gateway(&mut self, view: &ViewHandle) -> Result<Gateway> {

@@ -64,7 +64,7 @@ fn check_credential_files(settings: &Settings) -> Vec<CheckResult> {
     ] {
         if let Some(Err(error)) = tls
             .as_ref()
-            .map(|tls| crate::serve::tls::build_acceptor(tls, section))
+            .map(|tls| crate::serve::tls::load_acceptor(tls, section))
         {
             findings.push(CheckResult::problem(format!("{error:#}"), advice));
         }

@@ -20,7 +20,7 @@ const REASONS: &[SettingExplanation] = &[
     (Unsupported, "server.http_path_prefix", "only the query API can have a prefix; set `query.http_api_prefix`"),
     (Unsupported, "server.*_conn_limit", "Takt has no connection limit; limit connections in a proxy, or limit requests with `requests_per_second`"),
     (Unsupported, "server.tls_min_version server.tls_cipher_suites distributor.receivers.*.tls.m*_version distributor.receivers.*.tls.cipher_suites", "Takt accepts TLS 1.2 and 1.3 with the rustls cipher suites; this is not configurable"),
-    (Unsupported, "distributor.receivers.*.tls.reload_interval distributor.receivers.*.tls.client_ca_file_reload", "Takt reads certificates only at startup"),
+    (NotNeeded, "distributor.receivers.*.tls.reload_interval distributor.receivers.*.tls.client_ca_file_reload", "Takt reloads certificates when their files change"),
     (NotNeeded, "distributor.receivers.*.tls.ca_file", "Takt verifies client certificates with `client_ca_file`"),
     (Differs, "server.http_server_*_timeout", "Takt's timeouts are `query.api_timeout` (30s) for queries and `receivers.otlp.read_timeout` (30s) for incoming spans"),
     (NotNeeded, "server.grpc_server_max_*_msg_size", "Takt streams responses in small messages, and `receivers.otlp.max_request_bytes` limits the size of incoming requests"),

@@ -1,19 +1,35 @@
 //! Authentication settings of the control plane, including the initial admin token.
 
-use anyhow::Result;
+use std::fs;
+use std::path::Path;
+
+use anyhow::{Context as _, Result};
+use takt_policy::secret::TokenHash;
 use takt_server::auth::{AdminToken, Settings, TokenSecret};
 
+use super::reload::FileReloader;
 use crate::config::ControlAuthConfig;
 
 /// Builds the settings, and loads or creates the admin token. A new token is printed once to standard error.
 pub(super) fn build_auth_settings(
     auth: &ControlAuthConfig,
     requests_client_certs: bool,
+    reloader: &FileReloader,
 ) -> Result<Settings> {
     let (admin, fresh) = AdminToken::open(&auth.admin_token_file)?;
     if let Some(secret) = fresh {
         print_admin_token(auth, &secret);
     }
+    let (file, token) = (auth.admin_token_file.clone(), admin.clone());
+    reloader.watch(
+        "control.auth.admin_token_file",
+        admin.current_hash(),
+        move || read_token_hash(&file),
+        move |hash| {
+            token.replace(*hash);
+            Ok(())
+        },
+    );
     if let Some(role) = auth.anonymous {
         tracing::warn!(
             role = role.name(),
@@ -31,6 +47,14 @@ pub(super) fn build_auth_settings(
         certificates: auth.certificates.clone(),
         sign_in: auth.sign_in.clone(),
     })
+}
+
+fn read_token_hash(path: &Path) -> Result<TokenHash> {
+    let file = path.display();
+    let text = fs::read_to_string(path).with_context(|| format!("cannot read `{file}`"))?;
+    let secret = TokenSecret::parse(text.trim());
+    let secret = secret.with_context(|| format!("`{file}` does not contain a token; use a secret that `takt ctl token create` has printed"))?;
+    Ok(secret.hash())
 }
 
 #[expect(

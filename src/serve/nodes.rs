@@ -1,19 +1,22 @@
 //! The port and credentials with which nodes communicate with each other.
 
-use std::fs;
-use std::path::Path;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use futures::{FutureExt as _, StreamExt as _};
+use takt_http::{Acceptor, ClientCertPolicy, ServerTls};
 use takt_kit::Tasks;
-use takt_log::{AuditArchive, Dialer, TcpDialer, TlsCredentials};
+use takt_log::{AuditArchive, ClientTls, Dialer, TcpDialer, TlsCredentials};
 use takt_server::VoterAllowlist;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tonic::service::Routes;
+use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
-use tonic::transport::{Certificate, Identity, Server, ServerTlsConfig};
 
+use super::reload::FileReloader;
+use super::tls::read_file;
 use crate::config::NodePortConfig;
 use crate::location::StorageLocation;
 
@@ -26,24 +29,53 @@ const FRAME_BYTES: u32 = 1 << 20;
 const MAX_CONCURRENT_STREAMS: u32 = 10_000;
 /// How long shutdown waits for other nodes to close their connections. An unreachable node never closes them.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Delay after `accept` fails, for example because the process has run out of file descriptors.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Reads this node's TLS files, if `control.tls` is set.
-pub(super) fn load_credentials(nodes: &NodePortConfig) -> Result<Option<TlsCredentials>> {
-    let Some(tls) = &nodes.tls else {
+/// Both sides of mutual TLS between nodes. Clones share the certificates.
+#[derive(Debug, Clone)]
+pub(super) struct NodeTls {
+    server: Acceptor,
+    client: ClientTls,
+}
+
+/// Loads this node's TLS files and follows their changes, if `control.tls` is set.
+pub(super) fn load_tls(nodes: &NodePortConfig, reloader: &FileReloader) -> Result<Option<NodeTls>> {
+    let Some(files) = nodes.tls.clone() else {
         if let Some(listen) = nodes.listen.filter(|listen| !listen.ip().is_loopback()) {
             tracing::warn!(%listen, "anyone who can reach this port can modify the control plane; set `control.tls` or keep the port private");
         }
         return Ok(None);
     };
-    let read = |field: &str, path: &Path| {
-        fs::read(path)
-            .with_context(|| format!("cannot read `{}` (`control.tls.{field}`)", path.display()))
+    let read = move || -> Result<TlsCredentials> {
+        Ok(TlsCredentials {
+            certificate: read_file(&files.certificate, "control.tls.cert_file")?,
+            key: read_file(&files.key, "control.tls.key_file")?,
+            authority: read_file(&files.authority, "control.tls.ca_file")?,
+        })
     };
-    Ok(Some(TlsCredentials {
-        certificate: read("cert_file", &tls.certificate)?,
-        key: read("key_file", &tls.key)?,
-        authority: read("ca_file", &tls.authority)?,
-    }))
+    let credentials = read()?;
+    let failed = "cannot load the certificates in `control.tls`";
+    let tls = NodeTls {
+        server: Acceptor::new(&server_tls(&credentials), &[b"h2"]).context(failed)?,
+        client: ClientTls::new(&credentials).context(failed)?,
+    };
+    let (shared, clock) = (tls.clone(), Arc::clone(&reloader.clock));
+    reloader.watch("control.tls", credentials, read, move |credentials| {
+        // The server's checks include the client's, so either both sides change or neither does.
+        shared.server.replace(&server_tls(credentials), &*clock)?;
+        Ok(shared.client.replace(credentials)?)
+    });
+    Ok(Some(tls))
+}
+
+fn server_tls(credentials: &TlsCredentials) -> ServerTls {
+    ServerTls {
+        certificates: credentials.certificate.clone(),
+        private_key: credentials.key.clone(),
+        clients: ClientCertPolicy::Required(credentials.authority.clone()),
+    }
 }
 
 /// Returns the certificate names of the nodes that may act as Raft voters (`control.tls.voters`).
@@ -59,8 +91,9 @@ pub(super) fn trusted_voters(nodes: &NodePortConfig) -> VoterAllowlist {
 }
 
 /// Returns the dialer for connections to other nodes.
-pub(super) fn build_dialer(credentials: Option<&TlsCredentials>) -> Arc<dyn Dialer> {
-    Arc::new(credentials.map(TcpDialer::with_tls).unwrap_or_default())
+pub(super) fn build_dialer(tls: Option<&NodeTls>) -> Arc<dyn Dialer> {
+    let dialer = tls.map(|tls| TcpDialer::with_tls(tls.client.clone()));
+    Arc::new(dialer.unwrap_or_default())
 }
 
 /// Opens the archive for old audit events, if one is configured.
@@ -71,30 +104,34 @@ pub(super) fn open_audit_archive(location: Option<&str>) -> Result<Option<AuditA
 }
 
 /// Serves the other nodes until `tasks` stop.
-pub(super) fn serve(
-    listener: TcpListener,
-    routes: Routes,
-    credentials: Option<&TlsCredentials>,
-    tasks: &Tasks,
-) -> Result<()> {
+pub(super) fn serve(listener: TcpListener, routes: Routes, tls: Option<&NodeTls>, tasks: &Tasks) {
     let mut server = Server::builder()
         .initial_connection_window_size(WINDOW_BYTES)
         .max_frame_size(FRAME_BYTES)
         .max_concurrent_streams(MAX_CONCURRENT_STREAMS)
         .initial_stream_window_size(WINDOW_BYTES);
-    if let Some(credentials) = credentials {
-        let identity = Identity::from_pem(&credentials.certificate, &credentials.key);
-        let tls = ServerTlsConfig::new()
-            .identity(identity)
-            .client_ca_root(Certificate::from_pem(&credentials.authority));
-        let tls = server.tls_config(tls);
-        server = tls.context("cannot load the certificates in `control.tls`")?;
-    }
+    let router = server.add_routes(routes);
     // tonic's own `tcp_nodelay` setting applies only to listeners that it binds itself.
     let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
-    let serving = server
-        .add_routes(routes)
-        .serve_with_incoming_shutdown(incoming, tasks.stopped());
+    let incoming = incoming.filter_map(pause_on_error);
+    let serving = match tls.map(|tls| tls.server.clone()) {
+        None => {
+            let incoming = incoming.map(Ok::<TcpStream, io::Error>);
+            let serving = router.serve_with_incoming_shutdown(incoming, tasks.stopped());
+            serving.boxed()
+        }
+        // tonic's own TLS cannot replace its certificates. tonic skips the connections whose handshake fails.
+        Some(acceptor) => {
+            let handshakes = incoming.map(move |stream: TcpStream| {
+                let handshake = tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream));
+                handshake.map(|done| done.unwrap_or_else(|late| Err(io::Error::from(late))))
+            });
+            // With a limit, clients that stay silent could block the handshakes of other nodes.
+            let incoming = handshakes.buffer_unordered(usize::MAX);
+            let serving = router.serve_with_incoming_shutdown(incoming, tasks.stopped());
+            serving.boxed()
+        }
+    };
     let stopped = tasks.stopped();
     tasks.spawn("control_nodes", async move {
         let late = async {
@@ -106,5 +143,12 @@ pub(super) fn serve(
             () = late => Ok(()),
         }
     });
-    Ok(())
+}
+
+async fn pause_on_error(accepted: io::Result<TcpStream>) -> Option<TcpStream> {
+    if let Err(error) = &accepted {
+        tracing::warn!(%error, "cannot accept a connection from another node");
+        tokio::time::sleep(ACCEPT_PAUSE).await;
+    }
+    accepted.ok()
 }

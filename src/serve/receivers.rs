@@ -144,7 +144,7 @@ impl ServerBuilder<'_> {
         );
         let read = |tls: &Option<_>, section| {
             tls.as_ref()
-                .map(|it| tls::read_pem_files(it, section))
+                .map(|it| tls::reloading_acceptor(it, section, &self.reloader))
                 .transpose()
         };
         settings.tls = read(&receivers.tls, "receivers.otlp.tls")?;
@@ -155,6 +155,10 @@ impl ServerBuilder<'_> {
             settings.listen_ports = ports
                 .map(|(transport, _, at)| (transport, at.port()))
                 .collect();
+            if let Some(topic) = &receivers.extra.topic {
+                let setting = "receivers.kafka.tls_cert_path";
+                tls::report_kafka_certificate_renewal(&topic.connection, setting, &self.reloader)?;
+            }
         }
         let mut destinations = BTreeMap::new();
         for (name, (destination, ca_file)) in self.settings.forwarders.clone() {
@@ -182,6 +186,6 @@ impl ServerBuilder<'_> {
             forwarders: Forwarders::start(destinations, view.clone(), tasks, &mut self.registry)?,
             clock: Arc::clone(&self.clock),
         };
-        Ok(Receiver::new(settings, parts, &mut self.registry)?)
+        Ok(Receiver::new(settings, parts, &mut self.registry))
     }
 }

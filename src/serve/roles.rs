@@ -167,8 +167,12 @@ impl ServerBuilder<'_> {
             .clone_from(&self.settings.control.zone);
         let metrics = takt_kafka::Metrics::register(&mut self.registry);
         let tokens = match target.has_any(&KAFKA_ROLES) {
-            true => super::kafka::start_token_source(&kafka.connection, self.settings, tasks)
-                .context("cannot set up authentication to Kafka (`ingest.kafka`)")?,
+            true => {
+                let (connection, setting) = (&kafka.connection, "ingest.kafka.tls_cert_path");
+                super::tls::report_kafka_certificate_renewal(connection, setting, &self.reloader)?;
+                super::kafka::start_token_source(connection, self.settings, tasks)
+                    .context("cannot set up authentication to Kafka (`ingest.kafka`)")?
+            }
             false => TokenRefresher::default(),
         };
         let clock = Arc::clone(&self.clock);

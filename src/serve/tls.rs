@@ -2,15 +2,21 @@
 
 use std::fs;
 use std::path::Path;
+use std::sync::Arc;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use reqwest::Certificate;
 use takt_http::{Acceptor, ClientCertPolicy, ServerTls};
+use takt_kafka::Connection;
 
-use crate::config::{self, ClientAuth, ServerConfig};
+use super::reload::FileReloader;
+use crate::config::{ClientAuth, ListenerTlsConfig, ServerConfig};
 
 /// Returns the TLS acceptor for the API ports, if `server.tls` is set. Otherwise warns about each non-loopback port.
-pub(super) fn api_acceptor(server: &ServerConfig) -> Result<Option<Acceptor>> {
+pub(super) fn api_acceptor(
+    server: &ServerConfig,
+    reloader: &FileReloader,
+) -> Result<Option<Acceptor>> {
     let Some(tls) = &server.tls else {
         let ports = [server.http_listen_address, server.grpc_listen_address];
         for listen in ports.iter().filter(|listen| !listen.ip().is_loopback()) {
@@ -18,24 +24,43 @@ pub(super) fn api_acceptor(server: &ServerConfig) -> Result<Option<Acceptor>> {
         }
         return Ok(None);
     };
-    build_acceptor(tls, "server.tls").map(Some)
+    reloading_acceptor(tls, "server.tls", reloader).map(Some)
 }
 
-/// Builds a TLS acceptor from the configuration section `section`.
+/// Builds a TLS acceptor that follows changes to the files of the configuration section `section`.
+pub(super) fn reloading_acceptor(
+    tls: &ListenerTlsConfig,
+    section: &'static str,
+    reloader: &FileReloader,
+) -> Result<Acceptor> {
+    let (acceptor, pem) = load_acceptor(tls, section)?;
+    let (tls, shared, clock) = (tls.clone(), acceptor.clone(), Arc::clone(&reloader.clock));
+    reloader.watch(
+        section,
+        pem,
+        move || read_pem_files(&tls, section),
+        move |pem| Ok(shared.replace(pem, &*clock)?),
+    );
+    Ok(acceptor)
+}
+
+/// Builds a TLS acceptor from the configuration section `section`, and returns it with the contents of the files.
 ///
 /// # Errors
 /// Fails if the files cannot be read, or are not a certificate and its key.
-pub(crate) fn build_acceptor(tls: &config::ListenerTlsConfig, section: &str) -> Result<Acceptor> {
-    let acceptor = Acceptor::new(&read_pem_files(tls, section)?, &[b"h2", b"http/1.1"]);
-    acceptor.with_context(|| format!("cannot set up TLS from `{section}`"))
+pub(crate) fn load_acceptor(
+    tls: &ListenerTlsConfig,
+    section: &str,
+) -> Result<(Acceptor, ServerTls)> {
+    let pem = read_pem_files(tls, section)?;
+    let acceptor = Acceptor::new(&pem, &[b"h2", b"http/1.1"]);
+    let acceptor = acceptor.with_context(|| format!("cannot set up TLS from `{section}`"))?;
+    Ok((acceptor, pem))
 }
 
 /// Reads the certificate, key and client CA files of a listener. `section` names the configuration section in errors.
-pub(super) fn read_pem_files(tls: &config::ListenerTlsConfig, section: &str) -> Result<ServerTls> {
-    let read = |field: &str, path: &Path| {
-        let file = path.display();
-        fs::read(path).with_context(|| format!("cannot read `{file}` (`{section}.{field}`)"))
-    };
+fn read_pem_files(tls: &ListenerTlsConfig, section: &str) -> Result<ServerTls> {
+    let read = |field: &str, path: &Path| read_file(path, &format!("{section}.{field}"));
     let authority = tls.client_authority.as_deref();
     let authority = authority.map(|path| read("client_ca_file", path));
     Ok(ServerTls {
@@ -47,6 +72,28 @@ pub(super) fn read_pem_files(tls: &config::ListenerTlsConfig, section: &str) -> 
             (Some(authority), ClientAuth::Required) => ClientCertPolicy::Required(authority),
         },
     })
+}
+
+/// Reads the file that the configuration key `setting` names.
+pub(super) fn read_file(path: &Path, setting: &str) -> Result<Vec<u8>> {
+    fs::read(path).with_context(|| format!("cannot read `{}` (`{setting}`)", path.display()))
+}
+
+/// Reports a problem once the client certificate for Kafka is replaced, because librdkafka cannot reload it.
+pub(super) fn report_kafka_certificate_renewal(
+    connection: &Connection,
+    setting: &'static str,
+    reloader: &FileReloader,
+) -> Result<()> {
+    let Some((path, _)) = connection.tls.clone().and_then(|tls| tls.identity) else {
+        return Ok(());
+    };
+    let current = read_file(&path, setting)?;
+    let read = move || read_file(&path, setting);
+    reloader.watch(setting, current, read, |_| {
+        bail!("a running Kafka client cannot change its certificate; restart this process before the old one expires")
+    });
+    Ok(())
 }
 
 /// Reads the `ca_file` of a `section`, if it has one.

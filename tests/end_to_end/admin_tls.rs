@@ -4,6 +4,8 @@
     reason = "helpers of tests stop at the first surprise"
 )]
 
+mod rotation;
+
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
@@ -328,18 +330,7 @@ impl Server {
     }
 
     fn client(&self, caller: Option<&str>) -> reqwest::Client {
-        let read = |name: String| fs::read(self.dir.join(name)).unwrap();
-        let root = reqwest::Certificate::from_pem(&read("ours.ca".to_owned())).unwrap();
-        let client = reqwest::Client::builder().tls_certs_only([root]).no_proxy();
-        let client = match caller {
-            Some(caller) => {
-                let mut pem = read(format!("{caller}.pem"));
-                pem.extend(read(format!("{caller}.key")));
-                client.identity(reqwest::Identity::from_pem(&pem).unwrap())
-            }
-            None => client,
-        };
-        client.build().unwrap()
+        tls_client(&self.dir, caller)
     }
 }
 
@@ -349,6 +340,22 @@ impl Drop for Server {
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
+}
+
+/// Returns a client that trusts the CA in `dir`, with the certificate of `caller`, if any.
+fn tls_client(dir: &Path, caller: Option<&str>) -> reqwest::Client {
+    let read = |name: String| fs::read(dir.join(name)).unwrap();
+    let root = reqwest::Certificate::from_pem(&read("ours.ca".to_owned())).unwrap();
+    let client = reqwest::Client::builder().tls_certs_only([root]).no_proxy();
+    let client = match caller {
+        Some(caller) => {
+            let mut pem = read(format!("{caller}.pem"));
+            pem.extend(read(format!("{caller}.key")));
+            client.identity(reqwest::Identity::from_pem(&pem).unwrap())
+        }
+        None => client,
+    };
+    client.build().unwrap()
 }
 
 fn takt() -> Command {

@@ -53,6 +53,15 @@ pub fn certificate_names(der: &[u8]) -> Vec<String> {
     uris.chain(hosts).chain(subject).collect()
 }
 
+/// Whether a DER certificate has expired or is not valid yet.
+pub(crate) fn is_outside_validity(der: &[u8], unix_seconds: u64) -> bool {
+    let now = i64::try_from(unix_seconds).unwrap_or(i64::MAX);
+    X509Certificate::from_der(der).is_ok_and(|(_, certificate)| {
+        let validity = certificate.validity();
+        !(validity.not_before.timestamp()..=validity.not_after.timestamp()).contains(&now)
+    })
+}
+
 /// Whether `uri` starts with a scheme such as `spiffe:` (<https://www.rfc-editor.org/rfc/rfc3986#section-3.1>).
 fn has_scheme(uri: &str) -> bool {
     let legal = |c: char| c.is_ascii_alphanumeric() || "+-.".contains(c);

@@ -83,7 +83,7 @@ where
     let handshake = tokio::select! {
         biased;
         () = tasks.stopped() => return Ok(()),
-        handshake = tokio::time::timeout(settings.read_timeout, tls.0.accept(stream)) => handshake,
+        handshake = tokio::time::timeout(settings.read_timeout, tls.accept(stream)) => handshake,
     };
     match handshake {
         Ok(Ok(stream)) => {

@@ -2,15 +2,20 @@
 
 use std::sync::Arc;
 
+use parking_lot::RwLock;
 use rustls::RootCertStore;
 use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
-use tokio_rustls::TlsAcceptor;
+use takt_kit::Clock;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_rustls::{Accept, TlsAcceptor};
+
+use crate::certificate::is_outside_validity;
 
 /// The server's certificate chain and private key in PEM format, and its policy for client certificates.
-#[derive(Clone, derive_more::Debug)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
 #[debug("ServerTls {{ clients: {clients:?}, .. }}")]
 pub struct ServerTls {
     pub certificates: Vec<u8>,
@@ -19,7 +24,7 @@ pub struct ServerTls {
 }
 
 /// Whether clients must present a certificate. The bytes are the trusted CA certificates in PEM format.
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 pub enum ClientCertPolicy {
     Disabled,
     /// A certificate is optional, but one that none of these CAs signed fails the handshake.
@@ -48,15 +53,17 @@ pub enum TlsError {
     Authorities(#[source] rustls::server::VerifierBuilderError),
     #[error("the TLS certificates and private key are invalid or do not match")]
     Unusable(#[source] rustls::Error),
+    #[error("the new certificate has expired or is not valid yet")]
+    OutsideValidity,
 }
 
 const CERTIFICATES: &str = "certificates";
 const AUTHORITIES: &str = "client CA certificates";
 
-/// Accepts encrypted connections. Cheap to clone.
+/// Accepts encrypted connections. Clones share the certificates.
 #[derive(Clone, derive_more::Debug)]
 #[debug("Acceptor(..)")]
-pub struct Acceptor(pub(crate) TlsAcceptor);
+pub struct Acceptor(Arc<RwLock<Arc<ServerConfig>>>);
 
 impl Acceptor {
     /// Creates an acceptor that offers `protocols` through ALPN.
@@ -66,7 +73,31 @@ impl Acceptor {
     pub fn new(tls: &ServerTls, protocols: &[&[u8]]) -> Result<Self, TlsError> {
         let mut config = server_config(tls)?;
         config.alpn_protocols = protocols.iter().map(|name| name.to_vec()).collect();
-        Ok(Self(TlsAcceptor::from(Arc::new(config))))
+        Ok(Self(Arc::new(RwLock::new(Arc::new(config)))))
+    }
+
+    /// Uses `tls` for new connections. Open connections continue.
+    ///
+    /// # Errors
+    /// Fails and changes nothing if a certificate or the private key is missing or invalid, or if the server's
+    /// certificate is not valid at this time.
+    pub fn replace(&self, tls: &ServerTls, clock: &dyn Clock) -> Result<(), TlsError> {
+        let mut config = server_config(tls)?;
+        let chain = parse_certificates(&tls.certificates, CERTIFICATES)?;
+        let (own, now) = (chain.first(), clock.now().as_secs());
+        if own.is_some_and(|own| is_outside_validity(own, now)) {
+            return Err(TlsError::OutsideValidity);
+        }
+        let mut current = self.0.write();
+        config.alpn_protocols.clone_from(&current.alpn_protocols);
+        *current = Arc::new(config);
+        Ok(())
+    }
+
+    /// Performs the TLS handshake with the current certificates.
+    pub fn accept<S: AsyncRead + AsyncWrite + Unpin>(&self, stream: S) -> Accept<S> {
+        let config = self.0.read().clone();
+        TlsAcceptor::from(config).accept(stream)
     }
 }
 
@@ -132,6 +163,29 @@ mod tests {
             clients: ClientCertPolicy::Disabled,
         };
         Acceptor::new(&tls, &[b"h2"]).unwrap_err().to_string()
+    }
+
+    #[test]
+    fn a_replacement_must_be_valid_now() {
+        let valid_in = |year| {
+            let key = rcgen::KeyPair::generate().unwrap();
+            let mut params = rcgen::CertificateParams::new(vec!["a".to_owned()]).unwrap();
+            params.not_before = rcgen::date_time_ymd(year, 1, 1);
+            params.not_after = rcgen::date_time_ymd(year + 1, 1, 1);
+            ServerTls {
+                certificates: params.self_signed(&key).unwrap().pem().into_bytes(),
+                private_key: key.serialize_pem().into_bytes(),
+                clients: ClientCertPolicy::Disabled,
+            }
+        };
+        let acceptor = Acceptor::new(&valid_in(2022), &[b"h2"]).unwrap();
+        let clock = takt_kit::ManualClock::new(takt_model::UnixNano::from_secs(1_700_000_000));
+        for year in [2022, 2024] {
+            let replaced = acceptor.replace(&valid_in(year), &clock);
+            assert!(matches!(replaced, Err(TlsError::OutsideValidity)), "{year}");
+        }
+        acceptor.replace(&valid_in(2023), &clock).unwrap();
+        assert_eq!(acceptor.0.read().alpn_protocols, [b"h2".to_vec()]);
     }
 
     #[test]

@@ -44,7 +44,7 @@ tls:
     # Issuer of the certificates. By default, the chart creates a CA for this release only.
     # Any certificate from this issuer gives read access to every tenant.
     issuerRef: {}
-    # Takt reads certificates only at startup. After a renewal, restart the pods within `renewBefore`.
+    # Takt reloads renewed certificates without a restart.
     duration: 8760h
     renewBefore: 4380h
   # Your own Secrets, each with tls.crt, tls.key and ca.crt, valid for `*.NAME-nodes.NAMESPACE.svc`.

@@ -272,7 +272,7 @@ fn read_reconcile_timeouts(fields: &mut SectionReader<'_>) -> ReconcileTimeouts 
 
 impl NodeTlsConfig {
     fn read(fields: &mut SectionReader<'_>) -> Option<Self> {
-        fields.section("tls", "Mutual TLS between control plane nodes. Set all three files or none.", |fields| {
+        fields.section("tls", "Mutual TLS between control plane nodes. Set all three files or none. Takt reloads them when they change.", |fields| {
             let file = |fields: &mut SectionReader<'_>, name, doc| fields.optional_value::<PathBuf>(name, "none", doc);
             let certificate = file(fields, "cert_file", "PEM file with this node's certificate. It must be valid for the name or address that other nodes use to reach it.");
             let key = file(fields, "key_file", "PEM file with this node's private key.");
@@ -323,7 +323,7 @@ impl ControlAuthConfig {
             let anonymous = fields.value("anonymous", "none", "Role of callers that present no token or certificate. Requests from a browser get this role only if they come from a page that this server serves.");
             let certificates: NameValueRules<Role> = fields.value("certificates", "", "Maps verified TLS client certificates to control plane roles, by URI, DNS name or `CN=…`. A trailing `*` is a wildcard, and the first match wins.");
             Self {
-                admin_token_file: fields.value_or("admin_token_file", dir.join("admin.token"), "`admin.token` in `control.dir`", "File with the initial admin token. Anyone who can read it has admin access. Takt creates it at first startup if it is missing, and `takt ctl` finds it automatically in `./takt-data`."),
+                admin_token_file: fields.value_or("admin_token_file", dir.join("admin.token"), "`admin.token` in `control.dir`", "File with the initial admin token. Anyone who can read it has admin access. Takt creates it at startup if it is missing, and reloads it when it changes. `takt ctl` finds it automatically in `./takt-data`."),
                 anonymous,
                 certificates: certificates.0,
                 sign_in: sign_in::read_clients(fields),

@@ -111,7 +111,7 @@ impl ListenerTlsConfig {
         clients: &'static str,
     ) -> Option<Self> {
         fields.section("tls", about, |fields| {
-            let certificate: Option<PathBuf> = fields.optional_value("cert_file", "none", "PEM file with the server certificate and its chain. Read at startup.");
+            let certificate: Option<PathBuf> = fields.optional_value("cert_file", "none", "PEM file with the server certificate and its chain. Takt reloads the files of this section when they change.");
             let key: Option<PathBuf> = fields.optional_value("key_file", "none", "PEM file with the server's private key.");
             let client_authority: Option<PathBuf> = fields.optional_value("client_ca_file", "none: client certificates are not requested", clients);
             let client_auth = fields.value("client_auth", "optional", "Whether clients must present a certificate. With `optional`, a client can use a token instead.");

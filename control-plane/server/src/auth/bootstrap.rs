@@ -3,16 +3,18 @@
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use takt_domain::access::TokenHash;
 
 use takt_policy::secret::{TokenSecret, constant_time_eq};
 
 use super::secret::{RandomnessError, generate_secret};
 
-/// The hash of the token in the admin token file.
+/// The hash of the token in the admin token file. Clones share the hash.
 #[derive(Debug, Clone)]
-pub struct AdminToken(TokenHash);
+pub struct AdminToken(Arc<Mutex<TokenHash>>);
 
 #[derive(Debug, thiserror::Error)]
 pub enum AdminTokenError {
@@ -61,11 +63,21 @@ impl AdminToken {
 
     #[must_use]
     pub fn from_secret(secret: &TokenSecret) -> Self {
-        Self(secret.hash())
+        Self(Arc::new(Mutex::new(secret.hash())))
+    }
+
+    #[must_use]
+    pub fn current_hash(&self) -> TokenHash {
+        *self.0.lock()
+    }
+
+    /// Accepts the token with this hash from now on, instead of the previous token.
+    pub fn replace(&self, hash: TokenHash) {
+        *self.0.lock() = hash;
     }
 
     pub(super) fn matches(&self, secret: &TokenSecret) -> bool {
-        constant_time_eq(&self.0, &secret.hash())
+        constant_time_eq(&self.current_hash(), &secret.hash())
     }
 }
 

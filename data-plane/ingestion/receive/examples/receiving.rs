@@ -81,8 +81,7 @@ async fn receive(requests: &str) {
             clock: Arc::new(SystemClock),
         },
         &mut registry,
-    )
-    .unwrap();
+    );
     let tasks = Tasks::default();
     let grpc = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let http = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -13,7 +13,7 @@ use takt_cells::{CELL_REFUSED, CellRouter, FROM_CELL};
 use takt_distributor::{Distributor, PushError, PushResponse};
 use takt_formats::{Format, ZipkinOptions};
 use takt_gateway::{AuthorizedCaller, Gateway};
-use takt_http::{Acceptor, BodyError, Peer, TlsError, read_body};
+use takt_http::{Acceptor, BodyError, Peer, read_body};
 use takt_kit::fair_budget::TenantBudgetHandle;
 use takt_kit::{ApiError, Clock, ErrorCode, FairBudget, FairReservation};
 use takt_model::TenantId;
@@ -67,7 +67,6 @@ struct Inner {
     /// conversion needs a thread.
     conversions: Semaphore,
     metrics: Metrics,
-    tls: Vec<(Transport, Acceptor)>,
     misdirections: RecentMisdirectedRequests,
 }
 
@@ -139,40 +138,20 @@ pub(crate) struct RawRequest {
 
 impl Receiver {
     /// Creates a receiver and registers its metrics.
-    ///
-    /// # Errors
-    /// Fails if a TLS certificate or key is unusable.
-    pub fn new(
-        settings: Settings,
-        deps: ReceiverDeps,
-        registry: &mut Registry,
-    ) -> Result<Self, TlsError> {
+    #[must_use]
+    pub fn new(settings: Settings, deps: ReceiverDeps, registry: &mut Registry) -> Self {
         let most = settings.max_in_flight_bytes;
         // With several tenants, reserve part of the budget so that one sender cannot use all of it.
         let reserve = if settings.multitenancy { most / 4 } else { 0 };
         let in_flight = FairBudget::new(most, reserve);
-        let mut tls = Vec::new();
-        for (transport, pem) in [
-            (Transport::Grpc, &settings.tls),
-            (Transport::Http, &settings.tls),
-            (Transport::JaegerGrpc, &settings.jaeger_tls),
-            (Transport::JaegerHttp, &settings.jaeger_tls),
-            (Transport::Zipkin, &settings.zipkin_tls),
-        ] {
-            let protocols: &[&[u8]] = &[b"h2", b"http/1.1"];
-            if let Some(pem) = pem {
-                tls.push((transport, Acceptor::new(pem, protocols)?));
-            }
-        }
-        Ok(Self(Arc::new(Inner {
+        Self(Arc::new(Inner {
             metrics: Metrics::register(registry, in_flight.clone()),
-            tls,
             settings,
             deps,
             in_flight,
             conversions: Semaphore::new(MAX_CONVERSIONS),
             misdirections: RecentMisdirectedRequests::default(),
-        })))
+        }))
     }
 
     pub(crate) fn settings(&self) -> &Settings {
@@ -251,8 +230,13 @@ impl Receiver {
     }
 
     pub(crate) fn tls(&self, transport: Transport) -> Option<&Acceptor> {
-        let found = self.0.tls.iter().find(|(of, _)| *of == transport);
-        found.map(|(_, acceptor)| acceptor)
+        let settings = self.settings();
+        match transport {
+            Transport::Grpc | Transport::Http => settings.tls.as_ref(),
+            Transport::JaegerGrpc | Transport::JaegerHttp => settings.jaeger_tls.as_ref(),
+            Transport::Zipkin => settings.zipkin_tls.as_ref(),
+            _ => None,
+        }
     }
 
     /// Returns the maximum size of a request after decompression. Jaeger and Zipkin have a lower limit, because each

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use takt_http::ServerTls;
+use takt_http::Acceptor;
 use tower_http::cors::CorsLayer;
 
 use crate::{SenderAttributeKeys, Transport};
@@ -27,9 +27,9 @@ pub struct Settings {
     /// How long a connection may be idle.
     pub idle_timeout: Duration,
     /// TLS for the OTLP receivers; Jaeger and Zipkin have their own fields. If `None`, connections are not encrypted.
-    pub tls: Option<ServerTls>,
-    pub jaeger_tls: Option<ServerTls>,
-    pub zipkin_tls: Option<ServerTls>,
+    pub tls: Option<Acceptor>,
+    pub jaeger_tls: Option<Acceptor>,
+    pub zipkin_tls: Option<Acceptor>,
     /// Whether Zipkin tags that look like numbers or booleans are converted to those types.
     pub parse_string_tags: bool,
     /// The CORS policy for OTLP/HTTP. If `None`, browsers block requests from other origins.

@@ -10,8 +10,8 @@ use prometheus_client::registry::Registry;
 use takt_domain::{Command, CommandId, tenants};
 use takt_kit::{ManualClock, Tasks};
 use takt_log::{
-    Disk, LogDependencies, LogHandle, OpenError, Proposal, Settings, StartMode, TcpDialer,
-    TlsCredentials, open,
+    ClientTls, Disk, LogDependencies, LogHandle, OpenError, Proposal, Settings, StartMode,
+    TcpDialer, TlsCredentials, open,
 };
 use takt_model::{NodeId, TenantId, UnixNano};
 use tempfile::TempDir;
@@ -92,7 +92,7 @@ impl Place {
         parts.disk = self.disk.clone();
         parts.level = self.level.unwrap_or(parts.level);
         if let Some(tls) = &self.tls {
-            parts.dial = Arc::new(TcpDialer::with_tls(tls));
+            parts.dial = Arc::new(TcpDialer::with_tls(ClientTls::new(tls).unwrap()));
         }
         parts
     }

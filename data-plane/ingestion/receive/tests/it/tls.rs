@@ -1,7 +1,7 @@
 //! Tests the receivers over TLS.
 
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_client::TraceServiceClient;
-use takt_http::{ClientCertPolicy, ServerTls};
+use takt_http::{Acceptor, ClientCertPolicy, ServerTls};
 use tonic::transport::{Certificate, ClientTlsConfig, Endpoint};
 
 use crate::world::{World, encoded, request, span};
@@ -15,6 +15,7 @@ async fn with_tls() -> (World, String) {
         private_key: made.signing_key.serialize_pem().into_bytes(),
         clients: ClientCertPolicy::Disabled,
     };
+    let tls = Acceptor::new(&tls, &[b"h2", b"http/1.1"]).unwrap();
     let world = World::with(|settings| settings.tls = Some(tls)).await;
     (world, certificate)
 }

@@ -134,7 +134,7 @@ impl World {
             forwarders: Forwarders::default(),
             clock: Arc::new(SystemClock),
         };
-        let receiver = Receiver::new(settings, parts, &mut registry).unwrap();
+        let receiver = Receiver::new(settings, parts, &mut registry);
         let tasks = Tasks::default();
         for (transport, listener) in listeners {
             let serving = serve(listener, transport, receiver.clone(), tasks.clone());
