@@ -11,6 +11,7 @@ mod edge;
 mod first_view;
 mod generator;
 mod kafka;
+mod members;
 mod nodes;
 mod peer_http;
 mod receivers;
@@ -482,6 +483,8 @@ impl<'a> ServerBuilder<'a> {
             }
             (Some(admin), _) => admin.services.peer_routes(voters, more),
         };
+        let config = &self.settings.control.nodes;
+        let routes = members::admit_only_members(routes, config, &self.problems);
         nodes::serve(port, routes, self.node_tls.as_ref(), &self.stages.control);
     }
 

@@ -90,7 +90,9 @@ class Kubelet:
     def install(self, release):
         pods = release.every_pod()
         self.hosts = {pod.host: f"{self.net}.{10 + number}" for number, pod in enumerate(pods)}
-        self.secrets |= make_secrets(self.root / "secrets", *(f"IP:{it}" for it in self.hosts.values()))
+        # The addresses stand in for DNS. The name makes the processes members.
+        domain = "DNS:*." + pods[0].host.partition(".")[2]
+        self.secrets |= make_secrets(self.root / "secrets", domain, *(f"IP:{it}" for it in self.hosts.values()))
         assert all(pod.set["podManagementPolicy"] == "Parallel" for pod in pods)
         at_once(self.start, pods)
 

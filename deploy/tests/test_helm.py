@@ -208,6 +208,7 @@ class Objects(unittest.TestCase):
             certificate, control = certificates[secret], config(pod)["control"]
             self.assertEqual(control["advertise_address"].replace("${POD_NAME}", pod.name), f"{pod.host}:9096")
             self.assertEqual(certificate["dnsNames"], [pod.host.replace(pod.name, "*")])
+            self.assertIn({"name": "TAKT_CONTROL_MEMBERS", "value": certificate["dnsNames"][0]}, pod.container["env"])
             self.assertIn(certificate["issuerRef"]["name"], everything.all("Issuer"))
             self.assertEqual(control["tls"]["voters"] == f"CN={certificate['commonName']}", "control-plane" in pod.name)
 

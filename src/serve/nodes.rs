@@ -81,13 +81,7 @@ fn server_tls(credentials: &TlsCredentials) -> ServerTls {
 /// Returns the certificate names of the nodes that may act as Raft voters (`control.tls.voters`).
 pub(super) fn trusted_voters(nodes: &NodePortConfig) -> VoterAllowlist {
     let names = nodes.tls.as_ref().map(|tls| tls.voters.as_slice());
-    let names = names.unwrap_or_default();
-    if names.is_empty() && nodes.listen.is_some() && nodes.tls.is_some() {
-        tracing::warn!(
-            "any certificate signed by `control.tls.ca_file` can modify the control plane; list the voters' certificates in `control.tls.voters`"
-        );
-    }
-    VoterAllowlist::new(names)
+    VoterAllowlist::new(names.unwrap_or_default())
 }
 
 /// Returns the dialer for connections to other nodes.

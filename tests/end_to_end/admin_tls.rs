@@ -4,6 +4,7 @@
     reason = "helpers of tests stop at the first surprise"
 )]
 
+mod members;
 mod rotation;
 
 use std::fs;
@@ -248,8 +249,12 @@ impl<'a> Authority<'a> {
     }
 
     fn issue(&self, name: &str, subject: SanType) {
+        self.issue_with_names(name, vec![subject]);
+    }
+
+    fn issue_with_names(&self, name: &str, subjects: Vec<SanType>) {
         let mut params = CertificateParams::new(Vec::new()).unwrap();
-        params.subject_alt_names.push(subject);
+        params.subject_alt_names = subjects;
         let key = KeyPair::generate().unwrap();
         let certificate = params.signed_by(&key, &self.issuer).unwrap();
         fs::write(self.dir.join(format!("{name}.pem")), certificate.pem()).unwrap();

@@ -42,7 +42,7 @@ tls:
   certManager:
     enabled: false
     # Issuer of the certificates. By default, the chart creates a CA for this release only.
-    # Any certificate from this issuer gives read access to every tenant.
+    # A certificate from this issuer for a name in `*.NAME-nodes.NAMESPACE.svc` gives access to every tenant.
     issuerRef: {}
     # Takt reloads renewed certificates without a restart.
     duration: 8760h

@@ -20,7 +20,7 @@ use takt_server::auth::{OAuthClientConfig, Role};
 use super::{DeploymentMode, sign_in};
 use crate::config::fields::SectionReader;
 use crate::config::name_rules::{NameValueRules, RuleValue};
-use crate::config::value::words;
+use crate::config::value::{Value as _, words};
 
 /// A public key that verifies licences, as bytes and as its Base64 text.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -104,7 +104,10 @@ pub(crate) struct NodeTlsConfig {
     pub(crate) certificate: PathBuf,
     pub(crate) key: PathBuf,
     pub(crate) authority: PathBuf,
-    /// Certificate names of the nodes that may be Raft voters. If empty, any certificate signed by the CA qualifies.
+    /// Patterns for the certificate names of the nodes that may use the port. If empty, any certificate signed by the CA
+    /// qualifies.
+    pub(crate) members: Vec<String>,
+    /// Certificate names of the nodes that may be Raft voters. If empty, any member qualifies.
     pub(crate) voters: Vec<String>,
 }
 
@@ -277,13 +280,20 @@ impl NodeTlsConfig {
             let certificate = file(fields, "cert_file", "PEM file with this node's certificate. It must be valid for the name or address that other nodes use to reach it.");
             let key = file(fields, "key_file", "PEM file with this node's private key.");
             let authority = file(fields, "ca_file", "PEM file with the CA that verifies node certificates.");
-            let voters: Option<Vec<String>> = fields.optional_value("voters", "none: every certificate signed by the CA", "Names in the certificates of the voters, such as `control-1,control-2,control-3`. Each entry is a DNS name, a URI, or a common name written as `CN=NAME`. Set this if other nodes have certificates from the same CA, because a voter can act on behalf of any caller. A node that is not listed can only follow the control log and report its own usage, jobs and leases.");
+            let members: Option<Vec<String>> = fields.optional_value("members", "`$TAKT_CONTROL_MEMBERS`, or else every certificate signed by the CA", "Names in the certificates of all of this installation's processes, including the voters. The internal port rejects other certificates. Each entry is a DNS name, a URI, or a common name written as `CN=NAME`. A leading `*.` matches one label of a DNS name, and a trailing `*` matches any suffix. Takt reports a problem until you set this.");
+            if members.is_some() && authority.is_none() {
+                fields.reject_field("members", "requires TLS, but `cert_file`, `key_file` and `ca_file` are missing");
+            }
+            let variable = (fields.context().variable)("TAKT_CONTROL_MEMBERS");
+            let from_variable = variable.and_then(|list| Vec::<String>::parse(&list).ok());
+            let members = members.or(from_variable).unwrap_or_default();
+            let voters: Option<Vec<String>> = fields.optional_value("voters", "none: every member", "Names in the certificates of the voters, such as `control-1,control-2,control-3`. Each entry is a DNS name, a URI, or a common name written as `CN=NAME`. Set this if some members do not run the control plane, because a voter can act on behalf of any caller. In the control plane, other members can only follow the log and report their own usage, jobs and leases.");
             let voters = voters.unwrap_or_default();
             if !voters.is_empty() && authority.is_none() {
                 fields.reject_field("voters", "requires TLS, but `cert_file`, `key_file` and `ca_file` are missing");
             }
             match (certificate, key, authority) {
-                (Some(certificate), Some(key), Some(authority)) => Some(Self { certificate, key, authority, voters }),
+                (Some(certificate), Some(key), Some(authority)) => Some(Self { certificate, key, authority, members, voters }),
                 (None, None, None) => None,
                 (Some(_), _, _) | (_, Some(_), _) | (_, _, Some(_)) => {
                     fields.reject_field("cert_file", "`cert_file`, `key_file` and `ca_file` must be set together");

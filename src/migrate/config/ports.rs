@@ -265,6 +265,6 @@ pub(super) fn configure_node_port(tempo: &TempoConfigNode, draft: &mut ConfigDra
     draft.set_default("control.tls.cert_file", "/etc/takt/node.pem");
     draft.set_default("control.tls.key_file", "/etc/takt/node.key");
     draft.set_default("control.tls.ca_file", "/etc/takt/ca.pem");
-    let text = "cluster processes authenticate each other with certificates; create the files listed in `control.tls` (docs/scaling.md)";
+    let text = "cluster processes authenticate each other with certificates; create the files listed in `control.tls`, and list the certificates' names in `control.tls.members` (docs/scaling.md)";
     draft.remarks.add_for_file(RemarkKind::ToDo, text);
 }

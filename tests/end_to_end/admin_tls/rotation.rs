@@ -92,6 +92,9 @@ async fn nodes_reconnect_with_the_certificates_of_a_new_authority() {
     server.run().await.unwrap();
     let config = format!("control: {{ addresses: {nodes}, {tls} }}\n");
     let follower = start(&follower_dir, &config).await;
+    // Without `members`, the follower is admitted, and the port's owner warns.
+    let warning = server.metric("takt_problems{kind=\"no_members\"}").await;
+    assert_eq!(warning.unwrap(), 1);
 
     publish("second");
     let client = tls_client(&current, Some("ada"));

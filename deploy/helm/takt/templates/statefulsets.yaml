@@ -74,6 +74,11 @@ spec:
             {{- /* Empty where Kubernetes does not copy this label from the node. */}}
             - name: ZONE
               valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
+            {{- if $it.certificate }}
+            {{- /* Not in the file: a pod with an older image reads the new file when it restarts, and would reject the key. */}}
+            - name: TAKT_CONTROL_MEMBERS
+              value: "*.{{ include "takt.domain" $ }}"
+            {{- end }}
             {{- with $it.pod.env }}{{ toYaml . | nindent 12 }}{{ end }}
           {{- with $it.pod.envFrom }}
           envFrom: {{- toYaml . | nindent 12 }}
