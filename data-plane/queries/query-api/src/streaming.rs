@@ -2,7 +2,8 @@
 //!
 //! - Every message reports progress. An intermediate message has the traces or samples that are new since the previous
 //!   one. The last message has the complete result.
-//! - A message that would be too large is split, and each part reports the progress.
+//! - A message that would be too large is split, and each part reports the progress. The result of an instant query
+//!   is never split.
 //! - If a message has no field for the reasons why a result is partial, they are sent in the trailers.
 
 mod split;

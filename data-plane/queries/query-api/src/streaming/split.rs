@@ -57,10 +57,16 @@ macro_rules! split {
 
 split!(SearchResponse, traces, Message::encoded_len);
 split!(QueryRangeResponse, series, Message::encoded_len);
-split!(QueryInstantResponse, series, Message::encoded_len);
 split!(SearchTagsResponse, tag_names, String::len);
 split!(SearchTagValuesResponse, tag_values, String::len);
 split!(SearchTagValuesV2Response, tag_values, Message::encoded_len);
+
+impl SplitResponse for QueryInstantResponse {
+    /// Never splits the response, because Grafana shows only the last message of an instant query.
+    fn into_parts(self, _max_bytes: usize) -> Vec<Self> {
+        vec![self]
+    }
+}
 
 impl SplitResponse for SearchTagsV2Response {
     /// Splits the tags of all scopes. One scope may appear in several parts.

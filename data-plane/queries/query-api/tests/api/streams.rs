@@ -141,8 +141,31 @@ async fn streaming_off(fixture: &Fixture) -> StreamingQuerierClient<Channel> {
     fixture.client(&executor).await
 }
 
+/// Grafana keeps every series that it receives, so it would draw a series that the limit removes later.
 #[tokio::test]
-async fn values_and_names_are_those_of_the_answer() {
+async fn a_range_query_streams_no_series_beyond_its_limit() {
+    let (fixture, mut streaming) = fixture().await;
+    let request = QueryRangeRequest {
+        query: "{ } | rate() by (name)".into(),
+        start: 60_000_000_000,
+        end: 360_000_000_000,
+        step: 60_000_000_000,
+        max_series: 1,
+        ..QueryRangeRequest::default()
+    };
+    let stream = streaming.metrics_query_range(request).await.unwrap();
+    let messages: Vec<_> = stream.into_inner().try_collect().await.unwrap();
+    let mut merged = Samples::new();
+    for message in &messages {
+        merge(&mut merged, &message.series);
+    }
+    assert_eq!(merged.len(), 1, "{merged:?}");
+    fixture.close().await;
+}
+
+/// Grafana replaces the result of an instant query with each message.
+#[tokio::test]
+async fn the_last_message_of_an_instant_query_has_all_series() {
     let (fixture, mut streaming) = fixture().await;
     let asked = QueryInstantRequest {
         query: "{ } | count_over_time() by (name)".into(),
@@ -154,13 +177,15 @@ async fn values_and_names_are_those_of_the_answer() {
         .await
         .unwrap();
     let messages: Vec<_> = stream.into_inner().try_collect().await.unwrap();
-    let merged: BTreeMap<_, _> = messages
-        .iter()
-        .flat_map(|message| &message.series)
-        .map(|series| (format!("{:?}", series.labels), series.value))
-        .collect();
-    assert_eq!(merged.values().sum::<f64>(), 6.0);
+    let series = &messages.last().unwrap().series;
+    assert_eq!(series.len(), 4);
+    assert_eq!(series.iter().map(|it| it.value).sum::<f64>(), 6.0);
+    fixture.close().await;
+}
 
+#[tokio::test]
+async fn values_and_names_are_those_of_the_answer() {
+    let (fixture, mut streaming) = fixture().await;
     let names = SearchTagsRequest::default();
     let stream = streaming
         .search_tags(Request::new(names.clone()))
