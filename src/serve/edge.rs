@@ -1,5 +1,7 @@
 //! The process's network interface: listeners, HTTP and gRPC routing, status pages and readiness.
 
+mod oauth;
+
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -32,6 +34,7 @@ use super::receivers::ReceiverSockets;
 use super::shutdown::ShutdownStages;
 use super::{cors, welcome};
 use crate::config::{Config, ProcessRole, Settings};
+use oauth::OAuthDiscovery;
 
 /// Maximum time that an admin response waits for the change to reach this process's copy of the settings (view).
 const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -293,8 +296,10 @@ pub(super) fn router(
         "/console/settings.json",
         axum::routing::get(async || console),
     );
+    let oauth = OAuthDiscovery::new(frontend, settings);
+    let http = http.merge(oauth.router()).layer(auth_layer);
+    let http = oauth.with_challenge(http);
     // CORS goes outside authentication, because preflight requests carry no credentials.
-    let http = http.layer(auth_layer);
     let http = match settings.server.cors.as_ref().map(cors::cors_layer) {
         Some(cors) => http.layer(cors),
         None => http,

@@ -118,6 +118,62 @@ async fn tokens_of_a_real_issuer_are_taken_also_after_its_keys_changed() {
 }
 
 #[tokio::test]
+async fn an_mcp_client_discovers_the_issuers_from_a_401_response() {
+    const METADATA: &str = "/.well-known/oauth-protected-resource";
+    let dir = directory();
+    let sign_in = "control: { auth: { sign_in: 'staff=console' } }\n";
+    let config = format!("{UNBOUNDED}{CLOSED}{sign_in}");
+    let config = config.replace("query: {", "query: { http_api_prefix: /tempo,");
+    let binary = Path::new(env!("CARGO_BIN_EXE_takt"));
+    let server = Server::start(binary, dir.path(), &config).await;
+    let server = server.expect("the server starts");
+    let base = server.client().base_url().to_owned();
+    let client = reqwest::Client::new();
+    let challenges = async |path: &str| {
+        let response = client.post(format!("{base}{path}")).send().await;
+        let response = response.expect("a response");
+        assert_eq!(response.status(), 401);
+        let values = response.headers().get_all("www-authenticate").iter();
+        Vec::from_iter(values.map(|value| value.to_str().expect("text").to_owned()))
+    };
+    let basic = "Basic realm=\"takt\"";
+    assert_eq!(challenges("/tempo/api/mcp").await, [basic]);
+    assert_eq!(status(&server, METADATA, "").await, 404);
+
+    // The server fetches the issuers' keys, so their URLs point to the server itself.
+    let issuer = |name: &str| format!("{base}/{name}");
+    for name in ["robots", "staff"] {
+        let url = issuer(name);
+        let create = ["oidc-issuer", "create", name, "--issuer", &url];
+        let keys = ["--jwks-url", &url, "--algorithms", "ES256"];
+        let mapping = "{claim: groups, pattern: \"takt-(.*)\"}";
+        let claims = ["--audiences", "takt", "--mappings", mapping];
+        ctl(&server, &[&create[..], &keys, &claims].concat());
+    }
+    super::wait_for_admin_changes(&[&server]).await;
+    let url = format!("{base}{METADATA}/tempo/api/mcp");
+    let bearer = format!("Bearer resource_metadata=\"{url}\"");
+    assert_eq!(challenges("/tempo/api/mcp").await, [bearer.as_str(), basic]);
+    assert_eq!(challenges("/tempo/api/search").await, [basic]);
+
+    let behind_proxy = client
+        .get(&url)
+        .header("x-forwarded-proto", "https")
+        .header("x-forwarded-host", "takt.example");
+    for (request, resource) in [
+        (client.get(&url), format!("{base}/tempo/api/mcp")),
+        (client.get(format!("{base}{METADATA}")), base.clone()),
+        (behind_proxy, "https://takt.example/tempo/api/mcp".into()),
+    ] {
+        let response = request.send().await.expect("a response");
+        let metadata: serde_json::Value = response.json().await.expect("JSON");
+        assert_eq!(metadata["resource"], resource);
+        let expected = json!([issuer("staff"), issuer("robots")]);
+        assert_eq!(metadata["authorization_servers"], expected);
+    }
+}
+
+#[tokio::test]
 async fn a_policy_forces_attributes_on_what_is_sent() {
     let dir = directory();
     let server = start(&dir, &format!("{LIVE}{CLOSED}")).await;

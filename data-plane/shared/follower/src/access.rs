@@ -139,6 +139,16 @@ impl AccessIndex {
         active.map(|spec| spec.jwks_url.clone()).collect()
     }
 
+    /// Returns the name and the identifier (the `iss` claim) of each active issuer, sorted by name.
+    #[must_use]
+    pub fn issuer_urls_by_name(&self) -> Vec<(String, String)> {
+        let active = self.issuers.iter().filter_map(|(name, issuer)| {
+            let spec = issuer.spec.as_ref().filter(|spec| !spec.inactive)?;
+            Some((name.clone(), spec.issuer.clone()))
+        });
+        active.collect()
+    }
+
     /// Returns the active issuer whose identifier (the `iss` claim) is `iss`.
     #[must_use]
     pub fn issuer_by_iss(&self, iss: &str) -> Option<&OidcIssuer> {

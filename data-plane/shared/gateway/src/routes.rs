@@ -27,6 +27,12 @@ const HTTP_ROUTES: &[(&str, RouteAccess)] = &[
     ("/console", RouteAccess::Public),
     ("/console/", RouteAccess::Public),
     ("/console/*", RouteAccess::Public),
+    // OAuth clients read this metadata to find out where to get a token.
+    ("/.well-known/oauth-protected-resource", RouteAccess::Public),
+    (
+        "/.well-known/oauth-protected-resource/*",
+        RouteAccess::Public,
+    ),
     ("/api/echo", RouteAccess::Public),
     ("/api/status/buildinfo", RouteAccess::Public),
     ("/api/traces/*", READS),

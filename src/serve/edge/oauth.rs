@@ -1,0 +1,136 @@
+//! OAuth protected resource metadata (RFC 9728), from which MCP clients learn where their users sign in.
+
+use axum::extract::{Request, State};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::get;
+use axum::{Json, Router};
+use http::header::{CACHE_CONTROL, WWW_AUTHENTICATE};
+use http::uri::Authority;
+use http::{HeaderValue, StatusCode};
+use serde_json::json;
+use takt_gateway::AuthMode;
+use takt_query::Executor;
+
+use crate::config::Settings;
+
+/// The path of the metadata of the whole API. The metadata of one endpoint is at this path followed by the endpoint's.
+const METADATA_PATH: &str = "/.well-known/oauth-protected-resource";
+
+/// Publishes the OIDC issuers whose tokens the API accepts.
+#[derive(Debug, Clone)]
+pub(super) struct OAuthDiscovery {
+    executor: Executor,
+    requires_auth: bool,
+    has_tls: bool,
+    /// The path of the MCP endpoint, or `None` if it is disabled.
+    mcp_path: Option<String>,
+    /// The names of the issuers at which users sign in to the console.
+    sign_in_issuers: Vec<String>,
+}
+
+impl OAuthDiscovery {
+    pub(super) fn new(executor: &Executor, settings: &Settings) -> Self {
+        let mcp_path = format!("{}/api/mcp", settings.gateway.prefix);
+        Self {
+            executor: executor.clone(),
+            requires_auth: settings.gateway.auth == AuthMode::Required,
+            has_tls: settings.server.tls.is_some(),
+            mcp_path: settings.query.mcp_server_enabled.then_some(mcp_path),
+            sign_in_issuers: settings.control.auth.sign_in.keys().cloned().collect(),
+        }
+    }
+
+    /// Returns the routes of the metadata.
+    pub(super) fn router(&self) -> Router {
+        let mut router = Router::new().route(METADATA_PATH, get(serve_metadata));
+        if let Some(path) = &self.mcp_path {
+            router = router.route(&format!("{METADATA_PATH}{path}"), get(serve_metadata));
+        }
+        router.with_state(self.clone())
+    }
+
+    /// Makes the 401 responses of the MCP endpoint refer to its metadata. `api` must already require authentication.
+    pub(super) fn with_challenge(self, api: Router) -> Router {
+        api.layer(from_fn_with_state(self, add_challenge))
+    }
+
+    /// Returns the URLs of the active issuers. Those for users come first, because most clients pick the first one.
+    fn issuers(&self) -> Vec<String> {
+        if !self.requires_auth {
+            return Vec::new();
+        }
+        let mut issuers = self.executor.view().access.issuer_urls_by_name();
+        issuers.sort_by_key(|(name, _)| !self.sign_in_issuers.contains(name));
+        issuers.into_iter().map(|(_, url)| url).collect()
+    }
+
+    /// Returns the scheme and host that the client used. A client that forges these headers misleads only itself.
+    fn origin(&self, request: &Request) -> Option<String> {
+        let header = |name: &str| {
+            let values = request.headers().get(name)?.to_str().ok()?;
+            // Each proxy in a chain appends its value.
+            values.split(',').next().map(str::trim)
+        };
+        let host = header("x-forwarded-host").or_else(|| header("host"));
+        let host = match host {
+            Some(host) => host.parse::<Authority>().ok()?,
+            // An HTTP/2 request has its host in the URI.
+            None => request.uri().authority()?.clone(),
+        };
+        let is_https = self.has_tls || header("x-forwarded-proto") == Some("https");
+        let scheme = if is_https { "https" } else { "http" };
+        Some(format!("{scheme}://{host}"))
+    }
+
+    /// Returns the `WWW-Authenticate` value for a request to the MCP endpoint, if there is an issuer.
+    fn challenge(&self, request: &Request) -> Option<HeaderValue> {
+        let path = self.mcp_path.as_deref()?;
+        if request.uri().path() != path || self.issuers().is_empty() {
+            return None;
+        }
+        let origin = self.origin(request)?;
+        let challenge = format!("Bearer resource_metadata=\"{origin}{METADATA_PATH}{path}\"");
+        HeaderValue::from_str(&challenge).ok()
+    }
+}
+
+async fn serve_metadata(State(discovery): State<OAuthDiscovery>, request: Request) -> Response {
+    let issuers = discovery.issuers();
+    if issuers.is_empty() {
+        let text = "this server accepts no OAuth tokens; set `auth: required` and register an issuer with `takt ctl oidc-issuer create`\n";
+        return (StatusCode::NOT_FOUND, text).into_response();
+    }
+    let Some(origin) = discovery.origin(&request) else {
+        let text = "the request has no valid `Host` or `X-Forwarded-Host` header\n";
+        return (StatusCode::BAD_REQUEST, text).into_response();
+    };
+    let path = request.uri().path().trim_start_matches(METADATA_PATH);
+    let metadata = json!({
+        "resource": format!("{origin}{path}"),
+        "resource_name": "Takt",
+        "authorization_servers": issuers,
+        "bearer_methods_supported": ["header"],
+    });
+    // The response depends on the request's headers, so a cache must not give it to other clients.
+    ([(CACHE_CONTROL, "no-store")], Json(metadata)).into_response()
+}
+
+async fn add_challenge(
+    State(discovery): State<OAuthDiscovery>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let challenge = discovery.challenge(&request);
+    let mut response = next.run(request).await;
+    if let Some(challenge) = challenge
+        && response.status() == StatusCode::UNAUTHORIZED
+    {
+        // MCP clients read only the first challenge, so this one goes before the gateway's `Basic` challenge.
+        let headers = response.headers_mut();
+        if let Some(basic) = headers.insert(WWW_AUTHENTICATE, challenge) {
+            headers.append(WWW_AUTHENTICATE, basic);
+        }
+    }
+    response
+}
