@@ -1,15 +1,18 @@
 //! `/api/mcp`: the API as tools for language models, by the Model Context Protocol over streamable HTTP.
 //!
 //! Each tool call becomes a request to the query routes, so the same tenancy rules, limits and metrics apply. The
-//! server keeps no state between calls. See `docs/adr/0013-mcp.md`.
+//! server keeps no state between calls. It shortens a result that is too large for a language model. See
+//! `docs/adr/0013-mcp.md` and `docs/adr/0120-results-that-fit-their-clients.md`.
 
 mod documents;
+mod excerpt;
+mod summary;
 mod tools;
 
 use std::sync::Arc;
 
 use axum::Router;
-use axum::body::{self, Body};
+use axum::body::{self, Body, Bytes};
 use axum::extract::{Request, State};
 use axum::response::Response;
 use http::header::ACCEPT;
@@ -24,15 +27,25 @@ use rmcp::model::{
 use rmcp::service::{RequestContext as McpContext, RoleServer};
 use rmcp::transport::streamable_http_server::session::never::NeverSessionManager;
 use rmcp::transport::streamable_http_server::{StreamableHttpServerConfig, StreamableHttpService};
-use takt_query::{PARTIAL_HEADER, RequestContext, WARNING_HEADER};
+use serde_json::json;
+use serde_json::value::RawValue;
+use takt_model::TenantId;
+use takt_query::work::QueryHandle;
+use takt_query::{PARTIAL_HEADER, QueryError, RequestContext, WARNING_HEADER};
 use tower::ServiceExt as _;
 
 use crate::caller::request_context;
 use crate::http::{self as paths, ApiState};
 use crate::metrics::ToolLabel;
 use crate::{response, tenancy};
-use documents::Document;
+use excerpt::ResultPart;
 use tools::{Tool, ToolAction};
+
+/// Maximum size of a tool's result. It allows for 20,000 tokens of 2.4 bytes each, because IDs and numbers take more
+/// tokens than prose.
+const MAX_RESULT_BYTES: usize = 48_000;
+/// Maximum size of an error or a warning.
+const MAX_MESSAGE_BYTES: usize = 4_000;
 
 /// Handles one HTTP request of the Model Context Protocol.
 pub(crate) async fn serve(State(state): State<ApiState>, request: Request) -> Response {
@@ -41,12 +54,13 @@ pub(crate) async fn serve(State(state): State<ApiState>, request: Request) -> Re
         return response::not_found();
     }
     let headers = request.headers();
-    if let Err(failure) =
-        tenancy::tenants_from_headers(headers, executor.settings(), &executor.view())
-    {
-        return response::from_error(&failure);
-    }
+    let tenants =
+        match tenancy::tenants_from_headers(headers, executor.settings(), &executor.view()) {
+            Ok(tenants) => tenants,
+            Err(failure) => return response::from_error(&failure),
+        };
     let server = McpServer {
+        tenants,
         tenant: headers.get(tenancy::HEADER).cloned(),
         caller: request_context(executor, request.extensions()),
         api: paths::query_routes().with_state(state.clone()),
@@ -68,6 +82,7 @@ pub(crate) async fn serve(State(state): State<ApiState>, request: Request) -> Re
 /// The MCP server that offers the tools and documents to one caller.
 #[derive(Debug, Clone)]
 struct McpServer {
+    tenants: Vec<TenantId>,
     /// The caller's `X-Scope-OrgID` header, which is copied to the requests that tools make.
     tenant: Option<HeaderValue>,
     /// The context of the MCP request. The requests that tools make use this context too.
@@ -116,7 +131,7 @@ impl ServerHandler for McpServer {
         metrics.mcp_calls.get_or_create(&label).inc();
         let arguments = request.arguments.unwrap_or_default();
         tokio::select! {
-            result = self.run_tool(tool, &arguments) => Ok(result.into()),
+            result = self.run_tool(tool, &arguments) => Ok(result.unwrap_or_else(error_result).into()),
             // The caller cancelled the call. Dropping the tool's future stops its query.
             () = context.ct.cancelled() => Err(ErrorData::internal_error("the call was cancelled", None)),
         }
@@ -151,23 +166,82 @@ impl ServerHandler for McpServer {
     }
 }
 
+/// A successful response of a query route.
+struct RouteResponse {
+    body: Bytes,
+    /// The reasons why the result is incomplete, and its warnings.
+    notes: Vec<String>,
+}
+
 impl McpServer {
-    async fn run_tool(&self, tool: Tool, arguments: &JsonObject) -> CallToolResult {
-        let longest = self
-            .state
-            .executor
-            .settings()
-            .max_query_expression_size_bytes;
-        match tool.plan_action(arguments, self.state.executor.now(), longest) {
-            Ok(ToolAction::ReadDocument(document)) => document_result(tool, document),
-            Ok(ToolAction::SendRequest(request)) => self.send_request(tool, *request).await,
-            Err(reason) => error_result(reason),
+    /// Runs a tool. An error is a message for the caller.
+    async fn run_tool(&self, tool: Tool, arguments: &JsonObject) -> Result<CallToolResult, String> {
+        let executor = &self.state.executor;
+        let longest = executor.settings().max_query_expression_size_bytes;
+        let part = tools::requested_part(arguments)?;
+        let request = match tool.plan_action(arguments, executor.now(), longest)? {
+            ToolAction::SendRequest(request) => request,
+            ToolAction::ReadDocument(document) => {
+                let text = excerpt::text_excerpt(document.text(), part.offset, MAX_RESULT_BYTES)?;
+                return Ok(success_result(tool, text, "markdown"));
+            }
+        };
+        let RouteResponse {
+            mut body,
+            mut notes,
+        } = self.send_request(*request).await?;
+        if tool == Tool::Incidents {
+            body = Bytes::from(summary::without_charts(&body).map_err(invalid_json)?);
         }
+        let text = if !part.is_whole() {
+            self.shorten(tool, arguments, body, part).await?
+        } else if body.len() > MAX_RESULT_BYTES {
+            notes.push(format!(
+                "This result is shortened, because it has {} bytes. A marker in square brackets replaces each omitted part. To read that part, repeat the call with the marker's result_offset and result_path. Each call runs the query again, so set start and end if the tool has them. A narrower query may need fewer calls.",
+                body.len()
+            ));
+            self.shorten(tool, arguments, body, part).await?
+        } else {
+            String::from_utf8_lossy(&body).into_owned()
+        };
+        let mut result = success_result(tool, text, "json");
+        result
+            .content
+            .extend(notes.into_iter().map(ContentBlock::text));
+        Ok(result)
+    }
+
+    /// Returns as much of `part` of a JSON result as fits, with the tool's summary. The work runs on a query worker,
+    /// because the result can be large.
+    async fn shorten(
+        &self,
+        tool: Tool,
+        arguments: &JsonObject,
+        body: Bytes,
+        part: ResultPart,
+    ) -> Result<String, String> {
+        let mut analysis = Bytes::new();
+        if tool == Tool::GetTrace && part.includes_summary() {
+            let request = tools::trace_analysis_request(arguments)?;
+            // The analysis needs more memory than the lookup. If it fails, the rest of the result is still useful.
+            analysis = match self.send_request(request).await {
+                Ok(response) => response.body,
+                Err(error) => Bytes::from(json!({"analysisError": error}).to_string()),
+            };
+        }
+        let running = self.caller.begin_query(&self.tenants);
+        let work = move |handle: &QueryHandle| -> Result<Result<String, String>, QueryError> {
+            let mut lease = handle.new_memory_lease();
+            lease.resize(body.len() + analysis.len())?;
+            Ok(summarized_excerpt(tool, &body, &analysis, &part))
+        };
+        let shortened = self.caller.workers().run(running.handle(), work).await;
+        shortened.map_err(|error| format!("cannot shorten the result: {error}"))?
     }
 
     /// Passes a tool's request to the query routes in this process. Sets the `Accept` header to the JSON format that
     /// is meant for language models.
-    async fn send_request(&self, tool: Tool, mut request: Request) -> CallToolResult {
+    async fn send_request(&self, mut request: Request) -> Result<RouteResponse, String> {
         request.extensions_mut().insert(self.caller.clone());
         let headers = request.headers_mut();
         headers.insert(
@@ -185,37 +259,57 @@ impl McpServer {
         ];
         let notes = notes.map(|(header, label)| {
             let text = response.headers().get(header)?.to_str().ok()?;
-            Some(ContentBlock::text(format!("{label}: {text}")))
+            Some(truncate_message(format!("{label}: {text}")))
         });
-        let text = match body::to_bytes(response.into_body(), usize::MAX).await {
-            Ok(body) => String::from_utf8_lossy(&body).into_owned(),
-            Err(error) => return error_result(format!("cannot read the full response: {error}")),
-        };
+        let body = body::to_bytes(response.into_body(), usize::MAX).await;
+        let body = body.map_err(|error| format!("cannot read the full response: {error}"))?;
         if status != StatusCode::OK {
-            return error_result(format!(
-                "tool failed with http status code {} and reason {text}",
-                status.as_u16()
+            return Err(format!(
+                "tool failed with http status code {} and reason {}",
+                status.as_u16(),
+                String::from_utf8_lossy(&body)
             ));
         }
-        let text = match tool {
-            Tool::Incidents => match tools::without_charts(&text) {
-                Ok(text) => text,
-                Err(error) => return error_result(format!("the response is not JSON: {error}")),
-            },
-            _ => text,
-        };
-        let mut result = success_result(tool, text, "json");
-        result.content.extend(notes.into_iter().flatten());
-        result
+        let notes = notes.into_iter().flatten().collect();
+        Ok(RouteResponse { body, notes })
     }
 }
 
-fn document_result(tool: Tool, document: Document) -> CallToolResult {
-    success_result(tool, document.text().to_owned(), "markdown")
+/// Adds the tool's summary to a result, and returns an excerpt of `part`. `analysis` is empty unless the result is a
+/// trace.
+fn summarized_excerpt(
+    tool: Tool,
+    result: &[u8],
+    analysis: &[u8],
+    part: &ResultPart,
+) -> Result<String, String> {
+    let summary = match tool {
+        _ if !part.includes_summary() => None,
+        Tool::GetTrace => Some(summary::summarize_trace(result, analysis)),
+        Tool::MetricsInstant | Tool::MetricsRange => Some(summary::summarize_series(result)),
+        _ => None,
+    };
+    let summary = summary.transpose().map_err(invalid_json)?;
+    let result: &RawValue = serde_json::from_slice(result).map_err(invalid_json)?;
+    excerpt::json_excerpt(result, summary.as_deref(), part, MAX_RESULT_BYTES)
+}
+
+fn invalid_json(error: serde_json::Error) -> String {
+    format!("cannot parse the response as JSON: {error}")
+}
+
+/// Limits an error or a warning to [`MAX_MESSAGE_BYTES`]. Such a message can quote a long query.
+fn truncate_message(mut message: String) -> String {
+    if message.len() > MAX_MESSAGE_BYTES {
+        let end = message.floor_char_boundary(MAX_MESSAGE_BYTES);
+        message.truncate(end);
+        message.push_str(" [truncated]");
+    }
+    message
 }
 
 fn error_result(reason: String) -> CallToolResult {
-    CallToolResult::error(vec![ContentBlock::text(reason)])
+    CallToolResult::error(vec![ContentBlock::text(truncate_message(reason))])
 }
 
 fn success_result(tool: Tool, text: String, encoding: &str) -> CallToolResult {

@@ -1,18 +1,14 @@
-//! The MCP tools: their names and arguments, and the HTTP request that each call becomes.
+//! The MCP tools: their names, descriptions and arguments.
 
-use axum::body::Body;
-use axum::extract::Request;
-use chrono::{DateTime, SecondsFormat};
-use http::{Method, Uri};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+mod requests;
+
 use rmcp::model::{JsonObject, Tool as Definition, ToolAnnotations};
 use serde_json::{Value as Json, json};
-use takt_model::{UnixNano, named};
+use takt_model::named;
 use takt_trace_view::diff::DiffFormat;
-use takt_traceql::QueryBody as Asks;
 
 use super::documents::Document;
-use crate::request;
+pub(super) use requests::{ToolAction, requested_part, trace_analysis_request};
 
 const START: &str = "Start of the time range, in RFC 3339 format. Defaults to one hour ago.";
 const END: &str = "End of the time range, in RFC 3339 format. Defaults to now.";
@@ -37,13 +33,6 @@ named! {
         DocsTraceql => "docs-traceql",
         DocsConfig => "docs-config",
     }
-}
-
-/// The action that the server performs for a tool call.
-#[derive(Debug)]
-pub(super) enum ToolAction {
-    SendRequest(Box<Request>),
-    ReadDocument(Document),
 }
 
 impl Tool {
@@ -85,9 +74,11 @@ impl Tool {
             Self::FindValue => {
                 "Find a trace ID, or an exact value in any attribute, such as an order ID or an e-mail address. Returns the matching traces and the attributes that have the value."
             }
-            Self::GetTrace => "Get all spans of one trace by its id.",
+            Self::GetTrace => {
+                "Get the spans of one trace by its id. For a large trace, returns the first spans and a summary with the failed and slowest spans and statistics by operation. Use filter-query to get other spans."
+            }
             Self::TraceDiff => {
-                "Compare two complete traces. Returns a summary, plus the full list of changes if it is at most 64 KiB. Use the format trace-patch-v0 to get all changes regardless of size."
+                "Compare two complete traces. Returns a summary, plus the full list of changes if it is at most 64 KiB. Use the format trace-patch-v0 to get a longer list of changes."
             }
             Self::Differences => {
                 "Find what a selection of spans, such as the errors or the slow requests, has in common. Returns the attribute values that are more frequent in the selection than in the other spans, largest difference first, with 95 % confidence intervals and a TraceQL condition for each. A large time range is sampled."
@@ -142,7 +133,23 @@ impl Tool {
         Definition::new(self.name(), self.description(), schema).with_annotations(harmless)
     }
 
+    /// Returns the tool's own arguments, followed by those that select a part of a large result.
     fn arguments(self) -> Vec<ArgumentDefinition> {
+        let mut arguments = self.own_arguments();
+        if !matches!(self, Self::DocsTraceql | Self::DocsConfig) {
+            arguments.push(ArgumentDefinition::optional(
+                "result_path",
+                "Return only this part of the result, as a JSON pointer. Copy it from a marker in a shortened result.",
+            ));
+        }
+        arguments.push(ArgumentDefinition::optional(
+            "result_offset",
+            "Where to continue a shortened result. Copy it from a marker in that result.",
+        ));
+        arguments
+    }
+
+    fn own_arguments(self) -> Vec<ArgumentDefinition> {
         const ID: &str = "A trace id in hex.";
         const SEARCHED: &str = "Start or end of the time range in which to look for the trace, in RFC 3339 format. Set both or neither.";
         let queried = || {
@@ -159,7 +166,11 @@ impl Tool {
                 ArgumentDefinition::optional("start", SEARCHED),
                 ArgumentDefinition::optional("end", SEARCHED),
             ],
-            Self::GetTrace | Self::AnalyzeTrace => vec![ArgumentDefinition::required("trace_id", ID)],
+            Self::GetTrace => vec![
+                ArgumentDefinition::required("trace_id", ID),
+                ArgumentDefinition::optional("filter-query", "Return only the spans that match this spanset filter, such as { status = error }."),
+            ],
+            Self::AnalyzeTrace => vec![ArgumentDefinition::required("trace_id", ID)],
             Self::CompareLatency => vec![
                 ArgumentDefinition::optional("query", "A TraceQL search that selects the traces. Defaults to all traces."),
                 ArgumentDefinition::optional("start", START),
@@ -219,86 +230,6 @@ impl Tool {
             ],
         }
     }
-
-    /// Fails if a call has an argument that the tool does not define. Only Takt's own analysis tools are checked. The
-    /// other tools ignore unknown arguments, for compatibility with Tempo.
-    fn reject_unknown_arguments(self, arguments: &JsonObject) -> Result<(), String> {
-        use Tool::{AnalyzeTrace, CompareLatency, Differences, FindValue, Incidents, Services};
-        if !matches!(
-            self,
-            AnalyzeTrace | CompareLatency | Differences | FindValue | Incidents | Services
-        ) {
-            return Ok(());
-        }
-        let known = Vec::from_iter(self.arguments().iter().map(|it| it.name));
-        match arguments
-            .keys()
-            .find(|name| !known.contains(&name.as_str()))
-        {
-            Some(name) => Err(format!(
-                "unknown argument {name:?}; the arguments are {}",
-                known.join(", ")
-            )),
-            None => Ok(()),
-        }
-    }
-
-    /// Validates the arguments of a tool call, and returns the action to perform or an error message for the caller.
-    pub(super) fn plan_action(
-        self,
-        arguments: &JsonObject,
-        now: UnixNano,
-        max_query_bytes: usize,
-    ) -> Result<ToolAction, String> {
-        self.reject_unknown_arguments(arguments)?;
-        let given = ToolArguments { arguments, now };
-        match self {
-            Self::Search => {
-                let query = given.parse_query(max_query_bytes)?;
-                if matches!(query.body, Asks::Metrics(_)) {
-                    return Err("TraceQL metrics query received on traceql-search tool. Use the traceql-metrics-instant or traceql-metrics-range tool instead".to_owned());
-                }
-                given.time_range_request("/api/search", query.text)
-            }
-            Self::MetricsInstant | Self::MetricsRange => {
-                let query = given.parse_query(max_query_bytes)?;
-                let (which, path) = if self == Self::MetricsInstant {
-                    ("instant", "/api/metrics/query")
-                } else {
-                    ("range", "/api/metrics/query_range")
-                };
-                if matches!(query.body, Asks::Search(_)) {
-                    return Err(format!(
-                        "TraceQL search query received on {which} query tool. Use the traceql-search tool instead"
-                    ));
-                }
-                given.time_range_request(path, query.text)
-            }
-            Self::FindValue => given.value_search_request(),
-            Self::GetTrace => {
-                let id = percent_encode(given.required_string("trace_id")?);
-                build_get_request(&format!("/api/v2/traces/{id}"), &[])
-            }
-            Self::TraceDiff => given.trace_diff_request(),
-            Self::Differences => given.differences_request(),
-            Self::AnalyzeTrace => {
-                let id = percent_encode(given.required_string("trace_id")?);
-                build_get_request(&format!("/api/v2/traces/{id}/analysis"), &[])
-            }
-            Self::CompareLatency => given.latency_request(),
-            Self::AttributeNames => {
-                let scope = given
-                    .optional_string("scope")?
-                    .map(|scope| ("scope", scope.to_owned()));
-                build_get_request("/api/v2/search/tags", scope.as_slice())
-            }
-            Self::AttributeValues => given.tag_values_request(max_query_bytes),
-            Self::Services => given.report_request("/api/services"),
-            Self::Incidents => given.report_request("/api/incidents"),
-            Self::DocsTraceql => given.select_document(&Document::TRACEQL),
-            Self::DocsConfig => given.select_document(&Document::CONFIG),
-        }
-    }
 }
 
 fn incident_arguments() -> Vec<ArgumentDefinition> {
@@ -320,20 +251,6 @@ fn incident_arguments() -> Vec<ArgumentDefinition> {
         ("end", END),
     ];
     Vec::from(arguments.map(|(name, about)| ArgumentDefinition::optional(name, about)))
-}
-
-/// Removes the charts from an incident report, because their values would fill a language model's context.
-pub(super) fn without_charts(report: &str) -> serde_json::Result<String> {
-    let mut report: Json = serde_json::from_str(report)?;
-    let incidents = report.get_mut("incidents").and_then(Json::as_array_mut);
-    for incident in incidents
-        .into_iter()
-        .flatten()
-        .filter_map(Json::as_object_mut)
-    {
-        incident.remove("chart");
-    }
-    Ok(report.to_string())
 }
 
 /// The definition of a tool's argument. The schema declares every argument as a string.
@@ -375,258 +292,6 @@ impl ArgumentDefinition {
         }
         schema
     }
-}
-
-/// The arguments of a tool call, with the time of the call.
-struct ToolArguments<'a> {
-    arguments: &'a JsonObject,
-    now: UnixNano,
-}
-
-/// The text of a TraceQL query with its parsed body, which is either a search or a metrics query.
-struct ParsedQuery<'a> {
-    text: &'a str,
-    body: Asks,
-}
-
-impl<'a> ToolArguments<'a> {
-    /// Returns a string argument, or `None` if it is absent, null or empty.
-    fn optional_string(&self, name: &str) -> Result<Option<&'a str>, String> {
-        match self.arguments.get(name) {
-            None | Some(Json::Null) => Ok(None),
-            Some(Json::String(text)) => Ok((!text.is_empty()).then_some(text)),
-            Some(_) => Err(format!("argument {name:?} is not a string")),
-        }
-    }
-
-    /// Returns a numeric argument as text. Accepts a JSON number or a string, because language models send both.
-    fn optional_number(&self, name: &str) -> Result<Option<String>, String> {
-        match self.arguments.get(name) {
-            Some(Json::Number(number)) => Ok(Some(number.to_string())),
-            _ => Ok(self.optional_string(name)?.map(str::to_owned)),
-        }
-    }
-
-    fn required_string(&self, name: &str) -> Result<&'a str, String> {
-        self.optional_string(name)?
-            .ok_or_else(|| format!("required argument {name:?} not found"))
-    }
-
-    fn parse_query(&self, max_bytes: usize) -> Result<ParsedQuery<'a>, String> {
-        let text = self.required_string("query")?;
-        request::check_query_length(Some(text), max_bytes).map_err(|error| error.to_string())?;
-        let query = takt_traceql::parse(text)
-            .map_err(|error| error.explain(text))
-            .map_err(|reason| format!("query parse error. Consult TraceQL docs tools: {reason}"))?;
-        Ok(ParsedQuery {
-            text,
-            body: query.body,
-        })
-    }
-
-    fn optional_timestamp(&self, name: &str) -> Result<Option<UnixNano>, String> {
-        let Some(text) = self.optional_string(name)? else {
-            return Ok(None);
-        };
-        let moment = DateTime::parse_from_rfc3339(text).map_err(|error| {
-            format!("invalid {name}: {error}; use an RFC 3339 time such as 2026-01-31T09:00:00Z")
-        })?;
-        let nanos = moment
-            .timestamp_nanos_opt()
-            .and_then(|nanos| u64::try_from(nanos).ok());
-        nanos
-            .map(|nanos| Some(UnixNano(nanos)))
-            .ok_or_else(|| format!("invalid {name}: out of range"))
-    }
-
-    /// Builds a request that sends `query` to `path`. `start` defaults to one hour ago, and `end` to now.
-    fn time_range_request(&self, path: &str, query: &str) -> Result<ToolAction, String> {
-        const HOUR: std::time::Duration = std::time::Duration::from_secs(3600);
-        let start = self
-            .optional_timestamp("start")?
-            .unwrap_or_else(|| self.now.minus(HOUR));
-        let end = self.optional_timestamp("end")?.unwrap_or(self.now);
-        let parameters = [
-            ("q", query.to_owned()),
-            ("start", rfc3339(start)),
-            ("end", rfc3339(end)),
-        ];
-        build_get_request(path, &parameters)
-    }
-
-    fn value_search_request(&self) -> Result<ToolAction, String> {
-        let value = self
-            .optional_number("value")?
-            .ok_or(r#"required argument "value" not found"#)?;
-        let mut parameters = vec![("value", value)];
-        for name in ["start", "end"] {
-            parameters.extend(
-                self.optional_timestamp(name)?
-                    .map(|moment| (name, rfc3339(moment))),
-            );
-        }
-        build_get_request("/api/v2/find", &parameters)
-    }
-
-    fn tag_values_request(&self, max_bytes: usize) -> Result<ToolAction, String> {
-        let name = percent_encode(self.required_string("name")?);
-        let filter = self.optional_string("filter-query")?;
-        request::check_query_length(filter, max_bytes).map_err(|error| error.to_string())?;
-        if let Some(filter) = filter
-            && takt_traceql::parse_filter(filter).is_err()
-        {
-            return Err("filter-query invalid. It must have a single spanset filter with &&/|| conditions like { <cond> && <cond> } or { <cond> || <cond> }".to_owned());
-        }
-        let filter = filter.map(|filter| ("q", filter.to_owned()));
-        build_get_request(
-            &format!("/api/v2/search/tag/{name}/values"),
-            filter.as_slice(),
-        )
-    }
-
-    fn differences_request(&self) -> Result<ToolAction, String> {
-        let mut parameters = Vec::new();
-        for (argument, parameter) in [("selection", "selection"), ("query", "q")] {
-            parameters.extend(
-                self.optional_string(argument)?
-                    .map(|it| (parameter, it.to_owned())),
-            );
-        }
-        let sample_spans = self.optional_number("sample_spans")?;
-        parameters.extend(sample_spans.map(|it| ("sampleSpans", it)));
-        for (argument, parameter) in [
-            ("start", "start"),
-            ("end", "end"),
-            ("selection_start", "selectionStart"),
-            ("selection_end", "selectionEnd"),
-        ] {
-            parameters.extend(
-                self.optional_timestamp(argument)?
-                    .map(|it| (parameter, rfc3339(it))),
-            );
-        }
-        build_get_request("/api/differences", &parameters)
-    }
-
-    fn latency_request(&self) -> Result<ToolAction, String> {
-        let hour_ago = self.now.minus(std::time::Duration::from_secs(3600));
-        let times = [
-            (
-                "start",
-                self.optional_timestamp("start")?.or(Some(hour_ago)),
-            ),
-            ("end", self.optional_timestamp("end")?.or(Some(self.now))),
-            ("baselineStart", self.optional_timestamp("baseline_start")?),
-            ("baselineEnd", self.optional_timestamp("baseline_end")?),
-        ];
-        let queries = [
-            ("q", self.optional_string("query")?),
-            ("baselineQ", self.optional_string("baseline_query")?),
-        ];
-        let times = times.map(|(name, time)| Some((name, rfc3339(time?))));
-        let queries = queries.map(|(name, query)| Some((name, query?.to_owned())));
-        let parameters: Vec<_> = times.into_iter().chain(queries).flatten().collect();
-        build_get_request("/api/latency/compare", &parameters)
-    }
-
-    /// Builds a request for the service report or the incidents, which have the same parameters.
-    fn report_request(&self, path: &str) -> Result<ToolAction, String> {
-        let mut parameters = Vec::from_iter(
-            self.optional_string("query")?
-                .map(|it| ("q", it.to_owned())),
-        );
-        for name in ["service", "namespace", "environment"] {
-            parameters.extend(self.optional_string(name)?.map(|it| (name, it.to_owned())));
-        }
-        for name in ["start", "end"] {
-            parameters.extend(self.optional_timestamp(name)?.map(|it| (name, rfc3339(it))));
-        }
-        build_get_request(path, &parameters)
-    }
-
-    fn trace_diff_request(&self) -> Result<ToolAction, String> {
-        let format = self
-            .optional_string("format")?
-            .unwrap_or(DiffFormat::Composed.name());
-        let body = json!({
-            "base": self.trace_reference_json("base_trace_id", "base_start", "base_end")?,
-            "compare": self.trace_reference_json("compare_trace_id", "compare_start", "compare_end")?,
-            "format": format,
-        });
-        let request = Request::builder()
-            .method(Method::POST)
-            .uri("/api/v2/traces/diff")
-            .body(Body::from(body.to_string()));
-        request
-            .map(request_action)
-            .map_err(|error| error.to_string())
-    }
-
-    fn trace_reference_json(&self, id: &str, start: &str, end: &str) -> Result<Json, String> {
-        let trace_id = self.required_string(id)?;
-        match (
-            self.optional_timestamp(start)?,
-            self.optional_timestamp(end)?,
-        ) {
-            (None, None) => Ok(json!({"traceId": trace_id})),
-            (Some(start), Some(end)) => Ok(json!({
-                "traceId": trace_id,
-                "start": start.as_secs(),
-                "end": end.as_secs(),
-            })),
-            _ => Err(format!(
-                "arguments {start:?} and {end:?} must be provided together"
-            )),
-        }
-    }
-
-    fn select_document(&self, known: &[(&str, Document)]) -> Result<ToolAction, String> {
-        let name = self.required_string("name")?;
-        let document = known.iter().find(|(known, _)| *known == name);
-        document
-            .map(|(_, document)| ToolAction::ReadDocument(*document))
-            .ok_or_else(|| {
-                let names: Vec<&str> = known.iter().map(|(name, _)| *name).collect();
-                format!(
-                    "unknown document {name:?}; the available documents are {}",
-                    names.join(", ")
-                )
-            })
-    }
-}
-
-fn build_get_request(path: &str, parameters: &[(&str, String)]) -> Result<ToolAction, String> {
-    let pairs: Vec<String> = parameters
-        .iter()
-        .map(|(name, value)| format!("{name}={}", percent_encode(value)))
-        .collect();
-    let uri: Uri = format!("{path}?{}", pairs.join("&"))
-        .parse()
-        .map_err(|error| format!("the query is too long to fit in a URL: {error}"))?;
-    let request = Request::builder().uri(uri).body(Body::empty());
-    request
-        .map(request_action)
-        .map_err(|error| error.to_string())
-}
-
-fn request_action(request: Request) -> ToolAction {
-    ToolAction::SendRequest(Box::new(request))
-}
-
-/// Formats a time as RFC 3339. Unlike a bare number, this format leaves no doubt about the unit.
-fn rfc3339(moment: UnixNano) -> String {
-    let nanos = i64::try_from(moment.0).unwrap_or(i64::MAX);
-    DateTime::from_timestamp_nanos(nanos).to_rfc3339_opts(SecondsFormat::AutoSi, true)
-}
-
-/// Percent-encodes everything except the unreserved characters of a URL.
-fn percent_encode(text: &str) -> String {
-    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
-        .remove(b'-')
-        .remove(b'.')
-        .remove(b'_')
-        .remove(b'~');
-    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use takt_query::Settings;
 
-use crate::fixture::{Asked, Fixture, Where};
+use crate::fixture::{Asked, Fixture, Where, span};
 use crate::shop;
 
 const HEADERS: [(&str, &str); 4] = [
@@ -179,6 +179,140 @@ async fn tools_answer_what_the_paths_answer() {
         counted.contains(r#"tempo_query_frontend_mcp_calls_total{tool="traceql-search"} 1"#),
         "{counted}"
     );
+    fixture.close().await;
+}
+
+/// Calls a tool, and checks that the whole result fits in about 20,000 tokens.
+async fn call_within_limit(fixture: &Fixture, tool: &str, arguments: Value) -> Value {
+    let result = call(fixture, tool, arguments).await;
+    let blocks = result["content"].as_array().unwrap().iter();
+    let bytes: usize = blocks.map(|it| it["text"].as_str().unwrap().len()).sum();
+    assert!(bytes < 50_000, "{tool} returns {bytes} bytes");
+    result
+}
+
+async fn call_for_json(fixture: &Fixture, tool: &str, arguments: Value) -> Value {
+    let result = call_within_limit(fixture, tool, arguments).await;
+    assert_ne!(result["isError"], true, "{result}");
+    serde_json::from_str(text(&result)).unwrap()
+}
+
+/// Returns the `result_offset` of the marker with which `text` ends, if it ends with one.
+fn next_offset(text: &str) -> Option<usize> {
+    let (_, rest) = text.strip_suffix(']')?.rsplit_once("result_offset=")?;
+    rest.split(' ').next()?.parse().ok()
+}
+
+/// Stores the trace `1`, which has 250 spans with different names and long statements. The last span has failed.
+async fn large_trace() -> Fixture {
+    let fixture = Fixture::open(enabled());
+    let mut spans = vec![span("1", 1).named("root").at(100, 300)];
+    for id in 2..=250_u8 {
+        let statement = format!("{id} {}", "x".repeat(400));
+        let child = span("1", id).under(1).named(&format!("call-{id}"));
+        let child = child.at(100, id.into()).with("db", statement.as_str());
+        spans.push(if id == 250 { child.failed("no") } else { child });
+    }
+    fixture.fill(&[spans], Where::Blocks).await;
+    fixture
+}
+
+#[tokio::test]
+async fn a_large_trace_is_summarized() {
+    let fixture = large_trace().await;
+    let result = call_within_limit(&fixture, "get-trace", json!({"trace_id": "1"})).await;
+    let note = result["content"][1]["text"].as_str().unwrap();
+    assert!(note.starts_with("This result is shortened"), "{note}");
+    let trace: Value = serde_json::from_str(text(&result)).unwrap();
+    assert_eq!(trace["trace"]["services"][0]["serviceName"], "none");
+    let summary = &trace["summary"];
+    assert_eq!(summary["spanCount"], 250);
+    assert_eq!(summary["rootSpans"][0]["span"]["name"], "root");
+    assert_eq!(summary["failedSpans"][0]["span"]["name"], "call-250");
+    assert_eq!(summary["slowestSpans"][1]["span"]["name"], "call-249");
+    assert_eq!(summary["operations"][0]["name"], "call-250");
+
+    let part = json!({"trace_id": "1", "result_path": "/summary/operations", "result_offset": 240});
+    let operations = call_for_json(&fixture, "get-trace", part).await;
+    assert_eq!(operations.as_array().unwrap().len(), 10);
+    let filter = json!({"trace_id": "1", "filter-query": "{ name = \"call-7\" }"});
+    let filtered = call_for_json(&fixture, "get-trace", filter).await;
+    let spans = &filtered["trace"]["services"][0]["scopes"][0]["spans"];
+    assert_eq!(spans[0]["name"], "call-7");
+    assert_eq!(filtered.get("summary"), None, "it fits");
+    let wrong = json!({"trace_id": "1", "result_path": "/spans"});
+    let wrong = call(&fixture, "get-trace", wrong).await;
+    assert!(text(&wrong).starts_with("the result has nothing at result_path"));
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn many_series_are_summarized() {
+    let fixture = large_trace().await;
+    let mut arguments = json!({
+        "query": "{ duration > 220ms } | max_over_time(duration) by (span.db, name)",
+        "start": "1970-01-01T00:01:00Z",
+        "end": "1970-01-01T00:10:00Z",
+    });
+    let small = call_for_json(&fixture, "traceql-metrics-instant", arguments.clone()).await;
+    assert_eq!(small.get("summary"), None, "it fits");
+    arguments["query"] = json!("{ } | max_over_time(duration) by (span.db, name)");
+    for (tool, field) in [
+        ("traceql-metrics-instant", "value"),
+        ("traceql-metrics-range", "max"),
+    ] {
+        let result = call_for_json(&fixture, tool, arguments.clone()).await;
+        assert_eq!(result["summary"]["seriesCount"], 250, "{tool}");
+        let largest = &result["summary"]["largestSeries"][0];
+        assert!(largest["labels"].to_string().contains("root"), "{largest}");
+        assert!(largest[field].as_f64().unwrap() > 0.29, "{largest}");
+        let mut part = arguments.clone();
+        part["result_path"] = largest["path"].clone();
+        let series = call_for_json(&fixture, tool, part).await;
+        assert_eq!(series["labels"], largest["labels"]);
+    }
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn markers_lead_to_the_rest_of_a_long_list() {
+    let fixture = large_trace().await;
+    let tool = "get-attribute-values";
+    let first = call_for_json(&fixture, tool, json!({"name": "span.db"})).await;
+    let mut values = first["tagValues"]["string"].as_array().unwrap().clone();
+    while let Some(offset) = next_offset(values.last().unwrap().as_str().unwrap()) {
+        let marker = values.pop().unwrap();
+        let path = "/tagValues/string";
+        assert!(marker.as_str().unwrap().contains(path), "{marker}");
+        let part = json!({"name": "span.db", "result_path": path, "result_offset": offset});
+        let rest = call_for_json(&fixture, tool, part).await;
+        values.extend_from_slice(rest.as_array().unwrap());
+    }
+    let all = fixture.get("/api/v2/search/tag/span.db/values").await;
+    let all = all.json();
+    let all = all["tagValues"].as_array().unwrap().iter();
+    assert_eq!(values, Vec::from_iter(all.map(|it| it["value"].clone())));
+    assert_eq!(values.len(), 249);
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn documents_and_errors_are_limited_too() {
+    let fixture = Fixture::open(enabled());
+    let (mut document, mut next) = (String::new(), Some(0));
+    while let Some(offset) = next {
+        let arguments = json!({"name": "reference", "result_offset": offset});
+        let result = call_within_limit(&fixture, "docs-config", arguments).await;
+        // The marker follows the last whole line.
+        let (lines, marker) = text(&result).rsplit_once('\n').unwrap();
+        document.extend([lines, "\n"]);
+        next = next_offset(marker);
+    }
+    let whole = include_str!("../../../../../docs/configuration.md");
+    assert_eq!(document, whole);
+    let unknown = json!({"name": "x".repeat(60_000)});
+    let error = call_within_limit(&fixture, "docs-config", unknown).await;
+    assert!(text(&error).starts_with("unknown document"));
     fixture.close().await;
 }
 

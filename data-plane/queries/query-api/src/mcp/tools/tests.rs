@@ -1,3 +1,5 @@
+use takt_model::UnixNano;
+
 use super::*;
 
 const NOW: UnixNano = UnixNano::from_secs(1_700_000_000);
@@ -70,15 +72,6 @@ fn calls_are_requests_to_the_api() {
     ] {
         assert_eq!(step(tool, arguments).as_deref(), Ok(request));
     }
-}
-
-#[test]
-fn incidents_are_returned_without_their_charts() {
-    let report = json!({"incidents": [{"start": 60, "chart": {"values": [0.5]}}]});
-    assert_eq!(
-        without_charts(&report.to_string()).unwrap(),
-        r#"{"incidents":[{"start":60}]}"#
-    );
 }
 
 #[test]
