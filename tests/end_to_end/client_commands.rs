@@ -36,6 +36,12 @@ async fn every_client_command_reads_the_token_file() {
     let error = |arguments: &[&str]| String::from_utf8_lossy(&run(arguments).stderr).into_owned();
     let overruled = error(&["query", "{ }", "--header", "Authorization: Bearer wrong"]);
     assert!(overruled.contains("401"), "{overruled}");
+    std::fs::copy(server.data_path("control/admin.token"), &file).expect("the admin token");
+    let as_admin = error(&["query", "{ }"]);
+    assert!(
+        as_admin.contains("admin token works only with the admin API"),
+        "{as_admin}"
+    );
     std::fs::remove_file(&file).expect("the file exists");
     let missing = error(&["query", "{ }"]);
     assert!(missing.contains("cannot read the token file"), "{missing}");

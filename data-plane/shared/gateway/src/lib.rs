@@ -505,7 +505,10 @@ fn authentication_error(reason: &'static str) -> ApiError {
         MISSING | "CERTIFICATE_UNKNOWN" => {
             "authentication required: send `Authorization: Bearer …` with a token, or `Basic` with the tenant as user and the token as password"
         }
-        _ => "invalid or expired token; the server's log has the reason",
+        // The data plane does not know the admin token, so it cannot tell that token from an invalid one.
+        _ => {
+            "this token is not accepted here; the server's log has the reason. The admin token works only with the admin API: to send or read traces, create a token with `takt ctl token create`"
+        }
     };
     ApiError::new(ErrorCode::Unauthenticated, reason, text)
 }

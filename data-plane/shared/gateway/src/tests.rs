@@ -316,7 +316,7 @@ async fn what_takes_its_time_ends_when_it_would_be_refused() {
             axum::routing::get(endless),
         );
     for (path, content, status, end) in [
-        ("/api/search", "", 401, "invalid or expired token"),
+        ("/api/search", "", 401, "token is not accepted here"),
         ("/api/search/tags", "", 200, "no longer authorized"),
         (
             "/tempopb.StreamingQuerier/Search",
