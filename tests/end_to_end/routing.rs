@@ -1,16 +1,19 @@
 //! Tests the routing of writes and queries between two cells (separate deployments) through one gateway.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::ensure;
 use serde_json::Value;
 use takt_testkit::{Client, Corpus, ReplayOptions, Server, eventually};
+use takt_wire::tempopb::SearchRequest;
+use takt_wire::tempopb::streaming_querier_client::StreamingQuerierClient;
 use tempfile::TempDir;
 use tonic::Code;
 
 use super::access::{CLOSED, token};
-use super::{ctl, directory, shop, start};
+use super::{AT_ONCE, UNBOUNDED, ctl, directory, shop, start};
 
 const SEVERAL: &str = "multitenancy: { enabled: true }\n";
 /// Timeout for an admin change to reach the data plane, and for mirrored spans to reach their cell.
@@ -180,6 +183,55 @@ async fn a_tenant_on_the_move_is_asked_in_both_cells_and_a_dead_one_is_its_own_a
     assert_eq!(answer.expect("an answer").partial, None);
     assert_eq!(found(&staying).await, whole);
     send(&first, "staying", &corpus, 20..21).await;
+}
+
+/// Grafana keeps the first version of each streamed trace, so that version must have the spans of both cells.
+#[tokio::test]
+async fn a_streamed_search_of_two_cells_sends_each_trace_once() {
+    const DAY_NANOS: i64 = 86_400_000_000_000;
+    let dirs = [directory(), directory()];
+    let second = start(&dirs[1], SEVERAL).await;
+    let config = format!(
+        "{UNBOUNDED}{AT_ONCE}{SEVERAL}compaction: {{ enabled: false }}\nrouting: {{ cells: {{ second: {{ otlp_endpoint: '{}', query_endpoint: '{}' }} }} }}\n",
+        second.otlp_http(),
+        second.client().base_url(),
+    );
+    let config = config.replace("query: {", "query: { stream_every: 1ns,");
+    let binary = Path::new(env!("CARGO_BIN_EXE_takt"));
+    let first = Server::start(binary, dirs[0].path(), &config).await;
+    let first = first.expect("the server starts");
+    ctl(&first, &["tenant", "create", "shop"]);
+    let (corpus, sender) = (shop(), first.sender().await.expect("OTLP is served"));
+    let (mut sender, mut stored) = (sender.with_tenant("shop"), 0);
+    // With two blocks, the search has traces to send before it ends.
+    for (salt, shift) in [(1, -DAY_NANOS), (0, 0)] {
+        let request = corpus.request(0, ReplayOptions { salt, shift });
+        sender.send(request).await.expect("the spans are accepted");
+        let totals = first.wait_until_stored(stored + 1, 6 * SOON).await;
+        stored = totals.expect("the spans are in a block").spans;
+    }
+    let change = ["overrides", "change", "--tenant", "shop", "--set"];
+    let change = [&change[..], &["routing.read_also=second"]].concat();
+    ctl(&first, &change);
+    super::wait_for_admin_changes(&[&first]).await;
+
+    let mut request = tonic::Request::new(SearchRequest {
+        query: "{ }".to_owned(),
+        limit: 10_000,
+        ..SearchRequest::default()
+    });
+    let tenant = "shop".parse().expect("a header");
+    request.metadata_mut().insert("x-scope-orgid", tenant);
+    let client = StreamingQuerierClient::connect(first.client().base_url().to_owned()).await;
+    let mut client = client.expect("the server listens");
+    let mut stream = client.search(request).await.expect("a stream").into_inner();
+    let mut sent = BTreeSet::new();
+    while let Some(message) = stream.message().await.expect("a message") {
+        for trace in message.traces {
+            assert!(sent.insert(trace.trace_id), "a trace was sent twice");
+        }
+    }
+    assert!(!sent.is_empty());
 }
 
 /// A cell handles a forwarded request itself, whatever its own routing says. A client could use that to bypass routing.

@@ -45,7 +45,7 @@ pub(super) fn read_section(
             "Memory for caching which spans of a block are visible to callers with restricted access. It speeds up their later queries. 0 disables the cache.",
         );
         let job: ByteSize = fields.value("target_bytes_per_job", "100MiB", "Target size of one query job, in stored bytes. Takt splits a query into jobs, and each job reads a part of one block.");
-        let packet: ByteSize = fields.value("max_grpc_streaming_packet_size", "1MiB", "Maximum size of a message in a streamed response. A single larger item is still sent.");
+        let packet: ByteSize = fields.value("max_grpc_streaming_packet_size", "1MiB", "Maximum size of a message in a streamed response. A single larger item is still sent, and the result of an instant query is never split.");
         let querier_token = read_querier_token(fields);
         Settings {
             multitenancy_enabled: multitenancy.enabled,

@@ -126,7 +126,10 @@ impl SearchRun {
 
     /// Returns the progress, and the traces that have become certain to be in the result since the last call.
     pub async fn next_update(&mut self) -> Result<SearchResponse, QueryError> {
-        let hits = match (&mut self.run.result, self.run.progress.complete_from) {
+        // Another cell can add spans to any trace, and Grafana keeps the first version of a trace that it receives.
+        let complete_from = self.run.progress.complete_from;
+        let complete_from = complete_from.filter(|_| !self.is_multi_cell);
+        let hits = match (&mut self.run.result, complete_from) {
             (MergedResult::Search(best), Some(newest_left)) => best.take_final_hits(newest_left),
             (MergedResult::Search(_) | MergedResult::Merged(_), _) => Vec::new(),
         };

@@ -54,6 +54,9 @@ pub struct MetricsRun {
     visible_labels: Option<BTreeSet<String>>,
     request: request::MetricsRequest,
     warnings: Vec<String>,
+    /// Whether the local samples of a complete step are final. They are not if another cell adds to them, or if the limit on
+    /// series may remove them. A stream cannot withdraw a sample.
+    can_stream_samples: bool,
     /// The samples at or after this time have already been streamed.
     sent_from: UnixNano,
     /// Reserves the memory of the latest response.
@@ -139,6 +142,7 @@ pub async fn plan_metrics(
         context: run_context,
         visible_labels,
         warnings,
+        can_stream_samples: routes.remote.is_empty() && request.max_series == 0,
         request,
         sent_from: UnixNano::MAX,
         response_lease: None,
@@ -370,7 +374,8 @@ impl MetricsRun {
         {
             return Ok(reply);
         }
-        let Some(complete_from) = self.run.progress.complete_from else {
+        let complete_from = self.run.progress.complete_from;
+        let Some(complete_from) = complete_from.filter(|_| self.can_stream_samples) else {
             return Ok(reply);
         };
         let step = self.request.step;
