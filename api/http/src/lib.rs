@@ -46,12 +46,9 @@ const WARN_EVERY: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone)]
 pub struct Settings {
     /// Maximum number of open connections. At the limit, the server closes a new connection at once, unless it can free
-    /// a slot by closing an unauthenticated connection (see `authenticates`).
+    /// a slot: by closing an unauthenticated connection, or one of another address that has more than half of them.
     pub max_connections: usize,
-    /// Maximum number of open connections from one IP address. Behind a proxy, all clients may have the same address.
-    pub max_per_address: usize,
-    /// Whether requests carry credentials. If so, when a connection limit is reached, the server closes the oldest
-    /// unauthenticated connection to free a slot for a new connection.
+    /// Whether requests carry credentials. If not, no connection counts as unauthenticated.
     pub authenticates: bool,
     /// Timeout for the TLS handshake, for the first bytes of a connection, and for the headers of a request.
     pub read_timeout: Duration,
@@ -70,7 +67,6 @@ impl Default for Settings {
     fn default() -> Self {
         Self {
             max_connections: 4096,
-            max_per_address: 2048,
             authenticates: false,
             read_timeout: Duration::from_secs(30),
             idle_timeout: None,
@@ -140,7 +136,7 @@ where
         };
         // Use a child group, so that a panic ends only this connection.
         let group = tasks.child();
-        let (port, own, eviction) = (Arc::clone(&port), group.clone(), Arc::clone(&slot.eviction));
+        let (port, own, evicted) = (Arc::clone(&port), group.clone(), Arc::clone(&slot.evicted));
         let peer = Peer {
             slot: Some(Arc::new(slot)),
             ..Peer::new(address, [])
@@ -155,7 +151,7 @@ where
                         tracing::warn!(%client, port, "rejected a connection: {mismatch}; this message is logged at most once a minute");
                     }
                 }
-                () = eviction.wait_for_eviction() => tracing::debug!("closed an unauthenticated connection to free a connection slot"),
+                () = evicted.notified() => tracing::debug!("closed a connection to free its slot"),
             }
             Ok::<(), Infallible>(())
         });

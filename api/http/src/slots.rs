@@ -1,9 +1,8 @@
-//! Limits the number of open connections in total, per IP address and per credential.
+//! Limits the number of open connections of a port, and shares them fairly among IP addresses and credentials.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
@@ -13,114 +12,103 @@ use tokio::sync::Notify;
 
 use crate::Settings;
 
-/// Divides a connection limit to get the number of reserved slots. Once fewer slots are free, a credential that
+/// Divides the connection limit to get the number of reserved slots. Once fewer slots are free, a credential that
 /// already has its fair share of connections gets no more.
 const RESERVED_DIVISOR: usize = 8;
 
-/// Counts the open connections of one port, and enforces the limits in total, per IP address and per credential. Each
-/// connection occupies one slot.
+/// Counts the open connections of one port, and enforces its limit. Each connection occupies one slot.
 #[derive(Debug, Clone)]
 pub(crate) struct ConnectionSlots {
     max: usize,
-    max_per_address: usize,
-    /// Whether this port authenticates requests. Only then can unauthenticated connections be evicted.
+    /// Whether this port authenticates requests.
     authenticates: bool,
     open: Gauge,
-    usage: Arc<Mutex<OpenConnectionCounts>>,
+    usage: Arc<Mutex<OpenConnections>>,
 }
 
 #[derive(Debug, Default)]
-struct OpenConnectionCounts {
-    all: usize,
+struct OpenConnections {
+    /// The connections by their number, and therefore oldest first. Evicted connections are removed at once.
+    all: BTreeMap<u64, OpenConnection>,
+    next_number: u64,
     by_address: HashMap<IpAddr, usize>,
     by_credential: HashMap<CredentialKey, usize>,
-    /// Unauthenticated connections, oldest first. Entries that have since authenticated or closed are removed lazily.
-    unauthenticated: VecDeque<Arc<ConnectionEvictionState>>,
 }
 
-/// Tracks whether the server may evict (close) a connection to free its slot. Only a connection that has not
-/// authenticated can be evicted.
 #[derive(Debug)]
-pub(crate) struct ConnectionEvictionState {
+struct OpenConnection {
     address: IpAddr,
-    /// Whether the connection can no longer be evicted, because it has authenticated, closed or been evicted already.
-    is_exempt: AtomicBool,
-    evicted: Notify,
+    /// Whether the port requires credentials, and the client has not presented any yet.
+    is_unauthenticated: bool,
+    evicted: Arc<Notify>,
 }
 
 /// The slot of one connection. Dropping it frees the slot.
 #[derive(Debug)]
 pub(crate) struct ConnectionSlot {
     slots: ConnectionSlots,
+    number: u64,
     /// The credential of the connection's first authenticated request. Contains `None` if that credential already had
     /// too many connections.
     credential: OnceLock<Option<CredentialKey>>,
     rejected: Notify,
-    pub(crate) eviction: Arc<ConnectionEvictionState>,
+    /// Notified when the connection must close at once, because a new connection has got its slot.
+    pub(crate) evicted: Arc<Notify>,
 }
 
 impl ConnectionSlots {
     pub(crate) fn new(settings: &Settings) -> Self {
         Self {
             max: settings.max_connections,
-            max_per_address: settings.max_per_address,
             authenticates: settings.authenticates,
             open: settings.open.clone(),
             usage: Arc::default(),
         }
     }
 
-    /// Acquires a slot for a new connection. If a limit is reached, evicts the oldest unauthenticated connection, so
-    /// that silent clients cannot block the port. Returns `None` if a limit is reached and nothing can be evicted.
+    /// Acquires a slot for a new connection. Returns `None` if the port is full and no connection can be evicted.
     pub(crate) fn acquire(&self, address: IpAddr) -> Option<ConnectionSlot> {
         let mut usage = self.usage.lock();
-        let count = usage.by_address.get(&address).copied().unwrap_or_default();
-        let of_one = count >= self.max_per_address;
-        if (of_one || usage.all >= self.max)
-            && !usage.evict_oldest_unauthenticated(of_one.then_some(address))
-        {
-            return None;
+        if usage.all.len() >= self.max {
+            let number = usage.choose_for_eviction(address)?;
+            usage.remove(number)?.evicted.notify_one();
         }
-        usage.all += 1;
-        self.open.inc();
-        usage.by_address.insert(address, count + 1);
-        let eviction = Arc::new(ConnectionEvictionState {
+        let (number, evicted) = (usage.next_number, Arc::new(Notify::new()));
+        usage.next_number += 1;
+        *usage.by_address.entry(address).or_default() += 1;
+        let connection = OpenConnection {
             address,
-            is_exempt: AtomicBool::new(false),
-            evicted: Notify::new(),
-        });
-        if self.authenticates {
-            if usage.unauthenticated.len() > 2 * usage.all {
-                usage
-                    .unauthenticated
-                    .retain(|eviction| eviction.is_evictable());
-            }
-            usage.unauthenticated.push_back(Arc::clone(&eviction));
-        }
+            is_unauthenticated: self.authenticates,
+            evicted: Arc::clone(&evicted),
+        };
+        usage.all.insert(number, connection);
+        self.open.inc();
         Some(ConnectionSlot {
             slots: self.clone(),
+            number,
             credential: OnceLock::new(),
             rejected: Notify::new(),
-            eviction,
+            evicted,
         })
     }
 
-    /// Counts a new connection of `credential` from `address`, and returns the credential.
+    /// Marks a connection as authenticated, counts it for `credential`, and returns the credential.
     ///
-    /// Returns `None` instead if the credential already has its fair share of connections, and either the port or the
-    /// address has used more than seven eighths of its connection limit.
+    /// Returns `None` instead if the credential already has its fair share of connections, and more than seven eighths
+    /// of the slots are in use.
     fn try_count_for_credential(
         &self,
-        address: IpAddr,
+        number: u64,
         credential: CredentialKey,
     ) -> Option<CredentialKey> {
         let mut usage = self.usage.lock();
+        if let Some(connection) = usage.all.get_mut(&number) {
+            connection.is_unauthenticated = false;
+        }
         let count = usage.by_credential.get(&credential).copied();
         let count = count.unwrap_or_default();
-        let share = self.max_per_address / (usage.by_credential.len() + 1);
-        let of_address = usage.by_address.get(&address).copied().unwrap_or_default();
-        let few = |max: usize, usage: usize| max - usage < max / RESERVED_DIVISOR;
-        if count >= share && (few(self.max, usage.all) || few(self.max_per_address, of_address)) {
+        let share = self.max / (usage.by_credential.len() + 1);
+        if count >= share && self.max - usage.all.len() < self.max / RESERVED_DIVISOR {
             return None;
         }
         usage.by_credential.insert(credential, count + 1);
@@ -128,29 +116,30 @@ impl ConnectionSlots {
     }
 }
 
-impl OpenConnectionCounts {
-    /// Evicts the oldest unauthenticated connection, only from `address` if given. Returns `false` if there is none.
-    fn evict_oldest_unauthenticated(&mut self, address: Option<IpAddr>) -> bool {
-        let is_there = |eviction: &&Arc<ConnectionEvictionState>| {
-            eviction.is_evictable() && address.is_none_or(|address| address == eviction.address)
+impl OpenConnections {
+    /// Chooses the connection of a full port that gives its slot to a new connection from `address`.
+    ///
+    /// Unauthenticated connections go first, so that silent clients cannot block the port. One address, such as a
+    /// proxy's, may use every slot, but keeps more than half of them only while no other address needs one.
+    fn choose_for_eviction(&self, address: IpAddr) -> Option<u64> {
+        let mut counts = self.by_address.iter();
+        let majority = counts.find(|(_, count)| 2 * **count > self.all.len());
+        let majority = majority.map(|(address, _)| *address);
+        let oldest = |matches: &dyn Fn(&OpenConnection) -> bool| {
+            let found = self.all.iter().find(|(_, it)| matches(it));
+            found.map(|(number, _)| *number)
         };
-        let Some(oldest) = self.unauthenticated.iter().find(is_there) else {
-            return false;
-        };
-        oldest.is_exempt.store(true, Ordering::Relaxed);
-        oldest.evicted.notify_one();
-        true
-    }
-}
-
-impl ConnectionEvictionState {
-    fn is_evictable(&self) -> bool {
-        !self.is_exempt.load(Ordering::Relaxed)
+        let of_majority = oldest(&|it| it.is_unauthenticated && Some(it.address) == majority);
+        if of_majority.is_some() || majority == Some(address) {
+            return of_majority;
+        }
+        oldest(&|it| it.is_unauthenticated).or_else(|| oldest(&|it| Some(it.address) == majority))
     }
 
-    /// Completes when the connection is evicted.
-    pub(crate) async fn wait_for_eviction(&self) {
-        self.evicted.notified().await;
+    fn remove(&mut self, number: u64) -> Option<OpenConnection> {
+        let connection = self.all.remove(&number)?;
+        decrement_or_remove(&mut self.by_address, connection.address);
+        Some(connection)
     }
 }
 
@@ -159,11 +148,9 @@ impl ConnectionSlot {
     /// Returns `false` if that first credential had too many connections. The connection then closes after the
     /// response.
     pub(crate) fn try_claim_credential_slot(&self, credential: CredentialKey) -> bool {
-        self.eviction.is_exempt.store(true, Ordering::Relaxed);
-        let counted = self.credential.get_or_init(|| {
-            self.slots
-                .try_count_for_credential(self.eviction.address, credential)
-        });
+        let counted = self
+            .credential
+            .get_or_init(|| self.slots.try_count_for_credential(self.number, credential));
         if counted.is_none() {
             self.rejected.notify_one();
         }
@@ -186,11 +173,9 @@ fn decrement_or_remove<K: Eq + Hash>(by: &mut HashMap<K, usize>, key: K) {
 
 impl Drop for ConnectionSlot {
     fn drop(&mut self) {
-        self.eviction.is_exempt.store(true, Ordering::Relaxed);
         let mut usage = self.slots.usage.lock();
-        usage.all -= 1;
+        usage.remove(self.number);
         self.slots.open.dec();
-        decrement_or_remove(&mut usage.by_address, self.eviction.address);
         if let Some(credential) = self.credential.get().copied().flatten() {
             decrement_or_remove(&mut usage.by_credential, credential);
         }
@@ -199,68 +184,76 @@ impl Drop for ConnectionSlot {
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt as _;
+
     use super::*;
 
-    #[test]
-    fn one_address_leaves_some_to_the_others() {
-        let (greedy, other) = ([127, 0, 0, 1].into(), [127, 0, 0, 2].into());
-        let connection_slots = ConnectionSlots::new(&Settings {
-            max_connections: 4,
-            max_per_address: 2,
+    fn slots(max_connections: usize, authenticates: bool) -> ConnectionSlots {
+        ConnectionSlots::new(&Settings {
+            max_connections,
+            authenticates,
             ..Settings::default()
-        });
-        let mut count: Vec<_> = std::iter::from_fn(|| connection_slots.acquire(greedy)).collect();
-        assert_eq!(count.len(), 2);
-        let others: Vec<_> = std::iter::from_fn(|| connection_slots.acquire(other)).collect();
-        assert_eq!(others.len(), 2);
-        count.pop();
-        assert!(connection_slots.acquire(greedy).is_some());
-        drop((count, others));
-        assert!(connection_slots.usage.lock().by_address.is_empty());
+        })
     }
 
-    #[tokio::test]
-    async fn who_says_nothing_keeps_nobody_out() {
-        let connection_slots = ConnectionSlots::new(&Settings {
-            max_connections: 2,
-            max_per_address: 2,
-            authenticates: true,
-            ..Settings::default()
-        });
-        let address = [127, 0, 0, 1].into();
-        let (known, silent) = (
-            connection_slots.acquire(address).unwrap(),
-            connection_slots.acquire(address).unwrap(),
-        );
+    /// Opens connections from `address` until the port rejects one.
+    fn fill(slots: &ConnectionSlots, address: IpAddr) -> Vec<ConnectionSlot> {
+        std::iter::from_fn(|| slots.acquire(address)).collect()
+    }
+
+    fn is_evicted(slot: &ConnectionSlot) -> bool {
+        slot.evicted.notified().now_or_never().is_some()
+    }
+
+    #[test]
+    fn one_address_gets_every_slot_until_another_needs_its_half() {
+        let (proxy, other) = ([127, 0, 0, 1].into(), [127, 0, 0, 2].into());
+        let slots = slots(4, false);
+        let of_proxy = fill(&slots, proxy);
+        let of_other = fill(&slots, other);
+        let evicted: Vec<_> = of_proxy.iter().map(is_evicted).collect();
+        assert_eq!(evicted, [true, true, false, false]);
+        assert_eq!(of_other.len(), 2);
+        assert!(slots.acquire(proxy).is_none());
+        drop((of_proxy, of_other));
+        assert!(slots.usage.lock().by_address.is_empty());
+    }
+
+    #[test]
+    fn silent_clients_do_not_block_a_port_that_authenticates() {
+        let (slots, address) = (slots(2, true), [127, 0, 0, 1].into());
+        let [known, silent] = [(); 2].map(|()| slots.acquire(address).unwrap());
         assert!(known.try_claim_credential_slot(CredentialKey(1)));
-        let next = connection_slots.acquire(address).unwrap();
-        silent.eviction.wait_for_eviction().await;
-        drop(silent);
+        let next = slots.acquire(address).unwrap();
+        assert!(is_evicted(&silent) && !is_evicted(&known));
         assert!(next.try_claim_credential_slot(CredentialKey(2)));
-        assert!(connection_slots.acquire(address).is_none(), "all are known");
+        assert!(slots.acquire(address).is_none(), "all are authenticated");
     }
 
     #[test]
-    fn the_last_places_are_for_credentials_that_have_few() {
-        let connection_slots = ConnectionSlots::new(&Settings {
-            max_connections: 16,
-            max_per_address: 16,
-            ..Settings::default()
-        });
-        let address = [127, 0, 0, 1].into();
+    fn a_flood_from_one_address_does_not_evict_the_handshakes_of_others() {
+        let slots = slots(4, true);
+        let handshake = slots.acquire([127, 0, 0, 2].into()).unwrap();
+        let flood = [(); 10].map(|()| slots.acquire([127, 0, 0, 1].into()).unwrap());
+        assert!(is_evicted(&flood[0]) && !is_evicted(&handshake));
+    }
+
+    #[test]
+    fn the_last_slots_are_for_credentials_that_have_few() {
+        let (slots, address) = (slots(16, false), [127, 0, 0, 1].into());
         let connect = |credential| {
-            let place = connection_slots.acquire(address).unwrap();
-            let is_for = place.try_claim_credential_slot(CredentialKey(credential));
-            (place, is_for)
+            let slot = slots.acquire(address).unwrap();
+            let is_admitted = slot.try_claim_credential_slot(CredentialKey(credential));
+            (slot, is_admitted)
         };
-        let mut count: Vec<_> = (0..14).map(|_| connect(1)).collect();
-        assert!(count.iter().all(|(_, is_for)| *is_for));
+        let mut open: Vec<_> = (0..14).map(|_| connect(1)).collect();
+        assert!(open.iter().all(|(_, is_admitted)| *is_admitted));
         assert!(!connect(1).1);
-        let (other, is_for) = connect(2);
-        assert!(is_for);
-        count.truncate(12);
+        let (other, is_admitted) = connect(2);
+        assert!(is_admitted);
+        open.truncate(12);
         assert!(connect(1).1);
-        drop((count, other));
-        assert!(connection_slots.usage.lock().by_credential.is_empty());
+        drop((open, other));
+        assert!(slots.usage.lock().by_credential.is_empty());
     }
 }

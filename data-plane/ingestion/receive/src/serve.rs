@@ -39,8 +39,6 @@ pub async fn serve(
     let settings = receiver.settings();
     let port = takt_http::Settings {
         max_connections: settings.max_connections,
-        // The clients at one address must not use up all connections, even before they authenticate.
-        max_per_address: settings.max_connections.div_ceil(2),
         authenticates: receiver.requires_auth(),
         read_timeout: settings.read_timeout,
         idle_timeout: Some(settings.idle_timeout),

@@ -172,7 +172,7 @@ async fn a_token_whose_requests_hang_keeps_no_other_of_its_tenant_out() {
 
 #[tokio::test]
 async fn a_token_with_many_connections_leaves_one_to_the_others() {
-    let world = World::closed(|settings| settings.max_connections = 16).await;
+    let world = World::closed(|settings| settings.max_connections = 8).await;
     let connect = async |token| {
         let mut stream = TcpStream::connect(world.http).await.unwrap();
         let head = format!(
@@ -185,7 +185,6 @@ async fn a_token_with_many_connections_leaves_one_to_the_others() {
         (stream, String::from_utf8_lossy(&status).into_owned())
     };
     let mut theirs = Vec::new();
-    // One address may open eight of the sixteen connections.
     for _ in 0..7 {
         let (stream, status) = connect(1).await;
         assert_eq!(status, "HTTP/1.1 200");
@@ -308,8 +307,8 @@ async fn silent_connections_are_closed_on_both_ports() {
 }
 
 #[tokio::test]
-async fn connections_beyond_the_bound_are_closed_at_once_and_one_address_has_half() {
-    let world = World::with(|settings| settings.max_connections = 4).await;
+async fn one_address_can_use_every_connection_without_blocking_other_addresses() {
+    let world = World::with(|settings| settings.max_connections = 2).await;
     let first = TcpStream::connect(world.http).await.unwrap();
     let _second = TcpStream::connect(world.http).await.unwrap();
     let third = TcpStream::connect(world.http).await.unwrap();
@@ -320,7 +319,7 @@ async fn connections_beyond_the_bound_are_closed_at_once_and_one_address_has_hal
     let elsewhere = reqwest::Client::builder().local_address(IpAddr::from([127, 0, 0, 2]));
     let elsewhere = elsewhere.build().unwrap().get(world.url());
     assert_eq!(elsewhere.send().await.unwrap().status(), 405);
-    drop(first);
+    assert_eq!(read_all(first).await, "");
     let one_left = "takt_receive_connections{transport=\"http\"} 1";
     eventually(|| world.metrics().contains(one_left)).await;
     let answer = world.post(encoded(vec![span(1)])).send().await.unwrap();
