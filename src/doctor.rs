@@ -167,6 +167,7 @@ async fn check_local_machine(
 
     report.print_findings("config", machine::check_configuration(settings))?;
     report.print_findings("ports", machine::check_ports(settings, runs))?;
+    report.print_findings("files", [machine::check_open_files(settings)])?;
     report.print_findings("disk", machine::check_disks(settings))?;
     report.print_findings("disk", machine::check_journal_lock(settings, runs))?;
     let of_bucket = bucket::check_bucket(settings).await;

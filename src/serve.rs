@@ -13,6 +13,7 @@ mod generator;
 mod kafka;
 mod members;
 mod nodes;
+pub(crate) mod open_files;
 mod peer_http;
 mod receivers;
 mod reload;
@@ -66,6 +67,7 @@ use tonic::transport::Channel;
 
 use crate::config::{Config, LogFormat, ProcessRole, Settings};
 use crate::telemetry;
+use open_files::ConnectionLimits;
 use shutdown::{ShutdownSignals, ShutdownStages};
 
 /// Runs the server until it receives a signal or a component fails.
@@ -75,6 +77,7 @@ use shutdown::{ShutdownSignals, ShutdownStages};
 pub(crate) async fn serve(config: Config) -> Result<()> {
     let (settings, mut signals) = (&config.settings, ShutdownSignals::install()?);
     let telemetry = telemetry::start(&settings.telemetry)?;
+    open_files::raise_limit();
     // Bind first, so that a port conflict is reported before any storage is opened.
     let mut ports = edge::BoundPorts::bind(settings).await?;
     let mut server = ServerBuilder::new(settings)?;
@@ -589,7 +592,9 @@ fn serve_ports(
 ) -> Result<()> {
     let port = takt_http::Settings {
         tls,
-        authenticates: receiver.requires_auth(),
+        max_connections: ConnectionLimits::for_this_process(settings).per_api_port,
+        // Even without authentication, a full port must close its oldest connection, or idle clients could block probes.
+        authenticates: true,
         ..takt_http::Settings::default()
     };
     ports

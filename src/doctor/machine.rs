@@ -16,6 +16,7 @@ use tokio::time::{Instant, timeout};
 
 use super::CheckResult;
 use crate::config::{Backend, ProcessRole, Settings};
+use crate::serve::open_files::{self, ConnectionLimits};
 
 const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Sync duration above which a disk counts as slow. Every acknowledgement waits for a sync.
@@ -138,6 +139,16 @@ pub(super) fn check_ports(settings: &Settings, is_running: bool) -> Vec<CheckRes
         )));
     }
     findings
+}
+
+/// Checks the limit on open files that a server would have if it were started like this command.
+pub(super) fn check_open_files(settings: &Settings) -> CheckResult {
+    open_files::raise_limit();
+    let limits = ConnectionLimits::for_this_process(settings);
+    match limits.warning(settings) {
+        Some(warning) => warning.into(),
+        None => CheckResult::ok(format!("this command may open {} files", limits.open_files)),
+    }
 }
 
 pub(super) fn check_disks(settings: &Settings) -> Vec<CheckResult> {

@@ -22,6 +22,7 @@ use takt_receive::{Destination, Forwarders, MessageReceiver, Receiver, Transport
 use tokio::net::{TcpListener, UdpSocket};
 
 use super::edge::bind;
+use super::open_files::ConnectionLimits;
 use super::{ServerBuilder, kafka, tls, wiring};
 use crate::config::{ProcessRole, Settings};
 
@@ -142,6 +143,9 @@ impl ServerBuilder<'_> {
             &self.settings.receivers,
             wiring::receiver_settings(self.settings),
         );
+        let limits = ConnectionLimits::for_this_process(self.settings);
+        settings.max_connections = limits.per_receiver;
+        limits.report(self.settings, &self.problems);
         let read = |tls: &Option<_>, section| {
             tls.as_ref()
                 .map(|it| tls::reloading_acceptor(it, section, &self.reloader))

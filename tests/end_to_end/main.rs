@@ -18,6 +18,7 @@ mod joining;
 mod kafka;
 mod maintenance;
 mod migrate;
+mod open_files;
 mod operator;
 mod outage;
 mod partitions;

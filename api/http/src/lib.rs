@@ -48,7 +48,7 @@ pub struct Settings {
     /// Maximum number of open connections. At the limit, the server closes a new connection at once, unless it can free
     /// a slot: by closing an unauthenticated connection, or one of another address that has more than half of them.
     pub max_connections: usize,
-    /// Whether requests carry credentials. If not, no connection counts as unauthenticated.
+    /// Whether a connection counts as unauthenticated until its client presents credentials.
     pub authenticates: bool,
     /// Timeout for the TLS handshake, for the first bytes of a connection, and for the headers of a request.
     pub read_timeout: Duration,

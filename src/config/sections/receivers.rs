@@ -19,6 +19,7 @@ pub(crate) struct ReceiversConfig {
     pub(crate) max_request_bytes: ByteSize,
     pub(crate) max_decompressed_bytes: ByteSize,
     pub(crate) read_timeout: Duration,
+    pub(crate) max_connections: usize,
     /// CORS settings, or `None` if browsers may not send spans from other origins.
     pub(crate) cors: Option<CorsConfig>,
     /// TLS settings of the OTLP ports, or `None` if they are unencrypted.
@@ -66,6 +67,11 @@ impl ReceiversConfig {
                     "30s",
                     "Maximum time for a client to send one request. It limits how long a slow or stalled client ties up resources.",
                 );
+                let max_connections = fields.positive_value(
+                    "max_connections",
+                    "4096",
+                    "Maximum number of open connections to each receiver port, including those of Jaeger and Zipkin. All receivers together use at most half of the process's limit on open files.",
+                );
                 let grpc = fields.section("grpc", "OTLP over gRPC.", |fields| read_endpoint(fields, "127.0.0.1:4317"));
                 let (http, traces_path, cors) = fields.section("http", "OTLP over HTTP, protobuf and JSON.", |fields| {
                     (read_endpoint(fields, "127.0.0.1:4318"), read_traces_path(fields), CorsConfig::read(fields, "Which web origins may send spans from a browser (CORS). By default, none may."))
@@ -75,7 +81,7 @@ impl ReceiversConfig {
                     "TLS for both OTLP ports.",
                     "PEM file with the CA that verifies client certificates. `certificates` maps them to access policies.",
                 );
-                Self { grpc, http, traces_path, sender_keys: SenderAttributeKeys::default(), max_request_bytes, max_decompressed_bytes, read_timeout, cors, tls, extra: ExtraReceiversConfig::default() }
+                Self { grpc, http, traces_path, sender_keys: SenderAttributeKeys::default(), max_request_bytes, max_decompressed_bytes, read_timeout, max_connections, cors, tls, extra: ExtraReceiversConfig::default() }
             });
             Self { extra: ExtraReceiversConfig::read(fields, requirements), sender_keys: read_sender_attribute_keys(fields), ..otlp }
         })
