@@ -4,6 +4,7 @@
 
 mod allocator;
 mod auth;
+pub(crate) mod browsers;
 mod cluster;
 mod control;
 mod cors;
@@ -128,7 +129,7 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
         storage.placement.local_lanes().clone(),
         control.following.clone(),
         membership,
-        problems,
+        problems.clone(),
         Arc::clone(&clock),
     );
     let registry = Arc::new(Mutex::new(registry));
@@ -147,6 +148,7 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
     let api = api.merge(generator::router(&storage, settings));
     let (api, admin) = (api.merge(ring), control.admin.as_ref());
     let api = edge::router(api, &frontend, sampling, admin, &gateway, settings)?;
+    let api = browsers::with_browser_check(api, settings, &problems);
     serve_ports(&stages, (ports, settings), &receiver, api, tls)?;
     announce_startup(settings);
 

@@ -16,6 +16,7 @@ use tokio::time::{Instant, timeout};
 
 use super::CheckResult;
 use crate::config::{Backend, ProcessRole, Settings};
+use crate::serve::browsers::unchecked_hosts_warning;
 use crate::serve::open_files::{self, ConnectionLimits};
 
 const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -33,6 +34,7 @@ pub(super) fn check_configuration(settings: &Settings) -> Vec<CheckResult> {
     let server = &settings.server;
     findings.extend(check_credential_files(settings));
     findings.extend(settings.warnings().into_iter().map(CheckResult::from));
+    findings.extend(unchecked_hosts_warning(settings).map(CheckResult::from));
     if !server.http_listen_address.ip().is_loopback() {
         if settings.gateway.auth != AuthMode::Required {
             findings.push(CheckResult::warning(

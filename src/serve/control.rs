@@ -9,25 +9,35 @@ use takt_reconcile::installation;
 use takt_server::auth::{AuthGuard, HttpIssuerClient};
 
 use super::{
-    ControlPlaneHandles, ControlPlaneTransport, LocalControlPlane, ServerBuilder, auth, nodes,
-    wiring,
+    ControlPlaneHandles, ControlPlaneTransport, LocalControlPlane, ServerBuilder, auth, browsers,
+    nodes, wiring,
 };
 
 impl ServerBuilder<'_> {
+    async fn open_control_log(&mut self, log: takt_log::Settings) -> Result<takt_log::LogHandle> {
+        let settings = self.settings;
+        let parts = takt_log::LogDependencies {
+            dial: Arc::clone(&self.dial),
+            archive: nodes::open_audit_archive(settings.control.audit_archive.as_deref())?,
+            problems: self.problems.clone(),
+            ..takt_log::LogDependencies::new(Arc::clone(&self.clock))
+        };
+        let is_new = browsers::is_new_installation(settings);
+        let log = takt_log::open(log, parts, &self.stages.control, &mut self.registry).await?;
+        if is_new {
+            browsers::record_new_installation(settings)?;
+        }
+        Ok(log)
+    }
+
     pub(super) async fn start_control_plane(
         &mut self,
         log: takt_log::Settings,
         cluster_backup: Option<Path>,
     ) -> Result<(ControlPlaneHandles, takt_log::LogHandle)> {
+        let log = self.open_control_log(log).await?;
         let (settings, tasks) = (self.settings, &self.stages.control);
         let clock = || Arc::clone(&self.clock);
-        let parts = takt_log::LogDependencies {
-            dial: Arc::clone(&self.dial),
-            archive: nodes::open_audit_archive(settings.control.audit_archive.as_deref())?,
-            problems: self.problems.clone(),
-            ..takt_log::LogDependencies::new(clock())
-        };
-        let log = takt_log::open(log, parts, tasks, &mut self.registry).await?;
         let replica = installation::ControlStateSource::Replica {
             log: log.clone(),
             cluster_backup,

@@ -5,6 +5,7 @@ use std::time::Duration;
 use http::header::{ACCEPT, ACCEPT_LANGUAGE, CONTENT_LANGUAGE, CONTENT_TYPE};
 use http::request::Parts;
 use http::{HeaderValue, Method};
+use takt_http::matches_pattern;
 use tower_http::cors::{AllowHeaders, AllowOrigin, CorsLayer};
 
 use crate::config::CorsConfig;
@@ -24,7 +25,7 @@ pub(super) fn cors_layer(cors: &CorsConfig) -> CorsLayer {
         let origin = origin.as_bytes();
         origins
             .iter()
-            .any(|allowed| origin_matches(allowed, origin))
+            .any(|allowed| matches_pattern(allowed, origin))
     };
     let headers = cors.allowed_headers.iter().cloned();
     let allowed_headers = if cors.allowed_headers.iter().any(|name| name == "*") {
@@ -42,19 +43,6 @@ pub(super) fn cors_layer(cors: &CorsConfig) -> CorsLayer {
         Some(seconds) => layer.max_age(Duration::from_secs(seconds)),
         None => layer,
     }
-}
-
-/// Whether `origin` matches the pattern `allowed`, ignoring case. A `*` matches any characters.
-fn origin_matches(allowed: &str, origin: &[u8]) -> bool {
-    let Some((begin, end)) = allowed.split_once('*') else {
-        return origin.eq_ignore_ascii_case(allowed.as_bytes());
-    };
-    let rest = origin.split_at_checked(begin.len());
-    let rest = rest.filter(|(first, _)| first.eq_ignore_ascii_case(begin.as_bytes()));
-    rest.is_some_and(|(_, rest)| {
-        let end_at = rest.len().checked_sub(end.len());
-        end_at.is_some_and(|at| rest[at..].eq_ignore_ascii_case(end.as_bytes()))
-    })
 }
 
 #[cfg(test)]

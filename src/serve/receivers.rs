@@ -14,7 +14,7 @@ use http::header::CACHE_CONTROL;
 use takt_cells::CellRouter;
 use takt_distributor::Distributor;
 use takt_follower::ViewHandle;
-use takt_gateway::Gateway;
+use takt_gateway::{AuthMode, Gateway};
 use takt_http::Peer;
 use takt_kafka::Subscription;
 use takt_kit::Tasks;
@@ -23,7 +23,7 @@ use tokio::net::{TcpListener, UdpSocket};
 
 use super::edge::bind;
 use super::open_files::ConnectionLimits;
-use super::{ServerBuilder, kafka, tls, wiring};
+use super::{ServerBuilder, browsers, kafka, tls, wiring};
 use crate::config::{ProcessRole, Settings};
 
 /// The receivers' sockets, bound but not yet served. Empty without the `distributor` role.
@@ -143,6 +143,14 @@ impl ServerBuilder<'_> {
             &self.settings.receivers,
             wiring::receiver_settings(self.settings),
         );
+        if self.settings.gateway.auth == AuthMode::Off {
+            let cors = receivers.cors.as_ref();
+            settings.browsers = Some(browsers::browser_policy(
+                self.settings,
+                cors,
+                &self.problems,
+            ));
+        }
         let limits = ConnectionLimits::for_this_process(self.settings);
         settings.max_connections = limits.per_receiver;
         limits.report(self.settings, &self.problems);

@@ -5,6 +5,7 @@ mod accidents;
 mod admin_tls;
 mod billing;
 mod block_writes;
+mod browsers;
 mod client_commands;
 mod cluster;
 mod collector;

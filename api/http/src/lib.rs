@@ -7,6 +7,7 @@
 //! their [`Peer`].
 
 mod body;
+mod browser;
 mod certificate;
 mod connection;
 mod idle;
@@ -33,6 +34,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tower::Service;
 
 pub use body::{BodyError, discard_body, read_body};
+pub use browser::{BrowserPolicy, matches_pattern};
 pub use certificate::{CertificateNameRule, certificate_names};
 pub use revocable::RevocableBody;
 use slots::{ConnectionSlot, ConnectionSlots};

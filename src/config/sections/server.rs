@@ -21,6 +21,8 @@ pub(crate) struct ServerConfig {
     pub(crate) tls: Option<ListenerTlsConfig>,
     /// CORS settings, or `None` if browsers may not call the API from other origins.
     pub(crate) cors: Option<CorsConfig>,
+    /// Patterns for the public host names that browsers may use without credentials. `None` if the key is not set.
+    pub(crate) allowed_hosts: Option<Vec<String>>,
 }
 
 /// TLS settings of a listener. The paths name PEM files.
@@ -78,6 +80,7 @@ impl ServerConfig {
                     "half of the machine's memory, or of the cgroup's memory limit if that is lower",
                     "Memory limit for recent spans, caches and queries together. When it is reached, writes and queries are rejected with a retry hint.",
                 ),
+                allowed_hosts: read_allowed_hosts(fields),
             };
             if server.max_memory < MIN_MEMORY {
                 fields.reject_field(
@@ -100,6 +103,21 @@ impl ServerConfig {
             server
         })
     }
+}
+
+fn read_allowed_hosts(fields: &mut SectionReader<'_>) -> Option<Vec<String>> {
+    let doc = "Host names that browsers may use for Takt without credentials, such as `takt.example.com` or `*.example.com`. IP addresses, names without a dot and cluster-internal names are always allowed. This prevents DNS rebinding.";
+    let absent = "none; a cluster or an upgraded installation only warns about other names";
+    let hosts: Vec<String> = fields.optional_value("allowed_hosts", absent, doc)?;
+    let is_legal = |c: char| c.is_ascii_alphanumeric() || "-._*".contains(c);
+    let is_invalid = |it: &&String| !it.chars().all(is_legal) || it.matches('*').count() > 1;
+    if let Some(host) = hosts.iter().find(is_invalid) {
+        let message = format!(
+            "invalid host `{host}`: write a name without a scheme or a port and with at most one `*`, such as `takt.example.com`"
+        );
+        fields.reject_field("allowed_hosts", message);
+    }
+    Some(hosts)
 }
 
 impl ListenerTlsConfig {

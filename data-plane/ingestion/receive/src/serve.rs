@@ -68,6 +68,11 @@ async fn handle(
     request: Request<Incoming>,
     peer: Peer,
 ) -> Result<Response<ResponseBody>, Infallible> {
+    if let Some(browsers) = &receiver.settings().browsers
+        && let Err(error) = browsers.check(&request)
+    {
+        return Ok(reject(&receiver, port, ReceiveError::Rejected(error), request).await);
+    }
     let route = route::route_request(port, &request, &receiver.settings().traces_path);
     Ok(match route {
         RequestRoute::Accept(transport @ (Transport::Grpc | Transport::JaegerGrpc)) => {

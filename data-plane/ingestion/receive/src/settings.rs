@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use takt_http::Acceptor;
+use takt_http::{Acceptor, BrowserPolicy};
 use tower_http::cors::CorsLayer;
 
 use crate::{SenderAttributeKeys, Transport};
@@ -34,6 +34,8 @@ pub struct Settings {
     pub parse_string_tags: bool,
     /// The CORS policy for OTLP/HTTP. If `None`, browsers block requests from other origins.
     pub cors: Option<CorsLayer>,
+    /// The web pages that may send spans. If `None`, the `Host` and `Origin` headers are not checked.
+    pub browsers: Option<BrowserPolicy>,
     /// The URL path for OTLP/HTTP.
     pub traces_path: String,
     pub sender_keys: SenderAttributeKeys,
@@ -71,6 +73,7 @@ impl Settings {
             zipkin_tls: None,
             parse_string_tags: false,
             cors: None,
+            browsers: None,
             traces_path: crate::http::TRACES.to_owned(),
             sender_keys: SenderAttributeKeys::default(),
             listen_ports: Vec::new(),

@@ -66,7 +66,7 @@ pub(crate) async fn serve(State(state): State<ApiState>, request: Request) -> Re
         api: paths::query_routes().with_state(state.clone()),
         state,
     };
-    // Checking the `Host` header would protect nothing: the other query routes serve the same data.
+    // The server checks `Host` and `Origin` for all routes (ADR 121).
     let config = StreamableHttpServerConfig::default()
         .with_legacy_session_mode(false)
         .with_json_response(true)

@@ -1,0 +1,209 @@
+//! Keeps third-party web pages away from a port that needs no credentials (ADR 121).
+//!
+//! A page can send requests to any address that its visitor can reach, and then the `Origin` header names the page.
+//! With DNS rebinding it can also read the responses, and then the `Host` header names the page.
+
+use std::net::IpAddr;
+
+use http::header::{ACCEPT_LANGUAGE, CONNECTION, HOST, ORIGIN, USER_AGENT};
+use http::uri::Authority;
+use http::{HeaderMap, HeaderValue, Request};
+use takt_kit::{ApiError, ErrorCode, Problem, Problems};
+
+/// Endings of the names that public DNS does not serve. `.local` includes the `.cluster.local` of Kubernetes.
+const INTERNAL_SUFFIXES: [&str; 5] = [".localhost", ".local", ".internal", ".svc", ".home.arpa"];
+
+/// The host names and origins that browsers may use, in addition to addresses and internal names.
+#[derive(Debug, Clone, Default)]
+pub struct BrowserPolicy {
+    /// Patterns for [`matches_pattern`], without a scheme or a port.
+    pub allowed_hosts: Vec<String>,
+    /// The port's CORS origins, as patterns for [`matches_pattern`].
+    pub allowed_origins: Vec<String>,
+    /// If set, a request that breaks the policy is served, and causes a warning in this list.
+    pub warn_only: Option<Problems>,
+}
+
+impl BrowserPolicy {
+    /// Checks the `Host` and `Origin` of a request, if a browser sent it.
+    ///
+    /// # Errors
+    /// Fails if one of them is not allowed, unless the policy only warns.
+    pub fn check<B>(&self, request: &Request<B>) -> Result<(), ApiError> {
+        let Some(violation) = self.find_violation(request) else {
+            return Ok(());
+        };
+        let Some(problems) = &self.warn_only else {
+            let message = format!(
+                "{violation} is not allowed for requests from a browser; if it is yours, add its host name to `server.allowed_hosts`"
+            );
+            return Err(ApiError::new(
+                ErrorCode::Denied,
+                "HOST_NOT_ALLOWED",
+                message,
+            ));
+        };
+        let detail = format!(
+            "Takt served a request with {violation}, which could be a web page that attacks it. List your own host names in `server.allowed_hosts`. Takt then rejects all others."
+        );
+        let problem = Problem::warning("A browser used an unknown host name", detail);
+        problems.set("unknown_host", Some(problem));
+        Ok(())
+    }
+
+    /// Describes the header that is not allowed, if there is one.
+    fn find_violation<B>(&self, request: &Request<B>) -> Option<String> {
+        let headers = request.headers();
+        if !is_from_browser(headers) {
+            return None;
+        }
+        let text = |value: &HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
+        // HTTP/2 has the host in the URI.
+        let host = request.uri().authority().map(Authority::to_string);
+        let host = host.or_else(|| headers.get(HOST).map(text))?;
+        if let Some(origin) = headers.get(ORIGIN).map(text) {
+            let page = origin.split_once("://").map_or("", |(_, page)| page);
+            let is_same_origin = page.eq_ignore_ascii_case(&host);
+            // CORS does not apply to a page that uses DNS rebinding, so `*` was not meant for it.
+            let allows = |pattern: &String| {
+                matches_pattern(pattern, origin.as_bytes()) && !(is_same_origin && pattern == "*")
+            };
+            if self.allowed_origins.iter().any(allows) {
+                return None;
+            }
+            // Anyone can serve a page from a public address.
+            if !is_same_origin && !self.allows(page, is_private) {
+                return Some(format!("the origin `{origin}`"));
+            }
+        }
+        (!self.allows(&host, |_| true)).then(|| format!("the host `{host}`"))
+    }
+
+    /// Whether `authority`, a host with an optional port, is internal, listed, or an address that passes the test.
+    fn allows(&self, authority: &str, is_allowed_address: fn(IpAddr) -> bool) -> bool {
+        let Ok(authority) = authority.parse::<Authority>() else {
+            return false;
+        };
+        let name = authority.host().trim_end_matches('.').to_ascii_lowercase();
+        let is_internal = match name.trim_matches(['[', ']']).parse() {
+            Ok(address) => is_allowed_address(address),
+            Err(_) => !name.contains('.') || INTERNAL_SUFFIXES.iter().any(|it| name.ends_with(it)),
+        };
+        let mut patterns = self.allowed_hosts.iter();
+        is_internal || patterns.any(|it| matches_pattern(it, name.as_bytes()))
+    }
+}
+
+fn is_private(address: IpAddr) -> bool {
+    address.is_loopback()
+        || match address {
+            IpAddr::V4(address) => address.is_private(),
+            IpAddr::V6(address) => address.is_unique_local(),
+        }
+}
+
+/// Without TLS, a browser's `GET` to the page's own host has neither `Origin` nor a `Sec-Fetch` header.
+fn is_from_browser(headers: &HeaderMap) -> bool {
+    let text = |name| {
+        let value = headers.get(name).and_then(|it| it.to_str().ok());
+        value.unwrap_or_default()
+    };
+    let agent = text(USER_AGENT);
+    // Some browsers let a page replace `User-Agent`, but none lets it remove these two headers. A proxy such as
+    // Grafana's removes `Connection`, and the `fetch` of Node.js adds `Sec-Fetch-Mode`.
+    let has_browser_headers = headers.contains_key(ACCEPT_LANGUAGE)
+        && text(CONNECTION).eq_ignore_ascii_case("keep-alive")
+        && !headers.contains_key("sec-fetch-mode");
+    headers.contains_key(ORIGIN)
+        || has_browser_headers
+        || (agent.starts_with("Mozilla/") && !agent.contains("PowerShell"))
+}
+
+/// Whether `text` matches `pattern`, ignoring case. The first `*` in the pattern matches any characters.
+#[must_use]
+pub fn matches_pattern(pattern: &str, text: &[u8]) -> bool {
+    let Some((start, end)) = pattern.split_once('*') else {
+        return text.eq_ignore_ascii_case(pattern.as_bytes());
+    };
+    text.len() >= start.len() + end.len()
+        && text[..start.len()].eq_ignore_ascii_case(start.as_bytes())
+        && text[text.len() - end.len()..].eq_ignore_ascii_case(end.as_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FIREFOX: (&str, &str) = (
+        "user-agent",
+        "Mozilla/5.0 (X11) Gecko/20100101 Firefox/140.0",
+    );
+
+    fn is_accepted(origins: &[&str], host: &str, headers: &[(&str, &str)]) -> bool {
+        let policy = BrowserPolicy {
+            allowed_hosts: vec!["*.example.com".to_owned()],
+            allowed_origins: origins.iter().map(|it| (*it).to_owned()).collect(),
+            warn_only: None,
+        };
+        let mut request = Request::builder().header(HOST, host);
+        for (name, value) in headers {
+            request = request.header(*name, *value);
+        }
+        policy.check(&request.body(()).unwrap()).is_ok()
+    }
+
+    #[test]
+    fn addresses_internal_names_and_listed_hosts_are_accepted() {
+        for host in [
+            "203.0.113.7:3200",
+            "[::1]:3200",
+            "localhost",
+            "takt:3200",
+            "takt.tracing.svc",
+            "takt.tracing.svc.cluster.local.:3200",
+            "host.docker.internal",
+            "Takt.Example.com:443",
+        ] {
+            assert!(is_accepted(&[], host, &[FIREFOX]), "{host}");
+        }
+        for host in [
+            "evil.test:3200",
+            "127.0.0.1.evil.test",
+            "localhost.evil.test",
+            "takt.example.com.evil.test",
+            "a b",
+        ] {
+            assert!(!is_accepted(&[], host, &[FIREFOX]), "{host}");
+        }
+    }
+
+    #[test]
+    fn only_browsers_are_checked() {
+        let (language, reuse) = (("accept-language", "en"), ("connection", "keep-alive"));
+        let check = |headers: &[(&str, &str)]| is_accepted(&[], "evil.test", headers);
+        assert!(check(&[("user-agent", "python-requests/2.32"), reuse]));
+        assert!(check(&[("user-agent", "Grafana/12.0"), language]));
+        assert!(check(&[("user-agent", "Mozilla/5.0 PowerShell/7.5")]));
+        assert!(check(&[("sec-fetch-mode", "cors"), language, reuse]));
+        assert!(!check(&[("user-agent", "curl/8"), language, reuse]));
+        assert!(!check(&[("origin", "http://evil.test")]));
+    }
+
+    #[test]
+    fn an_origin_must_be_the_host_itself_or_internal_or_listed() {
+        for (cors, host, origin, expected) in [
+            ("", "203.0.113.7:3200", "http://203.0.113.7:3200", true),
+            ("", "127.0.0.1:3200", "http://localhost:5173", true),
+            ("", "127.0.0.1:3200", "https://takt.example.com", true),
+            ("", "127.0.0.1:3200", "http://203.0.113.7", false),
+            ("", "127.0.0.1:3200", "https://evil.test", false),
+            ("", "127.0.0.1:3200", "null", false),
+            ("https://*.test", "otlp.test", "https://shop.test", true),
+            ("*", "otlp.test", "https://shop.test", true),
+            ("*", "evil.test", "http://evil.test", false),
+        ] {
+            let accepted = is_accepted(&[cors], host, &[("origin", origin)]);
+            assert_eq!(accepted, expected, "{cors} {host} {origin}");
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! Tests that third-party web pages cannot use a server without authentication.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use reqwest::RequestBuilder;
+use takt_testkit::{Server, plain_http_client};
+
+use super::{directory, start};
+
+const BROWSER: &str = "Mozilla/5.0 (X11; Linux x86_64) Gecko/20100101 Firefox/140.0";
+
+/// Builds the request of a page that a browser has loaded from `host`.
+fn from_page(server: &Server, host: &str, path: &str) -> RequestBuilder {
+    let request = plain_http_client().get(format!("{}{path}", server.client().base_url()));
+    request.header("host", host).header("user-agent", BROWSER)
+}
+
+async fn status(request: RequestBuilder) -> u16 {
+    let response = request.send().await.expect("the server responds");
+    response.status().as_u16()
+}
+
+#[tokio::test]
+async fn a_new_installation_rejects_pages_of_unknown_hosts() {
+    let dir = directory();
+    let binary = Path::new(env!("CARGO_BIN_EXE_takt"));
+    let mut server = Server::prepare(binary, dir.path(), "").unwrap();
+    // The installation is still new after a first start that has failed.
+    let token_file = server.data_path("control/admin.token");
+    fs::create_dir_all(server.data_path("control")).unwrap();
+    fs::write(&token_file, "invalid").unwrap();
+    server.run().await.unwrap_err();
+    fs::remove_file(&token_file).unwrap();
+    server.run().await.unwrap();
+    let search = |host| from_page(&server, host, "/api/search");
+    assert_eq!(status(search("localhost:3200")).await, 200);
+    let rejected = search("evil.test:3200").send().await.unwrap();
+    assert_eq!(rejected.status(), 403);
+    let message = rejected.text().await.unwrap();
+    assert!(message.contains("`server.allowed_hosts`"), "{message}");
+
+    // Without authentication the query routes ignore tokens, but the admin API verifies them.
+    assert_eq!(status(search("evil.test").bearer_auth("a.b.c")).await, 403);
+    let token = fs::read_to_string(token_file).unwrap();
+    let tenants = || from_page(&server, "evil.test", "/admin/api/v3/tenants");
+    assert_eq!(status(tenants().bearer_auth(token.trim())).await, 200);
+    assert_eq!(status(tenants().bearer_auth("a.b.c")).await, 401);
+
+    let api = server.client().base_url().to_owned();
+    let program = plain_http_client().get(format!("{api}/api/search"));
+    assert_eq!(status(program.header("host", "takt.test")).await, 200);
+    for url in [api + "/api/mcp", server.otlp_http() + "/v1/traces"] {
+        let post = plain_http_client().post(url);
+        assert_eq!(
+            status(post.header("origin", "https://evil.test")).await,
+            403
+        );
+    }
+}
+
+#[tokio::test]
+async fn an_upgraded_installation_only_warns_until_its_hosts_are_listed() {
+    let dir = directory();
+    let mut server = start(&dir, "").await;
+    server.stop().await.unwrap();
+    // Earlier releases did not create this file.
+    fs::remove_file(server.data_path("control/checks-browsers")).unwrap();
+    server.run().await.unwrap();
+    let mut doctor = Command::new(env!("CARGO_BIN_EXE_takt"));
+    doctor.args(["doctor", "--config"]);
+    let output = doctor.arg(dir.path().join("takt.yaml")).output().unwrap();
+    for text in [server.log(), String::from_utf8(output.stdout).unwrap()] {
+        assert!(text.contains("set `server.allowed_hosts`"), "{text}");
+    }
+    let search = |server: &Server, host: &str| from_page(server, host, "/api/search");
+    assert_eq!(status(search(&server, "takt.test")).await, 200);
+    assert!(server.log().contains("the host `takt.test`"));
+
+    server.stop().await.unwrap();
+    server.configure("  allowed_hosts: [takt.test]").unwrap();
+    server.run().await.unwrap();
+    assert_eq!(status(search(&server, "takt.test")).await, 200);
+    assert_eq!(status(search(&server, "evil.test")).await, 403);
+}
