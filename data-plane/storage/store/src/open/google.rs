@@ -1,5 +1,8 @@
 //! The client for Google Cloud Storage, and the choice of its identity.
 
+mod key_file;
+
+use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use object_store::ClientOptions;
@@ -38,9 +41,15 @@ pub(super) fn build_client(
         builder = builder.with_base_url(&url);
     }
     let file = gcs.service_account_file.clone();
+    let mut key_path = None;
     let (builder, identity) = match file.or_else(|| default_credentials_file(&settings.environment))
     {
-        Some(file) => from_file(builder, &file, &connector, options)?,
+        Some(file) => {
+            let json = read_json(&file)?;
+            let is_key = matches!(json["type"].as_str(), Some("service_account") | None);
+            key_path = is_key.then(|| file.clone());
+            from_file(builder, &file, &json, &connector, options)?
+        }
         None => {
             let identity = "the service account that the metadata server provides";
             (
@@ -54,6 +63,10 @@ pub(super) fn build_client(
         let unchecked = builder.clone().build().map_err(Error::Open)?;
         builder = builder.with_credentials(with_background_refresh(unchecked.credentials(), url));
     }
+    if let Some(file) = key_path {
+        let provider = key_file::reloading_provider(builder.clone(), file)?;
+        builder = builder.with_credentials(provider);
+    }
     Ok((builder.build().map_err(Error::Open)?, identity.description))
 }
 
@@ -66,22 +79,27 @@ fn default_credentials_file(environment: &Environment) -> Option<PathBuf> {
     file.exists().then_some(file)
 }
 
+fn unusable(file: &Path, reason: impl Display) -> Error {
+    let path = file.display();
+    Error::Setup(format!(
+        "cannot use the Google credentials in `{path}`: {reason}"
+    ))
+}
+
+fn read_json(file: &Path) -> Result<Value, Error> {
+    let bytes = read_file(file, "the Google credentials")?;
+    let without_bom = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
+    serde_json::from_slice(without_bom).map_err(|error| unusable(file, error))
+}
+
 fn from_file(
     builder: GoogleCloudStorageBuilder,
     file: &Path,
+    json: &Value,
     connector: &impl HttpConnector,
     options: ClientOptions,
 ) -> Result<(GoogleCloudStorageBuilder, CloudIdentity), Error> {
     let path = file.display().to_string();
-    let unusable = |reason: String| {
-        Error::Setup(format!(
-            "cannot use the Google credentials in `{path}`: {reason}"
-        ))
-    };
-    let bytes = read_file(file, "the Google credentials")?;
-    let without_bom = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
-    let json = serde_json::from_slice::<Value>(without_bom);
-    let json = json.map_err(|error| unusable(error.to_string()))?;
     let (builder, mut identity) = match json["type"].as_str() {
         Some("service_account") | None => {
             let email = json["client_email"].as_str().unwrap_or_default();
@@ -101,8 +119,8 @@ fn from_file(
         Some("external_account") => {
             // The token may come from a local service without TLS.
             let client = connector.connect(&options.with_allow_http(true));
-            let account = ExternalAccount::deserialize(&json);
-            let account = account.map_err(|error| unusable(error.to_string()))?;
+            let account = ExternalAccount::deserialize(json);
+            let account = account.map_err(|error| unusable(file, error))?;
             let federation = FederatedTokenSource::new(account, client.map_err(Error::Open)?)?;
             let identity = CloudIdentity {
                 description: federation.describe_identity(),
@@ -114,9 +132,12 @@ fn from_file(
             )
         }
         Some(other) => {
-            return Err(unusable(format!(
-                "the type `{other}` is not supported; use `service_account`, `external_account` or `authorized_user`"
-            )));
+            return Err(unusable(
+                file,
+                format!(
+                    "the type `{other}` is not supported; use `service_account`, `external_account` or `authorized_user`"
+                ),
+            ));
         }
     };
     identity.description = format!("{}, from `{path}`", identity.description);

@@ -52,20 +52,34 @@ async fn advance(minutes: u64) {
 }
 
 #[tokio::test]
-async fn a_service_account_key_signs_its_own_token() {
+async fn a_service_account_key_signs_its_own_token_and_is_reloaded() {
     let mock = Mock::start().await;
     let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_RSA_SHA256).unwrap();
-    let credentials = json!({
+    let mut credentials = json!({
         "type": "service_account",
         "client_email": EMAIL,
         "private_key_id": "1",
         "private_key": key.serialize_pem(),
     });
-    let client = connect_with(&mock, &credentials);
+    let file = TextFile::new(&credentials.to_string());
+    let client = connect(&mock, bucket(), &[(VARIABLE, file.path())]);
     assert_contains(&client.identity, EMAIL);
-    put(&client).await;
-    let [stored] = mock.requests();
-    assert_contains(stored.header("authorization"), "Bearer eyJ");
+    // The first part of a token has the ID of its key.
+    let token_header = async || {
+        advance(2).await;
+        put(&client).await;
+        let [stored] = mock.requests();
+        let (header, _) = stored.header("authorization").split_once('.').unwrap();
+        header.to_owned()
+    };
+    let first = token_header().await;
+    assert_contains(&first, "Bearer eyJ");
+
+    std::fs::write(file.path(), "{}").unwrap();
+    assert_eq!(token_header().await, first);
+    credentials["private_key_id"] = json!("2");
+    std::fs::write(file.path(), credentials.to_string()).unwrap();
+    assert_ne!(token_header().await, first);
 }
 
 #[tokio::test]
