@@ -164,7 +164,7 @@ async fn run_with_output(args: Args, emit: &mut dyn FnMut(&str) -> Result<()>) -
             return emit(&crate::help::completion_script(*shell));
         }
         backup::NOUN if let Some((backup::RESTORE, matches)) = inner.subcommand() => {
-            return emit(&backup::restore(matches).await?);
+            return Box::pin(backup::restore(matches, emit)).await;
         }
         licence::NOUN => {
             if let Ok(command) = licence::LicenceCommand::from_arg_matches(inner) {

@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
-use clap::{Arg, ArgMatches, Command, value_parser};
+use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use futures::TryStreamExt as _;
 use object_store::ObjectStoreExt as _;
 use object_store::buffered::BufWriter;
+use takt_reconcile::generation::ControlPlaneBucket;
 use tokio::io::AsyncWriteExt as _;
 use tokio_util::io::{StreamReader, SyncIoBridge};
 
@@ -16,6 +17,7 @@ use super::call::AdminClient;
 use super::schema::MethodCommand;
 use super::{flags, string_arg};
 use crate::location::StorageLocation;
+use crate::serve::wiring;
 
 pub(super) const NOUN: &str = "log";
 pub(super) const BACKUP: &str = "backup";
@@ -34,14 +36,20 @@ pub(super) fn add_backup_commands(log: Command) -> Command {
             .help(LOCATION_HELP)
     };
     let restore = Command::new(RESTORE)
-        .about("Restore the control log from a backup; the node must be stopped and must not have a control log yet")
+        .about("Restore the control log of a stopped cluster, or of a stopped node that has no control log, from a backup")
         .arg(location("from"))
         .arg(
             Arg::new("config")
                 .long("config")
                 .value_name("FILE")
                 .value_parser(value_parser!(PathBuf))
-                .help("Configuration file of the node, used to locate its control log"),
+                .help("Configuration file of the node, used to locate its control log or its cluster's bucket"),
+        )
+        .arg(
+            Arg::new("force")
+                .long("force")
+                .action(ArgAction::SetTrue)
+                .help("In a cluster, restore the backup even if it may belong to another installation"),
         );
     log.mut_subcommand(BACKUP, |backup| backup.arg(location("to")))
         .subcommand(restore)
@@ -92,28 +100,80 @@ pub(super) async fn backup(
     Ok(format!("wrote {bytes} bytes to {to}\n"))
 }
 
-/// Creates the control log on this machine's disk from the backup at `--from`.
+/// Restores the backup at `--from`: into the bucket of an existing cluster, and otherwise onto this machine's disk.
 ///
 /// # Errors
-/// Fails if a control log already exists, or if the backup is unreadable, corrupt or too new. No partial log remains.
-pub(super) async fn restore(matches: &ArgMatches) -> Result<String> {
+/// Fails if the backup is unreadable, corrupt or too new, if the cluster is running or is another installation, or if a
+/// single node already has a control log. No partial log remains.
+pub(super) async fn restore(
+    matches: &ArgMatches,
+    emit: &mut dyn FnMut(&str) -> Result<()>,
+) -> Result<()> {
     let from = string_arg(matches, "from");
     let location = StorageLocation::parse(from)?;
-    let file = matches.get_one::<PathBuf>("config");
-    let log = crate::config::load(file.map(PathBuf::as_path), None)?
-        .settings
-        .control
-        .log;
+    let (log, mut bucket) = restore_targets(matches)?;
+    if let Some(configured) = &bucket {
+        let exists = configured.has_control_plane().await;
+        if !exists.context("cannot read the cluster's bucket")? {
+            emit(
+                "the bucket has no cluster under `cluster.prefix`, so this node will create one\n",
+            )?;
+            bucket = None;
+        }
+    }
     let found = location.store.get(&location.path).await;
     let found = found.with_context(|| format!("cannot read `{from}`"))?;
+    if let Some(bucket) = bucket {
+        let bytes = found.bytes().await;
+        let bytes = bytes.with_context(|| format!("cannot read `{from}`"))?;
+        emit("checking the backup, and that the cluster has stopped; this takes 20 seconds\n")?;
+        let restored = restore_cluster(&bucket, bytes, matches.get_flag("force")).await;
+        return emit(&restored.with_context(|| format!("cannot restore `{from}`"))?);
+    }
     let bytes = found.into_stream().map_err(std::io::Error::other);
     let bytes = SyncIoBridge::new(StreamReader::new(bytes));
     let dir = log.dir.clone();
     let restored = tokio::task::spawn_blocking(move || log.restore(bytes)).await??;
-    Ok(format!(
+    emit(&format!(
         "restored revisions {} to {} into {}; start this node, then let the other nodes join it\n",
         restored.oldest,
         restored.newest,
         dir.display()
+    ))
+}
+
+/// Reads `--config`, and returns the settings of the local control log and, for a cluster, its bucket.
+fn restore_targets(
+    matches: &ArgMatches,
+) -> Result<(takt_log::Settings, Option<ControlPlaneBucket>)> {
+    let file = matches.get_one::<PathBuf>("config");
+    let settings = crate::config::load(file.map(PathBuf::as_path), None)?.settings;
+    let mut bucket = None;
+    if let Some(cluster) = &settings.cluster {
+        let (store, prefix) =
+            takt_store::client(&wiring::journal_store_settings(&settings, cluster))?;
+        bucket = Some(ControlPlaneBucket::new(
+            store,
+            prefix,
+            cluster.restore_after,
+        ));
+    }
+    Ok((settings.control.log, bucket))
+}
+
+/// Restores `backup` into a cluster's bucket, and returns the operator's next steps.
+async fn restore_cluster(
+    bucket: &ControlPlaneBucket,
+    backup: Bytes,
+    force: bool,
+) -> Result<String> {
+    let restored = bucket.restore_manual_backup(backup.into(), force).await?;
+    let undo = restored.previous_backup.map_or_else(String::new, |path| {
+        format!("to undo this restore, restore `{path}` from the cluster's bucket\n")
+    });
+    Ok(format!(
+        "restored revision {} into the cluster's bucket; start the cluster, repeat later changes such as token \
+         revocations, and then run `takt store take-over`, first with `--dry-run`\n{undo}",
+        restored.revision
     ))
 }

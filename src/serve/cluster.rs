@@ -88,11 +88,7 @@ impl ServerBuilder<'_> {
                 control: None,
             });
         }
-        let generation_store = ControlPlaneBucket {
-            store,
-            dir: root.join("control"),
-            restore_after: cluster.restore_after,
-        };
+        let generation_store = ControlPlaneBucket::new(store, root, cluster.restore_after);
         let mut log = self.settings.control.log.clone();
         let generation = generation_store
             .join_or_create(&mut log, &*self.dial)

@@ -379,6 +379,79 @@ async fn the_control_plane_comes_back_from_the_bucket_when_all_disks_are_gone() 
     );
 }
 
+/// Runs `takt` with the configuration of the process `node`. Returns its output, which is an error if it fails.
+fn run_with_config(world: &World, node: &str, arguments: &[&str]) -> Result<String, String> {
+    let output = std::process::Command::new(env!("CARGO_BIN_EXE_takt"))
+        .args(arguments)
+        .args(["--config", "takt.yaml"])
+        .current_dir(world.dir.path().join(node))
+        .output()
+        .expect("the command starts");
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    match output.status.success() {
+        true => Ok(text),
+        false => Err(text),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes about a minute; run by make test-all"]
+async fn a_stopped_cluster_restores_a_manual_backup() {
+    let world = World::new("").await;
+    let started = world.cluster(QUICK).start(["a", "b"]).await;
+    let [mut a, mut b] = started.expect("the processes start");
+    ctl(&a, &["tenant", "create", "shop"]);
+    wait_for_admin_changes(&[&a, &b]).await;
+    let file = world.dir.path().join("control.backup");
+    let file = file.to_str().expect("a UTF-8 path");
+    ctl(&a, &["log", "backup", "--to", file]);
+    ctl(&a, &["tenant", "create", "later"]);
+    let (_, spans) = world.send(&[&a, &b], 0..2).await;
+    wait_for_admin_changes(&[&a, &b]).await;
+
+    let restore = ["ctl", "log", "restore", "--from", file];
+    let error = run_with_config(&world, "a", &restore).expect_err("the cluster is running");
+    assert!(error.contains("the cluster is running"), "{error}");
+    b.stop().await.expect("it drains");
+    a.stop().await.expect("it drains");
+    let output = run_with_config(&world, "a", &restore).expect("the backup is restored");
+    assert!(output.contains("control/1/backup"), "{output}");
+
+    for server in [&mut a, &mut b] {
+        server.spawn().expect("it starts again");
+    }
+    for server in [&mut a, &mut b] {
+        server.wait_until_ready().await.expect("it is ready");
+    }
+    for server in [&a, &b] {
+        assert!(server.data_path("control/control.generation-1").exists());
+        let restored = eventually(SOON, || async {
+            let output = server.ctl().args(["tenant", "list"]).output()?;
+            let tenants = String::from_utf8_lossy(&output.stdout);
+            ensure!(
+                tenants.contains("shop") && !tenants.contains("later"),
+                "{tenants}"
+            );
+            Ok(())
+        });
+        restored.await.expect("it has the backup's tenants");
+        finds(server, "", spans).await;
+    }
+    let paused = eventually(SOON, || async {
+        let log = a.log();
+        ensure!(log.contains("lacks changes that its backup has"), "{log}");
+        Ok(())
+    });
+    paused.await.expect("deletions wait for the operator");
+    run_with_config(&world, "a", &["store", "take-over"]).expect("the store is taken over");
+    let resumed = eventually(SOON, || async {
+        let log = a.log();
+        ensure!(log.contains("resolved: The control log lacks"), "{log}");
+        Ok(())
+    });
+    resumed.await.expect("the restored log owns the store");
+}
+
 #[tokio::test]
 async fn a_store_that_ignores_the_condition_is_refused() {
     let world = World::new("").await;

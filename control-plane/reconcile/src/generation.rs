@@ -11,6 +11,8 @@
 //! long and no voter with a log responds, the process creates the next generation from the newest backup. A process
 //! that has the log of an earlier generation renames that log and no longer uses it.
 
+mod manual_restore;
+
 use std::collections::BTreeSet;
 use std::io::{self, Write as _};
 use std::path::PathBuf;
@@ -27,6 +29,7 @@ use takt_wire::takt::control::raft::v1::DescribeRequest;
 use takt_wire::takt::control::raft::v1::peer_service_client::PeerServiceClient;
 use tokio::time::{Instant, sleep, timeout};
 
+pub use self::manual_restore::{ManualRestore, ManualRestoreError};
 use crate::backup;
 
 const FOUNDER: &str = "founder";
@@ -60,8 +63,8 @@ pub enum ControlPlaneJoinError {
     #[error("cannot use the control log directory: {0}")]
     Disk(#[from] io::Error),
     #[error(
-        "cannot restore the control plane from `{0}` in the bucket: {1}. Replace it with a valid backup, or \
-         delete it to start from an earlier backup or an empty state"
+        "cannot restore the control plane from `{0}` in the bucket: {1}. Restore a valid backup with \
+         `takt ctl log restore`, or delete that object to start from an earlier backup or an empty state"
     )]
     Restore(Path, RestoreError),
     #[error(
@@ -99,6 +102,16 @@ struct PublishedMemberList {
 }
 
 impl ControlPlaneBucket {
+    /// Returns the control plane's directory in the cluster whose data is under `prefix`.
+    #[must_use]
+    pub fn new(store: Arc<dyn ObjectStore>, prefix: Path, restore_after: Duration) -> Self {
+        Self {
+            store,
+            dir: prefix.join("control"),
+            restore_after,
+        }
+    }
+
     /// Decides whether this process joins, creates or restores the control plane, and sets `settings.start`
     /// accordingly. Waits until it can decide.
     ///
@@ -155,9 +168,9 @@ impl ControlPlaneBucket {
             if has_log || has_voter {
                 break (newest, StartMode::Wait { join });
             }
-            if since.elapsed() >= self.restore_after
-                && self.try_become_founder(newest + 1, settings, true).await?
-            {
+            let should_restore = since.elapsed() >= self.restore_after
+                || (beacon.is_none() && self.is_manual_restore(newest).await?);
+            if should_restore && self.try_become_founder(newest + 1, settings, true).await? {
                 break (newest + 1, StartMode::Alone);
             }
             if !join.is_empty() && !std::mem::replace(&mut has_warned, true) {

@@ -116,6 +116,11 @@ impl StoreOwnershipChecker {
         const HELD: &str =
             "Query results are marked as partial, and new spans stay in the journal.";
         let (store, before) = (&self.settings.blocks.name, &self.local.location);
+        // After a manual restore, a cluster that starts without its logs would restore the manual backup again.
+        let restore_newer = match self.settings.cluster {
+            Some(_) => "follow \"Restore the newer settings of a cluster\" in the manual",
+            None => "stop Takt, move `control.redb` out of `control.dir` and start again",
+        };
         let (summary, detail) = match verdict {
             StoreOwnershipStatus::Owner | StoreOwnershipStatus::Pending(_) => return None,
             StoreOwnershipStatus::Unclaimed => (
@@ -142,7 +147,7 @@ impl StoreOwnershipChecker {
                 "The control log lacks changes that its backup has",
                 format!(
                     "`{store}` records a backup at revision {backup} that this control log does not contain, so retention settings and revoked tokens may be out of date. {PAUSED} \
-                     To restore the backup, stop Takt, move `control.redb` out of `control.dir` and start again. To keep this control log, {TAKE_OVER}."
+                     To restore that backup, {restore_newer}. To keep this control log, repeat the later changes that you need, then {TAKE_OVER}."
                 ),
             ),
             StoreOwnershipStatus::Moved => (
