@@ -12,6 +12,7 @@ mod edge;
 mod first_view;
 mod generator;
 mod kafka;
+mod losses;
 mod members;
 mod nodes;
 pub(crate) mod open_files;
@@ -90,8 +91,7 @@ pub(crate) async fn serve(config: Config) -> Result<()> {
     };
     let (control, storage) = server.start(discovered).await?;
     let gateway = server.start_gateway(&storage.view)?;
-    let routing = settings.routing.clone();
-    let cells = CellRouter::new(routing, storage.view.clone(), &mut server.registry)?;
+    let cells = server.build_cell_router(&storage.view)?;
     let distributor = server.start_distributor(&storage);
     let receiver =
         server.build_receiver(&distributor, gateway.clone(), cells.clone(), &storage.view)?;
@@ -396,17 +396,17 @@ impl<'a> ServerBuilder<'a> {
 
     /// Joins the cluster, if there is one. The port for other nodes must already be open.
     ///
-    /// Returns the cluster's readiness check, and the routes that manage Kafka's partition ring.
+    /// Returns the cluster's readiness check, and the routes that manage lost spans and Kafka's partition ring.
     async fn join_cluster(
         &self,
         placement: &Placement,
         following: &takt_follower::FollowerHandle,
     ) -> (Option<Arc<dyn edge::ClusterReadiness>>, Router) {
         match placement {
-            Placement::Local(_) => (None, Router::new()),
+            Placement::Local(_) => (None, self.disk_loss_router()),
             Placement::Bucket(cluster) => {
                 let membership = self.join_bucket_cluster(cluster, following).await;
-                (Some(Arc::new(membership)), Router::new())
+                (Some(Arc::new(membership)), self.disk_loss_router())
             }
             Placement::Kafka(cluster) => {
                 let roles = Arc::new(self.build_kafka_node_state(cluster, following));
@@ -506,6 +506,11 @@ impl<'a> ServerBuilder<'a> {
         Ok(gateway)
     }
 
+    fn build_cell_router(&mut self, view: &ViewHandle) -> Result<CellRouter> {
+        let routing = self.settings.routing.clone();
+        Ok(CellRouter::new(routing, view.clone(), &mut self.registry)?)
+    }
+
     fn start_distributor(&mut self, storage: &SpanStorage) -> Arc<Distributor> {
         let (view, clock) = (storage.view.clone(), Arc::clone(&self.clock));
         let distributor =
@@ -531,6 +536,7 @@ impl<'a> ServerBuilder<'a> {
         let executor = Executor::new(takt_query::ExecutorDeps {
             settings: self.settings.query.clone(),
             placement: Arc::new(storage.placement.clone()),
+            disk_losses: self.stores.disk_losses.as_ref().map(|it| it.losses.clone()),
             cells,
             catalogue: storage.catalogue.reader(),
             dropped: Some(takt_query::DroppedSpanStores {

@@ -21,6 +21,7 @@ use takt_wire::takt::control::v1::NodeRole;
 use tokio::time::{Instant, sleep};
 
 use super::edge::ClusterReadiness;
+use super::losses::SpoolMarker;
 use super::{ControlPlaneTransport, IngestionDeps, ServerBuilder, wiring};
 use crate::config::{AckMode, ClusterConfig, ProcessRole};
 
@@ -157,7 +158,10 @@ impl ServerBuilder<'_> {
                 "a cluster without Kafka requires a control plane in every process; remove `control.addresses`"
             );
         }
-        let (view, spool) = (parts.lane.view.clone(), self.open_spool(cluster).await?);
+        let (view, spool) = (
+            parts.lane.view.clone(),
+            Box::pin(self.open_spool(cluster)).await?,
+        );
         let catalogues = vec![parts.lane.kept.reader(), parts.lane.dropped.reader()];
         let journal_registry = JournalRegistry::new(QueryAdapter(bucket.clone()), catalogues);
         let settings = bucket::Settings {
@@ -171,15 +175,17 @@ impl ServerBuilder<'_> {
             registry: journal_registry,
             control: self.control_client(parts.control),
             lane: parts.lane,
-            spool: spool.clone(),
+            spool: spool.as_ref().map(|(spool, _)| spool.clone()),
             generators: Some(parts.generators),
             meters: takt_meter::Metrics::register(&mut self.registry),
             metrics: bucket::Metrics::register(&mut self.registry),
         };
         let cluster = BucketCluster::new(settings, parts);
-        if let Some(spool) = spool {
+        if let Some((spool, marker)) = spool {
             let (stages, clock) = (&self.stages.pipeline, Arc::clone(&self.clock));
-            let uploading = spool.run(cluster.lanes().clone(), view, clock, stages.sample.clone());
+            let lanes = cluster.lanes().clone();
+            let uploading = spool.clone().run(lanes, view, clock, stages.sample.clone());
+            let uploading = marker.remove_after(Box::pin(uploading), spool);
             stages.first_view.spawn(&stages.sample, "spool", uploading);
         }
         Ok(Placement::Bucket(cluster))
@@ -197,16 +203,25 @@ impl ServerBuilder<'_> {
     }
 
     /// Opens the spool, the local journal that buffers spans with `cluster.ack: disk`. An existing spool is opened
-    /// whatever that setting is, because it may still contain spans.
-    async fn open_spool(&self, cluster: &ClusterConfig) -> Result<Option<Spool>> {
+    /// whatever that setting is, because it may still contain spans. Reports a loss if the spool is gone after a crash.
+    async fn open_spool(&self, cluster: &ClusterConfig) -> Result<Option<(Spool, SpoolMarker)>> {
         let (journal, takes_spans) = (&self.settings.journal, cluster.ack == AckMode::Disk);
-        if !takes_spans && !journal.dir.join(Topic::SPOOL.0).exists() {
+        let has_spool = LocalJournals::has_log(&journal.dir, Topic::SPOOL)?;
+        if !takes_spans && !has_spool {
             return Ok(None);
+        }
+        let marker = SpoolMarker::new(self.settings, cluster)?;
+        if !has_spool && marker.exists().await? {
+            self.report_lost_disk(wiring::node_name(self.settings))
+                .await?;
         }
         let taken = LocalJournals::new(journal.clone(), self.journal.clone())
             .open(Topic::SPOOL)
             .await?;
-        Ok(Some(Spool::new(taken, takes_spans)))
+        if takes_spans {
+            marker.create().await?;
+        }
+        Ok(Some((Spool::new(taken, takes_spans), marker)))
     }
 
     /// Contacts the other processes of the cluster, and starts this process's ingestion pipelines (lanes).

@@ -15,10 +15,8 @@ use http::header::ACCEPT;
 use http::{HeaderMap, StatusCode};
 use serde_json::{Value, json};
 use takt_follower::View;
-use takt_journal::OpenError;
 use takt_journal::bucket::PartitionRole;
 use takt_model::UnixNano;
-use takt_peers::KafkaRecordLoss;
 use takt_policy::shards::PartitionStatus;
 use tokio::time::{sleep, timeout};
 
@@ -33,17 +31,11 @@ type NodeStateExtractor = State<Arc<KafkaNodeState>>;
 pub(super) fn router(roles: Arc<KafkaNodeState>) -> Router {
     let by_hand = "partition states cannot be changed here, because the control plane manages them; set the number of partitions with `takt ctl ring update --ring ingest --partitions N`, or drain live stores\n";
     let ring = get(ring_page).post(move || async move { (StatusCode::CONFLICT, by_hand) });
-    let losses = get(async |State(roles): NodeStateExtractor| {
-        lost_records_response(roles.losses.list().await)
-    })
-    .delete(async |State(roles): NodeStateExtractor| {
-        lost_records_response(roles.losses.dismiss().await)
-    });
+    let losses = super::losses::router(roles.losses.clone());
     // Tempo's live stores use the first path, and its generators the second.
     let mut router = Router::new()
         .route("/partition-ring", ring.clone())
-        .route("/partition/ring", ring)
-        .route("/partition/losses", losses);
+        .route("/partition/ring", ring);
     if roles.has_role(ProcessRole::LiveStore) {
         let partitions =
             get(async |State(roles): NodeStateExtractor| Json(downscale_status(&roles)))
@@ -60,7 +52,7 @@ pub(super) fn router(roles: Arc<KafkaNodeState>) -> Router {
             .route("/live-store/prepare-partition-downscale", partitions)
             .route("/live-store/prepare-downscale", marker);
     }
-    router.with_state(roles)
+    losses.merge(router.with_state::<()>(roles))
 }
 
 fn current_view(roles: &KafkaNodeState) -> Arc<View> {
@@ -75,7 +67,7 @@ fn partition_state_name(status: PartitionStatus) -> &'static str {
     }
 }
 
-fn format_time(at: UnixNano) -> String {
+pub(super) fn format_time(at: UnixNano) -> String {
     let at = DateTime::from_timestamp_nanos(at.0.cast_signed());
     at.to_rfc3339_opts(SecondsFormat::Secs, true)
 }
@@ -107,22 +99,6 @@ async fn ring_page(State(roles): NodeStateExtractor, headers: HeaderMap) -> Resp
          <tr><th>Partition<th>State<th>Since<th>Live stores<th>Taking over<th>Block builder<th>Sampler<th>Metrics generator</tr>\n{rows}</table>\n"
     );
     Html(page).into_response()
-}
-
-fn lost_records_response(losses: Result<Vec<KafkaRecordLoss>, OpenError>) -> Response {
-    let show = |loss: &KafkaRecordLoss| {
-        let topic = match loss.log.partition_role() {
-            Some(PartitionRole::Sample) => "arrivals",
-            _ => "spans",
-        };
-        json!({ "topic": topic, "partition": loss.log.slot, "detected": format_time(loss.detected) })
-    };
-    match losses {
-        Ok(losses) => {
-            Json(json!({ "losses": Vec::from_iter(losses.iter().map(show)) })).into_response()
-        }
-        Err(error) => (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")).into_response(),
-    }
 }
 
 /// Returns the lowest status of the Kafka partitions assigned to this node, where pending < active < inactive. Returns

@@ -12,7 +12,8 @@ use takt_journal::{LogId, Offset, Topic};
 use takt_kafka::{Kafka, TokenRefresher};
 use takt_lane::FirstViewGate;
 use takt_meter::Meter;
-use takt_peers::{JournalTracker, KafkaLossRegistry, KafkaPartitionTracker};
+use takt_model::TenantId;
+use takt_peers::{JournalTracker, KafkaPartitionTracker, LossRegistry};
 use takt_placement::Placement;
 use takt_placement::kafka::{self as placement, KafkaCluster};
 use takt_wire::takt::admin::v1::ring_service_client::RingServiceClient;
@@ -150,7 +151,7 @@ impl ServerBuilder<'_> {
             .has_any(&[ProcessRole::ControlPlane, ProcessRole::QueryFrontend]);
         let problems = reports.then(|| self.problems.clone());
         let dir = root.join("kafka").join("losses");
-        let losses = KafkaLossRegistry::new(Arc::clone(&store), dir, problems);
+        let losses = LossRegistry::new(Arc::clone(&store), dir, problems);
         Ok(placement::DataLossReports { store, losses })
     }
 

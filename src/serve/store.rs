@@ -4,10 +4,12 @@ use std::path::{PathBuf, absolute};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use prometheus_client::registry::Registry;
+use takt_journal::{LocalJournals, Topic};
 use takt_kit::{Clock, Problems, Tasks};
 use takt_model::Revision;
+use takt_placement::kafka::DataLossReports;
 use takt_reconcile::installation::{
     self, CHECK_INTERVAL, ClusterDataLocation, ControlStateSource, StorageLayout, StoreLocation,
     StoreOwnershipChecker,
@@ -15,7 +17,7 @@ use takt_reconcile::installation::{
 use takt_store::shared::{self, SharedCaches};
 use takt_store::{Catalogue, Store};
 
-use super::{ServerBuilder, wiring};
+use super::{ServerBuilder, losses, wiring};
 use crate::config::{self, Backend, Settings};
 
 /// Time between two tests of a bucket's conditional writes, until one passes.
@@ -25,6 +27,8 @@ pub(super) struct ObjectStoreHandles {
     pub(super) kept: Catalogue,
     /// Catalogue of the blocks that contain the traces that sampling has dropped.
     pub(super) dropped: Catalogue,
+    /// The disks that were lost with acknowledged spans. `None` with Kafka.
+    pub(super) disk_losses: Option<DataLossReports>,
     /// Handle for the store's ownership records. `None` in read-only mode, and after
     /// `start_ownership_monitor` takes it.
     installation: Option<StoreOwnershipChecker>,
@@ -33,7 +37,7 @@ pub(super) struct ObjectStoreHandles {
 }
 
 impl ObjectStoreHandles {
-    /// Creates the store client and the catalogues, without sending a request to the store.
+    /// Creates the store client and the catalogues, without waiting for the store.
     pub(super) fn open(
         settings: &Settings,
         clock: &Arc<dyn Clock>,
@@ -72,6 +76,7 @@ impl ObjectStoreHandles {
                 takt_store::Metrics::default(),
             ),
             kept: catalogue(store, metrics),
+            disk_losses: losses::open_disk_losses(settings, problems, tasks)?,
             installation,
             is_bucket: !matches!(settings.storage.backend, Backend::Local { .. }),
             problems: problems.clone(),
@@ -137,12 +142,25 @@ async fn monitor_conditional_writes(catalogue: Catalogue, problems: Problems) {
 impl ServerBuilder<'_> {
     /// Restores a standalone process's control log from the backup in the object store, if the local log is lost. This
     /// may wait until the store is reachable, or until the installation that owns the store stops sending heartbeats.
+    ///
+    /// Also reports a loss of spans if the journal is gone after a crash.
     pub(super) async fn restore_control_log(&mut self) -> Result<()> {
         let control = &self.settings.control;
         let installation = self.stores.installation.as_mut();
         if let Some(installation) = installation.filter(|_| control.addresses.is_empty()) {
             let restored = installation.restore_log(&control.log).await;
             restored.map_err(|error| anyhow::anyhow!("{error}"))?;
+            let journal = &self.settings.journal.dir;
+            if !LocalJournals::has_log(journal, Topic::SPANS)? {
+                if Box::pin(installation.has_crashed()).await {
+                    Box::pin(self.report_lost_disk("single-process")).await?;
+                }
+                // The journal must exist before the first heartbeat, or a failed start would look like a lost disk.
+                let spans = journal.join(Topic::SPANS.0);
+                std::fs::create_dir_all(&spans).with_context(|| {
+                    format!("cannot create `{}`; check `journal.dir`", spans.display())
+                })?;
+            }
         }
         Ok(())
     }

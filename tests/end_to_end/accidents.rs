@@ -120,16 +120,73 @@ async fn a_process_that_lost_its_disk_gets_its_retention_and_revocations_back() 
     let overrides = ctl(&server, &[&["overrides", "get"][..], &TENANT].concat());
     assert!(overrides.contains("block_retention=8760h"), "{overrides}");
     attention(&server, "restored from its backup", true).await;
-    finds(&server, "", spans).await;
+    dismisses_lost_disk(&mut server, spans).await;
+}
+
+/// Checks that a lost disk makes earlier time ranges partial, also after a restart, until the loss is dismissed.
+async fn dismisses_lost_disk(server: &mut Server, spans: u64) {
+    let (_, why) = count(server, "").await.expect("a result");
+    assert!(why.is_some_and(|it| it.contains("a disk was lost")));
+    server.stop().await.expect("it stops");
+    server.run().await.expect("it starts again");
+    let server = &*server;
+    attention(server, "A disk was lost", true).await;
+    let (_, why) = count(server, "").await.expect("a result");
+    assert!(why.is_some_and(|it| it.contains("a disk was lost")));
+
+    let later = [
+        ("q", "{ } | count_over_time()"),
+        ("start", "3999999000"),
+        ("end", "4000000000"),
+    ];
+    let is_complete = eventually(SOON, || async {
+        let result = server.client().get_with("/api/metrics/query", &later).await;
+        let result = result?.json()?;
+        ensure!(result["status"] != "PARTIAL", "{result}");
+        Ok(())
+    });
+    is_complete.await.expect("later ranges are not affected");
+
+    let url = format!("{}/partition/losses", server.client().base_url());
+    let dismissed = takt_testkit::plain_http_client().delete(url).send().await;
+    let dismissed = dismissed.expect("a response").text().await.expect("a body");
+    assert!(dismissed.contains(r#""node":"#), "{dismissed}");
+    finds(server, "", spans).await;
+    attention(server, "A disk was lost", false).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster four times; run by `make test-all`"]
+async fn a_lost_spool_makes_results_partial_only_after_a_crash() {
+    let (dir, bucket) = (directory(), Bucket::start(0).await.expect("a port is free"));
+    let cluster = Cluster {
+        binary: Path::new(env!("CARGO_BIN_EXE_takt")),
+        dir: dir.path(),
+        bucket: &bucket,
+        fields: ", ack: disk",
+        storage: "",
+        more: UNBOUNDED,
+    };
+    let [mut server] = cluster.start(["only"]).await.expect("it starts");
+    server.stop().await.expect("it stops");
+    fs::remove_dir_all(server.data_path("journal")).expect("its journal");
+    server.run().await.expect("it starts again");
+    finds(&server, "", 0).await;
+
+    server.kill().expect("it runs");
+    fs::remove_dir_all(server.data_path("journal")).expect("its journal");
+    server.run().await.expect("it starts again");
+    dismisses_lost_disk(&mut server, 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replacement_restores_the_control_log_of_an_owner_that_stops_while_it_waits() {
     let (dir, new_dir, store) = (directory(), directory(), directory());
-    let (mut owner, _) = filled(&dir, store.path()).await;
+    let (mut owner, spans) = filled(&dir, store.path()).await;
     set_retention(&owner, "365d", &[]);
     let binary = Path::new(env!("CARGO_BIN_EXE_takt"));
-    let prepared = Server::prepare(binary, new_dir.path(), &using(store.path(), ""));
+    let config = format!("{UNBOUNDED}{}", using(store.path(), ""));
+    let prepared = Server::prepare(binary, new_dir.path(), &config);
     let mut replacement = prepared.expect("ports are free");
     replacement.spawn().expect("it starts");
     let waits = eventually(SOON, || async {
@@ -141,6 +198,8 @@ async fn a_replacement_restores_the_control_log_of_an_owner_that_stops_while_it_
     replacement.wait_until_ready().await.expect("it starts");
     let overrides = ctl(&replacement, &[&["overrides", "get"][..], &TENANT].concat());
     assert!(overrides.contains("block_retention=8760h"), "{overrides}");
+    // The owner's shutdown was clean, so no spans are lost and the result is complete.
+    finds(&replacement, "", spans).await;
 }
 
 #[tokio::test]

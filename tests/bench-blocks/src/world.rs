@@ -65,6 +65,7 @@ impl ReadPath {
                 ..takt_query::Settings::default()
             },
             placement: Arc::new(lanes.clone()),
+            disk_losses: None,
             cells: takt_cells::CellRouter::local_only(ViewHandle::default()),
             catalogue: catalogue.reader(),
             dropped: None,

@@ -255,3 +255,34 @@ async fn samplers_and_generators_read_a_recreated_topic_from_its_first_record() 
     sampler.stop().await.expect("it drains");
     assert_eq!(used(&door)["received_spans"], spans(&corpus, 0..5));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka; run by `make test-all`"]
+async fn a_loss_that_only_a_generator_notices_makes_results_partial() {
+    let (dir, corpus) = (directory(), shop());
+    let broker = broker(&dir, "").await;
+    let deployment = deployment(&dir, &broker, "");
+    let nodes = [
+        ("door", "control-plane, gateway"),
+        ("reader", "live-store, block-builder"),
+        ("generator", "metrics-generator"),
+    ];
+    let started = deployment.start(Some(1), nodes).await;
+    let [door, mut reader, mut generator] = started.expect("they start");
+    ctl(&door, &["tenant", "create", "single-tenant"]);
+    let generate = "--set=metrics_generator.processors=span-metrics";
+    ctl(
+        &door,
+        &["overrides", "change", "--tenant=single-tenant", generate],
+    );
+    reader.stop().await.expect("it stops");
+    resend(&door, &corpus, 0..2).await;
+    let generated = "tempo_metrics_generator_spans_received_total";
+    reaches(&generator, generated, spans(&corpus, 0..2)).await;
+
+    recreate(&broker, TOPIC).await;
+    resend(&door, &corpus, 2..5).await;
+    reader.run().await.expect("it starts again");
+    finds_after_loss(&door, spans(&corpus, 2..5)).await;
+    generator.stop().await.expect("it drains");
+}

@@ -159,6 +159,18 @@ impl StoreOwnershipChecker {
         Ok(())
     }
 
+    /// Returns whether the previous run of this single process ended without a clean shutdown. Call this after
+    /// [`restore_log`](Self::restore_log), and before the monitor starts.
+    pub async fn has_crashed(&self) -> bool {
+        // Otherwise the heartbeat belongs to another process, which may still be running.
+        let is_own_heartbeat = self.local.restored.is_some() || self.local.beat > 0;
+        is_own_heartbeat
+            && self
+                .heartbeat_if_restorable()
+                .await
+                .is_some_and(|it| it.running)
+    }
+
     /// Records that the control log was restored up to `revision`, so that operators get a warning about lost changes.
     pub async fn record_log_restore(&mut self, revision: Revision) {
         self.local.restored = Some(LogRestoreRecord {

@@ -209,6 +209,12 @@ impl ResumePoint {
         self.is_reset || self.lost_records > 0
     }
 
+    /// Returns whether the partition was recreated or truncated.
+    #[must_use]
+    pub fn is_reset(&self) -> bool {
+        self.is_reset
+    }
+
     /// Saves the position and opens the partition as a log. `tasks` stop when the partition loses records.
     ///
     /// # Errors

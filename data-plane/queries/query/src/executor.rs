@@ -6,7 +6,7 @@ use takt_cells::CellRouter;
 use takt_follower::{View, ViewHandle};
 use takt_kit::{Clock, FairBudget};
 use takt_model::{Limits, TenantId, UnixNano};
-use takt_peers::Peers;
+use takt_peers::{LossRegistry, Peers};
 use takt_recent::{ReadMeter, ReadUsage, RecentSpanLocator, RejectedSpanLog};
 use takt_store_reader::CatalogueReader;
 
@@ -35,6 +35,8 @@ pub struct ExecutorDeps {
     pub catalogue: CatalogueReader,
     /// The stores of dropped traces and rejected spans. `None` if dropped traces are not stored.
     pub dropped: Option<DroppedSpanStores>,
+    /// The disks that were lost with acknowledged spans. `None` if no disk stores spans, as with Kafka.
+    pub disk_losses: Option<LossRegistry>,
     pub cells: CellRouter,
     pub view: ViewHandle,
     pub clock: Arc<dyn Clock>,

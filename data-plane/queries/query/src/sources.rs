@@ -131,6 +131,11 @@ pub(crate) async fn sources_by_tenant(
     {
         handle.mark_partial(reason);
     }
+    if let Some(losses) = &context.executor().state().deps.disk_losses
+        && let Some(reason) = Box::pin(losses.lost_disk_warning(window.start)).await
+    {
+        handle.mark_partial(reason);
+    }
     context
         .catalogue()
         .observe_redaction(context.executor().view().redacted_at);

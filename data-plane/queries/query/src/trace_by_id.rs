@@ -24,7 +24,7 @@ use crate::dropped::dropped_spans_warning;
 use crate::error::QueryError;
 use crate::execution::job::EXPANSION;
 use crate::request::TraceLookupRequest;
-use crate::response::EncodedTrace;
+use crate::response::{EncodedTrace, extend_unique};
 use crate::sources::{QuerySources, list_sources};
 use crate::stripes::{lacks_trace_filter, widen_by_one_hour};
 use crate::work::{MemoryLease, QueryHandle, buffered_in_order};
@@ -143,7 +143,7 @@ async fn find_kept_or_dropped(
     };
     let mut found = find_trace_in_sources(&dropped, tenants, request).await?;
     let reasons = whole.trace.partial_reasons;
-    found.trace.partial_reasons.extend(reasons);
+    extend_unique(&mut found.trace.partial_reasons, reasons);
     Ok(found)
 }
 

@@ -36,7 +36,8 @@ use tonic::Status;
 use tonic::transport::Channel;
 
 pub use journal_registry::{JournalEpoch, JournalLister, JournalRegistry, QueryJournalCoverage};
-pub use losses::{KafkaLossRegistry, KafkaRecordLoss};
+use live_traces::LiveTraceReports;
+pub use losses::{LossRegistry, SpanLoss};
 pub use partitions::KafkaPartitionTracker;
 
 pub const HEALTH_CHECK_INTERVAL: Duration = Duration::from_secs(2);

@@ -1,4 +1,4 @@
-//! Lists the Kafka partitions that lost records before their spans were stored (ADR 80).
+//! Lists the Kafka partitions and disks that lost spans before those were in blocks (ADR 80 and ADR 123).
 //!
 //! Each loss is recorded as an empty object named `<milliseconds>.<journal name>`. Queries that the loss may affect
 //! return partial results until an operator dismisses the loss.
@@ -28,21 +28,22 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_NAMED: usize = 4;
 const MILLISECOND: u64 = 1_000_000;
 
-/// A report that a Kafka partition lost records before Takt had stored their spans.
+/// A report that a Kafka partition or a disk lost spans before Takt had written them to blocks.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KafkaRecordLoss {
-    /// The name of the journal through which a block builder or sampler reads the affected partition.
+pub struct SpanLoss {
+    /// The name of the journal through which a block builder or sampler reads the affected partition. For a lost disk,
+    /// a journal name of the affected node.
     pub log: JournalName,
     /// When the loss was detected. The lost spans were received before this time.
     pub detected: UnixNano,
 }
 
-/// The recorded cases in which Kafka lost spans, except those that an operator has dismissed. Clones share their state.
+/// The recorded losses of spans, except those that an operator has dismissed. Clones share their state.
 #[derive(Debug, Clone)]
-pub struct KafkaLossRegistry(Arc<KafkaLossRegistryInner>);
+pub struct LossRegistry(Arc<LossRegistryInner>);
 
 #[derive(Debug)]
-struct KafkaLossRegistryInner {
+struct LossRegistryInner {
     store: Arc<dyn ObjectStore>,
     dir: Path,
     problems: Option<Problems>,
@@ -61,16 +62,16 @@ struct LastListingTimes {
 
 #[derive(Debug, Default)]
 struct CachedLosses {
-    losses: Vec<KafkaRecordLoss>,
-    /// The value of [`KafkaLossRegistryInner::version`] when the listing began.
+    losses: Vec<SpanLoss>,
+    /// The value of [`LossRegistryInner::version`] when the listing began.
     version: Option<u64>,
 }
 
-impl KafkaLossRegistry {
+impl LossRegistry {
     /// Creates a registry of the losses stored under `dir`. If `problems` is given, the losses are also reported there.
     #[must_use]
     pub fn new(store: Arc<dyn ObjectStore>, dir: Path, problems: Option<Problems>) -> Self {
-        Self(Arc::new(KafkaLossRegistryInner {
+        Self(Arc::new(LossRegistryInner {
             store,
             dir,
             problems,
@@ -84,12 +85,12 @@ impl KafkaLossRegistry {
     ///
     /// # Errors
     /// Fails if the bucket cannot be listed.
-    pub async fn list(&self) -> Result<Vec<KafkaRecordLoss>, object_store::Error> {
+    pub async fn list(&self) -> Result<Vec<SpanLoss>, object_store::Error> {
         let listed = self.0.store.list(Some(&self.0.dir));
         let listed: Vec<ObjectMeta> = listed.try_collect().await?;
         let parse = |object: &ObjectMeta| {
             let (millis, log) = object.location.filename()?.split_once('.')?;
-            Some(KafkaRecordLoss {
+            Some(SpanLoss {
                 log: log.parse().ok()?,
                 detected: UnixNano(millis.parse::<u64>().ok()?.checked_mul(MILLISECOND)?),
             })
@@ -103,7 +104,7 @@ impl KafkaLossRegistry {
     }
 
     /// Returns the losses. Returns `None` if the cached list is outdated and the bucket does not respond.
-    pub(crate) async fn current(&self) -> Option<Vec<KafkaRecordLoss>> {
+    pub(crate) async fn current(&self) -> Option<Vec<SpanLoss>> {
         let version = self.0.version.load(Ordering::Relaxed);
         let cached = || {
             let known = self.0.known.lock();
@@ -119,7 +120,22 @@ impl KafkaLossRegistry {
         cached()
     }
 
-    pub(crate) async fn refresh_if_due(&self) {
+    /// Returns a warning if a lost disk may have had spans of a time range that begins at `start`.
+    pub async fn lost_disk_warning(&self, start: UnixNano) -> Option<String> {
+        let reason = match self.current().await {
+            None => {
+                "results may be incomplete: cannot read the list of lost disks, because the store is not responding"
+            }
+            Some(losses) if losses.iter().any(|it| it.detected >= start) => {
+                "a disk was lost before its newest spans were stored, so spans may be missing"
+            }
+            Some(_) => return None,
+        };
+        Some(reason.to_owned())
+    }
+
+    /// Reads the losses from the bucket again if the cached list is too old.
+    pub async fn refresh_if_due(&self) {
         let mut listing = self.0.listing.lock().await;
         let is_empty = self.0.known.lock().losses.is_empty();
         let every = if is_empty {
@@ -147,16 +163,27 @@ impl KafkaLossRegistry {
                 "kafka_lost_records",
                 describe_partitions(&losses).map(lost_records_warning),
             );
+            let has_lost_disk = losses.iter().any(|it| it.log.partition_role().is_none());
+            problems.set("lost_disk", has_lost_disk.then(lost_disk_problem));
         }
         *self.0.known.lock() = CachedLosses { losses, version };
     }
 
     /// Returns the path of the object that records a loss.
     #[must_use]
-    pub fn path(&self, loss: &KafkaRecordLoss) -> Path {
+    pub fn path(&self, loss: &SpanLoss) -> Path {
         let name = format!("{}.{}", loss.detected.0.div_ceil(MILLISECOND), loss.log);
         self.0.dir.clone().join(name)
     }
+}
+
+fn lost_disk_problem() -> Problem {
+    Problem::warning(
+        "A disk was lost before its newest spans were stored",
+        "A process started without its journal after a crash, so acknowledged spans may be missing. Queries whose time \
+         range starts before the loss return partial results. `GET /partition/losses` lists the losses, and \
+         `DELETE /partition/losses` dismisses them.",
+    )
 }
 
 fn lost_records_warning(partitions: String) -> Problem {
@@ -168,9 +195,10 @@ fn lost_records_warning(partitions: String) -> Problem {
     )
 }
 
-/// Returns the Kafka partitions of `losses` as text for a warning, or `None` if `losses` is empty.
-pub(crate) fn describe_partitions(losses: &[KafkaRecordLoss]) -> Option<String> {
-    let logs: BTreeSet<&JournalName> = losses.iter().map(|loss| &loss.log).collect();
+/// Returns the Kafka partitions of `losses` as text for a warning, or `None` if there are none.
+pub(crate) fn describe_partitions(losses: &[SpanLoss]) -> Option<String> {
+    let logs = losses.iter().map(|loss| &loss.log);
+    let logs: BTreeSet<&JournalName> = logs.filter(|it| it.partition_role().is_some()).collect();
     let name = |log: &&JournalName| match log.partition_role() {
         Some(PartitionRole::Sample) => format!("arrivals partition {}", log.slot),
         _ => format!("partition {}", log.slot),

@@ -14,7 +14,7 @@ use takt_model::{TenantId, UnixNano};
 use takt_store_reader::CatalogueReader;
 
 use crate::losses::describe_partitions;
-use crate::{JournalEpoch, KafkaLossRegistry};
+use crate::{JournalEpoch, LossRegistry};
 
 /// Number of recent readers remembered for each partition. Each zone has its own reader, so this number must exceed the
 /// number of zones.
@@ -27,7 +27,7 @@ pub struct KafkaPartitionTracker(Arc<TrackerInner>);
 #[derive(Debug)]
 struct TrackerInner {
     topic: String,
-    losses: KafkaLossRegistry,
+    losses: LossRegistry,
     view: ViewHandle,
     catalogues: Vec<CatalogueReader>,
     /// For each journal, the readers that have recently responded. Each is identified by its term, a number that
@@ -41,7 +41,7 @@ impl KafkaPartitionTracker {
     #[must_use]
     pub fn new(
         topic: String,
-        losses: KafkaLossRegistry,
+        losses: LossRegistry,
         view: ViewHandle,
         catalogues: Vec<CatalogueReader>,
     ) -> Self {
@@ -56,7 +56,7 @@ impl KafkaPartitionTracker {
     }
 
     #[must_use]
-    pub fn losses(&self) -> &KafkaLossRegistry {
+    pub fn losses(&self) -> &LossRegistry {
         &self.0.losses
     }
 
@@ -180,7 +180,7 @@ mod tests {
     async fn results_are_partial_while_the_list_of_losses_cannot_be_read() {
         let store = ThrottledStore::new(InMemory::new(), ThrottleConfig::default());
         let store = Arc::new(store);
-        let losses = KafkaLossRegistry::new(store.clone(), "losses".into(), None);
+        let losses = LossRegistry::new(store.clone(), "losses".into(), None);
         let (topic, view) = ("spans".to_owned(), ViewHandle::default());
         let partitions = KafkaPartitionTracker::new(topic, losses, view, Vec::new());
         assert_eq!(partitions.lost_spans_warning(&[], UnixNano(0)).await, None);

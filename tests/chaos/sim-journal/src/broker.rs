@@ -134,6 +134,7 @@ impl Broker for Environment {
         (_, number): (Topic, u32),
         checkpoints: PartitionCheckpoints,
         _: BoxFuture<'_, Result<(), OpenError>>,
+        _: bool,
         _: &Tasks,
     ) -> Result<OpenedLog, LaneError> {
         transmit(&self.process.link).await?;

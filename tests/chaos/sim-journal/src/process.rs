@@ -16,8 +16,8 @@ use takt_lane::{Lanes, LiveAndBuilderSettings, builder};
 use takt_meter::Meter;
 use takt_model::UnixNano;
 use takt_peers::{
-    HEALTH_CHECK_INTERVAL, JournalRegistry, JournalTracker, KafkaLossRegistry,
-    KafkaPartitionTracker, NodeIdentity, Peers,
+    HEALTH_CHECK_INTERVAL, JournalRegistry, JournalTracker, KafkaPartitionTracker, LossRegistry,
+    NodeIdentity, Peers,
 };
 use takt_placement::bucket::{self as placement, BucketCluster};
 use takt_placement::{ControlClient, Placement};
@@ -166,7 +166,7 @@ impl World {
                 catalogues,
             )),
             Deployment::Kafka => {
-                let losses = KafkaLossRegistry::new(Arc::new(link.clone()), "losses".into(), None);
+                let losses = LossRegistry::new(Arc::new(link.clone()), "losses".into(), None);
                 let (topic, view) = (crate::kafka::TOPIC.to_owned(), view.clone());
                 JournalTracker::Kafka(KafkaPartitionTracker::new(topic, losses, view, catalogues))
             }

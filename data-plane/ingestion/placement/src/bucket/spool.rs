@@ -41,6 +41,12 @@ impl Spool {
         }
     }
 
+    /// Returns whether all spans acknowledged so far are in the bucket.
+    #[must_use]
+    pub fn is_uploaded(&self) -> bool {
+        *self.sent.borrow() >= *self.opened.log.watch_end().borrow()
+    }
+
     pub(crate) fn appender(&self) -> Option<&Arc<dyn Appender>> {
         self.accepts_spans.then_some(&self.opened.appender)
     }

@@ -18,12 +18,13 @@ pub trait Broker: fmt::Debug + Send + Sync {
     /// loses records of the partition.
     ///
     /// If records are already lost, awaits `report_loss` before it updates the checkpoints. After that update, the loss
-    /// can no longer be detected.
+    /// can no longer be detected. Records that have only expired count as lost if `reports_expiry` is true.
     async fn open(
         &self,
         partition: (Topic, u32),
         checkpoints: PartitionCheckpoints,
         report_loss: BoxFuture<'_, Result<(), OpenError>>,
+        reports_expiry: bool,
         tasks: &Tasks,
     ) -> Result<OpenedLog, LaneError>;
 
@@ -67,10 +68,11 @@ impl Broker for Kafka {
         partition: (Topic, u32),
         checkpoints: PartitionCheckpoints,
         report_loss: BoxFuture<'_, Result<(), OpenError>>,
+        reports_expiry: bool,
         tasks: &Tasks,
     ) -> Result<OpenedLog, LaneError> {
         let resume = self.find_resume_point(partition, checkpoints).await?;
-        if resume.has_lost_records() {
+        if resume.is_reset() || (reports_expiry && resume.has_lost_records()) {
             report_loss.await?;
         }
         Ok(resume.open(tasks).await?)

@@ -1,33 +1,33 @@
-//! Saves and deletes reports that Kafka has lost records. [`KafkaLossRegistry`] reads these reports.
+//! Saves and deletes reports that Kafka or a disk has lost spans. [`LossRegistry`] reads these reports.
 
 use std::sync::Arc;
 
 use object_store::{ObjectStore, ObjectStoreExt as _, PutPayload};
 use takt_journal::OpenError;
-use takt_peers::{KafkaLossRegistry, KafkaRecordLoss};
+use takt_peers::{LossRegistry, SpanLoss};
 
-/// Saves, lists and deletes reports that Kafka has lost records. Each method fails if a request to the bucket fails.
+/// Saves, lists and deletes reports of lost spans. Each method fails if a request to the bucket fails.
 #[derive(Debug, Clone)]
 pub struct DataLossReports {
     /// The bucket that `losses` reads.
     pub store: Arc<dyn ObjectStore>,
-    pub losses: KafkaLossRegistry,
+    pub losses: LossRegistry,
 }
 
 impl DataLossReports {
-    pub(super) async fn report(&self, loss: &KafkaRecordLoss) -> Result<(), OpenError> {
+    pub async fn report(&self, loss: &SpanLoss) -> Result<(), OpenError> {
         let path = self.losses.path(loss);
         self.store.put(&path, PutPayload::new()).await?;
         self.losses.invalidate();
         Ok(())
     }
 
-    pub async fn list(&self) -> Result<Vec<KafkaRecordLoss>, OpenError> {
+    pub async fn list(&self) -> Result<Vec<SpanLoss>, OpenError> {
         Ok(self.losses.list().await?)
     }
 
     /// Deletes the loss reports and returns them. After an error, some reports may already be deleted.
-    pub async fn dismiss(&self) -> Result<Vec<KafkaRecordLoss>, OpenError> {
+    pub async fn dismiss(&self) -> Result<Vec<SpanLoss>, OpenError> {
         let losses = self.list().await?;
         for loss in &losses {
             match self.store.delete(&self.losses.path(loss)).await {

@@ -1,10 +1,9 @@
 //! The jobs that one process at a time does for a partition: building blocks, sampling, and generating metrics.
 
-use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt as _;
+use futures::future::select_all;
 use takt_journal::bucket::{JournalName, PartitionRole};
 use takt_journal::{JournalEngine as _, Log, Topic};
 use takt_kafka::PartitionCheckpoints;
@@ -21,6 +20,15 @@ use crate::lifecycle::{JournalWithTasks, LaneTasks};
 /// How far back the first metrics generator of a partition starts. The topic may contain days of spans.
 const GENERATE_FROM: Duration = Duration::from_secs(60);
 const OBSERVE_EVERY: Duration = Duration::from_millis(500);
+
+/// A topic of the partition that a metrics generator reads.
+struct GeneratorSource {
+    log: Arc<dyn Log>,
+    /// The journal under whose name a loss of the topic's records is reported.
+    reported_as: JournalName,
+    /// Stops if Kafka loses records of the topic.
+    tasks: Tasks,
+}
 
 impl KafkaCluster {
     /// Runs a job that needs a lease, and returns its result. Returns `None` if this process does not get the lease.
@@ -193,14 +201,18 @@ impl KafkaCluster {
             let started = self.start_generator(&life, topics).await?;
             Ok::<_, LaneError>((life, started))
         };
-        let (life, (generator, logs)) = tokio::select! {
+        let (life, (generator, sources)) = tokio::select! {
             () = stop.stopped() => return Ok(()),
             opened = open => opened?,
         };
         // When the topic of arrivals is created, the job restarts with both topics.
         let observe = async {
             while topics.contains(&Topic::ARRIVALS) || !has_arrivals() {
-                let lag = logs.iter().map(|log| log.lag()).max().unwrap_or_default();
+                let lag = sources
+                    .iter()
+                    .map(|it| it.log.lag())
+                    .max()
+                    .unwrap_or_default();
                 let job = PartitionJobKind::Generate.job_for_partition(name.slot);
                 self.deps
                     .metrics
@@ -208,13 +220,28 @@ impl KafkaCluster {
                 sleep(OBSERVE_EVERY).await;
             }
         };
-        life.run_until_fenced(async {
+        let any_loss = select_all(sources.iter().map(|it| Box::pin(it.tasks.stopped())));
+        let served = life.run_until_fenced(async {
             tokio::select! {
                 () = stop.stopped() => {}
                 () = observe => {}
+                _ = any_loss => {}
             }
-        })
-        .await?;
+        });
+        let served = served.await;
+        // The sources also stop with the journal's tasks, which is no sign of a loss.
+        if sources.iter().any(|it| it.tasks.is_stopped())
+            && !life.tasks.journal.is_stopped()
+            && !matches!(served, Err(LaneError::Fenced))
+        {
+            for source in &sources {
+                if source.tasks.is_stopped() {
+                    self.report_loss_with_retries(&source.reported_as).await;
+                }
+            }
+            return Err(LaneError::RecordsLost);
+        }
+        served?;
         self.drain_and_release_lease(&life, None, stop).await
     }
 
@@ -222,7 +249,7 @@ impl KafkaCluster {
         &self,
         JournalWithTasks { journal, tasks }: &JournalWithTasks,
         topics: &[Topic],
-    ) -> Result<(takt_generator::GeneratorHandle, Vec<Arc<dyn Log>>), LaneError> {
+    ) -> Result<(takt_generator::GeneratorHandle, Vec<GeneratorSource>), LaneError> {
         let (broker, partition) = (&self.deps.generator_broker, journal.name().slot);
         let (instance, series) = (
             broker.partition_name(partition),
@@ -230,24 +257,34 @@ impl KafkaCluster {
         );
         let (mut generator, handle) = self.deps.generators.create_generator(&instance, series);
         let since = self.deps.lane.clock.now().minus(GENERATE_FROM);
-        let mut logs = Vec::new();
+        let mut sources = Vec::new();
         for topic in topics.iter().copied() {
             let (at, checkpoints) = (
                 (topic, partition),
                 PartitionCheckpoints::Own(journal.open(topic).await?),
             );
-            // The block builder or the sampler reports lost records.
-            let no_report = ready(Ok(())).boxed();
-            let taken = broker.open(at, checkpoints, no_report, &tasks.journal);
-            let taken = taken.await?;
+            let role = match topic == Topic::ARRIVALS {
+                true => PartitionRole::Sample,
+                false => PartitionRole::Build,
+            };
+            let reported_as = self.deps.partitions.journal_name(role, partition);
+            let source = tasks.journal.child();
+            let report = Box::pin(self.report_data_loss(&reported_as));
+            // Records expire unread whenever metrics are disabled for long. The block builder or the sampler reports
+            // them if it has not processed them either.
+            let taken = broker.open(at, checkpoints, report, false, &source).await?;
             generator.add_generator_only_log(
                 &taken,
                 broker.first_offset_since(at, &*taken.log, since).await?,
             );
-            logs.push(taken.log);
+            sources.push(GeneratorSource {
+                log: taken.log,
+                reported_as,
+                tasks: source,
+            });
         }
         let tasks = &tasks.stages.build;
         tasks.spawn("metrics_generator", generator.run(tasks.clone()));
-        Ok((handle, logs))
+        Ok((handle, sources))
     }
 }

@@ -10,7 +10,7 @@ use takt_kafka::PartitionCheckpoints;
 use takt_kit::Tasks;
 use takt_live::{LiveStore, Segment};
 use takt_model::{TenantId, TimeRange};
-use takt_peers::KafkaRecordLoss;
+use takt_peers::SpanLoss;
 use tokio::time::sleep;
 
 use super::{DRAIN_TIMEOUT, KafkaCluster};
@@ -56,7 +56,9 @@ impl KafkaCluster {
         source: &Tasks,
     ) -> Result<OpenedLog, LaneError> {
         let (at, report) = ((topic, name.slot), Box::pin(self.report_data_loss(name)));
-        self.broker().open(at, checkpoints, report, source).await
+        self.broker()
+            .open(at, checkpoints, report, true, source)
+            .await
     }
 
     /// Saves a report that Kafka has lost records of a partition. If `unstored` is a live store, also makes its block
@@ -84,8 +86,8 @@ impl KafkaCluster {
         }
     }
 
-    async fn report_data_loss(&self, log: &JournalName) -> Result<(), OpenError> {
-        let loss = KafkaRecordLoss {
+    pub(super) async fn report_data_loss(&self, log: &JournalName) -> Result<(), OpenError> {
+        let loss = SpanLoss {
             log: log.clone(),
             detected: self.deps.lane.clock.now(),
         };

@@ -374,6 +374,7 @@ impl Fixture {
         let parts = ExecutorDeps {
             settings,
             placement: Arc::new(lanes.clone()),
+            disk_losses: None,
             cells: CellRouter::local_only(view.clone()),
             catalogue: catalogue.reader(),
             dropped: Some(dropped.clone()),
@@ -412,6 +413,7 @@ impl Fixture {
         let parts = ExecutorDeps {
             settings,
             placement: Arc::new(Lanes::from(lane)),
+            disk_losses: None,
             cells: CellRouter::local_only(self.view.clone()),
             catalogue: self.catalogue.reader(),
             dropped: Some(self.dropped.clone()),
