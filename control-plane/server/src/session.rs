@@ -72,7 +72,8 @@ fn who_am_i(guard: &AuthGuard, call: &AdminCallContext) -> Result<wire::WhoAmIRe
         .any(|grant| grant.domain == GrantExtent::EveryTenant)
     {
         let any = TenantId::for_single_tenant_mode();
-        tenants.push((String::new(), guard.list_permissions(caller, Some(&any))?));
+        let may = guard.list_permissions(&caller.without_restrictions(), Some(&any))?;
+        tenants.push((String::new(), may));
     }
     let own: BTreeSet<_> = caller.tenants().collect();
     for tenant in own {

@@ -74,6 +74,9 @@ impl Authoriser for CasbinAuthoriser {
     fn is_allowed(&self, request: &AuthorisationRequest) -> Result<bool, RuleEvaluationError> {
         let about = request.tenant.as_ref().map_or("*", TenantId::as_str);
         for grant in request.grants.iter() {
+            if is_restricted(grant, request) {
+                continue;
+            }
             let domain = match &grant.domain {
                 GrantExtent::Installation => "*",
                 GrantExtent::EveryTenant => EVERY_TENANT,
@@ -89,6 +92,16 @@ impl Authoriser for CasbinAuthoriser {
         }
         Ok(false)
     }
+}
+
+/// Returns whether `grant` does not apply to `request`, because the caller may see only some of the tenant's spans. A
+/// role for the whole installation still manages such a tenant, but cannot read its sampling decisions.
+fn is_restricted(grant: &RoleGrant, request: &AuthorisationRequest) -> bool {
+    let reads_decisions =
+        (request.kind, request.verb) == (PermissionResource::Decision, PermissionVerb::Read);
+    let tenant = request.tenant.as_ref();
+    tenant.is_some_and(|tenant| grant.restricted_tenants.contains(tenant))
+        && (reads_decisions || grant.role.is_tenant_scoped())
 }
 
 /// Caches the results of another authoriser.

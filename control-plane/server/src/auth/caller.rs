@@ -35,6 +35,8 @@ pub enum Principal {
 pub struct RoleGrant {
     pub role: Role,
     pub domain: GrantExtent,
+    /// The tenants whose spans the access policy that gives the role shows only in part.
+    pub restricted_tenants: Vec<TenantId>,
 }
 
 /// Where a caller's role applies: to the whole installation, to every tenant, or to one tenant.
@@ -65,7 +67,7 @@ named! {
 impl Role {
     /// Returns whether the role can apply only to tenants. Such a role gives no access to the installation as a whole,
     /// even when it is granted for all tenants.
-    fn is_tenant_scoped(self) -> bool {
+    pub(super) fn is_tenant_scoped(self) -> bool {
         match self {
             Self::TenantAdmin | Self::SamplingAdmin | Self::RulesWriter | Self::UsageReader => true,
             Self::Admin | Self::BillingAdmin | Self::Operator | Self::Viewer | Self::Node => false,
@@ -97,7 +99,20 @@ impl Caller {
     /// Returns whether the caller is an admin of the whole installation.
     pub(crate) fn is_admin(&self) -> bool {
         self.grants
-            .contains(&RoleGrant::for_installation(Role::Admin))
+            .iter()
+            .any(|grant| grant.role == Role::Admin && grant.domain == GrantExtent::Installation)
+    }
+
+    /// Returns the caller without the restrictions of individual tenants, for a question about tenants in general.
+    pub(crate) fn without_restrictions(&self) -> Self {
+        let grants = self.grants.iter().map(|grant| RoleGrant {
+            restricted_tenants: Vec::new(),
+            ..grant.clone()
+        });
+        Self {
+            grants: grants.collect(),
+            ..self.clone()
+        }
     }
 
     /// Returns the individual tenants for which the caller has a role. Roles for all tenants add nothing to the result.
@@ -115,19 +130,21 @@ impl RoleGrant {
         Self {
             role,
             domain: GrantExtent::Installation,
+            restricted_tenants: Vec::new(),
         }
     }
 
     /// Returns the roles that an access policy gives, each with the tenants to which it applies.
     ///
     /// The policy gives no role for a tenant whose spans it lets the caller see only in part. Otherwise the caller
-    /// could learn about the hidden spans, for example through an alerting rule.
+    /// could learn about the hidden spans, for example through an alerting rule. A role for all tenants lists such
+    /// tenants in `restricted_tenants`.
     pub fn from_policy(spec: &PolicySpec) -> impl Iterator<Item = Self> {
         let roles = spec
             .scopes
             .iter()
             .filter_map(|scope| Role::from_scope(*scope));
-        roles.flat_map(|role| {
+        roles.flat_map(move |role| {
             let whole = spec.realms.iter().filter(|realm| realm.is_unrestricted());
             whole.map(move |realm| Self {
                 role,
@@ -136,9 +153,20 @@ impl RoleGrant {
                     RealmTenants::All => GrantExtent::Installation,
                     RealmTenants::One(tenant) => GrantExtent::Tenant(tenant.clone()),
                 },
+                restricted_tenants: restricted_tenants(spec),
             })
         })
     }
+}
+
+/// Returns the tenants that have a realm with selectors. Such a realm takes precedence over one for all tenants.
+fn restricted_tenants(spec: &PolicySpec) -> Vec<TenantId> {
+    let restricted = spec.realms.iter().filter(|realm| !realm.is_unrestricted());
+    let tenants = restricted.filter_map(|realm| match &realm.tenants {
+        RealmTenants::All => None,
+        RealmTenants::One(tenant) => Some(tenant.clone()),
+    });
+    tenants.collect()
 }
 
 /// Formats the caller as it appears in the control log, for example `token:ci@10.0.0.1`.

@@ -373,7 +373,7 @@ impl AuthGuard {
             };
             if self.is_allowed(
                 access,
-                &of_all,
+                &of_all.without_restrictions(),
                 rule,
                 Some(TenantId::for_single_tenant_mode()),
             )? {

@@ -47,6 +47,7 @@ async fn roles_may_what_their_rules_say_within_their_domain() {
                 Some(EVERY_TENANT) => GrantExtent::EveryTenant,
                 Some(text) => GrantExtent::Tenant(tenant(text)),
             },
+            restricted_tenants: Vec::new(),
         };
         let kind = named(kind, &PermissionResource::ALL, PermissionResource::name);
         let verb = named(verb, &PermissionVerb::ALL, PermissionVerb::name);
@@ -65,6 +66,7 @@ async fn one_of_several_parts_is_enough_and_none_is_not() {
     let of_a = RoleGrant {
         role: Role::TenantAdmin,
         domain: GrantExtent::Tenant(tenant("a")),
+        restricted_tenants: Vec::new(),
     };
     let several = vec![of_a, RoleGrant::for_installation(Role::Viewer)];
     let ask = |grants| {

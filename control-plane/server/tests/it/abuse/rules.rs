@@ -112,8 +112,11 @@ async fn rules_cannot_be_changed_with_rules_read_or_with_selectors() {
     // A rule's results would reveal the spans that the selector hides.
     let mut restricted = policy(&["rules:write"], "mine");
     restricted.realms[0].allow = vec![r#"{ resource.team = "red" }"#.into()];
+    let mut with_wildcard = policy(&["rules:write"], "*");
+    with_wildcard.realms.push(restricted.realms[0].clone());
     let request = change(own("mine"), &[RULES], &[]);
     for (name, spec) in [
+        ("wildcard", with_wildcard),
         ("restricted", restricted),
         ("reader", policy(&["rules:read"], "mine")),
     ] {
