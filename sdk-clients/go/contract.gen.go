@@ -21,9 +21,8 @@ type Services struct {
 	Policy v1.PolicyServiceClient
 	// Reports problems that need an operator's attention.
 	Attention v1.AttentionServiceClient
-	// Manages decision segments: stored files that index sampling decisions. Takt registers each index partition of a
-	// sampled tenant as a segment, and external programs can register their own files. To query the decisions, run
-	// `takt sampling explain --brief`.
+	// Looks up and counts sampling decisions, and manages decision segments: stored files that index the decisions. Takt
+	// registers each index partition of a sampled tenant as a segment, and external programs can register their own files.
 	Decision v1.DecisionServiceClient
 	// Manages background jobs such as compaction, retention and redaction. A job waits in a queue until a worker runs it. A
 	// failed attempt is retried after a delay. A job ends as done, cancelled or poisoned. Poisoned means that the job has

@@ -44,6 +44,14 @@ a dry run tells what would be, and changes nothing:
   - call: { method: TenantService/GetTenant, request: { tenant: shop }, dry_run: true }
     expect: { tenant: { state: TENANT_STATE_ACTIVE, version: $created } }
 
+sampling decisions can be looked up and counted:
+  - call: { method: DecisionService/GetDecision, request: { tenant: shop, trace_id: "1234" } }
+    expect: { decision: { outcome: DECISION_OUTCOME_UNKNOWN } }
+  - call: { method: DecisionService/GetDecision, request: { tenant: shop, trace_id: nope } }
+    expect: { refusal: { code: INVALID_ARGUMENT, reason: TRACE_ID_INVALID, field: trace_id } }
+  - call: { method: DecisionService/GetDecisionCounts, request: { tenant: shop } }
+    expect: { totals: [], policies: [] }
+
 a list goes over all pages, empty ones and lost ones too:
   - faults: [empty_page, null, lose_answer]
   - list: { method: TenantService/ListTenants, request: { page_size: 3 } }

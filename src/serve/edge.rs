@@ -253,7 +253,7 @@ pub(super) fn router(
         .register_encoded_file_descriptor_set(takt_server::DESCRIPTORS)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
         .build_v1()?;
-    let admin = admin.map(|admin| with_sampling_advisor(admin.clone(), frontend.clone()));
+    let admin = admin.map(|admin| with_trace_access(admin.clone(), frontend));
     let grpc = match &admin {
         Some(LocalControlPlane {
             services, guard, ..
@@ -317,12 +317,19 @@ pub(super) fn router(
     }))
 }
 
-fn with_sampling_advisor(admin: LocalControlPlane, frontend: Executor) -> LocalControlPlane {
+/// Connects the admin methods that need traces to the query executor, which every process has, whatever its roles.
+fn with_trace_access(admin: LocalControlPlane, executor: &Executor) -> LocalControlPlane {
+    let (recommender, finder, counter) = (executor.clone(), executor.clone(), executor.clone());
     let advisor = takt_server::PolicyRecommender::new(move |set| {
-        takt_sampling_ops::recommend(frontend.clone(), set)
+        takt_sampling_ops::recommend(recommender.clone(), set)
     });
+    let decisions = takt_server::DecisionReader::new(
+        move |tenant, trace| takt_sampling_ops::trace_decision(finder.clone(), tenant, trace),
+        move |tenant| takt_sampling_ops::decision_counts(counter.clone(), tenant),
+    );
+    let services = admin.services.with_policy_recommender(advisor);
     LocalControlPlane {
-        services: admin.services.with_policy_recommender(advisor),
+        services: services.with_decision_reader(decisions),
         ..admin
     }
 }

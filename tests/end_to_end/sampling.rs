@@ -1,5 +1,6 @@
 //! Tests tail sampling, in tenants that have sampling policies.
 
+mod admin_api;
 mod backtest;
 mod canary;
 mod decisions;

@@ -32,7 +32,7 @@ use crate::request::{
     AuditActorName, RULES_ONLY, VisibleTenants, new_uuid, split_principal_and_address,
 };
 use crate::skipped_items::SkippedItemCounter;
-use crate::{PolicyRecommender, RetentionPreviewer};
+use crate::{DecisionReader, PolicyRecommender, RetentionPreviewer};
 
 /// The state and settings that all handlers share. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -48,6 +48,7 @@ pub(crate) struct HandlerState {
     pub(crate) validate_query: QueryValidator,
     pub(crate) validate_policy: PolicyValidator,
     pub(crate) advisor: PolicyRecommender,
+    pub(crate) decisions: DecisionReader,
     pub(crate) retention: Option<RetentionPreviewer>,
     pub(crate) problems: Problems,
     /// Whether `storage.read_only` is set.

@@ -1,5 +1,6 @@
 //! API handlers for decision segments, the files that record the samplers' decisions about traces.
 
+pub(crate) mod lookups;
 pub(crate) mod samplers;
 
 use takt_domain::State;
@@ -18,6 +19,7 @@ use crate::policies::require_tenant;
 use crate::request::parse_tenant;
 
 pub(crate) fn register_handlers(methods: &mut HandlerRegistry) {
+    lookups::register_handlers(methods);
     methods.add_unary(|call, request: wire::ListSegmentsRequest| async move {
         let tenant = parse_tenant(&request.tenant)?;
         let page = PageRequest::parse(request.page_size, &request.page_token, parse_segment_id)?;

@@ -76,6 +76,12 @@ pub(crate) fn invalid_argument(reason: &'static str, message: impl Into<String>)
     ApiError::new(ErrorCode::Invalid, reason, message).to_grpc_status()
 }
 
+/// Returns the gRPC error for a request that needs traces, in a process that cannot read them.
+pub(crate) fn traces_unavailable_error() -> Status {
+    let text = "this process cannot read traces; send the request to a process that serves queries";
+    ApiError::new(ErrorCode::NotFound, "TRACES_NOT_HERE", text).to_grpc_status()
+}
+
 /// Returns the gRPC error for a request whose `field` is invalid. `reason` is the machine-readable reason code.
 pub(crate) fn invalid_field(
     field: &'static str,

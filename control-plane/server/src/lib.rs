@@ -49,6 +49,7 @@ mod voters;
 
 pub use aliases::with_legacy_service_names;
 pub use call::{PolicyValidator, QueryValidator};
+pub use decisions::lookups::DecisionReader;
 pub use policies::recommendations::PolicyRecommender;
 pub use retention::{RetentionChange, RetentionPreviewer};
 pub use scheduler::TempoRedactionService;

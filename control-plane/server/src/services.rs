@@ -29,7 +29,7 @@ use crate::skipped_items::SkippedItemCounter;
 use crate::subscribe::SubscriptionHandler;
 use crate::v3::GrafanaApi;
 use crate::voters::VoterAllowlist;
-use crate::{PolicyRecommender, RetentionPreviewer};
+use crate::{DecisionReader, PolicyRecommender, RetentionPreviewer};
 use crate::{
     access, attention, audit, billing, cluster, costs, decisions, jobs, ledger, licences, log,
     nodes, operations, overrides, policies, presence, purge, resources, ring, session, status,
@@ -65,6 +65,7 @@ impl ControlServices {
             validate_query: |_| Ok(()),
             validate_policy: |_| Ok(()),
             advisor: PolicyRecommender::default(),
+            decisions: DecisionReader::default(),
             retention: None,
             problems: Problems::default(),
             is_read_only: false,
@@ -121,6 +122,13 @@ impl ControlServices {
     #[must_use]
     pub fn with_policy_recommender(mut self, advisor: PolicyRecommender) -> Self {
         self.shared.advisor = advisor;
+        self
+    }
+
+    /// Sets the source of sampling decisions.
+    #[must_use]
+    pub fn with_decision_reader(mut self, decisions: DecisionReader) -> Self {
+        self.shared.decisions = decisions;
         self
     }
 

@@ -35,7 +35,7 @@ async fn send_span(server: &Server, number: u8, has_failed: bool) {
     send_spans(server, "single-tenant", vec![span(number, has_failed)]).await;
 }
 
-fn request(spans: Vec<Span>) -> Bytes {
+pub(super) fn request(spans: Vec<Span>) -> Bytes {
     let scope_spans = vec![ScopeSpans {
         spans,
         ..ScopeSpans::default()

@@ -112,6 +112,8 @@ pub enum AdminMethod {
     ClusterRemoveMember,
     ClusterTransferLeader,
     CostListCosts,
+    DecisionGetDecision,
+    DecisionGetDecisionCounts,
     DecisionGetSegment,
     DecisionListSegments,
     DecisionRetireSegment,
@@ -261,6 +263,8 @@ impl AdminMethod {
         Self::ClusterRemoveMember,
         Self::ClusterTransferLeader,
         Self::CostListCosts,
+        Self::DecisionGetDecision,
+        Self::DecisionGetDecisionCounts,
         Self::DecisionGetSegment,
         Self::DecisionListSegments,
         Self::DecisionRetireSegment,
@@ -411,6 +415,8 @@ impl AdminMethod {
             Self::ClusterRemoveMember => "/takt.admin.v1.ClusterService/RemoveMember",
             Self::ClusterTransferLeader => "/takt.admin.v1.ClusterService/TransferLeader",
             Self::CostListCosts => "/takt.admin.v1.CostService/ListCosts",
+            Self::DecisionGetDecision => "/takt.admin.v1.DecisionService/GetDecision",
+            Self::DecisionGetDecisionCounts => "/takt.admin.v1.DecisionService/GetDecisionCounts",
             Self::DecisionGetSegment => "/takt.admin.v1.DecisionService/GetSegment",
             Self::DecisionListSegments => "/takt.admin.v1.DecisionService/ListSegments",
             Self::DecisionRetireSegment => "/takt.admin.v1.DecisionService/RetireSegment",
@@ -562,6 +568,8 @@ impl AdminMethod {
             "/takt.admin.v1.ClusterService/RemoveMember" => Self::ClusterRemoveMember,
             "/takt.admin.v1.ClusterService/TransferLeader" => Self::ClusterTransferLeader,
             "/takt.admin.v1.CostService/ListCosts" => Self::CostListCosts,
+            "/takt.admin.v1.DecisionService/GetDecision" => Self::DecisionGetDecision,
+            "/takt.admin.v1.DecisionService/GetDecisionCounts" => Self::DecisionGetDecisionCounts,
             "/takt.admin.v1.DecisionService/GetSegment" => Self::DecisionGetSegment,
             "/takt.admin.v1.DecisionService/ListSegments" => Self::DecisionListSegments,
             "/takt.admin.v1.DecisionService/RetireSegment" => Self::DecisionRetireSegment,
@@ -771,6 +779,8 @@ impl AdminMethod {
             | Self::ClusterRemoveMember
             | Self::ClusterTransferLeader
             | Self::CostListCosts
+            | Self::DecisionGetDecision
+            | Self::DecisionGetDecisionCounts
             | Self::DecisionGetSegment
             | Self::DecisionListSegments
             | Self::JobGetJob
@@ -913,6 +923,8 @@ impl AdminMethod {
             | Self::ClusterRemoveMember
             | Self::ClusterTransferLeader
             | Self::CostListCosts
+            | Self::DecisionGetDecision
+            | Self::DecisionGetDecisionCounts
             | Self::DecisionGetSegment
             | Self::DecisionListSegments
             | Self::JobGetJob
@@ -1300,6 +1312,24 @@ impl MethodRequest for crate::takt::admin::v1::TransferLeaderRequest {
 impl MethodRequest for crate::takt::admin::v1::ListCostsRequest {
     type Response = crate::takt::admin::v1::ListCostsResponse;
     const METHOD: AdminMethod = AdminMethod::CostListCosts;
+
+    fn change(&self) -> Change {
+        Change::default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::GetDecisionRequest {
+    type Response = crate::takt::admin::v1::GetDecisionResponse;
+    const METHOD: AdminMethod = AdminMethod::DecisionGetDecision;
+
+    fn change(&self) -> Change {
+        Change::default()
+    }
+}
+
+impl MethodRequest for crate::takt::admin::v1::GetDecisionCountsRequest {
+    type Response = crate::takt::admin::v1::GetDecisionCountsResponse;
+    const METHOD: AdminMethod = AdminMethod::DecisionGetDecisionCounts;
 
     fn change(&self) -> Change {
         Change::default()

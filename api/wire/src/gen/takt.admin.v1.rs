@@ -2433,6 +2433,128 @@ pub struct Segment {
     #[prost(uint64, tag = "8")]
     pub version: u64,
 }
+/// The sampling decision for a trace.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TraceDecision {
+    /// Trace ID, in hexadecimal.
+    #[prost(string, tag = "1")]
+    pub trace_id: ::prost::alloc::string::String,
+    /// Whether the trace was kept or dropped, or why there is no decision.
+    #[prost(enumeration = "DecisionOutcome", tag = "2")]
+    pub outcome: i32,
+    /// ID of the policy that decided. Unset for a dropped trace that no policy selected, and for a trace that Takt kept
+    /// without evaluating policies.
+    #[prost(uint32, optional, tag = "3")]
+    pub policy_id: ::core::option::Option<u32>,
+    /// Current name of that policy. Empty if the policy no longer exists.
+    #[prost(string, tag = "4")]
+    pub policy_name: ::prost::alloc::string::String,
+    /// Version of the policy set that made the decision, or 0 if there was none.
+    #[prost(uint64, tag = "5")]
+    pub policy_set_version: u64,
+    /// Probability with which such a trace is kept, from 0 to 1, with three significant digits.
+    #[prost(double, optional, tag = "6")]
+    pub probability: ::core::option::Option<f64>,
+    /// Time of the decision in Unix nanoseconds, or 0 if it is unknown.
+    #[prost(fixed64, tag = "7")]
+    pub decided_at: u64,
+    /// Time until which a dropped trace can be read and restored, in Unix nanoseconds.
+    #[prost(fixed64, tag = "8")]
+    pub restorable_until: u64,
+    /// Whether the trace was dropped and later restored. The policy and the probability then describe the decision to drop
+    /// it, unless `revived` is set.
+    #[prost(bool, tag = "9")]
+    pub restored: bool,
+    /// Whether the policy restored the trace because of a span that arrived late.
+    #[prost(bool, tag = "10")]
+    pub revived: bool,
+    /// Whether the trace has its root span and the parent of every span. Unset if Takt found no spans.
+    #[prost(bool, optional, tag = "11")]
+    pub complete: ::core::option::Option<bool>,
+    /// Whether the sampler waits longer than usual, because the root span has not arrived.
+    #[prost(bool, tag = "12")]
+    pub waits_for_root: bool,
+    /// Time at which Takt last rejected spans of the trace, in Unix nanoseconds. The client may have sent them again.
+    #[prost(fixed64, tag = "13")]
+    pub rejected_at: u64,
+    /// Reason for that rejection.
+    #[prost(string, tag = "14")]
+    pub rejection_reason: ::prost::alloc::string::String,
+    /// Reasons why this result may be incomplete, such as a process that did not respond.
+    #[prost(string, repeated, tag = "15")]
+    pub missing: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The numbers of sampling decisions for the traces that began to arrive in one period.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DecisionCount {
+    /// Start of the period, in Unix nanoseconds.
+    #[prost(fixed64, tag = "1")]
+    pub period_start: u64,
+    /// End of the period (exclusive), in Unix nanoseconds.
+    #[prost(fixed64, tag = "2")]
+    pub period_end: u64,
+    /// Number of traces that were kept. Later restores do not count.
+    #[prost(uint64, tag = "3")]
+    pub kept: u64,
+    /// Number of traces that were dropped, either by a policy or because no policy kept them.
+    #[prost(uint64, tag = "4")]
+    pub dropped: u64,
+}
+/// The numbers of sampling decisions that one policy made in one period.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PolicyDecisionCount {
+    /// Start of the period, in Unix nanoseconds.
+    #[prost(fixed64, tag = "1")]
+    pub period_start: u64,
+    /// ID of the policy.
+    #[prost(uint32, tag = "2")]
+    pub policy_id: u32,
+    /// Current name of the policy. Empty if the policy no longer exists.
+    #[prost(string, tag = "3")]
+    pub policy_name: ::prost::alloc::string::String,
+    /// Number of traces that the policy kept. If several policies select a trace, only the deciding one counts it.
+    #[prost(uint64, tag = "4")]
+    pub kept: u64,
+    /// Number of traces that the policy dropped explicitly. Traces that lost a random draw do not count.
+    #[prost(uint64, tag = "5")]
+    pub dropped: u64,
+    /// Number of traces that the policy would have kept, while it was a shadow policy.
+    #[prost(uint64, tag = "6")]
+    pub would_keep: u64,
+    /// Number of traces that the policy would have dropped, while it was a shadow policy.
+    #[prost(uint64, tag = "7")]
+    pub would_drop: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetDecisionRequest {
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+    /// Trace ID, in hexadecimal.
+    #[prost(string, tag = "2")]
+    pub trace_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetDecisionResponse {
+    #[prost(message, optional, tag = "1")]
+    pub decision: ::core::option::Option<TraceDecision>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetDecisionCountsRequest {
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetDecisionCountsResponse {
+    /// Totals of each period that has decisions, the newest first.
+    #[prost(message, repeated, tag = "1")]
+    pub totals: ::prost::alloc::vec::Vec<DecisionCount>,
+    /// Counts of each period and policy, in the order of `totals` and then by policy ID.
+    #[prost(message, repeated, tag = "2")]
+    pub policies: ::prost::alloc::vec::Vec<PolicyDecisionCount>,
+    /// Reasons why the counts may be too low, such as a sampler that did not respond.
+    #[prost(string, repeated, tag = "3")]
+    pub missing: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListSegmentsRequest {
     #[prost(string, tag = "1")]
@@ -2530,6 +2652,50 @@ impl SegmentState {
         }
     }
 }
+/// The result of sampling a trace.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum DecisionOutcome {
+    Unspecified = 0,
+    /// The trace was kept or restored.
+    Kept = 1,
+    /// The trace was dropped.
+    Dropped = 2,
+    /// The trace is waiting for a decision.
+    Waiting = 3,
+    /// Takt rejected the trace's spans at ingestion.
+    Rejected = 4,
+    /// Takt has no record of the trace. It never arrived, or it has expired.
+    Unknown = 5,
+}
+impl DecisionOutcome {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "DECISION_OUTCOME_UNSPECIFIED",
+            Self::Kept => "DECISION_OUTCOME_KEPT",
+            Self::Dropped => "DECISION_OUTCOME_DROPPED",
+            Self::Waiting => "DECISION_OUTCOME_WAITING",
+            Self::Rejected => "DECISION_OUTCOME_REJECTED",
+            Self::Unknown => "DECISION_OUTCOME_UNKNOWN",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "DECISION_OUTCOME_UNSPECIFIED" => Some(Self::Unspecified),
+            "DECISION_OUTCOME_KEPT" => Some(Self::Kept),
+            "DECISION_OUTCOME_DROPPED" => Some(Self::Dropped),
+            "DECISION_OUTCOME_WAITING" => Some(Self::Waiting),
+            "DECISION_OUTCOME_REJECTED" => Some(Self::Rejected),
+            "DECISION_OUTCOME_UNKNOWN" => Some(Self::Unknown),
+            _ => None,
+        }
+    }
+}
 /// Generated client implementations.
 pub mod decision_service_client {
     #![allow(
@@ -2541,9 +2707,8 @@ pub mod decision_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Manages decision segments: stored files that index sampling decisions. Takt registers each index partition of a
-    /// sampled tenant as a segment, and external programs can register their own files. To query the decisions, run
-    /// `takt sampling explain --brief`.
+    /// Looks up and counts sampling decisions, and manages decision segments: stored files that index the decisions. Takt
+    /// registers each index partition of a sampled tenant as a segment, and external programs can register their own files.
     #[derive(Debug, Clone)]
     pub struct DecisionServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -2623,6 +2788,58 @@ pub mod decision_service_client {
         pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
+        }
+        /// Returns whether a trace was kept or dropped, and why. The response contains no span data.
+        pub async fn get_decision(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetDecisionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetDecisionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.DecisionService/GetDecision",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("takt.admin.v1.DecisionService", "GetDecision"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Counts a tenant's sampling decisions by policy and UTC day, for today and yesterday.
+        pub async fn get_decision_counts(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetDecisionCountsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetDecisionCountsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/takt.admin.v1.DecisionService/GetDecisionCounts",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("takt.admin.v1.DecisionService", "GetDecisionCounts"),
+                );
+            self.inner.unary(req, path, codec).await
         }
         /// Lists a tenant's decision segments, which are stored files of sampling decisions.
         pub async fn list_segments(

@@ -116,7 +116,10 @@ pub(super) const fn rule_for(method: M) -> MethodAccessRule {
         M::DecisionRetireSegment => {
             write_permission_rule(PermissionResource::Decision).with_tenant_field("tenant")
         }
-        M::DecisionGetSegment | M::DecisionListSegments => {
+        M::DecisionGetDecision
+        | M::DecisionGetDecisionCounts
+        | M::DecisionGetSegment
+        | M::DecisionListSegments => {
             read_permission_rule(PermissionResource::Decision).with_tenant_field("tenant")
         }
         M::SamplerForgetSegments | M::SamplerSupersedeSegments | M::SamplerFindSegments => {

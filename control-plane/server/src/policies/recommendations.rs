@@ -13,6 +13,7 @@ use tonic::Status;
 
 use super::{lint_policy_set, require_tenant, to_wire};
 use crate::call::HandlerRegistry;
+use crate::errors::traces_unavailable_error;
 use crate::request::parse_tenant;
 
 type RecommendationsResult = Result<wire::ListRecommendationsResponse, Status>;
@@ -35,11 +36,7 @@ impl PolicyRecommender {
 /// The default recommender always fails. It is for a process that cannot read traces.
 impl Default for PolicyRecommender {
     fn default() -> Self {
-        let text =
-            "this process cannot read traces; send the request to a process that serves queries";
-        Self::new(move |_| async move {
-            Err(ApiError::new(ErrorCode::NotFound, "TRACES_NOT_HERE", text).to_grpc_status())
-        })
+        Self::new(|_| async { Err(traces_unavailable_error()) })
     }
 }
 

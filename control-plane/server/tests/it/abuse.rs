@@ -5,6 +5,7 @@
     reason = "helpers of tests stop at the first surprise"
 )]
 
+mod decisions;
 mod ids;
 mod ledger;
 mod licences;

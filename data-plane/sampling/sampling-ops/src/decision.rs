@@ -23,23 +23,23 @@ use crate::single_tenant;
 #[serde(rename_all = "camelCase")]
 pub struct SamplingDecisionReport {
     #[serde(rename = "traceID")]
-    trace_id: String,
+    pub(crate) trace_id: String,
     pub(crate) outcome: SamplingOutcome,
     #[serde(skip_serializing_if = "Option::is_none")]
-    policy: Option<NamedPolicy>,
+    pub(crate) policy: Option<NamedPolicy>,
     /// The details of the decision. `verdict.policy` is unset, because the field `policy` has the policy's ID and name.
     #[serde(flatten)]
-    verdict: SamplingVerdict,
+    pub(crate) verdict: SamplingVerdict,
     /// Whether the trace has a root span and no span's parent is missing. `None` if that is unknown, as it can be for a
     /// trace that is split over several blocks or segments.
     #[serde(skip_serializing_if = "Option::is_none")]
-    complete: Option<bool>,
+    pub(crate) complete: Option<bool>,
     /// Whether the trace's normal waiting time has ended, but the sampler still waits for its late root span.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    waits_for_root: bool,
+    pub(crate) waits_for_root: bool,
     /// Set if Takt rejected spans of the trace. The client may have sent them again.
     #[serde(skip_serializing_if = "Option::is_none")]
-    refused: Option<IngestRejection>,
+    pub(crate) refused: Option<IngestRejection>,
     /// Notices about data that is missing from the result.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) missing: Vec<String>,
@@ -57,15 +57,15 @@ pub(crate) enum SamplingOutcome {
 }
 
 #[derive(Debug, Serialize)]
-struct IngestRejection {
-    at: u64,
-    reason: String,
+pub(crate) struct IngestRejection {
+    pub(crate) at: u64,
+    pub(crate) reason: String,
 }
 
 /// A policy with its current name.
 #[derive(Debug, Serialize)]
 pub(crate) struct NamedPolicy {
-    id: u32,
+    pub(crate) id: u32,
     /// `None` if the tenant's current tail sampling policies do not include this policy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) name: Option<String>,

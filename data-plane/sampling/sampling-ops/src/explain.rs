@@ -29,12 +29,12 @@ pub struct SamplingExplanation {
     pub(crate) decided: SamplingDecisionReport,
     /// Time of the decision, in seconds since the Unix epoch.
     #[serde(skip_serializing_if = "Option::is_none")]
-    decided_at: Option<u64>,
+    pub(crate) decided_at: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     trace: Option<TraceOverview>,
     /// The time until which a dropped trace can be read and restored, in seconds since the Unix epoch.
     #[serde(skip_serializing_if = "Option::is_none")]
-    kept_until: Option<u64>,
+    pub(crate) kept_until: Option<u64>,
     /// The votes of the current policies on the trace.
     policies: Vec<ExplainedPolicyVote>,
 }

@@ -4,9 +4,10 @@
 //! They read spans through `takt-query`. Only [`DroppedTraceRestorer`] and [`repair_partly_kept_traces`] write.
 //!
 //! `takt-query-api` serves the operations over HTTP. The binary starts the background tasks, and connects
-//! [`recommend()`] to the admin API. Start reading at [`find_decision`], or at `backtest.rs` for backtests and
-//! recommendations.
+//! [`recommend()`], [`trace_decision`] and [`decision_counts`] to the admin API. Start reading at [`find_decision`], or
+//! at `backtest.rs` for backtests and recommendations.
 
+mod admin;
 mod backtest;
 mod decision;
 mod explain;
@@ -18,6 +19,7 @@ mod simulate;
 use takt_model::TenantId;
 use takt_query::{InvalidRequest, QueryError, RequestContext};
 
+pub use admin::{decision_counts, trace_decision};
 pub use backtest::DEFAULT_BACKTEST_SPANS;
 pub use decision::{SamplingDecisionReport, find_decision};
 pub use explain::{

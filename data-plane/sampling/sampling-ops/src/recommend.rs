@@ -4,18 +4,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use takt_kit::{ApiError, ErrorCode};
 use takt_model::{TenantId, TimeRange, UnixNano};
 use takt_policy::recommendation::{Recommendation, SLOW_MILLIS};
 use takt_policy::sampling::PolicyId;
 use takt_policy::support::affects_tail_sampling;
-use takt_query::work::Deadline;
 use takt_query::{Executor, InvalidRequest, QueryError, RequestContext};
 use takt_sampling::TailPolicySet;
 use takt_wire::takt::admin::v1 as wire;
 use takt_wire::takt::control::log::v1::PolicySpec;
 use takt_wire::takt::control::log::v1::policy_rule::Rule;
 
+use crate::admin::{run_admin_query, to_admin_status};
 use crate::backtest::{BacktestResult, DEFAULT_BACKTEST_SPANS, TraceClass, run_backtest};
 
 const DAY: Duration = Duration::from_hours(24);
@@ -42,26 +41,17 @@ pub async fn recommend(
     set: wire::PolicySet,
 ) -> Result<wire::ListRecommendationsResponse, tonic::Status> {
     let context = &RequestContext::new(&executor);
-    let advice = Deadline::after(context.settings().api_timeout)
-        .run(compute_recommendations(context, set))
-        .await;
-    advice.map_err(|error| match error {
-        // Clients of the admin API tell errors apart by their reason code.
-        QueryError::Invalid(_) => {
-            ApiError::new(ErrorCode::Invalid, "QUERY_INVALID", error.to_string()).to_grpc_status()
-        }
-        other => other.to_grpc(),
-    })
+    let tenant = TenantId::new(&set.tenant)
+        .map_err(|error| to_admin_status(InvalidRequest::message(error.to_string()).into()))?;
+    let work = Box::pin(compute_recommendations(context, &tenant, set));
+    run_admin_query(context, &tenant, work).await
 }
 
 async fn compute_recommendations(
     context: &RequestContext,
+    tenant: &TenantId,
     set: wire::PolicySet,
 ) -> Result<wire::ListRecommendationsResponse, QueryError> {
-    let tenant =
-        TenantId::new(&set.tenant).map_err(|error| InvalidRequest::message(error.to_string()))?;
-    context.executor().view().ensure_tenant_may_read(&tenant)?;
-    let _admitted = context.admit_query(&tenant)?;
     let candidates = Arc::new(CandidatePolicies::new(set));
     let backtest = Arc::clone(&candidates);
     let backtest = takt_kit::blocking(move || {
@@ -69,7 +59,7 @@ async fn compute_recommendations(
     })
     .await;
     let backtest = backtest.map_err(|hindered| InvalidRequest::message(hindered.to_string()))?;
-    let retention = context.executor().view().limits(&tenant).dropped_retention;
+    let retention = context.executor().view().limits(tenant).dropped_retention;
     let (end, since) = (
         context.executor().now(),
         if candidates.own > 0 {
@@ -81,7 +71,7 @@ async fn compute_recommendations(
     let start = UnixNano::from_secs(end.as_secs().saturating_sub(since.as_secs()));
     run_backtest(
         context,
-        &tenant,
+        tenant,
         (TimeRange { start, end }, DEFAULT_BACKTEST_SPANS),
         vec![Arc::new(backtest)],
         move |backtest| candidates.build_recommendations(backtest),

@@ -268,6 +268,20 @@ impl crate::Method for admin::v1::GetAttentionRequest {
 }
 impl crate::Unary for admin::v1::GetAttentionRequest {}
 
+impl crate::Method for admin::v1::GetDecisionRequest {
+    type Response = admin::v1::GetDecisionResponse;
+    const PATH: &'static str = "/takt.admin.v1.DecisionService/GetDecision";
+    const READS: bool = true;
+}
+impl crate::Unary for admin::v1::GetDecisionRequest {}
+
+impl crate::Method for admin::v1::GetDecisionCountsRequest {
+    type Response = admin::v1::GetDecisionCountsResponse;
+    const PATH: &'static str = "/takt.admin.v1.DecisionService/GetDecisionCounts";
+    const READS: bool = true;
+}
+impl crate::Unary for admin::v1::GetDecisionCountsRequest {}
+
 impl crate::Method for admin::v1::ListSegmentsRequest {
     type Response = admin::v1::ListSegmentsResponse;
     const PATH: &'static str = "/takt.admin.v1.DecisionService/ListSegments";

@@ -51,6 +51,12 @@ impl Driver {
             ("call", "TenantService/DeleteTenant") => {
                 return self.call::<v1::DeleteTenantRequest>(step).await;
             }
+            ("call", "DecisionService/GetDecision") => {
+                return self.call::<v1::GetDecisionRequest>(step).await;
+            }
+            ("call", "DecisionService/GetDecisionCounts") => {
+                return self.call::<v1::GetDecisionCountsRequest>(step).await;
+            }
             ("call", "SessionService/WhoAmI") => return self.call::<v1::WhoAmIRequest>(step).await,
             ("list", "TenantService/ListTenants") => return self.list(step).await,
             ("watch", _) => self.watch = Some(self.client(step)?.watch(self.request(step)?)),

@@ -127,6 +127,10 @@ class CostService:
 
 class DecisionService:
     def __init__(self, caller: Caller) -> None:
+        self.get_decision = Unary(caller, "/takt.admin.v1.DecisionService/GetDecision", takt.admin.v1.decisions_pb2.GetDecisionRequest, takt.admin.v1.decisions_pb2.GetDecisionResponse)
+        """Returns whether a trace was kept or dropped, and why. The response contains no span data."""
+        self.get_decision_counts = Unary(caller, "/takt.admin.v1.DecisionService/GetDecisionCounts", takt.admin.v1.decisions_pb2.GetDecisionCountsRequest, takt.admin.v1.decisions_pb2.GetDecisionCountsResponse)
+        """Counts a tenant's sampling decisions by policy and UTC day, for today and yesterday."""
         self.list_segments = Paged(caller, "/takt.admin.v1.DecisionService/ListSegments", takt.admin.v1.decisions_pb2.ListSegmentsRequest, takt.admin.v1.decisions_pb2.ListSegmentsResponse, takt.admin.v1.decisions_pb2.Segment)
         """Lists a tenant's decision segments, which are stored files of sampling decisions."""
         self.get_segment = Unary(caller, "/takt.admin.v1.DecisionService/GetSegment", takt.admin.v1.decisions_pb2.GetSegmentRequest, takt.admin.v1.decisions_pb2.GetSegmentResponse)
@@ -440,9 +444,8 @@ class Services:
         self.cost = CostService(caller)
         """Reports monthly costs per tenant."""
         self.decision = DecisionService(caller)
-        """Manages decision segments: stored files that index sampling decisions. Takt registers each index partition of a
-        sampled tenant as a segment, and external programs can register their own files. To query the decisions, run
-        `takt sampling explain --brief`."""
+        """Looks up and counts sampling decisions, and manages decision segments: stored files that index the decisions. Takt
+        registers each index partition of a sampled tenant as a segment, and external programs can register their own files."""
         self.job = JobService(caller)
         """Manages background jobs such as compaction, retention and redaction. A job waits in a queue until a worker runs it. A
         failed attempt is retried after a delay. A job ends as done, cancelled or poisoned. Poisoned means that the job has

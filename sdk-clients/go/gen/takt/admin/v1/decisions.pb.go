@@ -74,6 +74,70 @@ func (SegmentState) EnumDescriptor() ([]byte, []int) {
 	return file_takt_admin_v1_decisions_proto_rawDescGZIP(), []int{0}
 }
 
+// The result of sampling a trace.
+type DecisionOutcome int32
+
+const (
+	DecisionOutcome_DECISION_OUTCOME_UNSPECIFIED DecisionOutcome = 0
+	// The trace was kept or restored.
+	DecisionOutcome_DECISION_OUTCOME_KEPT DecisionOutcome = 1
+	// The trace was dropped.
+	DecisionOutcome_DECISION_OUTCOME_DROPPED DecisionOutcome = 2
+	// The trace is waiting for a decision.
+	DecisionOutcome_DECISION_OUTCOME_WAITING DecisionOutcome = 3
+	// Takt rejected the trace's spans at ingestion.
+	DecisionOutcome_DECISION_OUTCOME_REJECTED DecisionOutcome = 4
+	// Takt has no record of the trace. It never arrived, or it has expired.
+	DecisionOutcome_DECISION_OUTCOME_UNKNOWN DecisionOutcome = 5
+)
+
+// Enum value maps for DecisionOutcome.
+var (
+	DecisionOutcome_name = map[int32]string{
+		0: "DECISION_OUTCOME_UNSPECIFIED",
+		1: "DECISION_OUTCOME_KEPT",
+		2: "DECISION_OUTCOME_DROPPED",
+		3: "DECISION_OUTCOME_WAITING",
+		4: "DECISION_OUTCOME_REJECTED",
+		5: "DECISION_OUTCOME_UNKNOWN",
+	}
+	DecisionOutcome_value = map[string]int32{
+		"DECISION_OUTCOME_UNSPECIFIED": 0,
+		"DECISION_OUTCOME_KEPT":        1,
+		"DECISION_OUTCOME_DROPPED":     2,
+		"DECISION_OUTCOME_WAITING":     3,
+		"DECISION_OUTCOME_REJECTED":    4,
+		"DECISION_OUTCOME_UNKNOWN":     5,
+	}
+)
+
+func (x DecisionOutcome) Enum() *DecisionOutcome {
+	p := new(DecisionOutcome)
+	*p = x
+	return p
+}
+
+func (x DecisionOutcome) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (DecisionOutcome) Descriptor() protoreflect.EnumDescriptor {
+	return file_takt_admin_v1_decisions_proto_enumTypes[1].Descriptor()
+}
+
+func (DecisionOutcome) Type() protoreflect.EnumType {
+	return &file_takt_admin_v1_decisions_proto_enumTypes[1]
+}
+
+func (x DecisionOutcome) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use DecisionOutcome.Descriptor instead.
+func (DecisionOutcome) EnumDescriptor() ([]byte, []int) {
+	return file_takt_admin_v1_decisions_proto_rawDescGZIP(), []int{1}
+}
+
 // A stored object that records the sampling decisions for some of a tenant's traces.
 type Segment struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -182,6 +246,557 @@ func (x *Segment) GetVersion() uint64 {
 	return 0
 }
 
+// The sampling decision for a trace.
+type TraceDecision struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Trace ID, in hexadecimal.
+	TraceId string `protobuf:"bytes,1,opt,name=trace_id,json=traceId,proto3" json:"trace_id,omitempty"`
+	// Whether the trace was kept or dropped, or why there is no decision.
+	Outcome DecisionOutcome `protobuf:"varint,2,opt,name=outcome,proto3,enum=takt.admin.v1.DecisionOutcome" json:"outcome,omitempty"`
+	// ID of the policy that decided. Unset for a dropped trace that no policy selected, and for a trace that Takt kept
+	// without evaluating policies.
+	PolicyId *uint32 `protobuf:"varint,3,opt,name=policy_id,json=policyId,proto3,oneof" json:"policy_id,omitempty"`
+	// Current name of that policy. Empty if the policy no longer exists.
+	PolicyName string `protobuf:"bytes,4,opt,name=policy_name,json=policyName,proto3" json:"policy_name,omitempty"`
+	// Version of the policy set that made the decision, or 0 if there was none.
+	PolicySetVersion uint64 `protobuf:"varint,5,opt,name=policy_set_version,json=policySetVersion,proto3" json:"policy_set_version,omitempty"`
+	// Probability with which such a trace is kept, from 0 to 1, with three significant digits.
+	Probability *float64 `protobuf:"fixed64,6,opt,name=probability,proto3,oneof" json:"probability,omitempty"`
+	// Time of the decision in Unix nanoseconds, or 0 if it is unknown.
+	DecidedAt uint64 `protobuf:"fixed64,7,opt,name=decided_at,json=decidedAt,proto3" json:"decided_at,omitempty"`
+	// Time until which a dropped trace can be read and restored, in Unix nanoseconds.
+	RestorableUntil uint64 `protobuf:"fixed64,8,opt,name=restorable_until,json=restorableUntil,proto3" json:"restorable_until,omitempty"`
+	// Whether the trace was dropped and later restored. The policy and the probability then describe the decision to drop
+	// it, unless `revived` is set.
+	Restored bool `protobuf:"varint,9,opt,name=restored,proto3" json:"restored,omitempty"`
+	// Whether the policy restored the trace because of a span that arrived late.
+	Revived bool `protobuf:"varint,10,opt,name=revived,proto3" json:"revived,omitempty"`
+	// Whether the trace has its root span and the parent of every span. Unset if Takt found no spans.
+	Complete *bool `protobuf:"varint,11,opt,name=complete,proto3,oneof" json:"complete,omitempty"`
+	// Whether the sampler waits longer than usual, because the root span has not arrived.
+	WaitsForRoot bool `protobuf:"varint,12,opt,name=waits_for_root,json=waitsForRoot,proto3" json:"waits_for_root,omitempty"`
+	// Time at which Takt last rejected spans of the trace, in Unix nanoseconds. The client may have sent them again.
+	RejectedAt uint64 `protobuf:"fixed64,13,opt,name=rejected_at,json=rejectedAt,proto3" json:"rejected_at,omitempty"`
+	// Reason for that rejection.
+	RejectionReason string `protobuf:"bytes,14,opt,name=rejection_reason,json=rejectionReason,proto3" json:"rejection_reason,omitempty"`
+	// Reasons why this result may be incomplete, such as a process that did not respond.
+	Missing       []string `protobuf:"bytes,15,rep,name=missing,proto3" json:"missing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TraceDecision) Reset() {
+	*x = TraceDecision{}
+	mi := &file_takt_admin_v1_decisions_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TraceDecision) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TraceDecision) ProtoMessage() {}
+
+func (x *TraceDecision) ProtoReflect() protoreflect.Message {
+	mi := &file_takt_admin_v1_decisions_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TraceDecision.ProtoReflect.Descriptor instead.
+func (*TraceDecision) Descriptor() ([]byte, []int) {
+	return file_takt_admin_v1_decisions_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *TraceDecision) GetTraceId() string {
+	if x != nil {
+		return x.TraceId
+	}
+	return ""
+}
+
+func (x *TraceDecision) GetOutcome() DecisionOutcome {
+	if x != nil {
+		return x.Outcome
+	}
+	return DecisionOutcome_DECISION_OUTCOME_UNSPECIFIED
+}
+
+func (x *TraceDecision) GetPolicyId() uint32 {
+	if x != nil && x.PolicyId != nil {
+		return *x.PolicyId
+	}
+	return 0
+}
+
+func (x *TraceDecision) GetPolicyName() string {
+	if x != nil {
+		return x.PolicyName
+	}
+	return ""
+}
+
+func (x *TraceDecision) GetPolicySetVersion() uint64 {
+	if x != nil {
+		return x.PolicySetVersion
+	}
+	return 0
+}
+
+func (x *TraceDecision) GetProbability() float64 {
+	if x != nil && x.Probability != nil {
+		return *x.Probability
+	}
+	return 0
+}
+
+func (x *TraceDecision) GetDecidedAt() uint64 {
+	if x != nil {
+		return x.DecidedAt
+	}
+	return 0
+}
+
+func (x *TraceDecision) GetRestorableUntil() uint64 {
+	if x != nil {
+		return x.RestorableUntil
+	}
+	return 0
+}
+
+func (x *TraceDecision) GetRestored() bool {
+	if x != nil {
+		return x.Restored
+	}
+	return false
+}
+
+func (x *TraceDecision) GetRevived() bool {
+	if x != nil {
+		return x.Revived
+	}
+	return false
+}
+
+func (x *TraceDecision) GetComplete() bool {
+	if x != nil && x.Complete != nil {
+		return *x.Complete
+	}
+	return false
+}
+
+func (x *TraceDecision) GetWaitsForRoot() bool {
+	if x != nil {
+		return x.WaitsForRoot
+	}
+	return false
+}
+
+func (x *TraceDecision) GetRejectedAt() uint64 {
+	if x != nil {
+		return x.RejectedAt
+	}
+	return 0
+}
+
+func (x *TraceDecision) GetRejectionReason() string {
+	if x != nil {
+		return x.RejectionReason
+	}
+	return ""
+}
+
+func (x *TraceDecision) GetMissing() []string {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
+// The numbers of sampling decisions for the traces that began to arrive in one period.
+type DecisionCount struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Start of the period, in Unix nanoseconds.
+	PeriodStart uint64 `protobuf:"fixed64,1,opt,name=period_start,json=periodStart,proto3" json:"period_start,omitempty"`
+	// End of the period (exclusive), in Unix nanoseconds.
+	PeriodEnd uint64 `protobuf:"fixed64,2,opt,name=period_end,json=periodEnd,proto3" json:"period_end,omitempty"`
+	// Number of traces that were kept. Later restores do not count.
+	Kept uint64 `protobuf:"varint,3,opt,name=kept,proto3" json:"kept,omitempty"`
+	// Number of traces that were dropped, either by a policy or because no policy kept them.
+	Dropped       uint64 `protobuf:"varint,4,opt,name=dropped,proto3" json:"dropped,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DecisionCount) Reset() {
+	*x = DecisionCount{}
+	mi := &file_takt_admin_v1_decisions_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DecisionCount) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DecisionCount) ProtoMessage() {}
+
+func (x *DecisionCount) ProtoReflect() protoreflect.Message {
+	mi := &file_takt_admin_v1_decisions_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DecisionCount.ProtoReflect.Descriptor instead.
+func (*DecisionCount) Descriptor() ([]byte, []int) {
+	return file_takt_admin_v1_decisions_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *DecisionCount) GetPeriodStart() uint64 {
+	if x != nil {
+		return x.PeriodStart
+	}
+	return 0
+}
+
+func (x *DecisionCount) GetPeriodEnd() uint64 {
+	if x != nil {
+		return x.PeriodEnd
+	}
+	return 0
+}
+
+func (x *DecisionCount) GetKept() uint64 {
+	if x != nil {
+		return x.Kept
+	}
+	return 0
+}
+
+func (x *DecisionCount) GetDropped() uint64 {
+	if x != nil {
+		return x.Dropped
+	}
+	return 0
+}
+
+// The numbers of sampling decisions that one policy made in one period.
+type PolicyDecisionCount struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Start of the period, in Unix nanoseconds.
+	PeriodStart uint64 `protobuf:"fixed64,1,opt,name=period_start,json=periodStart,proto3" json:"period_start,omitempty"`
+	// ID of the policy.
+	PolicyId uint32 `protobuf:"varint,2,opt,name=policy_id,json=policyId,proto3" json:"policy_id,omitempty"`
+	// Current name of the policy. Empty if the policy no longer exists.
+	PolicyName string `protobuf:"bytes,3,opt,name=policy_name,json=policyName,proto3" json:"policy_name,omitempty"`
+	// Number of traces that the policy kept. If several policies select a trace, only the deciding one counts it.
+	Kept uint64 `protobuf:"varint,4,opt,name=kept,proto3" json:"kept,omitempty"`
+	// Number of traces that the policy dropped explicitly. Traces that lost a random draw do not count.
+	Dropped uint64 `protobuf:"varint,5,opt,name=dropped,proto3" json:"dropped,omitempty"`
+	// Number of traces that the policy would have kept, while it was a shadow policy.
+	WouldKeep uint64 `protobuf:"varint,6,opt,name=would_keep,json=wouldKeep,proto3" json:"would_keep,omitempty"`
+	// Number of traces that the policy would have dropped, while it was a shadow policy.
+	WouldDrop     uint64 `protobuf:"varint,7,opt,name=would_drop,json=wouldDrop,proto3" json:"would_drop,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PolicyDecisionCount) Reset() {
+	*x = PolicyDecisionCount{}
+	mi := &file_takt_admin_v1_decisions_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PolicyDecisionCount) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PolicyDecisionCount) ProtoMessage() {}
+
+func (x *PolicyDecisionCount) ProtoReflect() protoreflect.Message {
+	mi := &file_takt_admin_v1_decisions_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PolicyDecisionCount.ProtoReflect.Descriptor instead.
+func (*PolicyDecisionCount) Descriptor() ([]byte, []int) {
+	return file_takt_admin_v1_decisions_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *PolicyDecisionCount) GetPeriodStart() uint64 {
+	if x != nil {
+		return x.PeriodStart
+	}
+	return 0
+}
+
+func (x *PolicyDecisionCount) GetPolicyId() uint32 {
+	if x != nil {
+		return x.PolicyId
+	}
+	return 0
+}
+
+func (x *PolicyDecisionCount) GetPolicyName() string {
+	if x != nil {
+		return x.PolicyName
+	}
+	return ""
+}
+
+func (x *PolicyDecisionCount) GetKept() uint64 {
+	if x != nil {
+		return x.Kept
+	}
+	return 0
+}
+
+func (x *PolicyDecisionCount) GetDropped() uint64 {
+	if x != nil {
+		return x.Dropped
+	}
+	return 0
+}
+
+func (x *PolicyDecisionCount) GetWouldKeep() uint64 {
+	if x != nil {
+		return x.WouldKeep
+	}
+	return 0
+}
+
+func (x *PolicyDecisionCount) GetWouldDrop() uint64 {
+	if x != nil {
+		return x.WouldDrop
+	}
+	return 0
+}
+
+type GetDecisionRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Trace ID, in hexadecimal.
+	TraceId       string `protobuf:"bytes,2,opt,name=trace_id,json=traceId,proto3" json:"trace_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetDecisionRequest) Reset() {
+	*x = GetDecisionRequest{}
+	mi := &file_takt_admin_v1_decisions_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetDecisionRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetDecisionRequest) ProtoMessage() {}
+
+func (x *GetDecisionRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_takt_admin_v1_decisions_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetDecisionRequest.ProtoReflect.Descriptor instead.
+func (*GetDecisionRequest) Descriptor() ([]byte, []int) {
+	return file_takt_admin_v1_decisions_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *GetDecisionRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *GetDecisionRequest) GetTraceId() string {
+	if x != nil {
+		return x.TraceId
+	}
+	return ""
+}
+
+type GetDecisionResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Decision      *TraceDecision         `protobuf:"bytes,1,opt,name=decision,proto3" json:"decision,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetDecisionResponse) Reset() {
+	*x = GetDecisionResponse{}
+	mi := &file_takt_admin_v1_decisions_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetDecisionResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetDecisionResponse) ProtoMessage() {}
+
+func (x *GetDecisionResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_takt_admin_v1_decisions_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetDecisionResponse.ProtoReflect.Descriptor instead.
+func (*GetDecisionResponse) Descriptor() ([]byte, []int) {
+	return file_takt_admin_v1_decisions_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *GetDecisionResponse) GetDecision() *TraceDecision {
+	if x != nil {
+		return x.Decision
+	}
+	return nil
+}
+
+type GetDecisionCountsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetDecisionCountsRequest) Reset() {
+	*x = GetDecisionCountsRequest{}
+	mi := &file_takt_admin_v1_decisions_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetDecisionCountsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetDecisionCountsRequest) ProtoMessage() {}
+
+func (x *GetDecisionCountsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_takt_admin_v1_decisions_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetDecisionCountsRequest.ProtoReflect.Descriptor instead.
+func (*GetDecisionCountsRequest) Descriptor() ([]byte, []int) {
+	return file_takt_admin_v1_decisions_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *GetDecisionCountsRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+type GetDecisionCountsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Totals of each period that has decisions, the newest first.
+	Totals []*DecisionCount `protobuf:"bytes,1,rep,name=totals,proto3" json:"totals,omitempty"`
+	// Counts of each period and policy, in the order of `totals` and then by policy ID.
+	Policies []*PolicyDecisionCount `protobuf:"bytes,2,rep,name=policies,proto3" json:"policies,omitempty"`
+	// Reasons why the counts may be too low, such as a sampler that did not respond.
+	Missing       []string `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetDecisionCountsResponse) Reset() {
+	*x = GetDecisionCountsResponse{}
+	mi := &file_takt_admin_v1_decisions_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetDecisionCountsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetDecisionCountsResponse) ProtoMessage() {}
+
+func (x *GetDecisionCountsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_takt_admin_v1_decisions_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetDecisionCountsResponse.ProtoReflect.Descriptor instead.
+func (*GetDecisionCountsResponse) Descriptor() ([]byte, []int) {
+	return file_takt_admin_v1_decisions_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *GetDecisionCountsResponse) GetTotals() []*DecisionCount {
+	if x != nil {
+		return x.Totals
+	}
+	return nil
+}
+
+func (x *GetDecisionCountsResponse) GetPolicies() []*PolicyDecisionCount {
+	if x != nil {
+		return x.Policies
+	}
+	return nil
+}
+
+func (x *GetDecisionCountsResponse) GetMissing() []string {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
 type ListSegmentsRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -205,7 +820,7 @@ type ListSegmentsRequest struct {
 
 func (x *ListSegmentsRequest) Reset() {
 	*x = ListSegmentsRequest{}
-	mi := &file_takt_admin_v1_decisions_proto_msgTypes[1]
+	mi := &file_takt_admin_v1_decisions_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -217,7 +832,7 @@ func (x *ListSegmentsRequest) String() string {
 func (*ListSegmentsRequest) ProtoMessage() {}
 
 func (x *ListSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_decisions_proto_msgTypes[1]
+	mi := &file_takt_admin_v1_decisions_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -230,7 +845,7 @@ func (x *ListSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*ListSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_decisions_proto_rawDescGZIP(), []int{1}
+	return file_takt_admin_v1_decisions_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListSegmentsRequest) GetTenant() string {
@@ -301,7 +916,7 @@ type ListSegmentsResponse struct {
 
 func (x *ListSegmentsResponse) Reset() {
 	*x = ListSegmentsResponse{}
-	mi := &file_takt_admin_v1_decisions_proto_msgTypes[2]
+	mi := &file_takt_admin_v1_decisions_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -313,7 +928,7 @@ func (x *ListSegmentsResponse) String() string {
 func (*ListSegmentsResponse) ProtoMessage() {}
 
 func (x *ListSegmentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_decisions_proto_msgTypes[2]
+	mi := &file_takt_admin_v1_decisions_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -326,7 +941,7 @@ func (x *ListSegmentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSegmentsResponse.ProtoReflect.Descriptor instead.
 func (*ListSegmentsResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_decisions_proto_rawDescGZIP(), []int{2}
+	return file_takt_admin_v1_decisions_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListSegmentsResponse) GetSegments() []*Segment {
@@ -354,7 +969,7 @@ type GetSegmentRequest struct {
 
 func (x *GetSegmentRequest) Reset() {
 	*x = GetSegmentRequest{}
-	mi := &file_takt_admin_v1_decisions_proto_msgTypes[3]
+	mi := &file_takt_admin_v1_decisions_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -366,7 +981,7 @@ func (x *GetSegmentRequest) String() string {
 func (*GetSegmentRequest) ProtoMessage() {}
 
 func (x *GetSegmentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_decisions_proto_msgTypes[3]
+	mi := &file_takt_admin_v1_decisions_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -379,7 +994,7 @@ func (x *GetSegmentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSegmentRequest.ProtoReflect.Descriptor instead.
 func (*GetSegmentRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_decisions_proto_rawDescGZIP(), []int{3}
+	return file_takt_admin_v1_decisions_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GetSegmentRequest) GetTenant() string {
@@ -405,7 +1020,7 @@ type GetSegmentResponse struct {
 
 func (x *GetSegmentResponse) Reset() {
 	*x = GetSegmentResponse{}
-	mi := &file_takt_admin_v1_decisions_proto_msgTypes[4]
+	mi := &file_takt_admin_v1_decisions_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -417,7 +1032,7 @@ func (x *GetSegmentResponse) String() string {
 func (*GetSegmentResponse) ProtoMessage() {}
 
 func (x *GetSegmentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_decisions_proto_msgTypes[4]
+	mi := &file_takt_admin_v1_decisions_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -430,7 +1045,7 @@ func (x *GetSegmentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSegmentResponse.ProtoReflect.Descriptor instead.
 func (*GetSegmentResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_decisions_proto_rawDescGZIP(), []int{4}
+	return file_takt_admin_v1_decisions_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetSegmentResponse) GetSegment() *Segment {
@@ -452,7 +1067,7 @@ type RetireSegmentRequest struct {
 
 func (x *RetireSegmentRequest) Reset() {
 	*x = RetireSegmentRequest{}
-	mi := &file_takt_admin_v1_decisions_proto_msgTypes[5]
+	mi := &file_takt_admin_v1_decisions_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -464,7 +1079,7 @@ func (x *RetireSegmentRequest) String() string {
 func (*RetireSegmentRequest) ProtoMessage() {}
 
 func (x *RetireSegmentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_decisions_proto_msgTypes[5]
+	mi := &file_takt_admin_v1_decisions_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -477,7 +1092,7 @@ func (x *RetireSegmentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetireSegmentRequest.ProtoReflect.Descriptor instead.
 func (*RetireSegmentRequest) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_decisions_proto_rawDescGZIP(), []int{5}
+	return file_takt_admin_v1_decisions_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RetireSegmentRequest) GetChange() *Change {
@@ -511,7 +1126,7 @@ type RetireSegmentResponse struct {
 
 func (x *RetireSegmentResponse) Reset() {
 	*x = RetireSegmentResponse{}
-	mi := &file_takt_admin_v1_decisions_proto_msgTypes[6]
+	mi := &file_takt_admin_v1_decisions_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -523,7 +1138,7 @@ func (x *RetireSegmentResponse) String() string {
 func (*RetireSegmentResponse) ProtoMessage() {}
 
 func (x *RetireSegmentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_takt_admin_v1_decisions_proto_msgTypes[6]
+	mi := &file_takt_admin_v1_decisions_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -536,7 +1151,7 @@ func (x *RetireSegmentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetireSegmentResponse.ProtoReflect.Descriptor instead.
 func (*RetireSegmentResponse) Descriptor() ([]byte, []int) {
-	return file_takt_admin_v1_decisions_proto_rawDescGZIP(), []int{6}
+	return file_takt_admin_v1_decisions_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RetireSegmentResponse) GetOutcome() *Outcome {
@@ -567,7 +1182,59 @@ const file_takt_admin_v1_decisions_proto_rawDesc = "" +
 	"\rretire_reason\x18\x06 \x01(\x0e2!.takt.control.log.v1.RetireReasonR\fretireReason\x12\x1d\n" +
 	"\n" +
 	"retired_at\x18\a \x01(\x06R\tretiredAt\x12\x18\n" +
-	"\aversion\x18\b \x01(\x04R\aversion\"\xdb\x02\n" +
+	"\aversion\x18\b \x01(\x04R\aversion\"\xd4\x04\n" +
+	"\rTraceDecision\x12\x19\n" +
+	"\btrace_id\x18\x01 \x01(\tR\atraceId\x128\n" +
+	"\aoutcome\x18\x02 \x01(\x0e2\x1e.takt.admin.v1.DecisionOutcomeR\aoutcome\x12 \n" +
+	"\tpolicy_id\x18\x03 \x01(\rH\x00R\bpolicyId\x88\x01\x01\x12\x1f\n" +
+	"\vpolicy_name\x18\x04 \x01(\tR\n" +
+	"policyName\x12,\n" +
+	"\x12policy_set_version\x18\x05 \x01(\x04R\x10policySetVersion\x12%\n" +
+	"\vprobability\x18\x06 \x01(\x01H\x01R\vprobability\x88\x01\x01\x12\x1d\n" +
+	"\n" +
+	"decided_at\x18\a \x01(\x06R\tdecidedAt\x12)\n" +
+	"\x10restorable_until\x18\b \x01(\x06R\x0frestorableUntil\x12\x1a\n" +
+	"\brestored\x18\t \x01(\bR\brestored\x12\x18\n" +
+	"\arevived\x18\n" +
+	" \x01(\bR\arevived\x12\x1f\n" +
+	"\bcomplete\x18\v \x01(\bH\x02R\bcomplete\x88\x01\x01\x12$\n" +
+	"\x0ewaits_for_root\x18\f \x01(\bR\fwaitsForRoot\x12\x1f\n" +
+	"\vrejected_at\x18\r \x01(\x06R\n" +
+	"rejectedAt\x12)\n" +
+	"\x10rejection_reason\x18\x0e \x01(\tR\x0frejectionReason\x12\x18\n" +
+	"\amissing\x18\x0f \x03(\tR\amissingB\f\n" +
+	"\n" +
+	"_policy_idB\x0e\n" +
+	"\f_probabilityB\v\n" +
+	"\t_complete\"\x7f\n" +
+	"\rDecisionCount\x12!\n" +
+	"\fperiod_start\x18\x01 \x01(\x06R\vperiodStart\x12\x1d\n" +
+	"\n" +
+	"period_end\x18\x02 \x01(\x06R\tperiodEnd\x12\x12\n" +
+	"\x04kept\x18\x03 \x01(\x04R\x04kept\x12\x18\n" +
+	"\adropped\x18\x04 \x01(\x04R\adropped\"\xe2\x01\n" +
+	"\x13PolicyDecisionCount\x12!\n" +
+	"\fperiod_start\x18\x01 \x01(\x06R\vperiodStart\x12\x1b\n" +
+	"\tpolicy_id\x18\x02 \x01(\rR\bpolicyId\x12\x1f\n" +
+	"\vpolicy_name\x18\x03 \x01(\tR\n" +
+	"policyName\x12\x12\n" +
+	"\x04kept\x18\x04 \x01(\x04R\x04kept\x12\x18\n" +
+	"\adropped\x18\x05 \x01(\x04R\adropped\x12\x1d\n" +
+	"\n" +
+	"would_keep\x18\x06 \x01(\x04R\twouldKeep\x12\x1d\n" +
+	"\n" +
+	"would_drop\x18\a \x01(\x04R\twouldDrop\"G\n" +
+	"\x12GetDecisionRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x19\n" +
+	"\btrace_id\x18\x02 \x01(\tR\atraceId\"O\n" +
+	"\x13GetDecisionResponse\x128\n" +
+	"\bdecision\x18\x01 \x01(\v2\x1c.takt.admin.v1.TraceDecisionR\bdecision\"2\n" +
+	"\x18GetDecisionCountsRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"\xab\x01\n" +
+	"\x19GetDecisionCountsResponse\x124\n" +
+	"\x06totals\x18\x01 \x03(\v2\x1c.takt.admin.v1.DecisionCountR\x06totals\x12>\n" +
+	"\bpolicies\x18\x02 \x03(\v2\".takt.admin.v1.PolicyDecisionCountR\bpolicies\x12\x18\n" +
+	"\amissing\x18\x03 \x03(\tR\amissing\"\xdb\x02\n" +
 	"\x13ListSegmentsRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\rR\bpageSize\x12\x1d\n" +
@@ -603,8 +1270,17 @@ const file_takt_admin_v1_decisions_proto_rawDesc = "" +
 	"\fSegmentState\x12\x1d\n" +
 	"\x19SEGMENT_STATE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12SEGMENT_STATE_LIVE\x10\x01\x12\x19\n" +
-	"\x15SEGMENT_STATE_RETIRED\x10\x022\x99\x02\n" +
-	"\x0fDecisionService\x12W\n" +
+	"\x15SEGMENT_STATE_RETIRED\x10\x02*\xc7\x01\n" +
+	"\x0fDecisionOutcome\x12 \n" +
+	"\x1cDECISION_OUTCOME_UNSPECIFIED\x10\x00\x12\x19\n" +
+	"\x15DECISION_OUTCOME_KEPT\x10\x01\x12\x1c\n" +
+	"\x18DECISION_OUTCOME_DROPPED\x10\x02\x12\x1c\n" +
+	"\x18DECISION_OUTCOME_WAITING\x10\x03\x12\x1d\n" +
+	"\x19DECISION_OUTCOME_REJECTED\x10\x04\x12\x1c\n" +
+	"\x18DECISION_OUTCOME_UNKNOWN\x10\x052\xd7\x03\n" +
+	"\x0fDecisionService\x12T\n" +
+	"\vGetDecision\x12!.takt.admin.v1.GetDecisionRequest\x1a\".takt.admin.v1.GetDecisionResponse\x12f\n" +
+	"\x11GetDecisionCounts\x12'.takt.admin.v1.GetDecisionCountsRequest\x1a(.takt.admin.v1.GetDecisionCountsResponse\x12W\n" +
 	"\fListSegments\x12\".takt.admin.v1.ListSegmentsRequest\x1a#.takt.admin.v1.ListSegmentsResponse\x12Q\n" +
 	"\n" +
 	"GetSegment\x12 .takt.admin.v1.GetSegmentRequest\x1a!.takt.admin.v1.GetSegmentResponse\x12Z\n" +
@@ -623,43 +1299,59 @@ func file_takt_admin_v1_decisions_proto_rawDescGZIP() []byte {
 	return file_takt_admin_v1_decisions_proto_rawDescData
 }
 
-var file_takt_admin_v1_decisions_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_takt_admin_v1_decisions_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_takt_admin_v1_decisions_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_takt_admin_v1_decisions_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_takt_admin_v1_decisions_proto_goTypes = []any{
-	(SegmentState)(0),             // 0: takt.admin.v1.SegmentState
-	(*Segment)(nil),               // 1: takt.admin.v1.Segment
-	(*ListSegmentsRequest)(nil),   // 2: takt.admin.v1.ListSegmentsRequest
-	(*ListSegmentsResponse)(nil),  // 3: takt.admin.v1.ListSegmentsResponse
-	(*GetSegmentRequest)(nil),     // 4: takt.admin.v1.GetSegmentRequest
-	(*GetSegmentResponse)(nil),    // 5: takt.admin.v1.GetSegmentResponse
-	(*RetireSegmentRequest)(nil),  // 6: takt.admin.v1.RetireSegmentRequest
-	(*RetireSegmentResponse)(nil), // 7: takt.admin.v1.RetireSegmentResponse
-	(*v1.SegmentSpec)(nil),        // 8: takt.control.log.v1.SegmentSpec
-	(v1.RetireReason)(0),          // 9: takt.control.log.v1.RetireReason
-	(*Change)(nil),                // 10: takt.admin.v1.Change
-	(*Outcome)(nil),               // 11: takt.admin.v1.Outcome
+	(SegmentState)(0),                 // 0: takt.admin.v1.SegmentState
+	(DecisionOutcome)(0),              // 1: takt.admin.v1.DecisionOutcome
+	(*Segment)(nil),                   // 2: takt.admin.v1.Segment
+	(*TraceDecision)(nil),             // 3: takt.admin.v1.TraceDecision
+	(*DecisionCount)(nil),             // 4: takt.admin.v1.DecisionCount
+	(*PolicyDecisionCount)(nil),       // 5: takt.admin.v1.PolicyDecisionCount
+	(*GetDecisionRequest)(nil),        // 6: takt.admin.v1.GetDecisionRequest
+	(*GetDecisionResponse)(nil),       // 7: takt.admin.v1.GetDecisionResponse
+	(*GetDecisionCountsRequest)(nil),  // 8: takt.admin.v1.GetDecisionCountsRequest
+	(*GetDecisionCountsResponse)(nil), // 9: takt.admin.v1.GetDecisionCountsResponse
+	(*ListSegmentsRequest)(nil),       // 10: takt.admin.v1.ListSegmentsRequest
+	(*ListSegmentsResponse)(nil),      // 11: takt.admin.v1.ListSegmentsResponse
+	(*GetSegmentRequest)(nil),         // 12: takt.admin.v1.GetSegmentRequest
+	(*GetSegmentResponse)(nil),        // 13: takt.admin.v1.GetSegmentResponse
+	(*RetireSegmentRequest)(nil),      // 14: takt.admin.v1.RetireSegmentRequest
+	(*RetireSegmentResponse)(nil),     // 15: takt.admin.v1.RetireSegmentResponse
+	(*v1.SegmentSpec)(nil),            // 16: takt.control.log.v1.SegmentSpec
+	(v1.RetireReason)(0),              // 17: takt.control.log.v1.RetireReason
+	(*Change)(nil),                    // 18: takt.admin.v1.Change
+	(*Outcome)(nil),                   // 19: takt.admin.v1.Outcome
 }
 var file_takt_admin_v1_decisions_proto_depIdxs = []int32{
-	8,  // 0: takt.admin.v1.Segment.spec:type_name -> takt.control.log.v1.SegmentSpec
+	16, // 0: takt.admin.v1.Segment.spec:type_name -> takt.control.log.v1.SegmentSpec
 	0,  // 1: takt.admin.v1.Segment.state:type_name -> takt.admin.v1.SegmentState
-	9,  // 2: takt.admin.v1.Segment.retire_reason:type_name -> takt.control.log.v1.RetireReason
-	0,  // 3: takt.admin.v1.ListSegmentsRequest.state:type_name -> takt.admin.v1.SegmentState
-	1,  // 4: takt.admin.v1.ListSegmentsResponse.segments:type_name -> takt.admin.v1.Segment
-	1,  // 5: takt.admin.v1.GetSegmentResponse.segment:type_name -> takt.admin.v1.Segment
-	10, // 6: takt.admin.v1.RetireSegmentRequest.change:type_name -> takt.admin.v1.Change
-	11, // 7: takt.admin.v1.RetireSegmentResponse.outcome:type_name -> takt.admin.v1.Outcome
-	1,  // 8: takt.admin.v1.RetireSegmentResponse.segment:type_name -> takt.admin.v1.Segment
-	2,  // 9: takt.admin.v1.DecisionService.ListSegments:input_type -> takt.admin.v1.ListSegmentsRequest
-	4,  // 10: takt.admin.v1.DecisionService.GetSegment:input_type -> takt.admin.v1.GetSegmentRequest
-	6,  // 11: takt.admin.v1.DecisionService.RetireSegment:input_type -> takt.admin.v1.RetireSegmentRequest
-	3,  // 12: takt.admin.v1.DecisionService.ListSegments:output_type -> takt.admin.v1.ListSegmentsResponse
-	5,  // 13: takt.admin.v1.DecisionService.GetSegment:output_type -> takt.admin.v1.GetSegmentResponse
-	7,  // 14: takt.admin.v1.DecisionService.RetireSegment:output_type -> takt.admin.v1.RetireSegmentResponse
-	12, // [12:15] is the sub-list for method output_type
-	9,  // [9:12] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	17, // 2: takt.admin.v1.Segment.retire_reason:type_name -> takt.control.log.v1.RetireReason
+	1,  // 3: takt.admin.v1.TraceDecision.outcome:type_name -> takt.admin.v1.DecisionOutcome
+	3,  // 4: takt.admin.v1.GetDecisionResponse.decision:type_name -> takt.admin.v1.TraceDecision
+	4,  // 5: takt.admin.v1.GetDecisionCountsResponse.totals:type_name -> takt.admin.v1.DecisionCount
+	5,  // 6: takt.admin.v1.GetDecisionCountsResponse.policies:type_name -> takt.admin.v1.PolicyDecisionCount
+	0,  // 7: takt.admin.v1.ListSegmentsRequest.state:type_name -> takt.admin.v1.SegmentState
+	2,  // 8: takt.admin.v1.ListSegmentsResponse.segments:type_name -> takt.admin.v1.Segment
+	2,  // 9: takt.admin.v1.GetSegmentResponse.segment:type_name -> takt.admin.v1.Segment
+	18, // 10: takt.admin.v1.RetireSegmentRequest.change:type_name -> takt.admin.v1.Change
+	19, // 11: takt.admin.v1.RetireSegmentResponse.outcome:type_name -> takt.admin.v1.Outcome
+	2,  // 12: takt.admin.v1.RetireSegmentResponse.segment:type_name -> takt.admin.v1.Segment
+	6,  // 13: takt.admin.v1.DecisionService.GetDecision:input_type -> takt.admin.v1.GetDecisionRequest
+	8,  // 14: takt.admin.v1.DecisionService.GetDecisionCounts:input_type -> takt.admin.v1.GetDecisionCountsRequest
+	10, // 15: takt.admin.v1.DecisionService.ListSegments:input_type -> takt.admin.v1.ListSegmentsRequest
+	12, // 16: takt.admin.v1.DecisionService.GetSegment:input_type -> takt.admin.v1.GetSegmentRequest
+	14, // 17: takt.admin.v1.DecisionService.RetireSegment:input_type -> takt.admin.v1.RetireSegmentRequest
+	7,  // 18: takt.admin.v1.DecisionService.GetDecision:output_type -> takt.admin.v1.GetDecisionResponse
+	9,  // 19: takt.admin.v1.DecisionService.GetDecisionCounts:output_type -> takt.admin.v1.GetDecisionCountsResponse
+	11, // 20: takt.admin.v1.DecisionService.ListSegments:output_type -> takt.admin.v1.ListSegmentsResponse
+	13, // 21: takt.admin.v1.DecisionService.GetSegment:output_type -> takt.admin.v1.GetSegmentResponse
+	15, // 22: takt.admin.v1.DecisionService.RetireSegment:output_type -> takt.admin.v1.RetireSegmentResponse
+	18, // [18:23] is the sub-list for method output_type
+	13, // [13:18] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_takt_admin_v1_decisions_proto_init() }
@@ -669,13 +1361,14 @@ func file_takt_admin_v1_decisions_proto_init() {
 	}
 	file_takt_admin_v1_common_proto_init()
 	file_takt_admin_v1_decisions_proto_msgTypes[1].OneofWrappers = []any{}
+	file_takt_admin_v1_decisions_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_takt_admin_v1_decisions_proto_rawDesc), len(file_takt_admin_v1_decisions_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   7,
+			NumEnums:      2,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

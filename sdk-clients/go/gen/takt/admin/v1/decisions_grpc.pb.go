@@ -19,19 +19,24 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	DecisionService_ListSegments_FullMethodName  = "/takt.admin.v1.DecisionService/ListSegments"
-	DecisionService_GetSegment_FullMethodName    = "/takt.admin.v1.DecisionService/GetSegment"
-	DecisionService_RetireSegment_FullMethodName = "/takt.admin.v1.DecisionService/RetireSegment"
+	DecisionService_GetDecision_FullMethodName       = "/takt.admin.v1.DecisionService/GetDecision"
+	DecisionService_GetDecisionCounts_FullMethodName = "/takt.admin.v1.DecisionService/GetDecisionCounts"
+	DecisionService_ListSegments_FullMethodName      = "/takt.admin.v1.DecisionService/ListSegments"
+	DecisionService_GetSegment_FullMethodName        = "/takt.admin.v1.DecisionService/GetSegment"
+	DecisionService_RetireSegment_FullMethodName     = "/takt.admin.v1.DecisionService/RetireSegment"
 )
 
 // DecisionServiceClient is the client API for DecisionService service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Manages decision segments: stored files that index sampling decisions. Takt registers each index partition of a
-// sampled tenant as a segment, and external programs can register their own files. To query the decisions, run
-// `takt sampling explain --brief`.
+// Looks up and counts sampling decisions, and manages decision segments: stored files that index the decisions. Takt
+// registers each index partition of a sampled tenant as a segment, and external programs can register their own files.
 type DecisionServiceClient interface {
+	// Returns whether a trace was kept or dropped, and why. The response contains no span data.
+	GetDecision(ctx context.Context, in *GetDecisionRequest, opts ...grpc.CallOption) (*GetDecisionResponse, error)
+	// Counts a tenant's sampling decisions by policy and UTC day, for today and yesterday.
+	GetDecisionCounts(ctx context.Context, in *GetDecisionCountsRequest, opts ...grpc.CallOption) (*GetDecisionCountsResponse, error)
 	// Lists a tenant's decision segments, which are stored files of sampling decisions.
 	ListSegments(ctx context.Context, in *ListSegmentsRequest, opts ...grpc.CallOption) (*ListSegmentsResponse, error)
 	// Returns one decision segment.
@@ -47,6 +52,26 @@ type decisionServiceClient struct {
 
 func NewDecisionServiceClient(cc grpc.ClientConnInterface) DecisionServiceClient {
 	return &decisionServiceClient{cc}
+}
+
+func (c *decisionServiceClient) GetDecision(ctx context.Context, in *GetDecisionRequest, opts ...grpc.CallOption) (*GetDecisionResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetDecisionResponse)
+	err := c.cc.Invoke(ctx, DecisionService_GetDecision_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *decisionServiceClient) GetDecisionCounts(ctx context.Context, in *GetDecisionCountsRequest, opts ...grpc.CallOption) (*GetDecisionCountsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetDecisionCountsResponse)
+	err := c.cc.Invoke(ctx, DecisionService_GetDecisionCounts_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
 }
 
 func (c *decisionServiceClient) ListSegments(ctx context.Context, in *ListSegmentsRequest, opts ...grpc.CallOption) (*ListSegmentsResponse, error) {
@@ -83,10 +108,13 @@ func (c *decisionServiceClient) RetireSegment(ctx context.Context, in *RetireSeg
 // All implementations must embed UnimplementedDecisionServiceServer
 // for forward compatibility.
 //
-// Manages decision segments: stored files that index sampling decisions. Takt registers each index partition of a
-// sampled tenant as a segment, and external programs can register their own files. To query the decisions, run
-// `takt sampling explain --brief`.
+// Looks up and counts sampling decisions, and manages decision segments: stored files that index the decisions. Takt
+// registers each index partition of a sampled tenant as a segment, and external programs can register their own files.
 type DecisionServiceServer interface {
+	// Returns whether a trace was kept or dropped, and why. The response contains no span data.
+	GetDecision(context.Context, *GetDecisionRequest) (*GetDecisionResponse, error)
+	// Counts a tenant's sampling decisions by policy and UTC day, for today and yesterday.
+	GetDecisionCounts(context.Context, *GetDecisionCountsRequest) (*GetDecisionCountsResponse, error)
 	// Lists a tenant's decision segments, which are stored files of sampling decisions.
 	ListSegments(context.Context, *ListSegmentsRequest) (*ListSegmentsResponse, error)
 	// Returns one decision segment.
@@ -104,6 +132,12 @@ type DecisionServiceServer interface {
 // pointer dereference when methods are called.
 type UnimplementedDecisionServiceServer struct{}
 
+func (UnimplementedDecisionServiceServer) GetDecision(context.Context, *GetDecisionRequest) (*GetDecisionResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetDecision not implemented")
+}
+func (UnimplementedDecisionServiceServer) GetDecisionCounts(context.Context, *GetDecisionCountsRequest) (*GetDecisionCountsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetDecisionCounts not implemented")
+}
 func (UnimplementedDecisionServiceServer) ListSegments(context.Context, *ListSegmentsRequest) (*ListSegmentsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListSegments not implemented")
 }
@@ -132,6 +166,42 @@ func RegisterDecisionServiceServer(s grpc.ServiceRegistrar, srv DecisionServiceS
 		t.testEmbeddedByValue()
 	}
 	s.RegisterService(&DecisionService_ServiceDesc, srv)
+}
+
+func _DecisionService_GetDecision_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetDecisionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DecisionServiceServer).GetDecision(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: DecisionService_GetDecision_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DecisionServiceServer).GetDecision(ctx, req.(*GetDecisionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _DecisionService_GetDecisionCounts_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetDecisionCountsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DecisionServiceServer).GetDecisionCounts(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: DecisionService_GetDecisionCounts_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DecisionServiceServer).GetDecisionCounts(ctx, req.(*GetDecisionCountsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
 }
 
 func _DecisionService_ListSegments_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
@@ -195,6 +265,14 @@ var DecisionService_ServiceDesc = grpc.ServiceDesc{
 	ServiceName: "takt.admin.v1.DecisionService",
 	HandlerType: (*DecisionServiceServer)(nil),
 	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "GetDecision",
+			Handler:    _DecisionService_GetDecision_Handler,
+		},
+		{
+			MethodName: "GetDecisionCounts",
+			Handler:    _DecisionService_GetDecisionCounts_Handler,
+		},
 		{
 			MethodName: "ListSegments",
 			Handler:    _DecisionService_ListSegments_Handler,

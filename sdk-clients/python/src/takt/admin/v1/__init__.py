@@ -76,6 +76,13 @@ from takt.admin.v1.costs_pb2 import ListCostsResponse as ListCostsResponse
 from takt.admin.v1.costs_pb2 import Cost as Cost
 from takt.admin.v1.costs_pb2 import CostPart as CostPart
 from takt.admin.v1.decisions_pb2 import Segment as Segment
+from takt.admin.v1.decisions_pb2 import TraceDecision as TraceDecision
+from takt.admin.v1.decisions_pb2 import DecisionCount as DecisionCount
+from takt.admin.v1.decisions_pb2 import PolicyDecisionCount as PolicyDecisionCount
+from takt.admin.v1.decisions_pb2 import GetDecisionRequest as GetDecisionRequest
+from takt.admin.v1.decisions_pb2 import GetDecisionResponse as GetDecisionResponse
+from takt.admin.v1.decisions_pb2 import GetDecisionCountsRequest as GetDecisionCountsRequest
+from takt.admin.v1.decisions_pb2 import GetDecisionCountsResponse as GetDecisionCountsResponse
 from takt.admin.v1.decisions_pb2 import ListSegmentsRequest as ListSegmentsRequest
 from takt.admin.v1.decisions_pb2 import ListSegmentsResponse as ListSegmentsResponse
 from takt.admin.v1.decisions_pb2 import GetSegmentRequest as GetSegmentRequest
@@ -83,6 +90,7 @@ from takt.admin.v1.decisions_pb2 import GetSegmentResponse as GetSegmentResponse
 from takt.admin.v1.decisions_pb2 import RetireSegmentRequest as RetireSegmentRequest
 from takt.admin.v1.decisions_pb2 import RetireSegmentResponse as RetireSegmentResponse
 from takt.admin.v1.decisions_pb2 import SegmentState as SegmentState
+from takt.admin.v1.decisions_pb2 import DecisionOutcome as DecisionOutcome
 from takt.admin.v1.jobs_pb2 import Job as Job
 from takt.admin.v1.jobs_pb2 import JobDraft as JobDraft
 from takt.admin.v1.jobs_pb2 import GetJobRequest as GetJobRequest

@@ -14,9 +14,24 @@ class SegmentState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     SEGMENT_STATE_UNSPECIFIED: _ClassVar[SegmentState]
     SEGMENT_STATE_LIVE: _ClassVar[SegmentState]
     SEGMENT_STATE_RETIRED: _ClassVar[SegmentState]
+
+class DecisionOutcome(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    DECISION_OUTCOME_UNSPECIFIED: _ClassVar[DecisionOutcome]
+    DECISION_OUTCOME_KEPT: _ClassVar[DecisionOutcome]
+    DECISION_OUTCOME_DROPPED: _ClassVar[DecisionOutcome]
+    DECISION_OUTCOME_WAITING: _ClassVar[DecisionOutcome]
+    DECISION_OUTCOME_REJECTED: _ClassVar[DecisionOutcome]
+    DECISION_OUTCOME_UNKNOWN: _ClassVar[DecisionOutcome]
 SEGMENT_STATE_UNSPECIFIED: SegmentState
 SEGMENT_STATE_LIVE: SegmentState
 SEGMENT_STATE_RETIRED: SegmentState
+DECISION_OUTCOME_UNSPECIFIED: DecisionOutcome
+DECISION_OUTCOME_KEPT: DecisionOutcome
+DECISION_OUTCOME_DROPPED: DecisionOutcome
+DECISION_OUTCOME_WAITING: DecisionOutcome
+DECISION_OUTCOME_REJECTED: DecisionOutcome
+DECISION_OUTCOME_UNKNOWN: DecisionOutcome
 
 class Segment(_message.Message):
     __slots__ = ("tenant", "id", "spec", "registered_at", "state", "retire_reason", "retired_at", "version")
@@ -37,6 +52,100 @@ class Segment(_message.Message):
     retired_at: int
     version: int
     def __init__(self, tenant: _Optional[str] = ..., id: _Optional[str] = ..., spec: _Optional[_Union[_decisions_pb2.SegmentSpec, _Mapping]] = ..., registered_at: _Optional[int] = ..., state: _Optional[_Union[SegmentState, str]] = ..., retire_reason: _Optional[_Union[_decisions_pb2.RetireReason, str]] = ..., retired_at: _Optional[int] = ..., version: _Optional[int] = ...) -> None: ...
+
+class TraceDecision(_message.Message):
+    __slots__ = ("trace_id", "outcome", "policy_id", "policy_name", "policy_set_version", "probability", "decided_at", "restorable_until", "restored", "revived", "complete", "waits_for_root", "rejected_at", "rejection_reason", "missing")
+    TRACE_ID_FIELD_NUMBER: _ClassVar[int]
+    OUTCOME_FIELD_NUMBER: _ClassVar[int]
+    POLICY_ID_FIELD_NUMBER: _ClassVar[int]
+    POLICY_NAME_FIELD_NUMBER: _ClassVar[int]
+    POLICY_SET_VERSION_FIELD_NUMBER: _ClassVar[int]
+    PROBABILITY_FIELD_NUMBER: _ClassVar[int]
+    DECIDED_AT_FIELD_NUMBER: _ClassVar[int]
+    RESTORABLE_UNTIL_FIELD_NUMBER: _ClassVar[int]
+    RESTORED_FIELD_NUMBER: _ClassVar[int]
+    REVIVED_FIELD_NUMBER: _ClassVar[int]
+    COMPLETE_FIELD_NUMBER: _ClassVar[int]
+    WAITS_FOR_ROOT_FIELD_NUMBER: _ClassVar[int]
+    REJECTED_AT_FIELD_NUMBER: _ClassVar[int]
+    REJECTION_REASON_FIELD_NUMBER: _ClassVar[int]
+    MISSING_FIELD_NUMBER: _ClassVar[int]
+    trace_id: str
+    outcome: DecisionOutcome
+    policy_id: int
+    policy_name: str
+    policy_set_version: int
+    probability: float
+    decided_at: int
+    restorable_until: int
+    restored: bool
+    revived: bool
+    complete: bool
+    waits_for_root: bool
+    rejected_at: int
+    rejection_reason: str
+    missing: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, trace_id: _Optional[str] = ..., outcome: _Optional[_Union[DecisionOutcome, str]] = ..., policy_id: _Optional[int] = ..., policy_name: _Optional[str] = ..., policy_set_version: _Optional[int] = ..., probability: _Optional[float] = ..., decided_at: _Optional[int] = ..., restorable_until: _Optional[int] = ..., restored: _Optional[bool] = ..., revived: _Optional[bool] = ..., complete: _Optional[bool] = ..., waits_for_root: _Optional[bool] = ..., rejected_at: _Optional[int] = ..., rejection_reason: _Optional[str] = ..., missing: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class DecisionCount(_message.Message):
+    __slots__ = ("period_start", "period_end", "kept", "dropped")
+    PERIOD_START_FIELD_NUMBER: _ClassVar[int]
+    PERIOD_END_FIELD_NUMBER: _ClassVar[int]
+    KEPT_FIELD_NUMBER: _ClassVar[int]
+    DROPPED_FIELD_NUMBER: _ClassVar[int]
+    period_start: int
+    period_end: int
+    kept: int
+    dropped: int
+    def __init__(self, period_start: _Optional[int] = ..., period_end: _Optional[int] = ..., kept: _Optional[int] = ..., dropped: _Optional[int] = ...) -> None: ...
+
+class PolicyDecisionCount(_message.Message):
+    __slots__ = ("period_start", "policy_id", "policy_name", "kept", "dropped", "would_keep", "would_drop")
+    PERIOD_START_FIELD_NUMBER: _ClassVar[int]
+    POLICY_ID_FIELD_NUMBER: _ClassVar[int]
+    POLICY_NAME_FIELD_NUMBER: _ClassVar[int]
+    KEPT_FIELD_NUMBER: _ClassVar[int]
+    DROPPED_FIELD_NUMBER: _ClassVar[int]
+    WOULD_KEEP_FIELD_NUMBER: _ClassVar[int]
+    WOULD_DROP_FIELD_NUMBER: _ClassVar[int]
+    period_start: int
+    policy_id: int
+    policy_name: str
+    kept: int
+    dropped: int
+    would_keep: int
+    would_drop: int
+    def __init__(self, period_start: _Optional[int] = ..., policy_id: _Optional[int] = ..., policy_name: _Optional[str] = ..., kept: _Optional[int] = ..., dropped: _Optional[int] = ..., would_keep: _Optional[int] = ..., would_drop: _Optional[int] = ...) -> None: ...
+
+class GetDecisionRequest(_message.Message):
+    __slots__ = ("tenant", "trace_id")
+    TENANT_FIELD_NUMBER: _ClassVar[int]
+    TRACE_ID_FIELD_NUMBER: _ClassVar[int]
+    tenant: str
+    trace_id: str
+    def __init__(self, tenant: _Optional[str] = ..., trace_id: _Optional[str] = ...) -> None: ...
+
+class GetDecisionResponse(_message.Message):
+    __slots__ = ("decision",)
+    DECISION_FIELD_NUMBER: _ClassVar[int]
+    decision: TraceDecision
+    def __init__(self, decision: _Optional[_Union[TraceDecision, _Mapping]] = ...) -> None: ...
+
+class GetDecisionCountsRequest(_message.Message):
+    __slots__ = ("tenant",)
+    TENANT_FIELD_NUMBER: _ClassVar[int]
+    tenant: str
+    def __init__(self, tenant: _Optional[str] = ...) -> None: ...
+
+class GetDecisionCountsResponse(_message.Message):
+    __slots__ = ("totals", "policies", "missing")
+    TOTALS_FIELD_NUMBER: _ClassVar[int]
+    POLICIES_FIELD_NUMBER: _ClassVar[int]
+    MISSING_FIELD_NUMBER: _ClassVar[int]
+    totals: _containers.RepeatedCompositeFieldContainer[DecisionCount]
+    policies: _containers.RepeatedCompositeFieldContainer[PolicyDecisionCount]
+    missing: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, totals: _Optional[_Iterable[_Union[DecisionCount, _Mapping]]] = ..., policies: _Optional[_Iterable[_Union[PolicyDecisionCount, _Mapping]]] = ..., missing: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ListSegmentsRequest(_message.Message):
     __slots__ = ("tenant", "page_size", "page_token", "state", "traces_from", "traces_to", "partition", "policy")

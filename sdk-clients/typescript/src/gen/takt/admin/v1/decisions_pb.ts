@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file takt/admin/v1/decisions.proto.
  */
 export const file_takt_admin_v1_decisions: GenFile = /*@__PURE__*/
-  fileDesc("Ch10YWt0L2FkbWluL3YxL2RlY2lzaW9ucy5wcm90bxINdGFrdC5hZG1pbi52MSL3AQoHU2VnbWVudBIOCgZ0ZW5hbnQYASABKAkSCgoCaWQYAiABKAkSLgoEc3BlYxgDIAEoCzIgLnRha3QuY29udHJvbC5sb2cudjEuU2VnbWVudFNwZWMSFQoNcmVnaXN0ZXJlZF9hdBgEIAEoBhIqCgVzdGF0ZRgFIAEoDjIbLnRha3QuYWRtaW4udjEuU2VnbWVudFN0YXRlEjgKDXJldGlyZV9yZWFzb24YBiABKA4yIS50YWt0LmNvbnRyb2wubG9nLnYxLlJldGlyZVJlYXNvbhISCgpyZXRpcmVkX2F0GAcgASgGEg8KB3ZlcnNpb24YCCABKAQijgIKE0xpc3RTZWdtZW50c1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEhEKCXBhZ2Vfc2l6ZRgCIAEoDRISCgpwYWdlX3Rva2VuGAMgASgJEioKBXN0YXRlGAQgASgOMhsudGFrdC5hZG1pbi52MS5TZWdtZW50U3RhdGUSGAoLdHJhY2VzX2Zyb20YBSABKAZIAIgBARIWCgl0cmFjZXNfdG8YBiABKAZIAYgBARIWCglwYXJ0aXRpb24YByABKA1IAogBARITCgZwb2xpY3kYCCABKA1IA4gBAUIOCgxfdHJhY2VzX2Zyb21CDAoKX3RyYWNlc190b0IMCgpfcGFydGl0aW9uQgkKB19wb2xpY3kiWQoUTGlzdFNlZ21lbnRzUmVzcG9uc2USKAoIc2VnbWVudHMYASADKAsyFi50YWt0LmFkbWluLnYxLlNlZ21lbnQSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIjQKEUdldFNlZ21lbnRSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIPCgdzZWdtZW50GAIgASgJIj0KEkdldFNlZ21lbnRSZXNwb25zZRInCgdzZWdtZW50GAEgASgLMhYudGFrdC5hZG1pbi52MS5TZWdtZW50Il4KFFJldGlyZVNlZ21lbnRSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEg4KBnRlbmFudBgCIAEoCRIPCgdzZWdtZW50GAMgASgJImkKFVJldGlyZVNlZ21lbnRSZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lEicKB3NlZ21lbnQYAiABKAsyFi50YWt0LmFkbWluLnYxLlNlZ21lbnQqYAoMU2VnbWVudFN0YXRlEh0KGVNFR01FTlRfU1RBVEVfVU5TUEVDSUZJRUQQABIWChJTRUdNRU5UX1NUQVRFX0xJVkUQARIZChVTRUdNRU5UX1NUQVRFX1JFVElSRUQQAjKZAgoPRGVjaXNpb25TZXJ2aWNlElcKDExpc3RTZWdtZW50cxIiLnRha3QuYWRtaW4udjEuTGlzdFNlZ21lbnRzUmVxdWVzdBojLnRha3QuYWRtaW4udjEuTGlzdFNlZ21lbnRzUmVzcG9uc2USUQoKR2V0U2VnbWVudBIgLnRha3QuYWRtaW4udjEuR2V0U2VnbWVudFJlcXVlc3QaIS50YWt0LmFkbWluLnYxLkdldFNlZ21lbnRSZXNwb25zZRJaCg1SZXRpcmVTZWdtZW50EiMudGFrdC5hZG1pbi52MS5SZXRpcmVTZWdtZW50UmVxdWVzdBokLnRha3QuYWRtaW4udjEuUmV0aXJlU2VnbWVudFJlc3BvbnNlYgZwcm90bzM", [file_takt_admin_v1_common, file_takt_control_log_v1_decisions]);
+  fileDesc("Ch10YWt0L2FkbWluL3YxL2RlY2lzaW9ucy5wcm90bxINdGFrdC5hZG1pbi52MSL3AQoHU2VnbWVudBIOCgZ0ZW5hbnQYASABKAkSCgoCaWQYAiABKAkSLgoEc3BlYxgDIAEoCzIgLnRha3QuY29udHJvbC5sb2cudjEuU2VnbWVudFNwZWMSFQoNcmVnaXN0ZXJlZF9hdBgEIAEoBhIqCgVzdGF0ZRgFIAEoDjIbLnRha3QuYWRtaW4udjEuU2VnbWVudFN0YXRlEjgKDXJldGlyZV9yZWFzb24YBiABKA4yIS50YWt0LmNvbnRyb2wubG9nLnYxLlJldGlyZVJlYXNvbhISCgpyZXRpcmVkX2F0GAcgASgGEg8KB3ZlcnNpb24YCCABKAQioAMKDVRyYWNlRGVjaXNpb24SEAoIdHJhY2VfaWQYASABKAkSLwoHb3V0Y29tZRgCIAEoDjIeLnRha3QuYWRtaW4udjEuRGVjaXNpb25PdXRjb21lEhYKCXBvbGljeV9pZBgDIAEoDUgAiAEBEhMKC3BvbGljeV9uYW1lGAQgASgJEhoKEnBvbGljeV9zZXRfdmVyc2lvbhgFIAEoBBIYCgtwcm9iYWJpbGl0eRgGIAEoAUgBiAEBEhIKCmRlY2lkZWRfYXQYByABKAYSGAoQcmVzdG9yYWJsZV91bnRpbBgIIAEoBhIQCghyZXN0b3JlZBgJIAEoCBIPCgdyZXZpdmVkGAogASgIEhUKCGNvbXBsZXRlGAsgASgISAKIAQESFgoOd2FpdHNfZm9yX3Jvb3QYDCABKAgSEwoLcmVqZWN0ZWRfYXQYDSABKAYSGAoQcmVqZWN0aW9uX3JlYXNvbhgOIAEoCRIPCgdtaXNzaW5nGA8gAygJQgwKCl9wb2xpY3lfaWRCDgoMX3Byb2JhYmlsaXR5QgsKCV9jb21wbGV0ZSJYCg1EZWNpc2lvbkNvdW50EhQKDHBlcmlvZF9zdGFydBgBIAEoBhISCgpwZXJpb2RfZW5kGAIgASgGEgwKBGtlcHQYAyABKAQSDwoHZHJvcHBlZBgEIAEoBCKaAQoTUG9saWN5RGVjaXNpb25Db3VudBIUCgxwZXJpb2Rfc3RhcnQYASABKAYSEQoJcG9saWN5X2lkGAIgASgNEhMKC3BvbGljeV9uYW1lGAMgASgJEgwKBGtlcHQYBCABKAQSDwoHZHJvcHBlZBgFIAEoBBISCgp3b3VsZF9rZWVwGAYgASgEEhIKCndvdWxkX2Ryb3AYByABKAQiNgoSR2V0RGVjaXNpb25SZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIQCgh0cmFjZV9pZBgCIAEoCSJFChNHZXREZWNpc2lvblJlc3BvbnNlEi4KCGRlY2lzaW9uGAEgASgLMhwudGFrdC5hZG1pbi52MS5UcmFjZURlY2lzaW9uIioKGEdldERlY2lzaW9uQ291bnRzUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkikAEKGUdldERlY2lzaW9uQ291bnRzUmVzcG9uc2USLAoGdG90YWxzGAEgAygLMhwudGFrdC5hZG1pbi52MS5EZWNpc2lvbkNvdW50EjQKCHBvbGljaWVzGAIgAygLMiIudGFrdC5hZG1pbi52MS5Qb2xpY3lEZWNpc2lvbkNvdW50Eg8KB21pc3NpbmcYAyADKAkijgIKE0xpc3RTZWdtZW50c1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEhEKCXBhZ2Vfc2l6ZRgCIAEoDRISCgpwYWdlX3Rva2VuGAMgASgJEioKBXN0YXRlGAQgASgOMhsudGFrdC5hZG1pbi52MS5TZWdtZW50U3RhdGUSGAoLdHJhY2VzX2Zyb20YBSABKAZIAIgBARIWCgl0cmFjZXNfdG8YBiABKAZIAYgBARIWCglwYXJ0aXRpb24YByABKA1IAogBARITCgZwb2xpY3kYCCABKA1IA4gBAUIOCgxfdHJhY2VzX2Zyb21CDAoKX3RyYWNlc190b0IMCgpfcGFydGl0aW9uQgkKB19wb2xpY3kiWQoUTGlzdFNlZ21lbnRzUmVzcG9uc2USKAoIc2VnbWVudHMYASADKAsyFi50YWt0LmFkbWluLnYxLlNlZ21lbnQSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIjQKEUdldFNlZ21lbnRSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIPCgdzZWdtZW50GAIgASgJIj0KEkdldFNlZ21lbnRSZXNwb25zZRInCgdzZWdtZW50GAEgASgLMhYudGFrdC5hZG1pbi52MS5TZWdtZW50Il4KFFJldGlyZVNlZ21lbnRSZXF1ZXN0EiUKBmNoYW5nZRgBIAEoCzIVLnRha3QuYWRtaW4udjEuQ2hhbmdlEg4KBnRlbmFudBgCIAEoCRIPCgdzZWdtZW50GAMgASgJImkKFVJldGlyZVNlZ21lbnRSZXNwb25zZRInCgdvdXRjb21lGAEgASgLMhYudGFrdC5hZG1pbi52MS5PdXRjb21lEicKB3NlZ21lbnQYAiABKAsyFi50YWt0LmFkbWluLnYxLlNlZ21lbnQqYAoMU2VnbWVudFN0YXRlEh0KGVNFR01FTlRfU1RBVEVfVU5TUEVDSUZJRUQQABIWChJTRUdNRU5UX1NUQVRFX0xJVkUQARIZChVTRUdNRU5UX1NUQVRFX1JFVElSRUQQAirHAQoPRGVjaXNpb25PdXRjb21lEiAKHERFQ0lTSU9OX09VVENPTUVfVU5TUEVDSUZJRUQQABIZChVERUNJU0lPTl9PVVRDT01FX0tFUFQQARIcChhERUNJU0lPTl9PVVRDT01FX0RST1BQRUQQAhIcChhERUNJU0lPTl9PVVRDT01FX1dBSVRJTkcQAxIdChlERUNJU0lPTl9PVVRDT01FX1JFSkVDVEVEEAQSHAoYREVDSVNJT05fT1VUQ09NRV9VTktOT1dOEAUy1wMKD0RlY2lzaW9uU2VydmljZRJUCgtHZXREZWNpc2lvbhIhLnRha3QuYWRtaW4udjEuR2V0RGVjaXNpb25SZXF1ZXN0GiIudGFrdC5hZG1pbi52MS5HZXREZWNpc2lvblJlc3BvbnNlEmYKEUdldERlY2lzaW9uQ291bnRzEicudGFrdC5hZG1pbi52MS5HZXREZWNpc2lvbkNvdW50c1JlcXVlc3QaKC50YWt0LmFkbWluLnYxLkdldERlY2lzaW9uQ291bnRzUmVzcG9uc2USVwoMTGlzdFNlZ21lbnRzEiIudGFrdC5hZG1pbi52MS5MaXN0U2VnbWVudHNSZXF1ZXN0GiMudGFrdC5hZG1pbi52MS5MaXN0U2VnbWVudHNSZXNwb25zZRJRCgpHZXRTZWdtZW50EiAudGFrdC5hZG1pbi52MS5HZXRTZWdtZW50UmVxdWVzdBohLnRha3QuYWRtaW4udjEuR2V0U2VnbWVudFJlc3BvbnNlEloKDVJldGlyZVNlZ21lbnQSIy50YWt0LmFkbWluLnYxLlJldGlyZVNlZ21lbnRSZXF1ZXN0GiQudGFrdC5hZG1pbi52MS5SZXRpcmVTZWdtZW50UmVzcG9uc2ViBnByb3RvMw", [file_takt_admin_v1_common, file_takt_control_log_v1_decisions]);
 
 /**
  * A stored object that records the sampling decisions for some of a tenant's traces.
@@ -85,6 +85,323 @@ export const SegmentSchema: GenMessage<Segment> = /*@__PURE__*/
   messageDesc(file_takt_admin_v1_decisions, 0);
 
 /**
+ * The sampling decision for a trace.
+ *
+ * @generated from message takt.admin.v1.TraceDecision
+ */
+export type TraceDecision = Message<"takt.admin.v1.TraceDecision"> & {
+  /**
+   * Trace ID, in hexadecimal.
+   *
+   * @generated from field: string trace_id = 1;
+   */
+  traceId: string;
+
+  /**
+   * Whether the trace was kept or dropped, or why there is no decision.
+   *
+   * @generated from field: takt.admin.v1.DecisionOutcome outcome = 2;
+   */
+  outcome: DecisionOutcome;
+
+  /**
+   * ID of the policy that decided. Unset for a dropped trace that no policy selected, and for a trace that Takt kept
+   * without evaluating policies.
+   *
+   * @generated from field: optional uint32 policy_id = 3;
+   */
+  policyId?: number | undefined;
+
+  /**
+   * Current name of that policy. Empty if the policy no longer exists.
+   *
+   * @generated from field: string policy_name = 4;
+   */
+  policyName: string;
+
+  /**
+   * Version of the policy set that made the decision, or 0 if there was none.
+   *
+   * @generated from field: uint64 policy_set_version = 5;
+   */
+  policySetVersion: bigint;
+
+  /**
+   * Probability with which such a trace is kept, from 0 to 1, with three significant digits.
+   *
+   * @generated from field: optional double probability = 6;
+   */
+  probability?: number | undefined;
+
+  /**
+   * Time of the decision in Unix nanoseconds, or 0 if it is unknown.
+   *
+   * @generated from field: fixed64 decided_at = 7;
+   */
+  decidedAt: bigint;
+
+  /**
+   * Time until which a dropped trace can be read and restored, in Unix nanoseconds.
+   *
+   * @generated from field: fixed64 restorable_until = 8;
+   */
+  restorableUntil: bigint;
+
+  /**
+   * Whether the trace was dropped and later restored. The policy and the probability then describe the decision to drop
+   * it, unless `revived` is set.
+   *
+   * @generated from field: bool restored = 9;
+   */
+  restored: boolean;
+
+  /**
+   * Whether the policy restored the trace because of a span that arrived late.
+   *
+   * @generated from field: bool revived = 10;
+   */
+  revived: boolean;
+
+  /**
+   * Whether the trace has its root span and the parent of every span. Unset if Takt found no spans.
+   *
+   * @generated from field: optional bool complete = 11;
+   */
+  complete?: boolean | undefined;
+
+  /**
+   * Whether the sampler waits longer than usual, because the root span has not arrived.
+   *
+   * @generated from field: bool waits_for_root = 12;
+   */
+  waitsForRoot: boolean;
+
+  /**
+   * Time at which Takt last rejected spans of the trace, in Unix nanoseconds. The client may have sent them again.
+   *
+   * @generated from field: fixed64 rejected_at = 13;
+   */
+  rejectedAt: bigint;
+
+  /**
+   * Reason for that rejection.
+   *
+   * @generated from field: string rejection_reason = 14;
+   */
+  rejectionReason: string;
+
+  /**
+   * Reasons why this result may be incomplete, such as a process that did not respond.
+   *
+   * @generated from field: repeated string missing = 15;
+   */
+  missing: string[];
+};
+
+/**
+ * Describes the message takt.admin.v1.TraceDecision.
+ * Use `create(TraceDecisionSchema)` to create a new message.
+ */
+export const TraceDecisionSchema: GenMessage<TraceDecision> = /*@__PURE__*/
+  messageDesc(file_takt_admin_v1_decisions, 1);
+
+/**
+ * The numbers of sampling decisions for the traces that began to arrive in one period.
+ *
+ * @generated from message takt.admin.v1.DecisionCount
+ */
+export type DecisionCount = Message<"takt.admin.v1.DecisionCount"> & {
+  /**
+   * Start of the period, in Unix nanoseconds.
+   *
+   * @generated from field: fixed64 period_start = 1;
+   */
+  periodStart: bigint;
+
+  /**
+   * End of the period (exclusive), in Unix nanoseconds.
+   *
+   * @generated from field: fixed64 period_end = 2;
+   */
+  periodEnd: bigint;
+
+  /**
+   * Number of traces that were kept. Later restores do not count.
+   *
+   * @generated from field: uint64 kept = 3;
+   */
+  kept: bigint;
+
+  /**
+   * Number of traces that were dropped, either by a policy or because no policy kept them.
+   *
+   * @generated from field: uint64 dropped = 4;
+   */
+  dropped: bigint;
+};
+
+/**
+ * Describes the message takt.admin.v1.DecisionCount.
+ * Use `create(DecisionCountSchema)` to create a new message.
+ */
+export const DecisionCountSchema: GenMessage<DecisionCount> = /*@__PURE__*/
+  messageDesc(file_takt_admin_v1_decisions, 2);
+
+/**
+ * The numbers of sampling decisions that one policy made in one period.
+ *
+ * @generated from message takt.admin.v1.PolicyDecisionCount
+ */
+export type PolicyDecisionCount = Message<"takt.admin.v1.PolicyDecisionCount"> & {
+  /**
+   * Start of the period, in Unix nanoseconds.
+   *
+   * @generated from field: fixed64 period_start = 1;
+   */
+  periodStart: bigint;
+
+  /**
+   * ID of the policy.
+   *
+   * @generated from field: uint32 policy_id = 2;
+   */
+  policyId: number;
+
+  /**
+   * Current name of the policy. Empty if the policy no longer exists.
+   *
+   * @generated from field: string policy_name = 3;
+   */
+  policyName: string;
+
+  /**
+   * Number of traces that the policy kept. If several policies select a trace, only the deciding one counts it.
+   *
+   * @generated from field: uint64 kept = 4;
+   */
+  kept: bigint;
+
+  /**
+   * Number of traces that the policy dropped explicitly. Traces that lost a random draw do not count.
+   *
+   * @generated from field: uint64 dropped = 5;
+   */
+  dropped: bigint;
+
+  /**
+   * Number of traces that the policy would have kept, while it was a shadow policy.
+   *
+   * @generated from field: uint64 would_keep = 6;
+   */
+  wouldKeep: bigint;
+
+  /**
+   * Number of traces that the policy would have dropped, while it was a shadow policy.
+   *
+   * @generated from field: uint64 would_drop = 7;
+   */
+  wouldDrop: bigint;
+};
+
+/**
+ * Describes the message takt.admin.v1.PolicyDecisionCount.
+ * Use `create(PolicyDecisionCountSchema)` to create a new message.
+ */
+export const PolicyDecisionCountSchema: GenMessage<PolicyDecisionCount> = /*@__PURE__*/
+  messageDesc(file_takt_admin_v1_decisions, 3);
+
+/**
+ * @generated from message takt.admin.v1.GetDecisionRequest
+ */
+export type GetDecisionRequest = Message<"takt.admin.v1.GetDecisionRequest"> & {
+  /**
+   * @generated from field: string tenant = 1;
+   */
+  tenant: string;
+
+  /**
+   * Trace ID, in hexadecimal.
+   *
+   * @generated from field: string trace_id = 2;
+   */
+  traceId: string;
+};
+
+/**
+ * Describes the message takt.admin.v1.GetDecisionRequest.
+ * Use `create(GetDecisionRequestSchema)` to create a new message.
+ */
+export const GetDecisionRequestSchema: GenMessage<GetDecisionRequest> = /*@__PURE__*/
+  messageDesc(file_takt_admin_v1_decisions, 4);
+
+/**
+ * @generated from message takt.admin.v1.GetDecisionResponse
+ */
+export type GetDecisionResponse = Message<"takt.admin.v1.GetDecisionResponse"> & {
+  /**
+   * @generated from field: takt.admin.v1.TraceDecision decision = 1;
+   */
+  decision?: TraceDecision | undefined;
+};
+
+/**
+ * Describes the message takt.admin.v1.GetDecisionResponse.
+ * Use `create(GetDecisionResponseSchema)` to create a new message.
+ */
+export const GetDecisionResponseSchema: GenMessage<GetDecisionResponse> = /*@__PURE__*/
+  messageDesc(file_takt_admin_v1_decisions, 5);
+
+/**
+ * @generated from message takt.admin.v1.GetDecisionCountsRequest
+ */
+export type GetDecisionCountsRequest = Message<"takt.admin.v1.GetDecisionCountsRequest"> & {
+  /**
+   * @generated from field: string tenant = 1;
+   */
+  tenant: string;
+};
+
+/**
+ * Describes the message takt.admin.v1.GetDecisionCountsRequest.
+ * Use `create(GetDecisionCountsRequestSchema)` to create a new message.
+ */
+export const GetDecisionCountsRequestSchema: GenMessage<GetDecisionCountsRequest> = /*@__PURE__*/
+  messageDesc(file_takt_admin_v1_decisions, 6);
+
+/**
+ * @generated from message takt.admin.v1.GetDecisionCountsResponse
+ */
+export type GetDecisionCountsResponse = Message<"takt.admin.v1.GetDecisionCountsResponse"> & {
+  /**
+   * Totals of each period that has decisions, the newest first.
+   *
+   * @generated from field: repeated takt.admin.v1.DecisionCount totals = 1;
+   */
+  totals: DecisionCount[];
+
+  /**
+   * Counts of each period and policy, in the order of `totals` and then by policy ID.
+   *
+   * @generated from field: repeated takt.admin.v1.PolicyDecisionCount policies = 2;
+   */
+  policies: PolicyDecisionCount[];
+
+  /**
+   * Reasons why the counts may be too low, such as a sampler that did not respond.
+   *
+   * @generated from field: repeated string missing = 3;
+   */
+  missing: string[];
+};
+
+/**
+ * Describes the message takt.admin.v1.GetDecisionCountsResponse.
+ * Use `create(GetDecisionCountsResponseSchema)` to create a new message.
+ */
+export const GetDecisionCountsResponseSchema: GenMessage<GetDecisionCountsResponse> = /*@__PURE__*/
+  messageDesc(file_takt_admin_v1_decisions, 7);
+
+/**
  * @generated from message takt.admin.v1.ListSegmentsRequest
  */
 export type ListSegmentsRequest = Message<"takt.admin.v1.ListSegmentsRequest"> & {
@@ -148,7 +465,7 @@ export type ListSegmentsRequest = Message<"takt.admin.v1.ListSegmentsRequest"> &
  * Use `create(ListSegmentsRequestSchema)` to create a new message.
  */
 export const ListSegmentsRequestSchema: GenMessage<ListSegmentsRequest> = /*@__PURE__*/
-  messageDesc(file_takt_admin_v1_decisions, 1);
+  messageDesc(file_takt_admin_v1_decisions, 8);
 
 /**
  * @generated from message takt.admin.v1.ListSegmentsResponse
@@ -174,7 +491,7 @@ export type ListSegmentsResponse = Message<"takt.admin.v1.ListSegmentsResponse">
  * Use `create(ListSegmentsResponseSchema)` to create a new message.
  */
 export const ListSegmentsResponseSchema: GenMessage<ListSegmentsResponse> = /*@__PURE__*/
-  messageDesc(file_takt_admin_v1_decisions, 2);
+  messageDesc(file_takt_admin_v1_decisions, 9);
 
 /**
  * @generated from message takt.admin.v1.GetSegmentRequest
@@ -198,7 +515,7 @@ export type GetSegmentRequest = Message<"takt.admin.v1.GetSegmentRequest"> & {
  * Use `create(GetSegmentRequestSchema)` to create a new message.
  */
 export const GetSegmentRequestSchema: GenMessage<GetSegmentRequest> = /*@__PURE__*/
-  messageDesc(file_takt_admin_v1_decisions, 3);
+  messageDesc(file_takt_admin_v1_decisions, 10);
 
 /**
  * @generated from message takt.admin.v1.GetSegmentResponse
@@ -215,7 +532,7 @@ export type GetSegmentResponse = Message<"takt.admin.v1.GetSegmentResponse"> & {
  * Use `create(GetSegmentResponseSchema)` to create a new message.
  */
 export const GetSegmentResponseSchema: GenMessage<GetSegmentResponse> = /*@__PURE__*/
-  messageDesc(file_takt_admin_v1_decisions, 4);
+  messageDesc(file_takt_admin_v1_decisions, 11);
 
 /**
  * @generated from message takt.admin.v1.RetireSegmentRequest
@@ -244,7 +561,7 @@ export type RetireSegmentRequest = Message<"takt.admin.v1.RetireSegmentRequest">
  * Use `create(RetireSegmentRequestSchema)` to create a new message.
  */
 export const RetireSegmentRequestSchema: GenMessage<RetireSegmentRequest> = /*@__PURE__*/
-  messageDesc(file_takt_admin_v1_decisions, 5);
+  messageDesc(file_takt_admin_v1_decisions, 12);
 
 /**
  * @generated from message takt.admin.v1.RetireSegmentResponse
@@ -266,7 +583,7 @@ export type RetireSegmentResponse = Message<"takt.admin.v1.RetireSegmentResponse
  * Use `create(RetireSegmentResponseSchema)` to create a new message.
  */
 export const RetireSegmentResponseSchema: GenMessage<RetireSegmentResponse> = /*@__PURE__*/
-  messageDesc(file_takt_admin_v1_decisions, 6);
+  messageDesc(file_takt_admin_v1_decisions, 13);
 
 /**
  * Whether a segment is live (in use) or retired (waiting to be deleted).
@@ -301,13 +618,85 @@ export const SegmentStateSchema: GenEnum<SegmentState> = /*@__PURE__*/
   enumDesc(file_takt_admin_v1_decisions, 0);
 
 /**
- * Manages decision segments: stored files that index sampling decisions. Takt registers each index partition of a
- * sampled tenant as a segment, and external programs can register their own files. To query the decisions, run
- * `takt sampling explain --brief`.
+ * The result of sampling a trace.
+ *
+ * @generated from enum takt.admin.v1.DecisionOutcome
+ */
+export enum DecisionOutcome {
+  /**
+   * @generated from enum value: DECISION_OUTCOME_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED = 0,
+
+  /**
+   * The trace was kept or restored.
+   *
+   * @generated from enum value: DECISION_OUTCOME_KEPT = 1;
+   */
+  KEPT = 1,
+
+  /**
+   * The trace was dropped.
+   *
+   * @generated from enum value: DECISION_OUTCOME_DROPPED = 2;
+   */
+  DROPPED = 2,
+
+  /**
+   * The trace is waiting for a decision.
+   *
+   * @generated from enum value: DECISION_OUTCOME_WAITING = 3;
+   */
+  WAITING = 3,
+
+  /**
+   * Takt rejected the trace's spans at ingestion.
+   *
+   * @generated from enum value: DECISION_OUTCOME_REJECTED = 4;
+   */
+  REJECTED = 4,
+
+  /**
+   * Takt has no record of the trace. It never arrived, or it has expired.
+   *
+   * @generated from enum value: DECISION_OUTCOME_UNKNOWN = 5;
+   */
+  UNKNOWN = 5,
+}
+
+/**
+ * Describes the enum takt.admin.v1.DecisionOutcome.
+ */
+export const DecisionOutcomeSchema: GenEnum<DecisionOutcome> = /*@__PURE__*/
+  enumDesc(file_takt_admin_v1_decisions, 1);
+
+/**
+ * Looks up and counts sampling decisions, and manages decision segments: stored files that index the decisions. Takt
+ * registers each index partition of a sampled tenant as a segment, and external programs can register their own files.
  *
  * @generated from service takt.admin.v1.DecisionService
  */
 export const DecisionService: GenService<{
+  /**
+   * Returns whether a trace was kept or dropped, and why. The response contains no span data.
+   *
+   * @generated from rpc takt.admin.v1.DecisionService.GetDecision
+   */
+  getDecision: {
+    methodKind: "unary";
+    input: typeof GetDecisionRequestSchema;
+    output: typeof GetDecisionResponseSchema;
+  },
+  /**
+   * Counts a tenant's sampling decisions by policy and UTC day, for today and yesterday.
+   *
+   * @generated from rpc takt.admin.v1.DecisionService.GetDecisionCounts
+   */
+  getDecisionCounts: {
+    methodKind: "unary";
+    input: typeof GetDecisionCountsRequestSchema;
+    output: typeof GetDecisionCountsResponseSchema;
+  },
   /**
    * Lists a tenant's decision segments, which are stored files of sampling decisions.
    *

@@ -1,0 +1,76 @@
+//! API handlers that look up and count sampling decisions (ADR 125). The decisions are in the samplers and the object
+//! store, so a `DecisionReader` fetches them.
+
+use std::sync::Arc;
+
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use takt_model::{TenantId, TraceId};
+use takt_wire::takt::admin::v1 as wire;
+use tonic::Status;
+
+use crate::call::HandlerRegistry;
+use crate::errors::{invalid_field, traces_unavailable_error};
+use crate::policies::require_tenant;
+use crate::request::parse_tenant;
+
+type DecisionResult = Result<wire::TraceDecision, Status>;
+type CountsResult = Result<wire::GetDecisionCountsResponse, Status>;
+
+/// Callbacks that read a tenant's sampling decisions from the data plane.
+#[derive(Clone, derive_more::Debug)]
+#[debug("DecisionReader")]
+pub struct DecisionReader {
+    find: Arc<dyn Fn(TenantId, TraceId) -> BoxFuture<'static, DecisionResult> + Send + Sync>,
+    count: Arc<dyn Fn(TenantId) -> BoxFuture<'static, CountsResult> + Send + Sync>,
+}
+
+impl DecisionReader {
+    pub fn new<F, C>(
+        find: impl Fn(TenantId, TraceId) -> F + Send + Sync + 'static,
+        count: impl Fn(TenantId) -> C + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = DecisionResult> + Send + 'static,
+        C: Future<Output = CountsResult> + Send + 'static,
+    {
+        Self {
+            find: Arc::new(move |tenant, trace| find(tenant, trace).boxed()),
+            count: Arc::new(move |tenant| count(tenant).boxed()),
+        }
+    }
+}
+
+/// The default reader always fails. It is for a process that cannot read traces.
+impl Default for DecisionReader {
+    fn default() -> Self {
+        Self::new(
+            |_, _| async { Err(traces_unavailable_error()) },
+            |_| async { Err(traces_unavailable_error()) },
+        )
+    }
+}
+
+pub(super) fn register_handlers(methods: &mut HandlerRegistry) {
+    methods.add_unary(|call, request: wire::GetDecisionRequest| async move {
+        let tenant = parse_tenant(&request.tenant)?;
+        let trace = parse_trace_id(&request.trace_id)?;
+        let state = call.read_state().await?;
+        require_tenant(&state, &tenant)?;
+        let decision = Some((call.shared.decisions.find)(tenant, trace).await?);
+        Ok(wire::GetDecisionResponse { decision })
+    });
+    methods.add_unary(|call, request: wire::GetDecisionCountsRequest| async move {
+        let tenant = parse_tenant(&request.tenant)?;
+        let state = call.read_state().await?;
+        require_tenant(&state, &tenant)?;
+        (call.shared.decisions.count)(tenant).await
+    });
+}
+
+fn parse_trace_id(text: &str) -> Result<TraceId, Status> {
+    TraceId::parse(text).map_err(|error| {
+        let message = format!("`{text:.64}` is not a valid trace id: {error}");
+        invalid_field("trace_id", "TRACE_ID_INVALID", message)
+    })
+}

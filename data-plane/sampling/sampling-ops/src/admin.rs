@@ -1,0 +1,159 @@
+//! Looks up and counts sampling decisions for the admin API (ADR 125), which has already authorised the caller.
+//!
+//! That caller may have no permission to read traces, so the responses must not contain span data.
+
+use std::collections::BTreeMap;
+use std::slice;
+use std::time::Duration;
+
+use takt_kit::{ApiError, ErrorCode};
+use takt_model::{TenantId, TimeRange, TraceId, UnixNano};
+use takt_policy::sampling::PolicyId;
+use takt_query::scan::list_sources;
+use takt_query::work::Deadline;
+use takt_query::{Executor, QueryError, RequestContext};
+use takt_sampling::{DailySamplingCounts, PolicyEffect, TailPolicySet};
+use takt_wire::takt::admin::v1 as wire;
+use tonic::Status;
+
+use crate::decision::{NamedPolicy, SamplingOutcome};
+use crate::explain::{SamplingExplanation, explain, observed_traffic};
+
+const DAY: Duration = Duration::from_hours(24);
+
+/// Returns whether a trace was kept or dropped, and why.
+///
+/// # Errors
+/// Fails if the tenant is deleted or runs too many queries, or if stored spans cannot be read.
+pub async fn trace_decision(
+    executor: Executor,
+    tenant: TenantId,
+    id: TraceId,
+) -> Result<wire::TraceDecision, Status> {
+    let context = &RequestContext::new(&executor);
+    let work = Box::pin(explain(context, slice::from_ref(&tenant), id));
+    let explanation = run_admin_query(context, &tenant, work).await?;
+    Ok(decision_to_wire(explanation))
+}
+
+/// Returns the numbers of a tenant's decisions by day and policy, summed over all samplers.
+///
+/// # Errors
+/// Fails if the tenant is deleted, runs too many queries or has spans in another cell.
+pub async fn decision_counts(
+    executor: Executor,
+    tenant: TenantId,
+) -> Result<wire::GetDecisionCountsResponse, Status> {
+    let context = &RequestContext::new(&executor);
+    let work = Box::pin(count_decisions(context, &tenant));
+    run_admin_query(context, &tenant, work).await
+}
+
+/// Runs `work` with the admission check and the timeout that apply to the tenant's queries.
+pub(crate) async fn run_admin_query<T>(
+    context: &RequestContext,
+    tenant: &TenantId,
+    work: impl Future<Output = Result<T, QueryError>>,
+) -> Result<T, Status> {
+    let may_read = context.executor().view().ensure_tenant_may_read(tenant);
+    may_read.map_err(|error| error.to_grpc_status())?;
+    let _admitted = context.admit_query(tenant).map_err(to_admin_status)?;
+    let deadline = Deadline::after(context.settings().api_timeout);
+    deadline.run(work).await.map_err(to_admin_status)
+}
+
+pub(crate) fn to_admin_status(error: QueryError) -> Status {
+    match error {
+        // Clients of the admin API tell errors apart by their reason code.
+        QueryError::Invalid(invalid) => {
+            ApiError::new(ErrorCode::Invalid, "QUERY_INVALID", invalid.to_string()).to_grpc_status()
+        }
+        other => other.to_grpc(),
+    }
+}
+
+fn decision_to_wire(explanation: SamplingExplanation) -> wire::TraceDecision {
+    let nanos = |seconds: Option<u64>| UnixNano::from_secs(seconds.unwrap_or(0)).0;
+    let decided = explanation.decided;
+    let outcome = match decided.outcome {
+        SamplingOutcome::Kept => wire::DecisionOutcome::Kept,
+        SamplingOutcome::Dropped => wire::DecisionOutcome::Dropped,
+        SamplingOutcome::Waiting => wire::DecisionOutcome::Waiting,
+        SamplingOutcome::Refused => wire::DecisionOutcome::Rejected,
+        SamplingOutcome::Unknown => wire::DecisionOutcome::Unknown,
+    };
+    wire::TraceDecision {
+        trace_id: decided.trace_id,
+        outcome: outcome.into(),
+        policy_id: decided.policy.as_ref().map(|policy| policy.id),
+        policy_name: decided.policy.and_then(|it| it.name).unwrap_or_default(),
+        policy_set_version: decided.verdict.version.unwrap_or(0),
+        probability: decided.verdict.share,
+        decided_at: nanos(explanation.decided_at),
+        restorable_until: nanos(explanation.kept_until),
+        restored: decided.verdict.restored,
+        revived: decided.verdict.revived,
+        complete: decided.complete,
+        waits_for_root: decided.waits_for_root,
+        rejected_at: nanos(decided.refused.as_ref().map(|rejection| rejection.at)),
+        rejection_reason: decided.refused.map(|it| it.reason).unwrap_or_default(),
+        missing: decided.missing,
+    }
+}
+
+async fn count_decisions(
+    context: &RequestContext,
+    tenant: &TenantId,
+) -> Result<wire::GetDecisionCountsResponse, QueryError> {
+    let (tenants, now) = (slice::from_ref(tenant), context.executor().now());
+    // The samplers' report skips processes that are known to be down. Listing a query's sources detects those.
+    let window = TimeRange {
+        start: now,
+        end: now,
+    };
+    let (_, running) = Box::pin(list_sources(context, tenants, window, None)).await?;
+    let mut response = wire::GetDecisionCountsResponse {
+        missing: running.partial_reasons()?,
+        ..wire::GetDecisionCountsResponse::default()
+    };
+    let report = observed_traffic(context, tenants).await?;
+    response.missing.extend(report.missing);
+    let view = context.executor().view();
+    let policies = view.sampling.tail_policies(tenant).map(AsRef::as_ref);
+    for day in &report.days {
+        let start = UnixNano::from_secs(day.start);
+        response.totals.push(wire::DecisionCount {
+            period_start: start.0,
+            period_end: start.plus(DAY).0,
+            kept: day.kept,
+            dropped: day.traces.saturating_sub(day.kept),
+        });
+        response.policies.extend(counts_by_policy(day, policies));
+    }
+    Ok(response)
+}
+
+fn counts_by_policy(
+    day: &DailySamplingCounts,
+    policies: Option<&TailPolicySet>,
+) -> Vec<wire::PolicyDecisionCount> {
+    let mut rows = BTreeMap::<u32, wire::PolicyDecisionCount>::new();
+    for count in &day.policies {
+        let row = rows.entry(count.id).or_insert_with(|| {
+            let policy = NamedPolicy::lookup(policies, PolicyId(count.id));
+            wire::PolicyDecisionCount {
+                period_start: UnixNano::from_secs(day.start).0,
+                policy_id: policy.id,
+                policy_name: policy.name.unwrap_or_default(),
+                ..wire::PolicyDecisionCount::default()
+            }
+        });
+        match count.effect {
+            PolicyEffect::Kept => row.kept += count.traces,
+            PolicyEffect::Dropped => row.dropped += count.traces,
+            PolicyEffect::WouldKeep => row.would_keep += count.traces,
+            PolicyEffect::WouldDrop => row.would_drop += count.traces,
+        }
+    }
+    rows.into_values().collect()
+}

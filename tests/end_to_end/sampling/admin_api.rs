@@ -1,0 +1,194 @@
+//! Tests that the admin API looks up and counts sampling decisions, in all three deployments.
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::ensure;
+use opentelemetry_proto::tonic::trace::v1::Span;
+use serde_json::Value;
+use takt_kit::{Clock as _, SystemClock};
+use takt_model::Limits;
+use takt_testkit::{Bucket, Cluster, Deployment, Server, eventually};
+use takt_trace::span_groups::mix_bits;
+
+use super::keep_errors_and_half;
+use super::timing::{request, span};
+use crate::kafka::{broker, deployment};
+use crate::{UNBOUNDED, complaint, ctl, directory, start, wait_for_admin_changes};
+
+const TENANT: &str = "single-tenant";
+const CONFIG: &str = "ingest: { decision_wait: 2s }\n";
+const WAIT: Duration = Duration::from_secs(60);
+/// Number of traces that the policy `half` keeps. It drops as many, and one more trace has an error.
+const HALF: u64 = 8;
+const FAILED: u64 = 2 * HALF;
+
+/// Returns an ID that the policy `half` keeps if `trace` is less than `HALF`. The tenth byte decides.
+fn trace_id(trace: u64) -> u128 {
+    let mut id = ((u128::from(mix_bits(trace + 1)) << 64) | u128::from(trace)).to_be_bytes();
+    id[9] = if trace < HALF { 0xf0 } else { 0x10 };
+    u128::from_be_bytes(id)
+}
+
+/// Sends one root span for each trace. Retries, because Kafka's topic for unsampled spans may not exist yet.
+async fn send_traces(server: &Server) {
+    let now = SystemClock.now().0;
+    let root = |trace: u64| Span {
+        trace_id: trace_id(trace).to_be_bytes().to_vec(),
+        name: "confidential".to_owned(),
+        start_time_unix_nano: now,
+        end_time_unix_nano: now + 1_000_000,
+        ..span(1, trace == FAILED)
+    };
+    let spans = request((0..=FAILED).map(root).collect());
+    let sent = eventually(WAIT, || async {
+        Ok(server.sender().await?.send(spans.clone()).await?)
+    });
+    sent.await.expect("the spans are accepted");
+}
+
+fn call(server: &Server, arguments: &[&str]) -> anyhow::Result<Value> {
+    let mut command = server.ctl();
+    let output = command.args(arguments).args(["-o", "json"]).output()?;
+    let error = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{arguments:?}: {error}");
+    Ok(serde_json::from_slice(&output.stdout)?)
+}
+
+fn get_decision(server: &Server, trace: u64) -> anyhow::Result<Value> {
+    let id = format!("{:032x}", trace_id(trace));
+    Ok(call(server, &["decision", "get", TENANT, &id])?["decision"].take())
+}
+
+fn get_counts(server: &Server) -> anyhow::Result<Value> {
+    call(server, &["decision", "get-decision-counts", TENANT])
+}
+
+/// Sums a field over all days, because a test can run at midnight. Only the rows of `policy` count, if it is set.
+fn sum(rows: &Value, policy: Option<&str>, field: &str) -> u64 {
+    let rows = rows.as_array().into_iter().flatten();
+    let rows = rows.filter(|row| row["policy_name"].as_str() == policy);
+    rows.filter_map(|row| row[field].as_u64()).sum()
+}
+
+/// Waits until `server` reports the expected counts and decisions for the traces of `send_traces`.
+async fn check_decisions(server: &Server) {
+    let checked = eventually(WAIT, || async {
+        let counts = get_counts(server)?;
+        let found = [
+            sum(&counts["totals"], None, "kept"),
+            sum(&counts["totals"], None, "dropped"),
+            sum(&counts["policies"], Some("half"), "kept"),
+            sum(&counts["policies"], Some("errors"), "kept"),
+        ];
+        ensure!(found == [HALF + 1, HALF, HALF, 1], "{counts}");
+        ensure!(counts["missing"].is_null(), "{counts}");
+        for (trace, outcome, policy, probability) in [
+            (0, "DECISION_OUTCOME_KEPT", "half", 0.5),
+            (HALF, "DECISION_OUTCOME_DROPPED", "half", 0.5),
+            (FAILED, "DECISION_OUTCOME_KEPT", "errors", 1.0),
+        ] {
+            let decision = get_decision(server, trace)?;
+            ensure!(
+                decision["outcome"] == outcome
+                    && decision["policy_name"] == policy
+                    && decision["probability"] == probability
+                    && decision["decided_at"].is_u64()
+                    && decision["restorable_until"].is_u64() == (trace == HALF)
+                    && !decision.to_string().contains("confidential"),
+                "{decision}"
+            );
+        }
+        let unknown = get_decision(server, FAILED + 1)?;
+        ensure!(
+            unknown["outcome"] == "DECISION_OUTCOME_UNKNOWN",
+            "{unknown}"
+        );
+        Ok(())
+    });
+    let checked = checked.await;
+    assert!(checked.is_ok(), "{checked:?}\n{}", server.log());
+}
+
+#[tokio::test]
+async fn a_single_process_explains_and_counts_decisions_before_and_after_a_restart() {
+    let dir = directory();
+    let mut server = start(&dir, CONFIG).await;
+    keep_errors_and_half(&server).await;
+    send_traces(&server).await;
+    check_decisions(&server).await;
+    server.stop().await.expect("the server stops");
+    server.run().await.expect("the server starts again");
+    check_decisions(&server).await;
+
+    let table = ctl(&server, &["decision", "get-decision-counts", TENANT]);
+    assert!(
+        table.contains("errors") && table.contains("half"),
+        "{table}"
+    );
+    let error = complaint(&server, &["decision", "get", TENANT, "nope"]);
+    assert!(error.contains("`nope` is not a valid trace id"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster, which can take over ten seconds; run by `make test-all`"]
+async fn a_cluster_explains_and_counts_the_decisions_of_all_its_samplers() {
+    let dir = directory();
+    let bucket = Bucket::start(0).await.expect("a port is free");
+    let more = format!("{UNBOUNDED}{CONFIG}");
+    let cluster = Cluster {
+        binary: Path::new(env!("CARGO_BIN_EXE_takt")),
+        dir: dir.path(),
+        bucket: &bucket,
+        fields: ", interval: 20ms",
+        storage: "",
+        more: &more,
+    };
+    let [a, b] = cluster.start(["a", "b"]).await.expect("they start");
+    keep_errors_and_half(&a).await;
+    wait_for_admin_changes(&[&a, &b]).await;
+    send_traces(&a).await;
+    for server in [&a, &b] {
+        check_decisions(server).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka; run by `make test-all`"]
+async fn a_process_with_only_the_control_plane_role_explains_and_counts_decisions() {
+    let dir = directory();
+    let broker = broker(&dir, "").await;
+    let mut deployment = deployment(&dir, &broker, "");
+    deployment.ingest = ", decision_wait: 2s".to_owned();
+    let nodes = [
+        ("control", "control-plane"),
+        ("data", "gateway, ingester"),
+        ("sampler", "sampler"),
+    ];
+    let [control, data, mut sampler] = deployment.start(Some(2), nodes).await.expect("they start");
+    Deployment::wait_for_ring(&control, 2, 1)
+        .await
+        .expect("both partitions accept spans");
+    keep_errors_and_half(&control).await;
+    let status = call(&control, &["status", "get"]).expect("the status");
+    for server in [&data, &sampler] {
+        let applied = eventually(WAIT, || async {
+            let file = server.data_path("control/view");
+            let view = takt_follower::load_saved_view(&file, Limits::default())?;
+            ensure!(view.map(|view| view.revision.0) >= status["revision"].as_u64());
+            Ok(())
+        });
+        applied.await.expect("the process has the policies");
+    }
+    send_traces(&data).await;
+    check_decisions(&control).await;
+
+    sampler.kill().expect("it runs");
+    let reported = eventually(WAIT, || async {
+        let counts = get_counts(&control)?;
+        let missing = counts["missing"].to_string();
+        ensure!(missing.contains("the sampler of partition"), "{counts}");
+        Ok(())
+    });
+    reported.await.expect("the counts are marked as incomplete");
+}
