@@ -177,7 +177,9 @@ impl ServerBuilder<'_> {
             false => TokenRefresher::default(),
         };
         let clock = Arc::clone(&self.clock);
-        let kafka = Kafka::new(kafka, tokens, clock, metrics, tasks.clone());
+        let view = following.view().clone();
+        let limits = Box::new(move |it: &TenantId| view.load().limits(it).max_bytes_per_trace.0);
+        let kafka = Kafka::new(kafka, tokens, limits, clock, metrics, tasks.clone());
         let makes_arrivals = target.has_any(&[ProcessRole::Distributor, ProcessRole::Sampler]);
         let view = following.view().clone();
         let wanted = move || {

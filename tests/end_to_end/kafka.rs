@@ -1,6 +1,7 @@
 //! Tests roles in separate processes, with a real Kafka broker. `make cluster-test` tests them under faults.
 
 mod foreign_topic;
+mod limits;
 mod lost_records;
 
 use std::path::Path;

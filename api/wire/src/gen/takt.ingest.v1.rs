@@ -28,10 +28,25 @@ pub struct GreetRequest {
     #[prost(string, repeated, tag = "2")]
     pub logs: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GreetResponse {
     #[prost(string, repeated, tag = "1")]
     pub logs: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// With Kafka, one entry for each reader of a partition in this process.
+    #[prost(message, repeated, tag = "2")]
+    pub live_traces: ::prost::alloc::vec::Vec<LiveTraceCounts>,
+}
+/// The numbers of live traces in one Kafka partition.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LiveTraceCounts {
+    #[prost(uint32, tag = "1")]
+    pub partition: u32,
+    /// By tenant. Tenants without live traces or without `ingestion.max_traces_per_user` may be missing.
+    #[prost(btree_map = "string, uint64", tag = "2")]
+    pub traces: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FlushRequest {}

@@ -97,13 +97,13 @@ impl Distributor {
         registry: &mut Registry,
     ) -> Self {
         Self {
+            metrics: DistributorMetrics::register(registry, placement.discarded_spans_metric()),
             placement,
             view,
             first_view: FirstViewGate::default(),
             clock,
             byte_rates: RateLimiter::default(),
             span_rates: RateLimiter::default(),
-            metrics: DistributorMetrics::register(registry),
             rejections: RejectedSpanLog::default(),
             is_read_only: false,
         }
@@ -211,7 +211,7 @@ impl Distributor {
         }
         let traces = std::mem::take(&mut validated.validation.traces);
         let accepted = async {
-            // In a cluster, the process that owns the traces checks this limit.
+            // In a cluster, routing checks this limit for each process or partition that owns the traces.
             let is_local = matches!(self.placement, Placement::Local(_));
             if is_local && self.exceeds_live_trace_limit(tenant, view.limits(tenant)) {
                 return Err(too_many_traces_error(tenant, &view));
@@ -312,8 +312,7 @@ impl Distributor {
                 .is_some_and(|live| live.open_trace_count(tenant) as u64 >= limit)
     }
 
-    /// Returns the live store (the recent spans in memory) of this process's own journal. With Kafka there is none, so
-    /// the limits on the number and size of live traces are not checked here.
+    /// Returns the live store (the recent spans in memory) of this process's own journal. With Kafka there is none.
     fn live_store(&self) -> Option<LiveStore> {
         Some(self.placement.local_lanes().own_lane()?.live.clone())
     }

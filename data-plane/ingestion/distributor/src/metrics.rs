@@ -10,18 +10,13 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
 use takt_kit::PerTenantMetrics;
+use takt_live::{DiscardedSpansMetric, TenantReasonLabels};
 use takt_model::TenantId;
 
 use crate::truncated::{MAX_KEYS, OTHER_KEYS};
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct TenantLabel {
-    tenant: String,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct TenantReasonLabels {
-    reason: String,
     tenant: String,
 }
 
@@ -47,7 +42,7 @@ takt_kit::metrics! {
             "tempo_discarded_spans",
             "Spans rejected, by reason; if a request is rejected before its number of spans is known, it counts as one span"
         )]
-        rejected_spans: Family<TenantReasonLabels, Counter>,
+        rejected_spans: DiscardedSpansMetric,
         #[metric(
             "takt_ingest_refused_bytes",
             "Bytes of spans rejected, by reason; a request rejected before decompression counts with its compressed size"
@@ -75,14 +70,14 @@ pub(crate) struct TenantCounters {
 }
 
 impl DistributorMetrics {
-    pub(crate) fn register(registry: &mut Registry) -> Self {
+    pub(crate) fn register(registry: &mut Registry, rejected_spans: DiscardedSpansMetric) -> Self {
         let metrics = Self {
             push_duration: Histogram::new(exponential_buckets(0.0005, 2.0, 16)),
             routing: takt_placement::RouteMetrics::default(),
             ingress_bytes: Family::default(),
             received_bytes: Family::default(),
             received_spans: Family::default(),
-            rejected_spans: Family::default(),
+            rejected_spans,
             rejected_bytes: Family::default(),
             truncated_attributes: Family::default(),
             tenants: PerTenantMetrics::default(),
@@ -157,7 +152,7 @@ mod tests {
     #[test]
     fn reasons_are_counted_under_tempos_names() {
         let mut registry = Registry::default();
-        let metrics = DistributorMetrics::register(&mut registry);
+        let metrics = DistributorMetrics::register(&mut registry, Family::default());
         let tenant = TenantId::for_single_tenant_mode();
         metrics.count_rejected_spans(&tenant, "trace_too_large", (3, 70));
         metrics.for_tenant(&tenant).received_spans.inc_by(5);

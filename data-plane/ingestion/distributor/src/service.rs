@@ -5,7 +5,7 @@ use std::sync::Arc;
 use takt_kit::Tasks;
 use takt_model::TenantId;
 use takt_peers::Peers;
-use takt_placement::{RouteError, TraceOwner as _};
+use takt_placement::{Placement, RouteError, TraceOwner as _};
 use takt_wire::takt::ingest::v1 as wire;
 use takt_wire::takt::ingest::v1::ingest_service_server::{self, IngestServiceServer};
 use tonic::codec::CompressionEncoding;
@@ -68,9 +68,11 @@ impl ingest_service_server::IngestService for IngestService {
         &self,
         request: Request<wire::GreetRequest>,
     ) -> Result<Response<wire::GreetResponse>, Status> {
-        Ok(Response::new(
-            self.peers.handle_health_check(request.get_ref()),
-        ))
+        let mut response = self.peers.handle_health_check(request.get_ref());
+        if let Placement::Kafka(cluster) = &self.distributor.placement {
+            response.live_traces = cluster.live_trace_counts();
+        }
+        Ok(Response::new(response))
     }
 
     async fn flush(

@@ -50,7 +50,17 @@ pub struct Record {
     pub received: UnixNano,
     /// The source record, if this record is a copy.
     pub origin: Option<RecordOrigin>,
+    /// The limit that the reader must apply, if the writer could not check the size of the record's traces.
+    pub trace_size_limit: Option<TraceSizeLimit>,
     pub body: Bytes,
+}
+
+/// A tenant's `max_bytes_per_trace` at the time when a Kafka record was written (ADR 122).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TraceSizeLimit {
+    pub max_bytes: u64,
+    /// The record's timestamp. Unlike [`Record::received`], it does not depend on the reader's clock.
+    pub written: UnixNano,
 }
 
 impl Record {
@@ -249,6 +259,12 @@ pub trait Log: fmt::Debug + Send + Sync {
     /// Reads records starting at `from`, until their size reaches `max_bytes`. Returns at least one record if one is
     /// available now.
     async fn read(&self, from: Offset, max_bytes: usize) -> Result<LogBatch, ReadError>;
+
+    /// Prepares to read the records before the offset `from` that were written at the time `since` or later, and returns
+    /// the offset of the first one. Returns `from` if the log has no such records. Only Kafka keeps them.
+    async fn rewind(&self, from: Offset, _since: UnixNano) -> Offset {
+        from
+    }
 
     /// Writes checkpoints, such as which spans are in which block. They are durable when this returns.
     async fn write_checkpoints(&self, notes: Vec<Checkpoint>) -> Result<(), AppendError>;

@@ -36,6 +36,7 @@ use rdkafka::consumer::BaseConsumer;
 use rdkafka::error::KafkaError;
 use takt_journal::{AppendError, Topic};
 use takt_kit::{Clock, Tasks};
+use takt_model::TenantId;
 
 use client::{CallbackContext, Client};
 pub use generations::{OffsetGenerations, kafka_offset};
@@ -112,6 +113,9 @@ pub enum Error {
     Fatal(String),
 }
 
+/// Returns a tenant's current `max_bytes_per_trace`, which the client writes into each record of the spans topic.
+pub type MaxTraceBytes = Box<dyn Fn(&TenantId) -> u64 + Send + Sync>;
+
 /// A client for one Kafka cluster, with the consumer group under which it commits offsets. Clones share the
 /// connections.
 #[derive(Debug, Clone)]
@@ -127,6 +131,7 @@ struct Inner {
     metadata_clients: Mutex<BTreeMap<Arc<str>, Client<BaseConsumer<CallbackContext>>>>,
     topics: Mutex<BTreeMap<Topic, topics::TopicMetadata>>,
     producer: producer::Producer,
+    max_trace_bytes: MaxTraceBytes,
     clock: Arc<dyn Clock>,
     metrics: Metrics,
     tasks: Tasks,
@@ -138,6 +143,7 @@ impl Kafka {
     pub fn new(
         settings: Settings,
         tokens: TokenRefresher,
+        max_trace_bytes: MaxTraceBytes,
         clock: Arc<dyn Clock>,
         metrics: Metrics,
         tasks: Tasks,
@@ -149,6 +155,7 @@ impl Kafka {
             topics: Mutex::default(),
             context: CallbackContext::new(tokens),
             settings,
+            max_trace_bytes,
             clock,
             metrics,
             tasks,

@@ -31,6 +31,8 @@ const FETCH_TIMEOUT: Duration = Duration::from_millis(500);
 /// Maximum number of cached consumers for a partition. Each consumer serves one read position, and a sampler reads the
 /// partition at up to three positions.
 const CURSORS: usize = 3;
+/// A reader does not rewind over a record whose timestamp is this much later than the requested time.
+const MAX_REWIND_SKEW: Duration = Duration::from_secs(120);
 
 /// Fetch errors that suggest that the partition was recreated or truncated.
 const RESET_ERRORS: [RDKafkaErrorCode; 6] = [
@@ -387,6 +389,21 @@ impl KafkaLog {
         }
     }
 
+    /// Returns Kafka's offset of the first record that was written at `since` or later. Returns `None` if a record before
+    /// `from` is dated much later. A writer's clock is then wrong, and the first record could be days old.
+    async fn find_rewind_offset(
+        &self,
+        from: Offset,
+        since: UnixNano,
+    ) -> Result<Option<Offset>, Error> {
+        let at = (self.topic, self.number);
+        let millis = topics::to_kafka_timestamp(since);
+        let first = self.kafka.offset_at_time(at, millis).await?;
+        let millis = topics::to_kafka_timestamp(since.plus(MAX_REWIND_SKEW));
+        let much_later = self.kafka.offset_at_time(at, millis).await?;
+        Ok((much_later >= kafka_offset(from)).then_some(first))
+    }
+
     fn checkpoint_log(&self) -> Result<&Arc<dyn Log>, AppendError> {
         self.checkpoints.as_ref().ok_or(AppendError::Fenced)
     }
@@ -444,6 +461,21 @@ impl Log for KafkaLog {
             );
         }
         Ok(batch)
+    }
+
+    async fn rewind(&self, from: Offset, since: UnixNano) -> Offset {
+        match self.find_rewind_offset(from, since).await {
+            Ok(Some(first)) if first < kafka_offset(from) => {
+                // The cached consumer has passed `from`, and would keep its prefetched records for nothing.
+                self.cursors.lock().clear();
+                log_offset_relative_to(from, first)
+            }
+            Ok(_) => from,
+            Err(error) => {
+                tracing::warn!(%error, partition = self.number, "cannot look up the earlier records of the Kafka partition; for up to a minute, this process may keep spans of oversized traces that other readers drop");
+                from
+            }
+        }
     }
 
     async fn write_checkpoints(&self, mut notes: Vec<Checkpoint>) -> Result<(), AppendError> {

@@ -128,10 +128,15 @@ impl Kafka {
             }
             Ok::<_, AppendError>(all)
         };
-        let encoded = match length > LARGE_APPEND_BYTES {
+        let mut encoded = match length > LARGE_APPEND_BYTES {
             true => takt_kit::blocking(encode).await?,
             false => encode()?,
         };
+        if topic == Topic::SPANS {
+            for record in encoded.values_mut().flatten() {
+                record.max_trace_bytes = (self.0.max_trace_bytes)(&record.tenant);
+            }
+        }
         // An append counts as at most two thirds of the buffer, so that one of any size fits beside small ones.
         let max = (producer.buffer.limit() / 3 * 2 / encoded.len().max(1)).max(MIN_WRITE_BYTES);
         let counted = encoded

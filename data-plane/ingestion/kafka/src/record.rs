@@ -7,7 +7,7 @@
 use bytes::Bytes;
 use prost::Message as _;
 use rdkafka::message::{Header, Headers as _, Message, OwnedHeaders};
-use takt_journal::{AppendError, LogId, NewRecord, Offset, Record, RecordOrigin};
+use takt_journal::{AppendError, LogId, NewRecord, Offset, Record, RecordOrigin, TraceSizeLimit};
 use takt_model::{TenantId, UnixNano};
 use takt_trace::filter::{SpanAction, filter_spans, original_size, record_original_size};
 use takt_trace::split::split_by_trace;
@@ -21,6 +21,8 @@ use crate::client::{BATCH_MARGIN, MANAGED_MAX_MESSAGE_BYTES};
 const SIZE: &str = "takt-size";
 /// Header with the source record that a sampler copied: the log ID (16 bytes) and the offset (8 bytes).
 const ORIGIN: &str = "takt-origin";
+/// Header with the tenant's `max_bytes_per_trace` when the record was written (8 bytes, big-endian).
+const MAX_TRACE_BYTES: &str = "takt-max-trace-bytes";
 /// The Kafka header that pads a record with one random byte for every `MAX_COMPRESSION_RATIO` bytes of its value. The
 /// padding limits the compression ratio. Readers decompress a whole fetch at once, and without the padding, a few
 /// fetched kilobytes could expand to gigabytes.
@@ -53,6 +55,8 @@ pub(crate) struct EncodedRecord {
     /// Milliseconds since the Unix epoch.
     pub(crate) timestamp: i64,
     pub(crate) value: Vec<u8>,
+    /// The size limit that readers apply to the traces of this record. 0 means unlimited.
+    pub(crate) max_trace_bytes: u64,
     size: u64,
     origin: Option<RecordOrigin>,
 }
@@ -69,6 +73,10 @@ impl EncodedRecord {
             PADDING,
             &random_padding(self.value.len() / MAX_COMPRESSION_RATIO),
         );
+        let headers = match self.max_trace_bytes {
+            0 => headers,
+            limit => with(headers, MAX_TRACE_BYTES, &limit.to_be_bytes()),
+        };
         match self.origin {
             Some(RecordOrigin { log, offset }) => {
                 let origin = [&log.0.as_bytes()[..], &offset.0.to_be_bytes()].concat();
@@ -146,6 +154,7 @@ pub(crate) fn encode(
             tenant: append.tenant.clone(),
             timestamp: (append.received.0 / MILLISECOND).cast_signed(),
             value,
+            max_trace_bytes: 0,
             size: share,
             origin: append.origin,
         }
@@ -257,11 +266,17 @@ pub(crate) fn decode(message: &impl Message) -> Result<Record, String> {
     let whole = |number: i64| u64::try_from(number).unwrap_or_default();
     // A missing timestamp becomes the maximum, which the reader caps at the current time.
     let written = message.timestamp().to_millis().map_or(u64::MAX, whole);
+    let written = UnixNano(written.saturating_mul(MILLISECOND));
+    let trace_size_limit = header(MAX_TRACE_BYTES).and_then(|limit| {
+        let max_bytes = u64::from_be_bytes(limit.try_into().ok()?);
+        (max_bytes > 0).then_some(TraceSizeLimit { max_bytes, written })
+    });
     Ok(Record {
         offset: Offset(whole(message.offset())),
         tenant,
-        received: UnixNano(written.saturating_mul(MILLISECOND)),
+        received: written,
         origin,
+        trace_size_limit,
         body,
     })
 }
@@ -520,6 +535,16 @@ mod tests {
             read_back(&encode(&append, true, 1 << 20).unwrap()[0]).body,
             append.body
         );
+    }
+
+    #[test]
+    fn a_record_carries_its_trace_size_limit() {
+        let mut encoded = encode(&append(request(&[1], 10)), false, 1 << 20).unwrap();
+        assert_eq!(read_back(&encoded[0]).trace_size_limit, None);
+        encoded[0].max_trace_bytes = 700;
+        let limit = read_back(&encoded[0]).trace_size_limit.unwrap();
+        assert_eq!(limit.max_bytes, 700);
+        assert_eq!(limit.written, UnixNano::from_secs(5));
     }
 
     #[test]

@@ -9,6 +9,7 @@ use takt_model::TenantId;
 use takt_trace::decode::DecodeLimits;
 use takt_trace::scan::{ScannedSpan, memory_budget, scan};
 
+use crate::size_limiter::{TraceSizeLimiter, window_start};
 use crate::tenant::{IncomingRecord, SealPolicy, TenantSegments};
 use crate::{LiveStore, SegmentSize};
 
@@ -45,8 +46,9 @@ impl LiveStore {
         // Below this offset, the consumer replays only the spans that earlier flushes left in memory.
         let covered_to = covered.map(|(_, covered)| covered.end_offset()).max();
         let covered_to = covered_to.unwrap_or_default();
+        let (mut next, mut has_seen_limit) = (self.consumed_offset(), false);
+        let mut limiter = TraceSizeLimiter::default();
         loop {
-            let next = self.consumed_offset();
             if *end.borrow_and_update() <= next {
                 tokio::select! {
                     biased;
@@ -66,19 +68,42 @@ impl LiveStore {
             }
             let batch_bytes = self.inner.settings.batch_bytes;
             let batch = self.inner.deps.log.read(next, batch_bytes).await?;
+            // The limiter must count the earlier records of its window, as a reader that started sooner has.
+            if !has_seen_limit
+                && let Some(limit) = batch.records.iter().find_map(|it| it.trace_size_limit)
+            {
+                has_seen_limit = true;
+                let since = window_start(limit.written);
+                let earlier = self.inner.deps.log.rewind(next, since).await;
+                if earlier < next {
+                    next = earlier;
+                    continue;
+                }
+            }
+            next = batch.next;
             let live = self.clone();
-            takt_kit::spawn_blocking(move || live.consume(&batch)).await?;
+            let consume = move || {
+                live.consume(&batch, &mut limiter);
+                limiter
+            };
+            limiter = takt_kit::spawn_blocking(consume).await?;
             if tasks.is_stopped() {
                 return Ok(());
             }
         }
     }
 
-    /// Decodes a batch of records into the open segments. Blocks the thread while it decodes.
-    fn consume(&self, batch: &LogBatch) {
+    /// Decodes a batch of records into the open segments. Blocks the thread while it decodes. Records before the
+    /// consumed offset are only counted in `limiter`.
+    fn consume(&self, batch: &LogBatch, limiter: &mut TraceSizeLimiter) {
         let view = self.inner.deps.view.load();
         let log = self.inner.deps.log.id();
-        let mut rest = &batch.records[..];
+        let consumed = self.consumed_offset();
+        let first_new = batch.records.partition_point(|it| it.offset < consumed);
+        let (earlier, mut rest) = batch.records.split_at(first_new);
+        for record in earlier {
+            limiter.apply(record);
+        }
         while let Some(first) = rest.first() {
             let tenant = &first.tenant;
             let same = rest
@@ -91,10 +116,19 @@ impl LiveStore {
                 max_attribute_bytes: limits.max_attribute_bytes.as_usize(),
             };
             for record in &rest[..same] {
+                let limited = limiter.apply(record);
+                let (record, dropped) = match &limited {
+                    Some(limited) => (&limited.record, limited.dropped_spans),
+                    None => (record, 0),
+                };
                 let max_bytes = limits.max_bytes_per_trace.0;
                 let spans = self.append(tenant, &live, record, decode, max_bytes);
                 if let Some(meter) = &self.inner.deps.meter {
                     meter.record(log, record, spans, &view);
+                    // Every reader of a partition drops these spans, but only the block builder has a meter.
+                    if dropped > 0 {
+                        self.inner.deps.metrics.count_dropped_spans(tenant, dropped);
+                    }
                 }
             }
             live.finish_append();
@@ -102,7 +136,8 @@ impl LiveStore {
             self.update_tenant_size(tenant, &live);
             rest = &rest[same..];
         }
-        self.inner.consumed.send_replace(Some(batch.next));
+        let consumed = consumed.max(batch.next);
+        self.inner.consumed.send_replace(Some(consumed));
     }
 
     /// Seals a tenant's open segment (closes it to new spans) if it has reached a size limit. `last` is the record that

@@ -10,8 +10,8 @@
 //!   [`LiveStore::release_sealed_segment`] frees the segment.
 //! - If another process writes the blocks of the same journal, [`LiveStore::release_spans_in_blocks`] frees the spans
 //!   in those blocks.
-//! - The store never drops acknowledged spans. When memory runs out, the consumer waits and newer records stay in the
-//!   journal.
+//! - When memory runs out, the consumer waits and newer records stay in the journal. The store drops acknowledged spans
+//!   only if they come from Kafka and their trace exceeds its size limit (see the module `size_limiter`).
 //!
 //! Start reading at [`LiveStore`], then `consumer`.
 
@@ -19,6 +19,7 @@ mod consumer;
 mod metrics;
 mod open;
 mod oversized;
+mod size_limiter;
 mod tenant;
 
 use std::collections::BTreeMap;
@@ -37,7 +38,7 @@ use takt_trace::walk::SpanHeader;
 use tokio::sync::watch;
 
 pub use consumer::ConsumeError;
-pub use metrics::Metrics;
+pub use metrics::{DiscardedSpansMetric, Metrics, TenantReasonLabels};
 pub use takt_trace::Segment;
 pub use tenant::{SealedSegment, SegmentSize};
 

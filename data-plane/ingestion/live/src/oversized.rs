@@ -33,12 +33,24 @@ impl OversizedTrace {
         }
     }
 
-    pub(crate) fn accepts_extra_span(self, span: &SpanHeader<'_>) -> bool {
-        match span.parent_id.iter().all(|byte| *byte == 0) {
-            true => self.roots < MAX_EXTRA_ROOTS,
-            false if span.status == SpanStatusCode::ERROR.0 => self.failures < MAX_EXTRA_FAILURES,
-            false => is_server_or_consumer(span.kind) && self.requests < MAX_EXTRA_REQUESTS,
-        }
+    pub(crate) fn accepts_extra_span(mut self, span: &SpanHeader<'_>) -> bool {
+        self.try_accept(span)
+    }
+
+    /// Counts a span and returns true if the trace still accepts spans of its kind.
+    pub(crate) fn try_accept(&mut self, span: &SpanHeader<'_>) -> bool {
+        let (count, max) = if span.parent_id.iter().all(|byte| *byte == 0) {
+            (&mut self.roots, MAX_EXTRA_ROOTS)
+        } else if span.status == SpanStatusCode::ERROR.0 {
+            (&mut self.failures, MAX_EXTRA_FAILURES)
+        } else if is_server_or_consumer(span.kind) {
+            (&mut self.requests, MAX_EXTRA_REQUESTS)
+        } else {
+            return false;
+        };
+        let is_accepted = *count < max;
+        *count += u32::from(is_accepted);
+        is_accepted
     }
 }
 

@@ -74,6 +74,7 @@ fn main() -> ExitCode {
             offset: Offset(offset),
             tenant: tenant.clone(),
             received: UnixNano::from_secs(offset / 1000),
+            trace_size_limit: None,
             origin: None,
             body: body.clone(),
         });

@@ -436,6 +436,7 @@ mod tests {
             offset: Offset(0),
             tenant: TenantId::for_single_tenant_mode(),
             received: UnixNano(0),
+            trace_size_limit: None,
             origin: None,
             body: body.clone(),
         };
@@ -501,6 +502,7 @@ mod tests {
                 offset: Offset(offset),
                 tenant: TenantId::for_single_tenant_mode(),
                 received: UnixNano::from_secs(second),
+                trace_size_limit: None,
                 origin: Some(RecordOrigin {
                     log: LogId(Uuid::from_u128(source)),
                     offset: Offset(at),
@@ -553,6 +555,7 @@ mod tests {
                         offset: Offset(offset),
                         tenant: TenantId::for_single_tenant_mode(),
                         received: UnixNano(0),
+                        trace_size_limit: None,
                         origin,
                         body: Bytes::from_static(&[0; 10]),
                     };

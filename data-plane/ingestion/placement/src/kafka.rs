@@ -7,6 +7,7 @@
 //! others.
 
 mod broker;
+mod live_traces;
 mod losses;
 mod metrics;
 mod owner;

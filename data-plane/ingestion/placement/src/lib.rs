@@ -24,6 +24,7 @@ use takt_journal::bucket::BucketJournals;
 use takt_journal::bucket::JournalName;
 use takt_lane::QueryAdapter;
 use takt_lane::{JournalTopics, Lane, LaneContext, LaneStageTasks, Lanes};
+use takt_live::DiscardedSpansMetric;
 use takt_meter::Meter;
 use takt_peers::Peers;
 use takt_recent::{LaneReader, ReadMeter, RecentSpanLocator};
@@ -104,6 +105,15 @@ impl Placement {
         match self {
             Self::Local(_) | Self::Bucket(_) => self.local_lanes().meter(),
             Self::Kafka(cluster) => Some(cluster.deps.meter.clone()),
+        }
+    }
+
+    /// Returns the metric of discarded spans, which the distributor registers. With Kafka, block builders add to it.
+    #[must_use]
+    pub fn discarded_spans_metric(&self) -> DiscardedSpansMetric {
+        match self {
+            Self::Local(_) | Self::Bucket(_) => DiscardedSpansMetric::default(),
+            Self::Kafka(cluster) => cluster.deps.lane.metrics.discarded_spans(),
         }
     }
 

@@ -20,7 +20,7 @@ use tonic::codec::CompressionEncoding;
 
 use crate::Placement;
 use crate::bucket::Spool;
-use crate::kafka::Broker;
+use crate::kafka::KafkaCluster;
 
 /// Requests above this size are scanned on a blocking thread. The scan takes milliseconds, which would delay other
 /// connections.
@@ -91,7 +91,7 @@ impl Placement {
                     .send_to_owners(cluster.peers(), spans, Vec::new())
                     .await;
             }
-            Self::Kafka(cluster) => route.send_to_partitions(cluster.broker(), spans).await?,
+            Self::Kafka(cluster) => route.send_to_partitions(cluster, spans).await?,
         }
         Ok(PartialSuccess::default())
     }
@@ -187,13 +187,14 @@ impl RequestRouter<'_> {
         }
     }
 
-    /// Writes each trace to the Kafka partition that owns it.
+    /// Writes each trace to the Kafka partition that owns it. Writes nothing if the tenant has reached its limit on
+    /// live traces in one of these partitions.
     async fn send_to_partitions(
         &self,
-        broker: &dyn Broker,
+        cluster: &KafkaCluster,
         spans: Bytes,
-    ) -> Result<(), AppendError> {
-        let (tenant, view) = (self.tenant, self.view);
+    ) -> Result<(), RouteError> {
+        let (tenant, view, broker) = (self.tenant, self.view, cluster.broker());
         let topic = match view.sampling.tail_policies(tenant) {
             Some(_) => Topic::ARRIVALS,
             None => Topic::SPANS,
@@ -201,11 +202,20 @@ impl RequestRouter<'_> {
         let partitions = view.tenant_partitions(tenant, broker.partition_count(topic));
         if partitions.is_empty() {
             let message = "no Kafka partition accepts spans yet";
-            return Err(AppendError::Failed(message.to_owned()));
+            return Err(AppendError::Failed(message.to_owned()).into());
         }
         let (now, parts) = (self.clock.now(), split_by_owner(spans, &partitions).await);
         let parts = parts.map(|(partition, part)| (partition, NewRecord::new(tenant, now, part)));
-        broker.append(topic, parts.collect()).await
+        let records: Vec<(u32, NewRecord)> = parts.collect();
+        let limit = view.limits(tenant).max_live_traces;
+        let is_at_limit = |partition: u32| {
+            let count = cluster.live_trace_count(tenant, partition);
+            count.is_some_and(|count| count >= limit)
+        };
+        if limit > 0 && records.iter().any(|(partition, _)| is_at_limit(*partition)) {
+            return Err(RouteError::TooManyTraces);
+        }
+        Ok(broker.append(topic, records).await?)
     }
 }
 

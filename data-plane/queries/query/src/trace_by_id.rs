@@ -12,6 +12,7 @@ use prost::Message as _;
 use takt_block::BlockMeta;
 use takt_model::{BlockId, RequestCategory, SpanId, TenantId, TimeRange, TraceId, UnixNano};
 use takt_trace::decode::{DecodeLimits, Decoder};
+use takt_trace::filter::TRACE_TOO_LARGE;
 use takt_trace::{Projection, SpanColumns, SpanStatusCode, encode};
 use takt_wire::tempopb::TraceByIdMetrics;
 use tokio::time::Instant;
@@ -65,6 +66,12 @@ pub(crate) struct TraceFragment {
 }
 
 impl TraceFragment {
+    /// Returns whether a reader of a Kafka partition has marked the trace as exceeding its size limit.
+    fn is_marked_too_large(&self) -> bool {
+        let marks = self.columns.attrs.column(TRACE_TOO_LARGE);
+        marks.is_some_and(|marks| self.rows.iter().any(|row| marks.get(*row).is_some()))
+    }
+
     /// Returns the fragment of trace `id`, or `None` if `columns` do not have that trace.
     fn new(
         columns: Arc<SpanColumns>,
@@ -179,7 +186,8 @@ async fn find_trace_in_sources(
         partial_reasons.push("blocks outside the requested time range were not searched, and may contain more spans of the trace".to_owned());
     }
     // The size limit also counts hidden spans, so only a caller with full access learns that it was reached.
-    let is_oversized = has_full_access && sources.trace.is_oversized;
+    let is_marked = fragments.iter().any(TraceFragment::is_marked_too_large);
+    let is_oversized = has_full_access && (is_marked || sources.trace.is_oversized);
     if is_oversized {
         partial_reasons.push(format!("the trace has reached its size limit of {limit} bytes, so later spans may have been rejected"));
     }

@@ -10,6 +10,7 @@
 //! [`KafkaPartitionTracker`] for Kafka.
 
 mod journal_registry;
+mod live_traces;
 mod losses;
 mod partitions;
 
@@ -26,6 +27,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use takt_follower::{Member, Role, View, ViewHandle};
 use takt_kit::Tasks;
+use takt_model::TenantId;
 use takt_model::journal::JournalName;
 use takt_policy::shards;
 use takt_wire::takt::ingest::v1::ingest_service_client::IngestServiceClient;
@@ -97,6 +99,7 @@ struct PeersInner {
     journals: JournalTracker,
     dial: PeerDialer,
     known: Mutex<PeerTable>,
+    live_traces: Mutex<LiveTraceReports>,
     answering: Gauge,
     silent: Gauge,
 }
@@ -182,6 +185,7 @@ impl Peers {
             journals,
             dial,
             known: Mutex::default(),
+            live_traces: Mutex::default(),
             answering,
             silent,
         }))
@@ -234,6 +238,13 @@ impl Peers {
             .unwrap_or(LocalOrPeer::Local)
     }
 
+    /// Returns the lowest number of a tenant's live traces that a peer has recently reported for a Kafka partition.
+    #[must_use]
+    pub fn lowest_live_trace_count(&self, tenant: &TenantId, partition: u32) -> Option<u64> {
+        let reports = self.0.live_traces.lock();
+        reports.lowest(tenant, partition, Instant::now())
+    }
+
     /// Handles a health check from another process. The response lists the journals that this process serves.
     #[must_use]
     pub fn handle_health_check(&self, greeting: &GreetRequest) -> GreetResponse {
@@ -250,6 +261,7 @@ impl Peers {
         self.record_contact(&greeting.address, &logs);
         GreetResponse {
             logs: self.local_journal_names(),
+            live_traces: Vec::new(),
         }
     }
 
@@ -312,8 +324,12 @@ impl Peers {
         let why = match timeout(HEALTH_CHECK_TIMEOUT, client.greet(greeting)).await {
             Ok(Ok(answer)) => {
                 self.0.known.lock().unreachable.remove(&*peer.address);
-                return self
-                    .record_contact(&peer.address, &parse_journal_names(&answer.get_ref().logs));
+                let GreetResponse { logs, live_traces } = answer.into_inner();
+                self.0
+                    .live_traces
+                    .lock()
+                    .record(&peer.address, live_traces, Instant::now());
+                return self.record_contact(&peer.address, &parse_journal_names(&logs));
             }
             Ok(Err(status)) => status.message().to_owned(),
             Err(_) => "request timed out".to_owned(),

@@ -90,6 +90,7 @@ impl World {
             offset: Offset(0),
             tenant: self.tenant.clone(),
             received: self.now,
+            trace_size_limit: None,
             origin: None,
             body,
         };

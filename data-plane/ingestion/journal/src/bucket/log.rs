@@ -227,6 +227,7 @@ impl BucketLog {
                 offset: Offset(offset),
                 tenant: append.tenant,
                 received: append.received,
+                trace_size_limit: None,
                 origin: append.origin,
                 body: append.body,
             });

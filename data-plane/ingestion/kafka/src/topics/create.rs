@@ -217,6 +217,7 @@ mod tests {
         let kafka = Kafka::new(
             settings,
             TokenRefresher::default(),
+            Box::new(|_: &takt_model::TenantId| 0),
             Arc::new(ManualClock::default()),
             Metrics::default(),
             Tasks::default(),

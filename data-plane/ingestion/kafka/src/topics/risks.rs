@@ -166,6 +166,7 @@ mod tests {
         let kafka = Kafka::new(
             settings(&cluster.bootstrap_servers()),
             TokenRefresher::default(),
+            Box::new(|_: &takt_model::TenantId| 0),
             Arc::new(ManualClock::default()),
             Metrics::default(),
             tasks.clone(),
