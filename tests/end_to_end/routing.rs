@@ -322,6 +322,45 @@ async fn a_second_cell_gets_copies_and_a_route_can_be_switched_off() {
     assert_eq!(names.status, 200, "others are on");
 }
 
+/// Runs a metrics query that counts the spans of a tenant.
+async fn count_spans(server: &Server, tenant: &str) -> Value {
+    let client = server.client().with_tenant(tenant);
+    let query = [("q", "{} | count_over_time()"), ("since", "87600h")];
+    let response = client.get_with("/api/metrics/query", &query).await;
+    response.expect("a response").json().expect("JSON")
+}
+
+#[tokio::test]
+async fn metrics_do_not_silently_count_copies_after_a_move_to_the_mirror() {
+    let (first, second, _dirs) = cells().await;
+    let change = async |flag: &str, value: &str| {
+        let command = ["overrides", "change", "--tenant", "shop", flag, value];
+        ctl(&first, &command);
+        super::wait_for_admin_changes(&[&first]).await;
+    };
+    ctl(&first, &["tenant", "create", "shop"]);
+    change("--set", "routing.mirror_cell=second").await;
+    send(&first, "shop", &shop(), 0..1).await;
+    let once = series(count_spans(&first, "shop").await);
+    let mirrored = eventually(SOON, || async {
+        let copies = count_spans(&second, "shop").await;
+        ensure!(copies["series"][0]["value"].is_number(), "{copies}");
+        ensure!(series(copies) == once, "some copies are missing");
+        Ok(())
+    });
+    mirrored.await.expect("all spans are mirrored");
+
+    ctl(&first, &["tenant", "update", "shop", "--cell", "second"]);
+    change("--set", "routing.read_also=here").await;
+    let mut moved = count_spans(&first, "shop").await;
+    assert_eq!(moved["status"].take(), "PARTIAL");
+    assert_eq!(series(moved), once);
+
+    change("--clear", "routing.mirror_cell").await;
+    let message = count_spans(&first, "shop").await["message"].to_string();
+    assert!(message.contains("are counted twice"), "{message}");
+}
+
 #[tokio::test]
 async fn what_does_not_reach_another_cell_says_so() {
     let (first, _second, _dirs) = cells().await;

@@ -78,6 +78,8 @@ pub struct TenantsByCell {
     pub remote: Vec<(Arc<CellClient>, Vec<TenantId>)>,
     /// Whether two of the cells may return the same spans, because a tenant's spans are copied from one to the other.
     pub has_mirror: bool,
+    /// Whether a tenant is read from two cells. They may have copies from a mirror that is no longer configured.
+    pub has_tenant_in_two_cells: bool,
 }
 
 impl CellRouter {
@@ -212,7 +214,10 @@ impl CellRouter {
             }
             routes.add(self.client_for_cell(tenant, also)?, tenant);
             let mirror = limits.mirror_cell.as_str();
-            routes.has_mirror |= !mirror.is_empty() && self.is_same_cell(mirror, also);
+            // A tenant that has moved to its mirror has copies there of the spans in its old cell.
+            let is_queried = self.is_same_cell(mirror, also) || self.is_same_cell(mirror, home);
+            routes.has_mirror |= !mirror.is_empty() && is_queried;
+            routes.has_tenant_in_two_cells = true;
         }
         Ok(routes)
     }

@@ -35,6 +35,7 @@ const WEIGHTED_WARNING: &str = "traces are sampled, so these values are estimate
 const SALTED_WARNING: &str = "a sampling policy sets `hash_salt`, so Takt cannot estimate how many traces that policy dropped; the counts do not include those dropped traces";
 const NO_BASE_RATE_WARNING: &str = "no sampling policy keeps a fraction of all traces, so Takt cannot estimate how many traces match no policy; those traces are missing from the counts and the confidence intervals";
 const GAPS_WARNING: &str = "some steps have no value, because they have too few kept traces to compute a confidence interval for the quantile: use a longer step";
+const TWO_CELLS_WARNING: &str = "these values include the cell in `routing.read_also`; spans that were mirrored between the two cells are counted twice";
 /// Memory reserved per byte of series data. An 8-byte sample also takes 16 bytes in the message and about 50 as text.
 const RESPONSE_EXPANSION: usize = 10;
 
@@ -123,6 +124,9 @@ pub async fn plan_metrics(
         compile_with_access_filter(context, tenants, query, interval, options)?;
     if routes.cell_count() > 1 && !plan.evaluates_spans_independently() {
         warnings.push(CROSS_CELL_WARNING.to_owned());
+    }
+    if routes.has_tenant_in_two_cells {
+        warnings.push(TWO_CELLS_WARNING.to_owned());
     }
     let remote = if request.instant {
         let end = nanos_to_millis(window.end.0);
@@ -218,7 +222,7 @@ pub(crate) fn route_metrics(
     if routes.cell_count() < 2 || !routes.has_mirror {
         return Ok(routes);
     }
-    let why = "one cell receives copies of another cell's spans, so a query of both cells would count these spans twice";
+    let why = "one cell has copies of another cell's spans (`routing.mirror_cell`), so a query of both cells would count these spans twice";
     let homes = context.executor().cells().primary_cells(tenants)?;
     if homes.cell_count() > 1 {
         let text =
