@@ -362,6 +362,23 @@ async fn metrics_do_not_silently_count_copies_after_a_move_to_the_mirror() {
 }
 
 #[tokio::test]
+async fn a_complete_metrics_result_has_the_warnings_of_another_cell() {
+    let (first, second, _dirs) = cells().await;
+    ctl(&first, &["tenant", "create", "shop", "--cell", "second"]);
+    ctl(&second, &["tenant", "create", "shop"]);
+    let create = ["policy", "create", "shop", "--name", "half", "--rule"];
+    let rule = "{probabilistic: {share: 500000000}}";
+    ctl(&second, &[&create[..], &[rule]].concat());
+    for server in [&first, &second] {
+        super::wait_for_admin_changes(&[server]).await;
+    }
+    let result = count_spans(&first, "shop").await;
+    assert_ne!(result["status"], "PARTIAL", "{result}");
+    let message = result["message"].to_string();
+    assert!(message.contains("these values are estimates"), "{result}");
+}
+
+#[tokio::test]
 async fn what_does_not_reach_another_cell_says_so() {
     let (first, _second, _dirs) = cells().await;
     ctl(&first, &["tenant", "create", "away", "--cell", "second"]);

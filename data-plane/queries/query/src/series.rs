@@ -26,6 +26,7 @@ use crate::execution::{MergedResult, QueryExecution};
 use crate::hints::{self, EXTRAPOLATE};
 use crate::plan::{self, CompiledMetrics, QueryPlan};
 use crate::request;
+use crate::response::extend_unique;
 use crate::search::{CROSS_CELL_WARNING, respond};
 use crate::work::{MemoryLease, QueryHandle};
 
@@ -288,9 +289,11 @@ impl MetricsRun {
             status, message, ..
         } in answers.iter().flatten()
         {
-            // Several parts of a query may report the same reason.
-            if *status == i32::from(PartialStatus::Partial) && !missing.contains(message) {
-                missing.push(message.clone());
+            // Several parts of a query may report the same reason or warning.
+            if *status == i32::from(PartialStatus::Partial) {
+                extend_unique(missing, vec![message.clone()]);
+            } else if !message.is_empty() {
+                extend_unique(&mut self.warnings, vec![format!("another cell: {message}")]);
             }
         }
         let question = Arc::clone(self.run.query_plan());
