@@ -124,6 +124,30 @@ async fn a_recommendation_keeps_what_it_forecast_and_is_not_made_again() {
 }
 
 #[tokio::test]
+async fn a_recommendation_says_that_a_block_was_skipped() {
+    let (dir, store) = (directory(), directory());
+    let path = store.path().display();
+    let config = format!("{QUICK}storage: {{ blocklist_poll: 1s, local: {{ path: {path} }} }}\n");
+    let server = start(&dir, &config).await;
+    // A block's ID starts with the time of its creation.
+    let millis = SystemClock.now().as_secs() * 1000;
+    let (high, low) = (millis >> 16, millis & 0xffff);
+    let block = format!("single-tenant/{high:08x}-{low:04x}-7000-8000-000000000000");
+    let block = store.path().join(block);
+    std::fs::create_dir_all(&block).expect("a directory");
+    std::fs::write(block.join("meta.json"), "damaged").expect("a file");
+    sample_by(&server, &[]).await;
+    send_now(&server, 1).await;
+    let reported = eventually(SOON, || async {
+        let advice = policy(&server, "list-recommendations", &[]);
+        let message = advice["recommendations"][0]["message"].to_string();
+        ensure!(message.contains("one block was skipped"), "{advice}");
+        Ok(())
+    });
+    reported.await.expect("the block is mentioned");
+}
+
+#[tokio::test]
 async fn grafanas_clients_manage_the_policies_of_their_tenant_alone() {
     let dir = directory();
     let server = start(&dir, "multitenancy: { enabled: true }\n").await;

@@ -272,8 +272,13 @@ fn describe_benefit(
             format!("Drop successful health checks: the current policies keep {differ} of them."),
         ),
     };
-    (count > 0).then(|| match backtest.slice_count() {
-        1 => reason,
-        _ => format!("{reason} The numbers are estimated from samples of the time range."),
-    })
+    let mut sentences = vec![reason];
+    if backtest.slice_count() != 1 {
+        sentences.push("The numbers are estimated from samples of the time range.".to_owned());
+    }
+    if !backtest.missing.is_empty() {
+        let reasons = backtest.missing.join("; ");
+        sentences.push(format!("The numbers are based on partial data: {reasons}."));
+    }
+    (count > 0).then(|| sentences.join(" "))
 }
