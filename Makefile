@@ -12,6 +12,7 @@ COLLECTOR := $(TOOLS)/collector/$(call installed,collector/*)
 TAIL_SAMPLING := $(TOOLS)/bin/tail-sampling
 VERSITYGW := $(TOOLS)/bin/versitygw
 BENCH_PYTHON := $(TOOLS)/bench-python/$(call installed,python.py ../bench-growth/requirements.txt)
+SEAWEEDFS := $(TOOLS)/seaweedfs/$(call installed,python.py conda-soak.txt)
 KAFKA := $(TOOLS)/kafka/$(call installed,pom.xml)
 APPLICATIONS_PYTHON := $(TOOLS)/applications/python/$(call installed,python.py conda.txt ../applications/requirements.txt)
 APPLICATIONS_NODE := $(TOOLS)/applications/node/$(call installed,../applications/package*.json)
@@ -48,7 +49,7 @@ UNITTEST := $(BUILT) $(TOOLS)/python/bin/python -m unittest discover --durations
 in_sdks = for sdk in $1; do flock --close sdk-clients/$$sdk $(MAKE) --directory sdk-clients/$$sdk $(BUILT) $2 || exit; done
 INSTALL := tests/services/install
 
-.PHONY: run quick console check lint clippy rustdoc test test-all build-tests build-programs test-rust test-servers test-random test-programs test-runner test-compat-files test-compat-kafka test-console-units test-console test-sdks test-deploy test-docs test-applications application-tools test-compat docs budgets verify verify-contract fix bench bench-blocks bench-control bench-growth bench-sampling compare-imports bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test sampling-test tempo-test upgrade-test kubernetes-test outage-test store-test week-test fuzz worst-request differential model-test explore accident-test guard-test sim dist-binary image release release-key release-contract deploy-tools tools test-tools debian-packages native
+.PHONY: run quick console check lint clippy rustdoc test test-all build-tests build-programs test-rust test-servers test-random test-programs test-runner test-compat-files test-compat-kafka test-console-units test-console test-sdks test-deploy test-docs test-applications application-tools test-compat docs budgets verify verify-contract fix bench bench-blocks bench-control bench-growth bench-sampling compare-imports bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test sampling-test soak tempo-test upgrade-test kubernetes-test outage-test store-test week-test fuzz worst-request differential model-test explore accident-test guard-test sim dist-binary image release release-key release-contract deploy-tools tools test-tools debian-packages native
 
 run: quick ## runs the server on localhost with its data in ./takt-data; CONFIG=FILE selects another configuration
 	$(QUICK) serve --config $(or $(CONFIG),deploy/try.yaml)
@@ -272,6 +273,13 @@ cluster-test: chaos $(KAFKA) ## injects faults into the control plane for CLUSTE
 sampling-test: chaos $(KAFKA) ## 2 to 5 to 2 samplers over Kafka, with KILLS kills, a pause and a lag of LAG_SECONDS; BUCKET=1 as a cluster without Kafka
 	$(CARGO_TARGET_DIR)/debug/takt-chaos sampling --takt $(CARGO_TARGET_DIR)/debug/takt --kills $(KILLS) $(if $(SEED),--seed $(SEED)) $(if $(BUCKET),,--jars $(dir $(KAFKA)) --lag-seconds $(LAG_SECONDS))
 
+# The senders need more open files than the usual soft limit. The program lowers it again for the servers.
+soak: SOAK_BUILD = $(CARGO_TARGET_DIR)/$(if $(BINARY),debug,release)
+soak: native $(CONSOLE) $(SEAWEEDFS) ## runs a cluster on SeaweedFS for an hour, with TLS, sampling and kills; SOAK_SECONDS, SENDERS, TENANTS and SPANS_PER_SECOND change its size; BINARY=FILE uses an existing binary
+	$(if $(BINARY),$(BUILD),cargo build --locked --release --workspace --bin takt) --bin takt-chaos
+	ulimit -Sn $$(ulimit -Hn) && $(SOAK_BUILD)/takt-chaos soak --takt $(or $(BINARY),$(SOAK_BUILD)/takt) --programs $(dir $(SEAWEEDFS))bin \
+		$(SOAK_SECONDS:%=--seconds %) $(SENDERS:%=--senders %) $(TENANTS:%=--tenants %) $(SPANS_PER_SECOND:%=--spans-per-second %)
+
 tempo-test: tools $(CONSOLE) ## compares Kafka records, blocks and span metrics with the Tempo binary TEMPO=FILE
 	@test -x "$(TEMPO)" || { echo 'make tempo-test needs TEMPO=FILE, the binary of Tempo 3' >&2; exit 1; }
 	TAKT_TEST_TEMPO=$(abspath $(TEMPO)) $(NEXTEST) --test end_to_end --run-ignored only --no-capture --filterset '$(NEED_TEMPO)'
@@ -412,6 +420,11 @@ $(TEST_PYTHON): | native
 $(PYTHON): $(TEST_PYTHON)
 	$(CONDA_INSTALL) tests/services/conda-all.txt
 	$(PIP_INSTALL) tests/services/requirements-all.txt
+	touch $@
+
+$(SEAWEEDFS): | $(TEST_PYTHON)
+	rm -rf $(@D)
+	$(TOOLS)/installer/bin/python tests/services/python.py $(AS_OF) $(@D) tests/services/conda-soak.txt
 	touch $@
 
 # A separate environment, because the test tools need older versions of NumPy and DuckDB.

@@ -7,6 +7,7 @@
 //! - `scale`: many processes that share one bucket.
 //! - `kafka`: separate roles and their Kafka brokers.
 //! - `sampling`: several samplers and the traces that they keep.
+//! - `soak`: an hour of production traffic on SeaweedFS, with TLS and authentication.
 #![expect(clippy::print_stdout, reason = "a program reports on standard output")]
 
 mod cluster;
@@ -16,6 +17,7 @@ mod random;
 mod sampling;
 mod scale;
 mod server;
+mod soak;
 mod store;
 
 use clap::Parser;
@@ -36,6 +38,8 @@ enum Program {
     Kafka(kafka::Arguments),
     /// Runs two samplers, then five, then two, while they die, sleep and lag.
     Sampling(sampling::Arguments),
+    /// Runs a cluster on SeaweedFS for an hour, while certificates rotate and processes are killed and replaced.
+    Soak(soak::Arguments),
 }
 
 #[tokio::main]
@@ -47,6 +51,7 @@ async fn main() -> anyhow::Result<()> {
         Program::Scale(arguments) => scale::run(arguments).await,
         Program::Kafka(arguments) => kafka::run(arguments).await,
         Program::Sampling(arguments) => sampling::run(arguments).await,
+        Program::Soak(arguments) => soak::run(arguments).await,
         Program::Cluster(arguments) => cluster::run(arguments).await,
     }
 }

@@ -7,7 +7,7 @@
 
 mod backlog;
 mod bursts;
-mod traffic;
+pub(crate) mod traffic;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

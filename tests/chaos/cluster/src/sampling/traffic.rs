@@ -86,7 +86,7 @@ fn is_kept_by_policy(number: u64) -> bool {
     error_span(number).is_some() || is_in_sampled_quarter(trace_id(number))
 }
 
-pub(super) fn is_in_sampled_quarter(id: TraceId) -> bool {
+pub(crate) fn is_in_sampled_quarter(id: TraceId) -> bool {
     id.0[9] >= 0xc0
 }
 

@@ -24,7 +24,7 @@ const READERS: u64 = 3;
 /// Number of batches that count as recent. Their spans are still in journals or being flushed.
 const LAST: usize = 24;
 /// The default timeout of OpenTelemetry's exporters.
-const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(100);
 
