@@ -56,7 +56,10 @@ async fn check_membership(
     let names = client_certificate_names(&request);
     // `*` also admits a certificate that has only IP addresses.
     let is_listed = |pattern: &String| {
-        pattern == "*" || names.iter().any(|name| matches_pattern(pattern, name))
+        pattern == "*"
+            || names
+                .iter()
+                .any(|name| matches_certificate_name(pattern, name))
     };
     if members.patterns.iter().any(is_listed) {
         return next.run(request).await;
@@ -80,7 +83,7 @@ fn client_certificate_names(request: &Request) -> Vec<String> {
 
 /// Compares a certificate's name with a pattern. A leading `*.` matches one label of a DNS name, and a trailing `*`
 /// matches any suffix.
-fn matches_pattern(pattern: &str, name: &str) -> bool {
+fn matches_certificate_name(pattern: &str, name: &str) -> bool {
     if let Some(domain) = pattern.strip_prefix("*.") {
         // Only URIs and common names contain `:` or `=`.
         let is_dns_name = !name.contains([':', '=']);
@@ -114,7 +117,11 @@ mod tests {
             ("spiffe://takt/*", "spiffe://shop/node/1", false),
             ("*", "CN=anything", true),
         ] {
-            assert_eq!(matches_pattern(pattern, name), expected, "{pattern} {name}");
+            assert_eq!(
+                matches_certificate_name(pattern, name),
+                expected,
+                "{pattern} {name}"
+            );
         }
     }
 }
