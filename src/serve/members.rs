@@ -6,12 +6,11 @@ use std::time::Duration;
 use axum::extract::{Request, State};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
-use takt_http::certificate_names;
 use takt_kit::rate::Throttle;
 use takt_kit::{Problem, Problems};
+use takt_server::client_certificate_names;
 use tonic::Status;
 use tonic::service::Routes;
-use tonic::transport::server::{TcpConnectInfo, TlsConnectInfo};
 
 use crate::config::NodePortConfig;
 
@@ -72,13 +71,6 @@ async fn check_membership(
     }
     let text = "this certificate does not identify a member of the cluster; on every process, add one of its names to `control.tls.members`";
     Status::permission_denied(text).into_http()
-}
-
-fn client_certificate_names(request: &Request) -> Vec<String> {
-    let connection = request.extensions().get::<TlsConnectInfo<TcpConnectInfo>>();
-    let chain = connection.and_then(TlsConnectInfo::peer_certs);
-    let own = chain.as_deref().and_then(|chain| chain.first());
-    own.map(|own| certificate_names(own)).unwrap_or_default()
 }
 
 /// Compares a certificate's name with a pattern. A leading `*.` matches one label of a DNS name, and a trailing `*`

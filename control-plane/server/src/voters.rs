@@ -68,7 +68,8 @@ impl VoterAllowlist {
 type TlsConnection = TlsConnectInfo<TcpConnectInfo>;
 
 /// Returns the names in the connection's client certificate, if there is one.
-fn client_certificate_names(request: &Request) -> Vec<String> {
+#[must_use]
+pub fn client_certificate_names(request: &Request) -> Vec<String> {
     let connection = request.extensions().get::<TlsConnection>();
     let shown = connection.and_then(TlsConnectInfo::peer_certs);
     // The first certificate is the peer's own. The others form the chain to the certificate authority.
