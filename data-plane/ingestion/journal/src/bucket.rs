@@ -60,10 +60,10 @@ const TOPICS: [Topic; 5] = [
 ];
 const OPEN: &str = "open";
 const LOGS: &str = "logs";
-/// Number of writers that try to create the same object at once, in the check of the store's conditional writes. The
-/// check repeats this `RACES` times.
-const RACERS: u8 = 16;
-const RACES: usize = 10;
+/// For each race in the check of the store's conditional writes, the number of writers that try to create one object.
+const RACES: [u8; 10] = [2, 4, 8, 16, 16, 16, 16, 16, 16, 16];
+/// No further race starts after this time. SeaweedFS delays a race by a second or more for each of its writers.
+const RACE_TIME_BUDGET: Duration = Duration::from_secs(3);
 /// How long a journal's low watermark (the offset before which all spans are in blocks) is cached.
 const WATERMARK_TTL: Duration = Duration::from_secs(10);
 
@@ -145,7 +145,8 @@ impl BucketJournals {
         self.store
             .put(&dir.clone().join("keep"), PutPayload::new())
             .await?;
-        for _ in 0..RACES {
+        let start = Instant::now();
+        for racers in RACES {
             let path = dir.clone().join(takt_kit::ids::random_uuid().to_string());
             let create = async |racer: u8| {
                 let bytes = PutPayload::from(vec![racer; 1024]);
@@ -159,9 +160,9 @@ impl BucketJournals {
                     Err(error) => Err(error),
                 }
             };
-            let mut raced = join_all((0..RACERS).map(&create)).await;
+            let mut raced = join_all((0..racers).map(&create)).await;
             // All writers may get a conflict although none has created the object, so try once more.
-            raced.push(create(RACERS).await);
+            raced.push(create(racers).await);
             let raced = raced.into_iter().filter_map(Result::transpose);
             let winners = raced.collect::<Result<Vec<u8>, _>>()?;
             let stored = self.store.get(&path).await?.bytes().await?;
@@ -169,6 +170,9 @@ impl BucketJournals {
             let is_the_stored = |winner: &u8| stored.iter().all(|byte| byte == winner);
             if !winners.iter().all(is_the_stored) {
                 return Err(OpenError::Unconditional);
+            }
+            if start.elapsed() >= RACE_TIME_BUDGET {
+                break;
             }
         }
         Ok(())

@@ -35,9 +35,6 @@ impl SeaweedFs {
             .args(["-master.volumeSizeLimitMB=1024", "-volume.max=100"])
             .args(["-filer.localSocket=filer.sock", "-s3.localSocket=s3.sock"])
             .arg("-s3.port.iceberg=0")
-            // Concurrent writers of one object poll for its lock, with pauses of seconds. Without this limit, Takt's
-            // check of conditional writes takes minutes at each start, or times out.
-            .arg("-s3.concurrentFileUploadLimit=1")
             .env("AWS_ACCESS_KEY_ID", ACCESS_KEY)
             .env("AWS_SECRET_ACCESS_KEY", SECRET_KEY);
         let ports @ [master_port, _, filer_port, s3_port] = free_ports()?;
