@@ -495,7 +495,10 @@ impl<'a> ServerBuilder<'a> {
 
     fn start_gateway(&mut self, view: &ViewHandle) -> Result<Gateway> {
         let gateway = Gateway::new(
-            self.settings.gateway.clone(),
+            takt_gateway::Settings {
+                first_view: self.stages.pipeline.first_view.clone(),
+                ..self.settings.gateway.clone()
+            },
             view.clone(),
             Arc::clone(&self.clock),
             KeyCache::new(Arc::new(HttpIssuerClient::new()?), Arc::clone(&self.clock)),

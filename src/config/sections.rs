@@ -138,6 +138,7 @@ impl Settings {
                 certificates: callers.certificates,
                 forward: callers.forward,
                 requests_per_second: callers.requests_per_second,
+                ..takt_gateway::Settings::default()
             },
             target,
             server,

@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message as _;
-use takt_follower::FollowerHandle;
+use takt_follower::{FirstViewGate, FollowerHandle};
 use takt_kit::Problem;
-use takt_lane::FirstViewGate;
 use takt_wire::takt::admin::v1::Resource;
 use takt_wire::takt::admin::v1::row::Row;
 use takt_wire::takt::control::v1::{NodeRow, node_row};

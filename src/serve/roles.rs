@@ -6,11 +6,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use axum::Router;
-use takt_follower::{FollowerHandle, View};
+use takt_follower::{FirstViewGate, FollowerHandle, View};
 use takt_journal::bucket::BucketJournals;
 use takt_journal::{LogId, Offset, Topic};
 use takt_kafka::{Kafka, TokenRefresher};
-use takt_lane::FirstViewGate;
 use takt_meter::Meter;
 use takt_model::TenantId;
 use takt_peers::{JournalTracker, KafkaPartitionTracker, LossRegistry};

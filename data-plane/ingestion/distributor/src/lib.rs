@@ -16,11 +16,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use prometheus_client::registry::Registry;
-use takt_follower::{View, ViewHandle};
+use takt_follower::{FirstViewGate, View, ViewHandle};
 use takt_journal::AppendError;
 use takt_kit::rate::{RateLimit, RateLimitError as RateError, RateLimiter};
 use takt_kit::{ApiError, Clock, ErrorCode};
-use takt_lane::FirstViewGate;
 use takt_live::LiveStore;
 use takt_model::{Limits, TenantId};
 use takt_placement::{LONG_REQUEST_BYTES, PartialSuccess, Placement, RequestRouter, RouteError};
@@ -132,12 +131,8 @@ impl Distributor {
             let message = "this process accepts no spans, because `storage.read_only` is set";
             return Err(ApiError::new(ErrorCode::Denied, "STORE_READ_ONLY", message));
         }
-        if self.first_view.is_received() {
-            return Ok(self.view.load());
-        }
-        let message = "this process has not received tenants, limits and sampling policies from the control plane yet; retry later";
-        Err(ApiError::new(ErrorCode::Unavailable, "NOT_JOINED", message)
-            .with_retry_after(RETRY_AFTER))
+        self.first_view.require_received()?;
+        Ok(self.view.load())
     }
 
     /// Returns the log of recently rejected spans, which the query API reports to users.

@@ -11,7 +11,6 @@
 //! Start reading at [`Lane`], which has one constructor for each kind of lane.
 
 pub mod builder;
-mod first_view;
 mod for_queries;
 mod lane;
 mod lanes;
@@ -19,7 +18,6 @@ pub mod quarantine;
 pub mod sampler;
 mod setup;
 
-pub use first_view::FirstViewGate;
 pub use for_queries::QueryAdapter;
 pub use lane::{DiscardStoredSpansRequest, Lane, LaneContext};
 pub use lanes::Lanes;

@@ -4,13 +4,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use prometheus_client::registry::Registry;
-use takt_follower::ViewHandle;
+use takt_follower::{FirstViewGate, ViewHandle};
 use takt_generator::Generators;
 use takt_journal::{JournalEngine, OpenError, OpenedLog, Topic};
 use takt_kit::{Clock, Problems, Tasks};
 use takt_store::Catalogue;
 
-use crate::{FirstViewGate, builder, sampler};
+use crate::{builder, sampler};
 
 /// The settings of a live store and its block builder.
 #[derive(Debug, Clone)]

@@ -15,7 +15,7 @@ use takt_formats::{Format, ZipkinOptions};
 use takt_gateway::{AuthorizedCaller, Gateway};
 use takt_http::{Acceptor, BodyError, Peer, read_body};
 use takt_kit::fair_budget::TenantBudgetHandle;
-use takt_kit::{ApiError, Clock, ErrorCode, FairBudget, FairReservation};
+use takt_kit::{ApiError, Clock, FairBudget, FairReservation};
 use takt_model::TenantId;
 use takt_policy::enforced_attribute::EnforcedAttribute;
 use takt_policy::scope::Scope;
@@ -182,7 +182,7 @@ impl Receiver {
     ) -> Result<AuthenticatedSender, ReceiveError> {
         let gateway = &self.0.deps.gateway;
         let admitted = gateway.admit(headers, Some(peer), Scope::TracesWrite);
-        let mut admitted = admitted.await.map_err(|reject| self.auth_error(reject))?;
+        let mut admitted = admitted.await.map_err(auth_error)?;
         let tenant = tenant_from_headers(headers, self.settings().multitenancy)?;
         sent.tenant = Some(tenant.clone());
         let is_cell = headers.contains_key(FROM_CELL);
@@ -209,24 +209,6 @@ impl Receiver {
             is_copy: headers.contains_key(FORWARDED),
             authenticated_at: Instant::now(),
         })
-    }
-
-    /// Converts a failed authentication into the error for the client.
-    ///
-    /// Until this process has its settings from the control plane, it knows no tokens and rejects valid ones too.
-    /// During that time, the client gets the retryable error `NOT_JOINED` instead of `reject`.
-    fn auth_error(&self, reject: ApiError) -> ReceiveError {
-        let joined = self
-            .0
-            .deps
-            .distributor
-            .precheck_write(&TenantId::for_single_tenant_mode(), 0);
-        let not_joined = joined
-            .err()
-            .filter(|error| error.code == ErrorCode::Unavailable);
-        ReceiveError::Rejected(
-            not_joined.unwrap_or_else(|| takt_gateway::mask_auth_failure_reason(reject)),
-        )
     }
 
     pub(crate) fn tls(&self, transport: Transport) -> Option<&Acceptor> {
@@ -289,9 +271,7 @@ impl Receiver {
         sent.is_read = true;
         if sender.authenticated_at.elapsed() >= REAUTH_AFTER {
             let checked = self.0.deps.gateway.recheck_access(&sender.admitted).await;
-            checked.map_err(|reject| {
-                ReceiveError::Rejected(takt_gateway::mask_auth_failure_reason(reject))
-            })?;
+            checked.map_err(auth_error)?;
         }
         Ok((bytes, held))
     }
@@ -623,4 +603,8 @@ fn convert_to_otlp(
             Err(ReceiveError::Untranslatable(format.name(), why))
         }
     }
+}
+
+fn auth_error(reject: ApiError) -> ReceiveError {
+    ReceiveError::Rejected(takt_gateway::mask_auth_failure_reason(reject))
 }

@@ -11,6 +11,7 @@
 mod access;
 mod disk;
 mod election;
+mod first_view;
 mod follower;
 mod installation;
 mod leases;
@@ -27,6 +28,7 @@ mod view;
 pub use access::{AccessIndex, AccessPolicy};
 pub use disk::DiskError;
 pub use election::{AsyncAction, CandidateStatus, SingletonElection};
+pub use first_view::FirstViewGate;
 pub use follower::{ControlChannel, FollowerHandle, FollowerStatus, Settings, start_follower};
 pub use installation::load_saved_view;
 pub use leases::LeaseHandle;

@@ -24,7 +24,7 @@ use http::header::{AUTHORIZATION, COOKIE, Entry, HOST};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use moka::sync::Cache;
 use prometheus_client::registry::Registry;
-use takt_follower::{AccessPolicy, ViewHandle};
+use takt_follower::{AccessPolicy, FirstViewGate, ViewHandle};
 use takt_http::{CertificateNameRule, Peer};
 use takt_kit::rate::RateLimiter;
 use takt_kit::{ApiError, Clock, CredentialKey, ErrorCode};
@@ -75,6 +75,8 @@ pub struct Settings {
     pub forward: Option<forward_auth::Settings>,
     /// Maximum requests per second for each credential, with bursts of ten times as many. 0 means no limit.
     pub requests_per_second: u64,
+    /// Whether the process has received the tokens and access policies from the control plane.
+    pub first_view: FirstViewGate,
 }
 
 /// The restrictions and identity of a caller that the gateway has accepted.
@@ -180,7 +182,8 @@ impl Gateway {
     /// authentication is off, accepts the request unchanged.
     ///
     /// # Errors
-    /// Fails if the caller is not authenticated, is not authorised or exceeds a limit.
+    /// Fails if the caller is not authenticated, is not authorised or exceeds a limit. Until the process has its first
+    /// view, it may not know valid credentials, so the error is always the retryable `NOT_JOINED`.
     pub async fn admit(
         &self,
         headers: &mut HeaderMap,
@@ -190,7 +193,10 @@ impl Gateway {
         if self.0.settings.auth == AuthMode::Off {
             return Ok(AuthorizedCaller::default());
         }
-        let (identity, allowed) = self.check_access(headers, peer, scope, true).await?;
+        // Ask first, because the view may arrive during the check.
+        let joined = self.0.settings.first_view.require_received();
+        let checked = self.check_access(headers, peer, scope, true).await;
+        let (identity, allowed) = checked.map_err(|reject| joined.err().unwrap_or(reject))?;
         Ok(AuthorizedCaller {
             access_filter: allowed.access_filter,
             stamps: allowed.stamps,

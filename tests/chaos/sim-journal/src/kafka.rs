@@ -3,13 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use takt_follower::{Member, Partition, PartitionAssignee, Role, View};
+use takt_follower::{FirstViewGate, Member, Partition, PartitionAssignee, Role, View};
 use takt_generator::Generators;
 use takt_journal::bucket::{JournalName, PartitionRole};
 use takt_journal::{CheckpointState, Topic};
 use takt_kafka::PartitionCheckpoints;
 use takt_kit::Tasks;
-use takt_lane::FirstViewGate;
 use takt_meter::Meter;
 use takt_model::UnixNano;
 use takt_peers::KafkaPartitionTracker;

@@ -5,7 +5,7 @@ use std::io::Write as _;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
 use prost::Message as _;
 use serde_json::{Value, json};
-use takt_lane::FirstViewGate;
+use takt_follower::FirstViewGate;
 use takt_model::ByteSize;
 use tonic_types::pb;
 use tower_http::cors::CorsLayer;

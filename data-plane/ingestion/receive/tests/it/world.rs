@@ -12,11 +12,11 @@ use prometheus_client::registry::Registry;
 use prost::Message as _;
 use takt_cells::CellRouter;
 use takt_distributor::Distributor;
-use takt_follower::{AccessIndex, ResourceRows, RowKey, View, ViewHandle};
+use takt_follower::{AccessIndex, FirstViewGate, ResourceRows, RowKey, View, ViewHandle};
 use takt_gateway::AuthMode;
 use takt_journal::{Fsync, LocalLog, Metrics, Offset};
 use takt_kit::{Clock, SystemClock, Tasks};
-use takt_lane::{FirstViewGate, Lane};
+use takt_lane::Lane;
 use takt_live::LiveStore;
 use takt_model::Limits;
 use takt_placement::Placement;
@@ -95,6 +95,7 @@ impl World {
         let gateway = takt_gateway::Gateway::new(
             takt_gateway::Settings {
                 auth,
+                first_view: first_view.clone(),
                 ..takt_gateway::Settings::default()
             },
             view.clone(),
