@@ -14,6 +14,7 @@ mod dispatch;
 pub(crate) mod gather;
 pub(crate) mod job;
 pub(crate) mod locate;
+mod restart;
 pub(crate) mod rollups;
 mod row_groups;
 mod schedule;
@@ -135,6 +136,8 @@ pub(crate) struct QueryProgress {
     pub(crate) complete_from: Option<UnixNano>,
     /// Whether the search skipped the remaining sources because they could not change the result.
     pub(crate) ended_early: bool,
+    /// How often the search has started again, because it had missed parts of its traces.
+    pub(crate) restarts: u32,
     /// Warnings to include in the response.
     pub(crate) warnings: Vec<String>,
 }

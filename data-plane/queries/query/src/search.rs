@@ -4,8 +4,11 @@ pub(crate) mod page;
 pub(crate) mod respond;
 mod summaries;
 
+use std::collections::BTreeMap;
+
 use takt_engine::{NEWEST_FIRST, SearchOptions, TraceHit};
-use takt_model::{RequestCategory, TenantId};
+use takt_model::{RequestCategory, TenantId, TraceId};
+use takt_trace::TraceSummary;
 use takt_traceql::Order;
 use takt_wire::tempopb::SearchResponse;
 
@@ -23,6 +26,10 @@ use page::PageCursor;
 /// The warning for a query that needs whole traces but runs in several cells.
 pub(crate) const CROSS_CELL_WARNING: &str = "the query ran in several cells (Takt installations), and each cell sees only its own spans. A condition on several spans of a trace matches only if those spans are in the same cell";
 
+const STREAMED_TOO_EARLY: &str = "some traces were streamed before their distant parts were found, so they are incomplete or may not match; look them up by ID";
+
+type Summaries = BTreeMap<TraceId, TraceSummary>;
+
 /// A running search.
 #[derive(Debug)]
 pub struct SearchRun {
@@ -37,6 +44,8 @@ pub struct SearchRun {
     left_pad: bool,
     /// Whether this is a search by tags, whose response has no spans.
     is_by_tags: bool,
+    /// The traces that updates have returned.
+    streamed: Summaries,
     warnings: Vec<String>,
     /// A hash of the request, which ties page tokens to this search.
     fingerprint: u64,
@@ -113,6 +122,7 @@ pub async fn plan_search(
         limit,
         left_pad: context.executor().limits(tenants).left_pad_trace_ids,
         is_by_tags,
+        streamed: Summaries::new(),
         warnings,
         fingerprint,
     })
@@ -133,15 +143,15 @@ impl SearchRun {
             (MergedResult::Search(best), Some(newest_left)) => best.take_final_hits(newest_left),
             (MergedResult::Search(_) | MergedResult::Merged(_), _) => Vec::new(),
         };
-        self.build_response(hits).await
+        let summaries = Box::pin(self.load_summaries(&hits)).await?;
+        self.streamed.extend(summaries.clone());
+        Ok(self.build_response(hits, &summaries))
     }
 
     /// Returns the complete result.
     pub async fn finish(mut self) -> Result<QueryResponse<SearchResponse>, QueryError> {
-        let (hits, cut) = match &mut self.run.result {
-            MergedResult::Search(best) => (best.hits(), best.is_truncated()),
-            MergedResult::Merged(_) => (Vec::new(), false),
-        };
+        let (hits, summaries) = Box::pin(self.load_final_hits()).await?;
+        let cut = matches!(&self.run.result, MergedResult::Search(best) if best.is_truncated());
         let more = cut || self.run.progress.ended_early;
         let mut partial_reasons = Vec::new();
         let mut next_page = None;
@@ -156,9 +166,13 @@ impl SearchRun {
             });
         }
         let mut next_page = next_page.map(|page| page.to_token(self.fingerprint));
-        let mut message = self.build_response(hits).await?;
+        let mut message = self.build_response(hits, &summaries);
         self.warnings.append(&mut self.run.progress.warnings);
-        // Collect these reasons after `build_response`, which also reads blocks and can add more.
+        if self.run.progress.restarts > 0
+            && (self.streamed.iter()).any(|(id, sent)| summaries.get(id) != Some(sent))
+        {
+            partial_reasons.push(STREAMED_TOO_EARLY.to_owned());
+        }
         partial_reasons.extend(self.run.partial_reasons()?);
         self.run.record_cost();
         let (order, limit) = (self.order, self.limit);
@@ -187,27 +201,39 @@ impl SearchRun {
         })
     }
 
-    /// Loads the summaries of `hits` and builds the response. The future does not borrow `self`, which is not `Sync`.
-    fn build_response(
-        &self,
-        mut hits: Vec<TraceHit>,
-    ) -> impl Future<Output = Result<SearchResponse, QueryError>> + Send + use<> {
-        if self.is_by_tags {
-            hits.iter_mut().for_each(|hit| hit.sets.clear());
+    /// Returns the hits of the finished search and their summaries. Repeats the search if it has missed parts of these traces.
+    async fn load_final_hits(&mut self) -> Result<(Vec<TraceHit>, Summaries), QueryError> {
+        loop {
+            let hits = match &mut self.run.result {
+                MergedResult::Search(best) => best.hits(),
+                MergedResult::Merged(_) => Vec::new(),
+            };
+            let summaries = Box::pin(self.load_summaries(&hits)).await?;
+            if !Box::pin(self.run.restart_if_parts_were_missed(&summaries)).await? {
+                return Ok((hits, summaries));
+            }
+            while Box::pin(self.advance()).await? {}
         }
-        let (context, left_pad) = (self.context.clone(), self.left_pad);
+    }
+
+    /// Loads the summaries of `hits`. The future does not borrow `self`, which is not `Sync`.
+    fn load_summaries<'a>(
+        &self,
+        hits: &'a [TraceHit],
+    ) -> impl Future<Output = Result<Summaries, QueryError>> + Send + use<'a> {
+        let context = self.context.clone();
         let (places, handle) = (self.run.sources_of_hits(), self.run.handle().clone());
-        let progress = self.run.progress.clone();
         let known = hits
             .iter()
             .filter_map(|hit| self.run.trace_summary(hit.trace));
-        let known = known.map(|head| (head.id, head.clone())).collect();
-        async move {
-            let wholes =
-                summaries::load_summaries(&context, &places, &hits, known, &handle).await?;
-            Ok(respond::build_search_response(
-                hits, &wholes, &progress, left_pad,
-            ))
+        let known: Summaries = known.map(|head| (head.id, head.clone())).collect();
+        async move { summaries::load_summaries(&context, &places, hits, known, &handle).await }
+    }
+
+    fn build_response(&self, mut hits: Vec<TraceHit>, summaries: &Summaries) -> SearchResponse {
+        if self.is_by_tags {
+            hits.iter_mut().for_each(|hit| hit.sets.clear());
         }
+        respond::build_search_response(hits, summaries, &self.run.progress, self.left_pad)
     }
 }

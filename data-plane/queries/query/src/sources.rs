@@ -8,16 +8,20 @@ use futures::future::join_all;
 use takt_block::{BlockKey, BlockMeta};
 use takt_model::{BlockId, TenantId, TimeRange, TraceId};
 use takt_peers::{JournalTracker, Peers};
+use takt_store_reader::splits::SplitScope;
 use takt_trace::Segment;
 
 use crate::access_filter::VisibleScope;
 use crate::context::{KeptOrDropped, RequestContext};
 use crate::dropped::pending_restore::sources_with_pending_restores;
 use crate::error::QueryError;
+use crate::execution::locate::BYTES_PER_NEW_TRACE;
 use crate::plan::QueryPlan;
 use crate::recent::{LiveTraceState, RecentSegment, SegmentLocation, snapshot_recent};
 use crate::stripes::{IndexPartitionsByTenant, locate_trace, widen_by_one_hour};
 use crate::work::{QueryHandle, RunningQuery};
+
+const DISTANT_TEMPO_BLOCKS: &str = "traces may lack parts that are in Tempo's blocks and more than an hour outside the time range, because the IDs of the unindexed traces exceed `query.trace_index_bytes`. Raise that limit, or set `storage.adopt_tempo_blocks` so that Takt indexes these blocks";
 
 /// A consistent list of the live segments and blocks that a query reads.
 #[derive(Debug, Clone, Default)]
@@ -105,12 +109,48 @@ pub(crate) async fn list_sources_for_plan(
         // A part of a trace matters even if it lies outside the window.
         _ => widen_by_one_hour(window),
     };
-    let each = Box::pin(sources_with_pending_restores(
+    let mut each = Box::pin(sources_with_pending_restores(
         context, tenants, window, within, &running,
     ))
     .await?;
-    let all = visible_sources(context, tenants, each, window, None, &running).await?;
+    let max_bytes = context.settings().trace_index_bytes as u64;
+    let has_omitted = omit_distant_tempo_blocks(&mut each, window, max_bytes);
+    let mut all = visible_sources(context, tenants, each, window, None, &running).await?;
+    if has_omitted && plan.split_scope() == SplitScope::All {
+        all.warnings.push(DISTANT_TEMPO_BLOCKS.to_owned());
+    }
     Ok((all, running))
+}
+
+/// Omits Tempo's unindexed blocks that are far from `window` if a query cannot compare all unindexed traces within `max_bytes`.
+/// Reading the trace IDs of only some of these blocks would be slow, and still incomplete. Returns whether it has omitted any.
+fn omit_distant_tempo_blocks(each: &mut [QuerySources], window: TimeRange, max_bytes: u64) -> bool {
+    let is_federated = each.len() > 1;
+    let is_unindexed = |partitions: &IndexPartitionsByTenant, meta: &BlockMeta| {
+        let of_tenant = partitions.0.get(&meta.tenant);
+        is_federated || of_tenant.is_none_or(|it| !it.lists_split_traces_of(meta.block))
+    };
+    let mut traces: u64 = 0;
+    for sources in &*each {
+        let blocks = sources.blocks.iter();
+        let unindexed = blocks.filter(|meta| is_unindexed(&sources.partitions, meta));
+        traces += unindexed.map(|meta| meta.traces).sum::<u64>();
+    }
+    if BYTES_PER_NEW_TRACE * traces <= max_bytes {
+        return false;
+    }
+    let (near, mut has_omitted) = (widen_by_one_hour(window), false);
+    for sources in each {
+        sources.blocks.retain(|meta| {
+            let is_omitted = meta.is_written_by_tempo()
+                && !meta.has_trace_filter()
+                && !meta.may_have_spans_in(near)
+                && is_unindexed(&sources.partitions, meta);
+            has_omitted |= is_omitted;
+            !is_omitted
+        });
+    }
+    has_omitted
 }
 
 /// Lists the sources of each tenant, without regard to the caller's label policy.

@@ -29,7 +29,7 @@ pub(crate) fn lacks_trace_filter(meta: &BlockMeta) -> bool {
     !meta.has_trace_filter() && meta.block_format() == BlockFormat::Native
 }
 
-/// Returns `time` with a margin on both sides. Unindexed blocks in that range are searched for other parts of a trace.
+/// Returns `time` with a margin on both sides. Unindexed blocks in that range are always searched for other parts of a trace.
 pub(crate) fn widen_by_one_hour(time: TimeRange) -> TimeRange {
     time.widen(TEMPO_MARGIN)
 }

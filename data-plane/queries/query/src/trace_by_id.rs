@@ -35,6 +35,9 @@ pub use views::{TraceDiffError, trace_diff, trace_view};
 /// The message for a trace that is partial because the sampler still buffers some of its spans.
 pub const BUFFERED_SPANS_NOTICE: &str = "the sampling decision for this trace is made, but its earlier spans are still buffered in the sampler and will appear later";
 
+/// A lookup reads the bloom filters of Tempo's blocks that are far from its time range if there are at most this many blocks.
+const MAX_DISTANT_TEMPO_BLOCKS: usize = 64;
+
 /// The result of a trace lookup. It has no spans if the trace was not found.
 #[derive(Debug, Clone, Default)]
 pub struct TraceResult {
@@ -183,7 +186,7 @@ async fn find_trace_in_sources(
         return Ok(not_found);
     }
     if !is_complete {
-        partial_reasons.push("blocks outside the requested time range were not searched, and may contain more spans of the trace".to_owned());
+        partial_reasons.push("blocks outside the requested time range were not searched, and may contain more spans of the trace; omit `start` and `end` to search all blocks".to_owned());
     }
     // The size limit also counts hidden spans, so only a caller with full access learns that it was reached.
     let is_marked = fragments.iter().any(TraceFragment::is_marked_too_large);
@@ -262,12 +265,16 @@ pub(crate) async fn read_fragments(
                 .await?,
         );
     }
-    // A block without a trace filter or partition (an early block, or Tempo's) is opened only if it is near the window.
+    // A block without a trace filter or partition (an early block, or Tempo's) costs requests even if it lacks the trace.
     let is_opened = |meta: &&Arc<BlockMeta>| {
         let is_located = meta.has_trace_filter() || sources.partitions.find_block(meta).is_some();
         is_located || meta.overlaps(widen_by_one_hour(window))
     };
-    let (opened, left): (Vec<_>, Vec<_>) = sources.blocks.iter().partition(is_opened);
+    let (mut opened, mut left): (Vec<&Arc<BlockMeta>>, Vec<_>) =
+        sources.blocks.iter().partition(is_opened);
+    if left.len() <= MAX_DISTANT_TEMPO_BLOCKS {
+        opened.extend(left.extract_if(.., |meta| !lacks_trace_filter(meta)));
+    }
     let stored = opened.into_iter().map(|meta| {
         let fragment = read_block_fragment(context, meta, id, projection, handle);
         handle.job_tolerating_block_errors(meta.key(), fragment)
@@ -277,10 +284,7 @@ pub(crate) async fn read_fragments(
     while let Some(fragment) = stored.try_next().await? {
         fragments.extend(fragment);
     }
-    let may_go_on = |part: &TraceFragment| left.iter().any(|meta| meta.overlaps(part.times));
-    let is_complete =
-        !fragments.iter().any(may_go_on) && !left.iter().any(|it| lacks_trace_filter(it));
-    Ok((fragments, is_complete))
+    Ok((fragments, left.is_empty()))
 }
 
 /// Returns the parts of the trace that other cells have.

@@ -590,6 +590,22 @@ impl Fixture {
         store_block(&self.catalogue, tenant, spans, None).await;
     }
 
+    /// Stores spans of the single tenant like Tempo: in its format, with an ID of version 4, and without a trace filter or hints.
+    pub(crate) async fn store_as_tempo(&self, number: u64, spans: &[Span]) {
+        let block = format!("00000000-0000-4000-8000-{number:012x}")
+            .parse()
+            .unwrap();
+        let spec = BlockSpec {
+            format: takt_model::BlockFormat::Vparquet4,
+            ..BlockSpec::new(block, TenantId::for_single_tenant_mode())
+        };
+        let mut encoded = takt_block::write(&to_columns(spans), &spec).unwrap();
+        (encoded.meta.takt.filter, encoded.meta.takt.split_hints) = (None, None);
+        let store = self.catalogue.store();
+        Box::pin(store.put_block(&encoded)).await.unwrap();
+        self.catalogue.add_block(encoded.meta);
+    }
+
     /// Returns the file of one of the single tenant's objects.
     pub(crate) fn object_path(&self, object: &str) -> PathBuf {
         let blocks = self.dir.path().join("blocks");
@@ -715,13 +731,18 @@ impl Fixture {
     }
 }
 
-async fn store_block(catalogue: &Catalogue, tenant: &str, spans: &[Span], group_rows: Option<u32>) {
+fn to_columns(spans: &[Span]) -> SpanColumns {
     let (mut columns, max_attribute_bytes) = (SpanColumns::default(), 0);
     let limits = DecodeLimits {
         max_attribute_bytes,
     };
     let decoded = Decoder::default().append(&mut columns, &encode(spans), &limits);
     decoded.unwrap();
+    columns
+}
+
+async fn store_block(catalogue: &Catalogue, tenant: &str, spans: &[Span], group_rows: Option<u32>) {
+    let columns = to_columns(spans);
     let block = takt_kit::ids::new_block_id(&SystemClock);
     let spec = BlockSpec::new(block, TenantId::new(tenant).unwrap());
     let encoded = match group_rows {

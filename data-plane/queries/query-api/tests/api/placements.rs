@@ -1,5 +1,7 @@
 //! Tests that query results do not depend on where spans are stored, or on whether they were sent twice.
 
+mod distant;
+
 use serde_json::{Value, json};
 use takt_compact::SizeLimits;
 use takt_kit::{Clock as _, SystemClock};

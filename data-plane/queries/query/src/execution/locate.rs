@@ -1,5 +1,7 @@
 //! Locates the parts of a query's split traces (ADR 112). Index partitions list them for indexed blocks; other data is searched.
 
+mod returned;
+
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
@@ -22,7 +24,8 @@ use crate::stripes::{IndexPartitionsByTenant, TraceFingerprint, list_stripes, wi
 use crate::work::{QueryHandle, join_in_order};
 
 /// Memory needed per unindexed trace to find split traces: the trace's filter entry, and its part of the matcher.
-const BYTES_PER_NEW_TRACE: u64 = FILTER_BYTES_PER_TRACE + TraceMatcher::BYTES_PER_TRACE as u64;
+pub(crate) const BYTES_PER_NEW_TRACE: u64 =
+    FILTER_BYTES_PER_TRACE + TraceMatcher::BYTES_PER_TRACE as u64;
 /// Unindexed traces are compared with all indexed stripes if the stripes' filters fit in `trace_index_bytes` divided by this number.
 const FULL_COMPARISON_DIVISOR: u64 = 4;
 
@@ -41,6 +44,10 @@ pub(crate) struct SplitTraceLocator {
     blocks: HashMap<BlockKey, Arc<BlockMeta>>,
     /// The tenant's index partitions. `None` for a query of several tenants, which treats all blocks as unindexed.
     index: Option<(TenantId, Arc<IndexPartitions>)>,
+    /// The traces of each live segment and unindexed stripe that was searched.
+    new_filters: Vec<(SpanSourceId, TraceFilter)>,
+    /// Whether those traces were compared only with the indexed stripes that their hints select.
+    relies_on_hints: bool,
     pub(crate) sources: SpanSourceTable,
     /// The partitions that could not be read. The caller must start again without them, or mark the result as partial.
     pub(crate) unreadable: Vec<PartitionId>,
@@ -72,6 +79,8 @@ impl SplitTraceLocator {
                 .map(|it| (it.key(), Arc::clone(it)))
                 .collect(),
             index: only.map(|(tenant, partitions)| (tenant.clone(), Arc::clone(partitions))),
+            new_filters: Vec::new(),
+            relies_on_hints: false,
             sources: SpanSourceTable::new(&sources.recent),
             unreadable: Vec::new(),
         }
@@ -170,6 +179,9 @@ impl SplitTraceLocator {
             FILTER_BYTES_PER_TRACE * indexed.iter().map(|it| it.traces).sum::<u64>();
         let compares_all =
             self.scope == SplitScope::All && indexed_bytes <= max_bytes / FULL_COMPARISON_DIVISOR;
+        let filters = new.iter().map(|it| it.filter.clone());
+        self.new_filters = ids.iter().copied().zip(filters).collect();
+        self.relies_on_hints = !compares_all;
         let search = SplitSearch {
             new,
             indexed: &indexed,
@@ -218,15 +230,8 @@ impl SplitTraceLocator {
     fn blocks_to_compare(&self) -> Vec<Arc<BlockMeta>> {
         let window = self.window;
         let mut blocks = Vec::from_iter(self.blocks.values().cloned());
-        blocks.retain(|meta| match self.scope {
-            // A duplicate span has the same start time as the original, so both are in the time range or neither is.
-            SplitScope::Duplicated => meta.may_have_spans_in(window),
-            SplitScope::All => {
-                meta.has_trace_filter()
-                    || !meta.is_written_by_tempo()
-                    || meta.overlaps(widen_by_one_hour(window))
-            }
-        });
+        // A duplicate span has the same start time as the original, so both are in the time range or neither is.
+        blocks.retain(|meta| self.scope == SplitScope::All || meta.may_have_spans_in(window));
         blocks.sort_by_key(|meta| {
             (
                 meta.start

@@ -3,14 +3,15 @@
 //! A block is *expanded* when the query reaches it: the schedule then reads its list of stripes, its split traces and its rollup. The
 //! cost of a search that ends early therefore does not depend on the number of older blocks.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use takt_block::BlockMeta;
 use takt_block::partition::PartitionId;
 use takt_block::rollup::RollupTier;
-use takt_model::{TenantId, TimeRange, UnixNano};
+use takt_model::{TenantId, TimeRange, TraceId, UnixNano};
 use takt_store_reader::splits::SplitScope;
+use takt_trace::TraceSummary;
 
 use super::candidates::CandidateStripes;
 use super::locate::SplitTraceLocator;
@@ -65,6 +66,8 @@ pub(super) struct ScanSchedule {
     candidates: CandidateStripes,
     locator: SplitTraceLocator,
     pub(super) splits: SplitTraceTracker,
+    /// The split traces that earlier runs of a search had missed.
+    missed: Vec<SplitTraceSources>,
     /// The blocks whose stripes are not listed yet, newest first.
     unexpanded: VecDeque<Arc<BlockMeta>>,
     batch: usize,
@@ -128,6 +131,7 @@ impl ScanSchedule {
             candidates,
             locator,
             splits: SplitTraceTracker::default(),
+            missed: Vec::new(),
             unexpanded: VecDeque::new(),
             batch: if input.can_stop_early { 2 } else { MAX_BATCH },
             ready: Vec::new(),
@@ -136,6 +140,32 @@ impl ScanSchedule {
         this.add_split_traces(unlisted?);
         this.unexpanded = this.blocks_to_visit().collect();
         Ok(this)
+    }
+
+    /// Returns the sources of the `returned` traces of which a finished search has missed a part.
+    pub(super) async fn find_missed_parts(
+        &mut self,
+        returned: &BTreeMap<TraceId, TraceSummary>,
+    ) -> Vec<SplitTraceSources> {
+        Box::pin(self.locator.find_missed_parts(returned, &self.splits)).await
+    }
+
+    /// Schedules a finished search again, with `missed` as additional split traces.
+    ///
+    /// # Errors
+    /// When the query is cancelled or runs out of memory.
+    pub(super) async fn restart(
+        &mut self,
+        missed: Vec<SplitTraceSources>,
+    ) -> Result<(), QueryError> {
+        self.missed.extend(missed);
+        let mut splits = Box::pin(self.locator.find_unlisted()).await?;
+        splits.extend_from_slice(&self.missed);
+        self.splits = SplitTraceTracker::default();
+        self.add_split_traces(splits);
+        self.unexpanded = self.blocks_to_visit().collect();
+        Box::pin(self.schedule_next_blocks()).await;
+        Ok(())
     }
 
     /// Returns the blocks that can have a match, or a part of a split trace that matches.

@@ -15,7 +15,8 @@ pub(crate) type SplitTraceSources = (TraceFingerprint, Vec<SpanSourceId>);
 pub(super) struct SplitTraceTracker {
     /// The sources of each split trace. An entry is removed when the query reaches the first of its sources.
     pending: HashMap<TraceFingerprint, Vec<SpanSourceId>>,
-    taken: HashSet<TraceFingerprint>,
+    /// The number of sources of each split trace that the query has reached.
+    taken: HashMap<TraceFingerprint, usize>,
     /// The split traces of each source that the query has not reached yet.
     by_source: HashMap<SpanSourceId, Vec<TraceFingerprint>>,
 }
@@ -23,7 +24,10 @@ pub(super) struct SplitTraceTracker {
 impl SplitTraceTracker {
     /// Adds split traces. A trace that is added twice gets the sources of both entries.
     pub(super) fn add(&mut self, splits: Vec<SplitTraceSources>) {
-        for (trace, sources) in splits.into_iter().filter(|it| !self.taken.contains(&it.0)) {
+        for (trace, sources) in splits
+            .into_iter()
+            .filter(|it| !self.taken.contains_key(&it.0))
+        {
             let known = self.pending.entry(trace).or_default();
             for source in sources {
                 if !known.contains(&source) {
@@ -53,10 +57,17 @@ impl SplitTraceTracker {
         let mut skip = self.by_source.remove(&source).unwrap_or_default();
         skip.sort_unstable();
         for trace in &skip {
-            new.extend(self.pending.remove_entry(trace));
-            self.taken.insert(*trace);
+            if let Some(sources) = self.pending.remove(trace) {
+                self.taken.insert(*trace, sources.len());
+                new.push((*trace, sources));
+            }
         }
         skip
+    }
+
+    /// Returns the number of sources from which the query has read a trace that it has reached.
+    pub(super) fn source_count(&self, trace: TraceFingerprint) -> usize {
+        self.taken.get(&trace).copied().unwrap_or(1)
     }
 
     /// Returns the approximate memory used, in bytes.
