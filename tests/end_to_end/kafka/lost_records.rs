@@ -5,7 +5,9 @@ use std::ops::Range;
 use rdkafka::admin::{AdminClient, AdminOptions};
 use rdkafka::client::DefaultClientContext;
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
+use rdkafka::producer::{FutureProducer, FutureRecord};
 use rdkafka::{ClientConfig, Offset, TopicPartitionList};
+use takt_kit::{Clock as _, SystemClock};
 use takt_testkit::Corpus;
 
 use super::*;
@@ -36,6 +38,16 @@ async fn recreate(broker: &Broker, topic: &str) {
         Ok(())
     });
     is_new.await.expect("Takt recreates it");
+}
+
+/// Restarts the broker with only the first `bytes` of partition 0.
+async fn truncate(broker: &mut Broker, bytes: u64) {
+    broker.kill();
+    let segment = broker.first_segment(&format!("{TOPIC}-0"));
+    let file = std::fs::OpenOptions::new().write(true).open(segment);
+    file.and_then(|it| it.set_len(bytes))
+        .expect("it is truncated");
+    broker.restart().await.expect("it starts again");
 }
 
 /// Sends requests of the corpus, and retries while Kafka is unavailable.
@@ -160,18 +172,27 @@ async fn records_that_survive_a_truncation_are_not_stored_or_billed_again() {
     let [door, mut builder, _live] = deployment.start(Some(1), NODES).await.expect("they start");
     ctl(&door, &["tenant", "create", "single-tenant"]);
     let segment = broker.first_segment(&format!("{TOPIC}-0"));
-    send(&door, &corpus, 0..4).await;
+    let slow_clock = SystemClock.now().0.cast_signed() / 1_000_000;
+    send(&door, &corpus, 0..3).await;
     let surviving_bytes = segment.metadata().expect("a segment").len();
-    send(&door, &corpus, 4..5).await;
+    send(&door, &corpus, 3..5).await;
     reaches(&builder, "takt_live_spans ", spans(&corpus, 0..5)).await;
     builder.stop().await.expect("it stores what it has");
 
-    broker.kill();
-    let file = std::fs::OpenOptions::new().write(true).open(&segment);
-    file.and_then(|it| it.set_len(surviving_bytes))
-        .expect("it is truncated");
-    broker.restart().await.expect("it starts again");
-    resend(&door, &corpus, 5..7).await;
+    truncate(&mut broker, surviving_bytes).await;
+    // The first new record comes from a distributor with a slow clock, so it looks older than the lost ones.
+    let request = corpus.request(5, ReplayOptions::default());
+    let mut value = vec![0x12_u8];
+    prost::encode_length_delimiter(request.len(), &mut value).expect("the vector grows");
+    value.extend_from_slice(&request);
+    let record = FutureRecord::to(TOPIC)
+        .timestamp(slow_clock)
+        .partition(0)
+        .key("single-tenant")
+        .payload(&value);
+    let producer: FutureProducer = client(&broker);
+    producer.send(record, SOON).await.expect("it is written");
+    resend(&door, &corpus, 6..7).await;
 
     builder.run().await.expect("it starts again");
     reaches_soon(&builder, "takt_live_spans ", spans(&corpus, 5..7)).await;

@@ -46,7 +46,7 @@ fn generation_checkpoint_id(number: usize) -> LogId {
 /// reset, such as a recreated topic, starts a new generation of offsets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetGenerations {
-    /// For each reset of the partition, the Kafka offset of the first record written after that reset.
+    /// For each reset of the partition, the Kafka offset at which reading continued.
     starts: Vec<Offset>,
     /// The log offset at which the owner last resumed after Kafka's retention had deleted unread records.
     expired_to: Offset,
@@ -76,8 +76,8 @@ impl OffsetGenerations {
         records.start >= self.expired_to && limit.is_none_or(|limit| records.end <= limit)
     }
 
-    /// Returns the checkpoint that records a reset of the partition. `offset` is the Kafka offset of the first record
-    /// written after the reset.
+    /// Returns the checkpoint that records a reset of the partition. `offset` is the Kafka offset at which reading
+    /// continues.
     pub(crate) fn checkpoint_for_partition_reset(&self, offset: Offset) -> Checkpoint {
         let log = generation_checkpoint_id(self.starts.len() + 1);
         Checkpoint::Copied(RecordOrigin { log, offset })

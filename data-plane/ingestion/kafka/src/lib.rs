@@ -15,6 +15,7 @@
 mod appender;
 mod client;
 mod generations;
+mod history;
 mod metrics;
 mod partition;
 mod producer;

@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::client::{self, CallbackContext, Client, REQUEST_TIMEOUT};
 use crate::generations::{OffsetGenerations, kafka_offset, log_offset_relative_to};
+use crate::history::ReadHistory;
 use crate::resume::{ResumePoint, VERIFY_TIMEOUT};
 use crate::{Error, Kafka, record, topics};
 
@@ -64,6 +65,9 @@ struct KafkaLog {
     read: Mutex<(Offset, UnixNano)>,
     /// The offset and timestamp of the furthest record read.
     furthest: Mutex<Option<RecordFingerprint>>,
+    history: Mutex<ReadHistory>,
+    /// The history as it is in the checkpoints.
+    saved_history: Mutex<ReadHistory>,
     continuity: Mutex<ResetCheckState>,
     tasks: Tasks,
 }
@@ -104,6 +108,7 @@ pub(crate) fn open(resume: ResumePoint, tasks: &Tasks) -> OpenedLog {
         ..
     } = resume;
     let appender = kafka.appender(at, None);
+    let history = ReadHistory::from_checkpoints(&checkpoints);
     let partition = Arc::new(KafkaLog {
         topic: at.0,
         number: at.1,
@@ -116,6 +121,8 @@ pub(crate) fn open(resume: ResumePoint, tasks: &Tasks) -> OpenedLog {
         cursors: Mutex::default(),
         read: Mutex::new((checkpoints.low_watermark(), kafka.0.clock.now())),
         furthest: Mutex::new(seen),
+        saved_history: Mutex::new(history.clone()),
+        history: Mutex::new(history),
         continuity: Mutex::new(ResetCheckState {
             confirmed: resume.end_requested_at,
             suspected: None,
@@ -254,37 +261,40 @@ impl KafkaLog {
             let records = Vec::new();
             return Ok(LogBatch { records, next });
         }
-        let (batch, last) = self.fetch(from, max_bytes).await?;
+        let (batch, fingerprints) = self.fetch(from, max_bytes).await?;
         if !self.wait_for_reset_check(VERIFY_TIMEOUT).await {
             return Err(Error::Timeout);
         }
         // Save the first record's fingerprint at once. Without one, the next owner could not detect a reset.
-        if last.is_some_and(|last| self.update_furthest_read(last)) && self.checkpoints.is_some() {
+        if self.remember_records(&fingerprints) && self.checkpoints.is_some() {
             self.write_checkpoints(Vec::new()).await?;
         }
         Ok(batch)
     }
 
-    /// Remembers `record` if it is the furthest record read so far. Returns true if no record was remembered before.
-    fn update_furthest_read(&self, record: RecordFingerprint) -> bool {
-        let mut seen = self.furthest.lock();
-        let is_first = seen.is_none();
-        if seen.is_none_or(|seen| seen.offset < record.offset) {
-            *seen = Some(record);
+    /// Remembers those of `records` that are beyond the furthest record read so far. Returns true if they are the first
+    /// records to be remembered.
+    fn remember_records(&self, records: &[RecordFingerprint]) -> bool {
+        let (mut furthest, mut history) = (self.furthest.lock(), self.history.lock());
+        let is_first = furthest.is_none() && !records.is_empty();
+        for record in records {
+            if furthest.is_none_or(|it| it.offset < record.offset) {
+                history.add(furthest.replace(*record), *record);
+            }
         }
         is_first
     }
 
     /// Reads up to about `max_bytes` of records from `from` on, waiting at most `FETCH_TIMEOUT` for the first one. Also
-    /// returns the offset and timestamp of the last record.
+    /// returns the offset and timestamp of each record.
     async fn fetch(
         &self,
         from: Offset,
         max_bytes: usize,
-    ) -> Result<(LogBatch, Option<RecordFingerprint>), Error> {
+    ) -> Result<(LogBatch, Vec<RecordFingerprint>), Error> {
         let PositionedConsumer { consumer, next } = self.take_or_create_consumer(from)?;
         let records = Vec::new();
-        let (mut batch, mut bytes, mut last) = (LogBatch { records, next }, 0, None);
+        let (mut batch, mut bytes, mut fingerprints) = (LogBatch { records, next }, 0, Vec::new());
         let limit = self
             .generations
             .generation_end(from)
@@ -297,7 +307,7 @@ impl KafkaLog {
                     let found = message_fingerprint(&message);
                     let Offset(offset) = log_offset_relative_to(from, Offset(found.offset));
                     if offset < limit.0 {
-                        last = Some(RecordFingerprint { offset, ..found });
+                        fingerprints.push(RecordFingerprint { offset, ..found });
                         bytes += self.decode_into_batch(&message, Offset(offset), &mut batch);
                     }
                     batch.next = limit.min(Offset(offset + 1));
@@ -321,7 +331,7 @@ impl KafkaLog {
         }
         if is_out_of_range {
             batch.next = self.skip_expired_records(batch.next).await?;
-            return Ok((batch, last));
+            return Ok((batch, fingerprints));
         }
         // Skip the transaction markers of other producers, which have an offset but are not records.
         if batch.next == from
@@ -335,7 +345,7 @@ impl KafkaLog {
                 .lock()
                 .push(PositionedConsumer { consumer, next });
         }
-        Ok((batch, last))
+        Ok((batch, fingerprints))
     }
 
     /// Returns the offset at which to continue if Kafka's retention has deleted the record at `from`. If this process
@@ -480,7 +490,11 @@ impl Log for KafkaLog {
 
     async fn write_checkpoints(&self, mut notes: Vec<Checkpoint>) -> Result<(), AppendError> {
         notes.extend(self.furthest.lock().map(Checkpoint::Seen));
-        self.checkpoint_log()?.write_checkpoints(notes).await
+        let history = self.history.lock().clone();
+        notes.extend(history.checkpoints_since(&self.saved_history.lock()));
+        self.checkpoint_log()?.write_checkpoints(notes).await?;
+        *self.saved_history.lock() = history;
+        Ok(())
     }
 
     async fn truncate(&self, before: Offset) -> Result<(), AppendError> {

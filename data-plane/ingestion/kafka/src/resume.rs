@@ -1,5 +1,6 @@
 //! Finds the position at which reading a partition resumes, and whether Kafka has lost records in the meantime.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,17 +12,14 @@ use takt_kit::Tasks;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::generations::{OffsetGenerations, kafka_offset};
+use crate::history::ReadHistory;
 use crate::partition::{self, POLL_END_EVERY, message_fingerprint};
-use crate::topics::to_kafka_timestamp;
 use crate::{Error, Kafka};
 
 /// How long a partition's end offset must stay lower than expected before the partition counts as truncated. A broker
 /// that has just lost the partition's leadership briefly reports an outdated end offset.
 const SHRUNK_AFTER: Duration = Duration::from_secs(20);
 pub(crate) const VERIFY_TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum time, in milliseconds, by which a record's timestamp is expected to precede the timestamps of records that
-/// are before it in the partition.
-const MAX_REORDERING_MILLIS: i64 = 60_000;
 
 /// The checkpoints of a Kafka partition, which record how far it has been processed.
 #[derive(Debug)]
@@ -159,46 +157,22 @@ impl Kafka {
         timeout(VERIFY_TIMEOUT, found).await.or(Err(Error::Timeout))
     }
 
-    /// Returns the offset of the first record that was written after the partition was recreated or truncated. `lost`
-    /// is a record that this reset removed.
-    ///
-    /// Records that survived the reset are older than `lost`, and records written after the reset are newer. If the
-    /// timestamps are ambiguous, this method prefers a lower offset. A record may then be stored twice, but is not
-    /// skipped.
-    async fn first_offset_after_reset(
+    /// Returns the newest record of `history` that the partition still has, if its offset is in `offsets`.
+    async fn find_last_survivor(
         &self,
         at: (Topic, u32),
-        lost: RecordFingerprint,
-    ) -> Result<Offset, Error> {
-        let first = self.fetch_offset(at, Position::Beginning).await?;
-        if lost.timestamp > to_kafka_timestamp(self.0.clock.now()) {
-            return Ok(first);
+        history: &ReadHistory,
+        offsets: Range<u64>,
+    ) -> Result<Option<RecordFingerprint>, Error> {
+        for record in history.newest_first() {
+            if offsets.contains(&record.offset)
+                && self.fingerprint_at(at, Offset(record.offset)).await? == record
+            {
+                return Ok(Some(record));
+            }
         }
-        let offset_at_time = |time: i64| self.offset_at_time(at, time);
-        let committed = async { Ok::<_, Error>(self.committed_offsets(at.0, &[at.1]).await?[0]) };
-        find_reset_by_timestamps(lost, first, offset_at_time, committed).await
+        Ok(None)
     }
-}
-
-/// Returns the offset of the first record that was written after the partition was recreated or truncated.
-///
-/// `lost` is a record that the reset removed, and its timestamp must not be in the future. `first` is the partition's
-/// lowest offset. `offset_at_time` finds the first record at or after a timestamp, and `committed` yields the consumer
-/// group's committed offset.
-async fn find_reset_by_timestamps<F: Future<Output = Result<Offset, Error>>>(
-    lost: RecordFingerprint,
-    first: Offset,
-    offset_at_time: impl Fn(i64) -> F,
-    committed: impl Future<Output = Result<Offset, Error>>,
-) -> Result<Offset, Error> {
-    // Requests that were in flight can put slightly older records into a new topic. Deleting a topic also deletes its
-    // committed offsets.
-    let oldest_in_flight = lost.timestamp.saturating_sub(MAX_REORDERING_MILLIS);
-    if offset_at_time(oldest_in_flight).await?.0 == 0 && committed.await?.0 == 0 {
-        return Ok(first);
-    }
-    let newer = offset_at_time(lost.timestamp + 1).await?;
-    Ok(newer.min(kafka_offset(Offset(lost.offset))))
 }
 
 impl ResumePoint {
@@ -245,9 +219,16 @@ impl ResumePoint {
         self.unwritten.push(checkpoint);
     }
 
+    /// Starts a new generation after the last record that is known to have survived the reset, which removed `lost`. A
+    /// record may then be stored twice, but is never skipped.
     async fn record_partition_reset(&mut self, lost: RecordFingerprint) -> Result<(), Error> {
         let (kafka, at) = (self.kafka.clone(), self.at);
-        let start = kafka.first_offset_after_reset(at, lost).await?;
+        let first = kafka.fetch_offset(at, Position::Beginning).await?;
+        let end = kafka.fetch_offset(at, Position::End).await?;
+        let offsets = first.0..end.min(kafka_offset(Offset(lost.offset))).0;
+        let history = ReadHistory::from_checkpoints(&self.checkpoints);
+        let survivor = kafka.find_last_survivor(at, &history, offsets).await?;
+        let start = survivor.map_or(first, |it| Offset(it.offset + 1));
         let before = OffsetGenerations::from_checkpoints(&self.checkpoints);
         let unprocessed =
             kafka_offset(before.skip_lost_offsets(self.checkpoints.low_watermark(), Offset(0)))
@@ -257,9 +238,7 @@ impl ResumePoint {
         self.is_reset = true;
         self.stage_checkpoint(before.checkpoint_for_partition_reset(start));
         // The last surviving record reveals a further reset that happens before a new record is read.
-        if start > kafka.fetch_offset(at, Position::Beginning).await? {
-            let last = Offset(start.0 - 1);
-            let found = kafka.fingerprint_at(at, last).await?;
+        if let Some(found) = survivor {
             let offset = OffsetGenerations::from_checkpoints(&self.checkpoints)
                 .to_log_offset(Offset(found.offset))
                 .0;
@@ -271,7 +250,7 @@ impl ResumePoint {
             previous_end = known_end,
             resume_at = start.0,
             unprocessed_records = self.lost_records,
-            "the Kafka partition was recreated or truncated; reading continues at the first record written after that event"
+            "the Kafka partition was recreated or truncated; reading continues after the last record that is known to have survived"
         );
         Ok(())
     }
@@ -303,33 +282,5 @@ impl ResumePoint {
             self.stage_checkpoint(Checkpoint::Mark(next));
         }
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::future::ready;
-
-    use super::*;
-
-    #[tokio::test]
-    async fn records_that_were_in_flight_to_a_new_topic_are_not_skipped() {
-        let lost = RecordFingerprint {
-            offset: 5,
-            timestamp: 100_000,
-        };
-        for (case, timestamps, committed, expected) in [
-            ("recreated", [98_000_i64, 99_000, 101_000], 0, 0),
-            ("truncated, with a commit", [98_000, 99_000, 101_000], 1, 2),
-            ("truncated, with an old record", [0, 99_000, 101_000], 0, 2),
-        ] {
-            let offset_at_time = |time: i64| {
-                let older = timestamps.partition_point(|it| *it < time);
-                ready(Ok::<_, Error>(Offset(older as u64)))
-            };
-            let committed = ready(Ok::<_, Error>(Offset(committed)));
-            let start = find_reset_by_timestamps(lost, Offset(0), offset_at_time, committed).await;
-            assert_eq!(start.unwrap().0, expected, "{case}");
-        }
     }
 }
