@@ -71,6 +71,10 @@ impl ServerBuilder<'_> {
         );
         let peers = self.build_peers(JournalTracker::Kafka(partitions.clone()), &lane.view);
         let kafka = self.start_kafka_client(kafka, &control.following)?;
+        let (reports, clock) = (losses.clone(), Arc::clone(&self.clock));
+        let lost_writes = reports.report_lost_writes(kafka.clone(), partitions.clone(), clock);
+        let tasks = &self.stages.pipeline.live;
+        tasks.spawn_until_stopped("kafka_lost_writes", lost_writes);
         let parts = placement::KafkaClusterDeps {
             peers: peers.clone(),
             generator_broker: Arc::new(kafka.with_group(&settings.generator.consumer_group)),

@@ -159,8 +159,16 @@ async fn dismisses_losses(door: &Server, spans: u64) {
             "{losses}"
         );
     }
-    finds(door, "", spans).await;
-    reaches(door, "takt_problems{kind=\"kafka_lost_records\"}", 0).await;
+    // Each process reports the loss when it notices it.
+    let dismissed = eventually(SOON, || async {
+        call(door, Method::DELETE, "/partition/losses").await;
+        let found = count(door, "").await?;
+        ensure!(found == (spans, None), "{found:?} of {spans}");
+        let problem = "takt_problems{kind=\"kafka_lost_records\"}";
+        ensure!(door.metric(problem).await? == 0);
+        Ok(())
+    });
+    dismissed.await.expect("results are complete again");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -203,6 +211,30 @@ async fn records_that_survive_a_truncation_are_not_stored_or_billed_again() {
         .spans as u64;
     assert_eq!(stored, spans(&corpus, 0..7));
     assert_eq!(used(&door)["received_spans"], spans(&corpus, 0..7));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka; run by `make test-all`"]
+async fn a_truncation_of_records_that_no_process_has_read_makes_results_partial() {
+    let (dir, corpus) = (directory(), shop());
+    let mut broker = broker(&dir, "").await;
+    let deployment = deployment(&dir, &broker, "");
+    let nodes = [
+        ("door", "control-plane, gateway"),
+        ("reader", "live-store, block-builder"),
+    ];
+    let [door, mut reader] = deployment.start(Some(1), nodes).await.expect("they start");
+    resend(&door, &corpus, 0..1).await;
+    finds(&door, "", spans(&corpus, 0..1)).await;
+    reader.stop().await.expect("it stores what it has");
+    let segment = broker.first_segment(&format!("{TOPIC}-0"));
+    let surviving_bytes = segment.metadata().expect("a segment").len();
+    resend(&door, &corpus, 1..2).await;
+
+    truncate(&mut broker, surviving_bytes).await;
+    resend(&door, &corpus, 2..4).await;
+    reader.run().await.expect("it starts again");
+    finds_after_loss(&door, spans(&corpus, [0, 2, 3])).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -287,9 +319,10 @@ async fn a_loss_that_only_a_generator_notices_makes_results_partial() {
         ("door", "control-plane, gateway"),
         ("reader", "live-store, block-builder"),
         ("generator", "metrics-generator"),
+        ("writer", "distributor"),
     ];
     let started = deployment.start(Some(1), nodes).await;
-    let [door, mut reader, mut generator] = started.expect("they start");
+    let [door, mut reader, mut generator, mut writer] = started.expect("they start");
     ctl(&door, &["tenant", "create", "single-tenant"]);
     let generate = "--set=metrics_generator.processors=span-metrics";
     ctl(
@@ -297,7 +330,9 @@ async fn a_loss_that_only_a_generator_notices_makes_results_partial() {
         &["overrides", "change", "--tenant=single-tenant", generate],
     );
     reader.stop().await.expect("it stops");
-    resend(&door, &corpus, 0..2).await;
+    resend(&writer, &corpus, 0..2).await;
+    // The writer of these records would notice their loss too.
+    writer.kill().expect("it runs");
     let generated = "tempo_metrics_generator_spans_received_total";
     reaches(&generator, generated, spans(&corpus, 0..2)).await;
 

@@ -16,6 +16,7 @@ mod appender;
 mod client;
 mod generations;
 mod history;
+mod lost_writes;
 mod metrics;
 mod partition;
 mod producer;
@@ -132,6 +133,7 @@ struct Inner {
     metadata_clients: Mutex<BTreeMap<Arc<str>, Client<BaseConsumer<CallbackContext>>>>,
     topics: Mutex<BTreeMap<Topic, topics::TopicMetadata>>,
     producer: producer::Producer,
+    acknowledgements: Mutex<lost_writes::Acknowledgements>,
     max_trace_bytes: MaxTraceBytes,
     clock: Arc<dyn Clock>,
     metrics: Metrics,
@@ -153,6 +155,7 @@ impl Kafka {
         let inner = Arc::new(Inner {
             metadata_clients: Mutex::default(),
             producer: producer::Producer::new(&settings),
+            acknowledgements: Mutex::default(),
             topics: Mutex::default(),
             context: CallbackContext::new(tokens),
             settings,

@@ -15,6 +15,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
 use crate::client::{self, CallbackContext, Client, REQUEST_TIMEOUT, REQUESTS_PER_BROKER};
+use crate::lost_writes::AcknowledgedRecord;
 use crate::record::{self, EncodedRecord};
 use crate::{Error, Kafka, Settings};
 
@@ -262,10 +263,13 @@ impl Kafka {
             };
             let sent = batch.iter().map(|it| it.records.iter().map(send).collect());
             let sent: Vec<Vec<_>> = sent.collect();
+            let mut has_offsets = true;
             for (waiting, sent) in batch.into_iter().zip(sent) {
                 let mut answer = Ok(());
                 for (record, sent) in waiting.records.iter().zip(sent) {
-                    answer = answer.and(self.await_delivery(record, sent).await);
+                    let at = (topic, partition);
+                    let delivered = self.await_delivery(at, record, sent, &mut has_offsets);
+                    answer = answer.and(delivered.await);
                 }
                 let _nobody_waits = waiting.done.send(answer);
             }
@@ -274,18 +278,35 @@ impl Kafka {
 
     async fn await_delivery(
         &self,
+        partition: (Topic, u32),
         record: &EncodedRecord,
         sent: Result<DeliveryFuture, KafkaError>,
+        has_offsets: &mut bool,
     ) -> Result<(), AppendError> {
         let (metrics, bytes) = (&self.0.metrics, record.value.len());
         let delivered = async {
             let report = sent?.await.or(Err(KafkaError::Canceled))?;
             report.map_err(|(error, _)| error)
         };
-        let Err(error) = delivered.await else {
-            metrics.written_records.inc();
-            metrics.written_bytes.inc_by(bytes as u64);
-            return Ok(());
+        let error = match delivered.await {
+            Ok(delivery) => {
+                metrics.written_records.inc();
+                metrics.written_bytes.inc_by(bytes as u64);
+                // The acknowledgement of a repeated request can lack the offset. librdkafka then numbers the records
+                // of the batch from -1.
+                *has_offsets &= delivery.offset >= 0;
+                if *has_offsets {
+                    let offset = delivery.offset.cast_unsigned();
+                    let reported = delivery.timestamp.to_millis().unwrap_or(record.timestamp);
+                    self.0.acknowledgements.lock().add(AcknowledgedRecord {
+                        partition,
+                        offset,
+                        timestamps: [record.timestamp, reported],
+                    });
+                }
+                return Ok(());
+            }
+            Err(error) => error,
         };
         metrics.failures.inc();
         // This is not the client's fault, so it stays a retryable error.

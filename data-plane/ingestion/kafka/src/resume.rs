@@ -136,7 +136,7 @@ impl Kafka {
         }
     }
 
-    async fn fingerprint_at(
+    pub(crate) async fn fingerprint_at(
         &self,
         at: (Topic, u32),
         offset: Offset,

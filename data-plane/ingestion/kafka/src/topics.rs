@@ -52,7 +52,8 @@ impl Kafka {
     }
 
     /// Refreshes topic metadata and, if allowed, creates missing partitions, until the tasks stop. `wanted` returns the
-    /// number of partitions that each topic needs. A topic that needs none is not created.
+    /// number of partitions that each topic needs. A topic that needs none is not created. Also watches for
+    /// interruptions in which Kafka may lose this process's records.
     ///
     /// # Errors
     /// Fails if the producer has a fatal error, after which nothing can be written.
@@ -60,7 +61,7 @@ impl Kafka {
         self,
         wanted: impl Fn() -> Vec<(Topic, u32)> + Send,
     ) -> Result<(), Error> {
-        let tasks = self.0.tasks.clone();
+        let kafka = self.clone();
         let tend = async move {
             loop {
                 let topics = wanted();
@@ -74,8 +75,9 @@ impl Kafka {
             }
         };
         tokio::select! {
-            () = tasks.stopped() => Ok(()),
+            () = kafka.0.tasks.stopped() => Ok(()),
             failed = tend => failed,
+            never = kafka.watch_for_interruptions() => match never {},
         }
     }
 
