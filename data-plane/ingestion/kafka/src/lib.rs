@@ -115,7 +115,8 @@ pub enum Error {
     Fatal(String),
 }
 
-/// Returns a tenant's current `max_bytes_per_trace`, which the client writes into each record of the spans topic.
+/// Returns a tenant's current `max_bytes_per_trace`. The client writes it into each record of the spans topic, and
+/// applies it to the records of Tempo that it reads.
 pub type MaxTraceBytes = Box<dyn Fn(&TenantId) -> u64 + Send + Sync>;
 
 /// A client for one Kafka cluster, with the consumer group under which it commits offsets. Clones share the

@@ -377,7 +377,7 @@ impl KafkaLog {
     ) -> usize {
         let (metrics, length) = (&self.kafka.0.metrics, message.payload_len());
         metrics.read_bytes.inc_by(length as u64);
-        match record::decode(message) {
+        match record::decode(message, &self.kafka.0.max_trace_bytes) {
             Ok(mut record) => {
                 record.offset = offset;
                 // The producer sets the timestamp. Cap it, because a record from the future would never become due.
@@ -385,6 +385,8 @@ impl KafkaLog {
                 batch.records.push(record);
                 batch.records.last().map_or(0, takt_journal::Record::size)
             }
+            // A reader that rewinds has counted this record before.
+            Err(_) if offset < self.read.lock().0 => length,
             Err(why) => {
                 if metrics.unreadable.inc().wrapping_add(1).is_power_of_two() {
                     tracing::error!(

@@ -222,11 +222,15 @@ fn split_in_half(request: &[u8], limit: usize) -> Result<[Vec<u8>; 2], AppendErr
     }
 }
 
-/// Decodes a Kafka message into a journal record.
+/// Decodes a Kafka message into a journal record. `current_max_trace_bytes` returns the limit for a record of Tempo,
+/// which has none of its own.
 ///
 /// # Errors
 /// Fails with the reason if the message is not a valid Tempo or Takt record.
-pub(crate) fn decode(message: &impl Message) -> Result<Record, String> {
+pub(crate) fn decode(
+    message: &impl Message,
+    current_max_trace_bytes: impl Fn(&TenantId) -> u64,
+) -> Result<Record, String> {
     let key = String::from_utf8_lossy(message.key().unwrap_or_default());
     let tenant = TenantId::new(&key)
         .map_err(|error| format!("the record key is not a valid tenant id: {error}"))?;
@@ -267,10 +271,15 @@ pub(crate) fn decode(message: &impl Message) -> Result<Record, String> {
     // A missing timestamp becomes the maximum, which the reader caps at the current time.
     let written = message.timestamp().to_millis().map_or(u64::MAX, whole);
     let written = UnixNano(written.saturating_mul(MILLISECOND));
-    let trace_size_limit = header(MAX_TRACE_BYTES).and_then(|limit| {
-        let max_bytes = u64::from_be_bytes(limit.try_into().ok()?);
-        (max_bytes > 0).then_some(TraceSizeLimit { max_bytes, written })
-    });
+    let max_bytes = match header(MAX_TRACE_BYTES) {
+        Some(limit) => limit.try_into().map_or(0, u64::from_be_bytes),
+        // Readers count sizes by the records' timestamps.
+        None if header(SIZE).is_none() && message.timestamp().to_millis().is_some() => {
+            current_max_trace_bytes(&tenant)
+        }
+        None => 0,
+    };
+    let trace_size_limit = (max_bytes > 0).then_some(TraceSizeLimit { max_bytes, written });
     Ok(Record {
         offset: Offset(whole(message.offset())),
         tenant,
@@ -301,6 +310,8 @@ mod tests {
 
     use super::*;
 
+    const CURRENT_LIMIT: u64 = 900;
+
     /// Returns a request with one span for each of `traces`. `name` is the length of each span's name.
     fn request(traces: &[u8], name: usize) -> Vec<u8> {
         let span = |trace: &u8| Span {
@@ -330,15 +341,8 @@ mod tests {
 
     fn read(key: &str, value: &[u8], headers: Option<OwnedHeaders>) -> Result<Record, String> {
         let (key, at) = (Some(key.into()), Timestamp::CreateTime(5000));
-        decode(&OwnedMessage::new(
-            Some(value.into()),
-            key,
-            "t".into(),
-            at,
-            0,
-            7,
-            headers,
-        ))
+        let message = OwnedMessage::new(Some(value.into()), key, "t".into(), at, 0, 7, headers);
+        decode(&message, |_| CURRENT_LIMIT)
     }
 
     fn read_back(it: &EncodedRecord) -> Record {
@@ -545,6 +549,12 @@ mod tests {
         let limit = read_back(&encoded[0]).trace_size_limit.unwrap();
         assert_eq!(limit.max_bytes, 700);
         assert_eq!(limit.written, UnixNano::from_secs(5));
+    }
+
+    #[test]
+    fn a_record_of_tempo_gets_the_current_trace_size_limit() {
+        let record = read("shop", &of_tempo(&[(1, request(&[1], 3))]), None).unwrap();
+        assert_eq!(record.trace_size_limit.unwrap().max_bytes, CURRENT_LIMIT);
     }
 
     #[test]
