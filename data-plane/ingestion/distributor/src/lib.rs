@@ -565,7 +565,9 @@ fn record_size_error(placement: &Placement, bytes: usize, limit: usize) -> ApiEr
 
 fn journal_api_error(error: &AppendError) -> ApiError {
     let (code, reason) = match error {
-        AppendError::TooLarge { .. } | AppendError::Repetitive => {
+        AppendError::TooLarge { .. }
+        | AppendError::ExceedsTopicLimit { .. }
+        | AppendError::Repetitive => {
             return ApiError::new(ErrorCode::Invalid, "REQUEST_TOO_LARGE", error.to_string());
         }
         AppendError::Busy => (ErrorCode::Exhausted, "JOURNAL_BUSY"),

@@ -167,6 +167,10 @@ pub enum AppendError {
     )]
     TooLarge { bytes: usize, limit: usize },
     #[error(
+        "Kafka rejected a span of {bytes} bytes as too large; send smaller spans, or raise the topic's `max.message.bytes`"
+    )]
+    ExceedsTopicLimit { bytes: usize },
+    #[error(
         "cannot split the request by trace: every trace needs a copy of the resource attributes, and these copies would make the request too large; send smaller batches"
     )]
     Repetitive,

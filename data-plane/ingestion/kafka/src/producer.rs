@@ -105,14 +105,13 @@ impl Kafka {
     /// have all records.
     ///
     /// # Errors
-    /// Fails if Kafka has not acknowledged all records. Some may still be written, unless the error is that the buffer
-    /// is full.
+    /// Fails if Kafka has not acknowledged all records. Some may still be written.
     pub async fn append(
         &self,
         topic: Topic,
         partition_records: Vec<(u32, NewRecord)>,
     ) -> Result<(), AppendError> {
-        let (settings, producer) = (&self.0.settings, &self.0.producer);
+        let settings = &self.0.settings;
         let (for_tempo, limit) = match topic {
             Topic::SPANS => (settings.tempo_records, settings.max_record_bytes),
             _ => (false, settings.max_record_bytes / GROWTH),
@@ -138,6 +137,27 @@ impl Kafka {
                 record.max_trace_bytes = (self.0.max_trace_bytes)(&record.tenant);
             }
         }
+        // Kafka may reject an oversized span for good. Write it first, so that the rejected request leaves no spans.
+        let mut oversized = BTreeMap::<u32, Vec<EncodedRecord>>::new();
+        for (partition, records) in &mut encoded {
+            for record in records.extract_if(.., |it| it.has_oversized_span()) {
+                oversized.entry(*partition).or_default().push(record);
+            }
+        }
+        if !oversized.is_empty() {
+            encoded.retain(|_, records| !records.is_empty());
+            self.write_records(topic, oversized).await?;
+        }
+        self.write_records(topic, encoded).await
+    }
+
+    /// Queues the records of each partition, and waits until Kafka has acknowledged them.
+    async fn write_records(
+        &self,
+        topic: Topic,
+        encoded: BTreeMap<u32, Vec<EncodedRecord>>,
+    ) -> Result<(), AppendError> {
+        let (settings, producer) = (&self.0.settings, &self.0.producer);
         // An append counts as at most two thirds of the buffer, so that one of any size fits beside small ones.
         let max = (producer.buffer.limit() / 3 * 2 / encoded.len().max(1)).max(MIN_WRITE_BYTES);
         let counted = encoded
@@ -309,8 +329,11 @@ impl Kafka {
             Err(error) => error,
         };
         metrics.failures.inc();
-        // This is not the client's fault, so it stays a retryable error.
         if error.rdkafka_error_code() == Some(RDKafkaErrorCode::MessageSizeTooLarge) {
+            if record.has_oversized_span() {
+                return Err(AppendError::ExceedsTopicLimit { bytes });
+            }
+            // A smaller record is not the client's fault, so it stays a retryable error.
             tracing::error!(
                 bytes,
                 "Kafka rejected a record as too large; raise the topic's `max.message.bytes`, or lower `ingest.kafka.producer_max_record_size_bytes` to match it"

@@ -62,6 +62,11 @@ pub(crate) struct EncodedRecord {
 }
 
 impl EncodedRecord {
+    /// Returns whether the record has a client's span that is too large for some Kafka services, and cannot be split.
+    pub(crate) fn has_oversized_span(&self) -> bool {
+        self.origin.is_none() && self.value.len() > TARGET_BYTES
+    }
+
     pub(crate) fn headers(&self) -> OwnedHeaders {
         let with = |headers: OwnedHeaders, key, value: &[u8]| {
             let value = Some(value);

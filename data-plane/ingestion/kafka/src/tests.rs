@@ -1,8 +1,18 @@
-//! Settings that the tests share, and tests of the clients' configuration.
+//! Settings that the tests share, and tests of the producer.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use crate::{Connection, Settings, client};
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
+use prost::Message as _;
+use rdkafka::mocking::MockCluster;
+use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
+use takt_journal::{AppendError, NewRecord, Topic};
+use takt_kit::{ManualClock, Tasks};
+use takt_model::{TenantId, UnixNano};
+
+use crate::{Connection, Kafka, Metrics, Settings, TokenRefresher, client};
 
 /// Returns the settings for the topic `spans` on one broker.
 pub(crate) fn settings(broker: &str) -> Settings {
@@ -36,4 +46,54 @@ fn the_producer_uses_the_configured_codec() {
         // librdkafka rejects a codec that it was built without.
         assert_eq!(config.create_native_config().err(), None);
     }
+}
+
+/// Returns a record with one span, whose name has `name_bytes`.
+fn record_with_span(name_bytes: usize) -> NewRecord {
+    let span = Span {
+        trace_id: vec![1; 16],
+        name: "x".repeat(name_bytes),
+        ..Span::default()
+    };
+    let scope_spans = vec![ScopeSpans {
+        spans: vec![span],
+        ..ScopeSpans::default()
+    }];
+    let resource_spans = vec![ResourceSpans {
+        scope_spans,
+        ..ResourceSpans::default()
+    }];
+    let body = ExportTraceServiceRequest { resource_spans }.encode_to_vec();
+    let tenant = TenantId::for_single_tenant_mode();
+    NewRecord::new(&tenant, UnixNano::from_secs(5), body.into())
+}
+
+#[tokio::test]
+async fn a_span_above_the_limit_of_the_topic_is_rejected_for_good_and_alone() {
+    let cluster = MockCluster::new(1).unwrap();
+    cluster.create_topic("spans", 2, 1).unwrap();
+    let too_large = RDKafkaRespErr::RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE;
+    cluster.request_errors(RDKafkaApiKey::Produce, &[too_large]);
+    let settings = Settings {
+        max_record_bytes: 15 << 20,
+        write_timeout: Duration::from_secs(60),
+        ..settings(&cluster.bootstrap_servers())
+    };
+    let (metrics, tasks) = (Metrics::default(), Tasks::default());
+    let kafka = Kafka::new(
+        settings,
+        TokenRefresher::default(),
+        Box::new(|_: &TenantId| 0),
+        Arc::new(ManualClock::default()),
+        metrics.clone(),
+        tasks.clone(),
+    );
+    let records = vec![(0, record_with_span(10)), (1, record_with_span(9 << 20))];
+    let error = kafka.append(Topic::SPANS, records).await.unwrap_err();
+    assert!(
+        matches!(error, AppendError::ExceedsTopicLimit { .. }),
+        "{error}"
+    );
+    assert_eq!(metrics.written_records.get(), 0);
+    tasks.stop();
 }
