@@ -113,6 +113,7 @@ pub enum SamplerError {
 impl Sampler {
     #[must_use]
     pub fn new(settings: takt_sampling::Settings, deps: SamplerDeps) -> (Self, SamplerHandle) {
+        deps.id_warning.add_sampler();
         let arrivals = &deps.arrivals;
         let (source, end) = (arrivals.log.id(), *arrivals.log.watch_end().borrow());
         let copied = |to: &OpenedLog, pass: SpanCopyPass| {
@@ -477,9 +478,8 @@ impl Sampler {
 }
 
 impl Drop for Sampler {
-    /// Clears the warning about trace IDs, which would never expire in a process that has no other sampler.
     fn drop(&mut self) {
-        self.deps.id_warning.clear();
+        self.deps.id_warning.remove_sampler();
     }
 }
 

@@ -19,31 +19,45 @@ const MAX_NAMES: usize = 10;
 #[derive(Debug, Clone, Default)]
 pub struct TraceIdWarning {
     problems: Problems,
-    detected_at: Arc<Mutex<BTreeMap<TenantId, Instant>>>,
+    state: Arc<Mutex<WarningState>>,
+}
+
+#[derive(Debug, Default)]
+struct WarningState {
+    samplers: usize,
+    detected_at: BTreeMap<TenantId, Instant>,
 }
 
 impl TraceIdWarning {
     pub(crate) fn new(problems: Problems) -> Self {
         Self {
             problems,
-            detected_at: Arc::default(),
+            state: Arc::default(),
         }
     }
 
     /// Adds the tenants in `detected` to the warning, and removes those that have not been detected for an hour.
     pub(super) fn update(&self, detected: BTreeSet<TenantId>, now: Instant) {
-        let mut tenants = self.detected_at.lock();
+        let mut state = self.state.lock();
+        let tenants = &mut state.detected_at;
         tenants.extend(detected.into_iter().map(|tenant| (tenant, now)));
         tenants.retain(|_, at| now < *at + DURATION);
-        let problem = (!tenants.is_empty()).then(|| describe(&tenants));
+        let problem = (!tenants.is_empty()).then(|| describe(tenants));
         self.problems.set(PROBLEM, problem);
     }
 
-    /// Removes the warning. Samplers that still run raise it again when they next find such IDs.
-    pub(super) fn clear(&self) {
-        let mut tenants = self.detected_at.lock();
-        tenants.clear();
-        self.problems.set(PROBLEM, None);
+    pub(super) fn add_sampler(&self) {
+        self.state.lock().samplers += 1;
+    }
+
+    /// Removes the warning if the last sampler has stopped, because no call to [`Self::update`] would end it.
+    pub(super) fn remove_sampler(&self) {
+        let mut state = self.state.lock();
+        state.samplers -= 1;
+        if state.samplers == 0 {
+            state.detected_at.clear();
+            self.problems.set(PROBLEM, None);
+        }
     }
 }
 
@@ -83,6 +97,21 @@ mod tests {
         warning.update(BTreeSet::new(), start + DURATION);
         assert!(detail().contains("of `b`, and"), "{}", detail());
         warning.update(BTreeSet::new(), start + DURATION * 2);
+        assert_eq!(problems.local_problems(), []);
+    }
+
+    #[test]
+    fn the_warning_stays_until_the_last_sampler_stops() {
+        let problems = Problems::default();
+        let warning = TraceIdWarning::new(problems.clone());
+        warning.add_sampler();
+        warning.add_sampler();
+        let detected = BTreeSet::from([TenantId::new("a").unwrap()]);
+        warning.update(detected, Instant::now());
+
+        warning.remove_sampler();
+        assert_eq!(problems.local_problems().len(), 1);
+        warning.remove_sampler();
         assert_eq!(problems.local_problems(), []);
     }
 }
