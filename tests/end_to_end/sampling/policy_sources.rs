@@ -124,7 +124,7 @@ async fn a_recommendation_keeps_what_it_forecast_and_is_not_made_again() {
 }
 
 #[tokio::test]
-async fn a_recommendation_says_that_a_block_was_skipped() {
+async fn recommendations_report_a_skipped_block_even_if_there_are_none() {
     let (dir, store) = (directory(), directory());
     let path = store.path().display();
     let config = format!("{QUICK}storage: {{ blocklist_poll: 1s, local: {{ path: {path} }} }}\n");
@@ -137,6 +137,15 @@ async fn a_recommendation_says_that_a_block_was_skipped() {
     std::fs::create_dir_all(&block).expect("a directory");
     std::fs::write(block.join("meta.json"), "damaged").expect("a file");
     sample_by(&server, &[]).await;
+    let reported = eventually(SOON, || async {
+        let advice = policy(&server, "list-recommendations", &[]);
+        let missing = advice["missing"].to_string();
+        ensure!(missing.contains("one block was skipped"), "{advice}");
+        ensure!(advice["recommendations"].is_null(), "{advice}");
+        Ok(())
+    });
+    reported.await.expect("the empty list mentions the block");
+
     send_now(&server, 1).await;
     let reported = eventually(SOON, || async {
         let advice = policy(&server, "list-recommendations", &[]);

@@ -4,11 +4,12 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use takt_dialects::grafana;
 use takt_domain::policies::Spec;
+use takt_kit::{ApiError, ErrorCode};
 use takt_policy::support::affects_tail_sampling;
 use takt_wire::takt::admin::v1 as wire;
 use uuid::Uuid;
 
-use super::context::{HttpRequestContext, Result};
+use super::context::{HandlerError, HttpRequestContext, Result};
 use super::json::{format_time, parse_time};
 use super::response::JsonResponse;
 use crate::errors::invalid_argument;
@@ -121,7 +122,15 @@ pub(super) async fn list_recommendations(context: &HttpRequestContext<'_>) -> Re
         tenant: context.tenant()?,
         dismissed: true,
     };
-    let all = context.call_grpc(&request).await?.recommendations.into_iter().map(|one| {
+    let response = context.call_grpc(&request).await?;
+    // In this format, only the message of a recommendation can mention missing data.
+    if response.recommendations.is_empty() && !response.missing.is_empty() {
+        let reasons = response.missing.join("; ");
+        let text = format!("cannot recommend policies until all traces can be read: {reasons}");
+        let error = ApiError::new(ErrorCode::Unavailable, "TRACES_UNREADABLE", text);
+        return Err(HandlerError::FromGrpc(error.to_grpc_status()));
+    }
+    let all = response.recommendations.into_iter().map(|one| {
         let actions = one.policies.iter().map(|spec| {
             let id = format!("{}/{}", one.id, spec.name);
             json!({ "action": "create", "recommendation_seed_id": id, "seed": spec_to_json(&id, spec) })

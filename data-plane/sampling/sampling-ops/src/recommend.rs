@@ -166,6 +166,7 @@ impl CandidatePolicies {
             recommendations: recommendations.collect(),
             seen: Some(seen),
             kept: Some(kept),
+            missing: backtest.missing.clone(),
         }
     }
 

@@ -105,6 +105,11 @@ export function RecommendationsSection({ set }: { set: PolicySet }) {
           `No recommendations, based on ${seen}.`
         )}
       </p>
+      {data && data.missing.length > 0 && (
+        <p>
+          <TextWithCode>{`This list may be incomplete: ${data.missing.join("; ")}.`}</TextWithCode>
+        </p>
+      )}
       {rows.length > 0 && (
         <SimpleTable label="Recommendations" columns={columns} rows={rows} id={({ id }) => id} empty="" />
       )}
