@@ -279,7 +279,7 @@ async fn asking_for_a_trace_that_is_being_revived_changes_nothing_of_its_weight(
 }
 
 #[tokio::test]
-async fn where_dropped_traces_do_not_stay_explain_says_what_a_kept_one_lacks() {
+async fn a_partly_kept_trace_is_reported_even_if_dropped_traces_are_discarded() {
     let dir = directory();
     let server = start(&dir, QUICK).await;
     let never = "sampling.dropped_retention=0s";
@@ -308,6 +308,7 @@ async fn where_dropped_traces_do_not_stay_explain_says_what_a_kept_one_lacks() {
         told["outcome"] == "kept" && told["policy"].is_null(),
         "{told}"
     );
+    assert_eq!(says(&server, TRACE, "two parts").await, [true; 3]);
     send_span(&server, 3, true).await;
     lacks("earlier spans of this trace were dropped").await;
     let gone = "earlier spans of this trace were dropped";

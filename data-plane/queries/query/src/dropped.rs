@@ -14,6 +14,7 @@ pub(crate) use pending_restore::RestoredTraceCache;
 
 use crate::context::RequestContext;
 use crate::error::QueryError;
+use crate::recent::{SamplerTraceStatus, collect_ingest_report};
 use crate::request::{RequestWindow, TraceLookupRequest};
 use crate::sources::list_sources;
 use crate::trace_by_id::{oldest_first, read_fragments};
@@ -55,27 +56,30 @@ pub async fn dropped_spans_warning(
     kept: &[&SpanColumns],
 ) -> Option<String> {
     let (view, dropped) = (context.executor().view(), context.for_dropped_traces()?);
-    let is_revived = || {
-        let mut decisions = kept
-            .iter()
-            .filter_map(|part| Some(recorded_sampling_decisions(part, part.traces.find(id)?)))
-            .flatten();
-        decisions.any(|decision| decision.restored == Some(RestoreTrigger::LateSpan))
-    };
+    let is_revived = || was_restored(kept, id, |trigger| trigger == RestoreTrigger::LateSpan);
+    let retention = view.limits(tenant).dropped_retention;
     // This check comes first, because the spans remain lost after the tenant's last sampling policy is removed.
-    if view.limits(tenant).dropped_retention.is_zero() && is_revived() {
+    if retention.is_zero() && is_revived() {
         return Some(NOT_RESTORABLE_NOTICE.to_owned());
     }
     if !view.sampling.may_have_weighted_spans(tenant) {
         return None;
     }
     let spans = match Box::pin(read_trace(&dropped, tenant, id, &Projection::All)).await {
-        Ok(read) => read.spans?,
+        Ok(read) => read.spans,
         Err(error) => {
             return Some(format!(
                 "cannot determine whether sampling dropped spans of this trace: {error}"
             ));
         }
+    };
+    let Some(spans) = spans else {
+        // After a short retention only the samplers know of a dropped part. Their decision may concern hidden spans.
+        let is_partly_dropped = retention < overlap::LOOK_BACK
+            && context.has_full_access(std::slice::from_ref(tenant))
+            && !was_restored(kept, id, |_| true)
+            && is_dropped_by_a_sampler(context, tenant, id).await;
+        return is_partly_dropped.then(|| PARTLY_DROPPED_NOTICE.to_owned());
     };
     // Compare the kind too, because Zipkin's client and server spans share an ID.
     let known = kept
@@ -88,6 +92,25 @@ pub async fn dropped_spans_warning(
         true => RESTORING_NOTICE.to_owned(),
         false => PARTLY_DROPPED_NOTICE.to_owned(),
     })
+}
+
+/// Whether a span of the trace `id` was restored for a reason that `is_wanted` accepts.
+fn was_restored(
+    kept: &[&SpanColumns],
+    id: TraceId,
+    is_wanted: impl Fn(RestoreTrigger) -> bool,
+) -> bool {
+    kept.iter()
+        .filter_map(|part| Some(recorded_sampling_decisions(part, part.traces.find(id)?)))
+        .flatten()
+        .filter_map(|decision| decision.restored)
+        .any(is_wanted)
+}
+
+/// Whether a sampler in any process remembers that it dropped spans of the trace `id`.
+async fn is_dropped_by_a_sampler(context: &RequestContext, tenant: &TenantId, id: TraceId) -> bool {
+    let report = Box::pin(collect_ingest_report(context.executor(), tenant, Some(id))).await;
+    matches!(report.standing, Some(SamplerTraceStatus::Dropped { .. }))
 }
 
 /// Reads a trace from this cell only. `context` determines whether its kept or its dropped spans are read.
