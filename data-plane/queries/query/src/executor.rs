@@ -1,12 +1,14 @@
 //! The long-lived query service: the caches, workers and limits that all requests share.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use takt_cells::CellRouter;
-use takt_follower::{View, ViewHandle};
+use takt_follower::{Role, View, ViewHandle};
 use takt_kit::{Clock, FairBudget};
 use takt_model::{Limits, TenantId, UnixNano};
-use takt_peers::{LossRegistry, Peers};
+use takt_peers::{LocalOrPeer, LossRegistry, Peers};
 use takt_recent::{ReadMeter, ReadUsage, RecentSpanLocator, RejectedSpanLog};
 use takt_store_reader::CatalogueReader;
 
@@ -68,6 +70,8 @@ pub(crate) struct ExecutorState {
     pub(crate) dispatch: JobDispatcher,
     pub(crate) visible_blocks: FilteredBlockCache,
     pub(crate) restored_traces: RestoredTraceCache,
+    /// See [`Executor::set_repair_times`].
+    pub(crate) repair_times: Mutex<BTreeMap<TenantId, UnixNano>>,
 }
 
 impl Executor {
@@ -94,6 +98,7 @@ impl Executor {
             dispatch: JobDispatcher::new(settings, queriers, metrics.clone()),
             visible_blocks: FilteredBlockCache::new(settings.visible_cache_bytes),
             restored_traces: RestoredTraceCache::default(),
+            repair_times: Mutex::default(),
             deps,
         })))
     }
@@ -128,6 +133,19 @@ impl Executor {
     #[must_use]
     pub fn peers(&self) -> Option<&Peers> {
         self.recent_span_locator().peers()
+    }
+
+    /// Records when this process's last repair of partly kept traces began, for the tenants in which it left nothing to restore.
+    pub fn set_repair_times(&self, times: BTreeMap<TenantId, UnixNano>) {
+        *self.0.repair_times.lock() = times;
+    }
+
+    /// Returns the process that repairs a tenant's partly kept traces.
+    #[must_use]
+    pub fn repair_owner(&self, tenant: &TenantId) -> LocalOrPeer {
+        self.peers().map_or(LocalOrPeer::Local, |peers| {
+            peers.owner_of(Role::QueryFrontend, tenant.as_str().as_bytes())
+        })
     }
 
     pub(crate) fn state(&self) -> &ExecutorState {

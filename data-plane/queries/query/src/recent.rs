@@ -22,6 +22,7 @@ use takt_recent::{LaneReader, SamplerReader};
 use takt_store_reader::CatalogueDelta;
 use takt_trace::Segment;
 
+pub(crate) use self::observe::last_repair_time;
 pub use self::observe::{IngestReport, SamplerTraceStatus, collect_ingest_report};
 use self::partitions::kafka_snapshot;
 pub(crate) use self::remote::RemoteSegment;

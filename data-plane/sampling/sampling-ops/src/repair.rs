@@ -9,10 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use takt_block::BlockMeta;
-use takt_follower::Role;
+use takt_block::{BlockMeta, StripeKey};
 use takt_kit::Tasks;
-use takt_model::{BlockId, TenantId};
+use takt_model::{BlockId, TenantId, UnixNano};
 use takt_peers::LocalOrPeer;
 use takt_query::scan::{is_recent, list_stripes, load_trace_filters, partly_kept_stripe_traces};
 use takt_query::{QueryError, RequestContext};
@@ -29,14 +28,25 @@ const RESTORE_BATCH_TRACES: usize = 500;
 /// The IDs of a tenant's blocks that a scan has already checked for partly kept traces.
 type CheckedBlockIds = BTreeSet<BlockId>;
 
-/// A block, or a stripe (part of a block), that is checked for partly kept traces. `is_kept` says whether it stores
-/// kept or dropped traces, and `is_new` whether no earlier scan has checked its traces.
-#[derive(Debug)]
-struct ScannedBlock {
-    meta: Arc<BlockMeta>,
-    is_kept: bool,
-    is_new: bool,
+/// The result of a scan of one tenant.
+#[derive(Debug, Default)]
+struct ScanResult {
+    checked: CheckedBlockIds,
+    /// When the scan began. `None` if it failed, or left spans for the next scan to restore.
+    repaired_at: Option<UnixNano>,
 }
+
+/// The recent stripes (parts of blocks) of a tenant's kept or dropped traces.
+#[derive(Debug)]
+struct RecentStripes {
+    /// The stripes that no earlier scan has checked.
+    new: Vec<Arc<BlockMeta>>,
+    checked: Vec<Arc<BlockMeta>>,
+}
+
+/// The stripes of dropped traces that have partly kept traces, each with the
+/// [fingerprints](takt_block::TraceFilter::fingerprint) of those traces.
+type PartlyKeptStripes = BTreeMap<StripeKey, (BlockMeta, BTreeSet<u64>)>;
 
 /// Finds and repairs partly kept traces of the tenants that this process owns. Repeats at the interval `every` until
 /// `tasks` stop.
@@ -49,30 +59,30 @@ pub async fn repair_partly_kept_traces(
     tasks: Tasks,
 ) -> Result<(), Infallible> {
     let executor = restorer.context.executor();
-    let mut all = BTreeMap::<TenantId, CheckedBlockIds>::new();
+    let mut all = BTreeMap::<TenantId, ScanResult>::new();
     loop {
         let round = async {
             tokio::time::sleep(every.max(Duration::from_secs(1))).await;
             let view = executor.view();
             let own = view.sampling.tenants().filter(|tenant| {
-                let key = tenant.as_str().as_bytes();
-                let owner = executor
-                    .peers()
-                    .map(|it| it.owner_of(Role::QueryFrontend, key));
                 view.ensure_tenant_may_read(tenant).is_ok()
-                    && !matches!(owner, Some(LocalOrPeer::Remote(..)))
+                    && matches!(executor.repair_owner(tenant), LocalOrPeer::Local)
             });
             let own = own.map(|tenant| {
-                let compared = all.remove(tenant).unwrap_or_default();
-                repair_tenant_or_warn(&restorer, tenant.clone(), compared)
+                let before = all.remove(tenant).unwrap_or_default();
+                repair_tenant_or_warn(&restorer, tenant.clone(), before.checked)
             });
             let own = futures::stream::iter(own.collect::<Vec<_>>());
             own.buffer_unordered(TENANT_CONCURRENCY).collect().await
         };
         all = tokio::select! {
             () = tasks.stopped() => return Ok(()),
-            compared = round => compared,
+            results = round => results,
         };
+        let times = all
+            .iter()
+            .filter_map(|(tenant, result)| Some((tenant.clone(), result.repaired_at?)));
+        executor.set_repair_times(times.collect());
     }
 }
 
@@ -80,70 +90,60 @@ async fn repair_tenant_or_warn(
     restorer: &DroppedTraceRestorer,
     tenant: TenantId,
     before: CheckedBlockIds,
-) -> (TenantId, CheckedBlockIds) {
-    let compared = repair_tenant(restorer, &tenant, &before)
-        .await
-        .unwrap_or_else(|error| {
-            tracing::warn!(%tenant, %error, "scan for partly kept traces failed; retrying");
-            before
-        });
-    (tenant, compared)
+) -> (TenantId, ScanResult) {
+    let result = repair_tenant(restorer, &tenant, &before).await;
+    let result = result.unwrap_or_else(|error| {
+        tracing::warn!(%tenant, %error, "scan for partly kept traces failed; retrying");
+        ScanResult {
+            checked: before,
+            repaired_at: None,
+        }
+    });
+    (tenant, result)
 }
 
 async fn repair_tenant(
     restorer: &DroppedTraceRestorer,
     tenant: &TenantId,
     before: &CheckedBlockIds,
-) -> Result<CheckedBlockIds, QueryError> {
+) -> Result<ScanResult, QueryError> {
     let context = &restorer.context;
-    let Some(dropped) = context.for_dropped_traces() else {
-        return Ok(CheckedBlockIds::new());
+    let now = context.executor().now();
+    let mut result = ScanResult {
+        checked: CheckedBlockIds::new(),
+        repaired_at: Some(now),
     };
-    let (now, mut blocks) = (context.executor().now(), Vec::new());
-    for (dataset, is_kept) in [(&dropped, false), (context, true)] {
-        let all = dataset.catalogue().refresh(tenant).await?;
-        let recent = all.metas.iter().filter(|meta| is_recent(meta, now));
-        blocks.extend(recent.map(|meta| ScannedBlock {
-            meta: Arc::clone(meta),
-            is_kept,
-            is_new: needs_repair_check(meta, before),
-        }));
-        if blocks.is_empty() {
-            return Ok(CheckedBlockIds::new());
-        }
+    let Some(dropped) = context.for_dropped_traces() else {
+        return Ok(result);
+    };
+    let dropped_blocks = list_recent_blocks(&dropped, tenant, now).await?;
+    if dropped_blocks.is_empty() {
+        return Ok(result);
     }
-    let mut compared: CheckedBlockIds = blocks.iter().map(|it| it.meta.block).collect();
-    if !blocks.iter().any(|it| it.is_new) {
-        return Ok(compared);
+    let kept_blocks = list_recent_blocks(context, tenant, now).await?;
+    let mut has_new_blocks = false;
+    for meta in dropped_blocks.iter().chain(&kept_blocks) {
+        has_new_blocks |= needs_repair_check(meta, before);
+        result.checked.insert(meta.block);
     }
-    let mut stripes = Vec::new();
-    for (dataset, is_kept) in [(&dropped, false), (context, true)] {
-        let side = Vec::from_iter(blocks.iter().filter(|it| it.is_kept == is_kept));
-        let metas = Vec::from_iter(side.iter().map(|it| Arc::clone(&it.meta)));
-        let new = side.iter().filter(|it| it.is_new).map(|it| it.meta.block);
-        let new: BTreeSet<BlockId> = new.collect();
-        let is_wanted = |meta: &BlockMeta| is_recent(meta, now);
-        let found = list_stripes(dataset.store(), &metas, &is_wanted)
-            .await
-            .into_result()?;
-        let found = load_trace_filters(
-            dataset.store(),
-            found,
-            2 * context.settings().trace_index_bytes,
-        );
-        let (found, left_out) = found.await?;
-        if left_out.iter().any(|meta| new.contains(&meta.block)) {
-            tracing::warn!(%tenant, stripes = left_out.len(), "the scan for partly kept traces skipped the oldest stripes; increase `query.trace_index_bytes`");
-        }
-        stripes.extend(found.into_iter().map(|meta| ScannedBlock {
-            is_new: new.contains(&meta.block),
-            meta,
-            is_kept,
-        }));
+    if !has_new_blocks {
+        return Ok(result);
     }
-    let found = takt_kit::blocking(move || find_partly_kept_traces(&stripes)).await;
+    let in_kept = list_recent_stripes(context, &kept_blocks, before, now).await?;
+    let in_dropped = list_recent_stripes(&dropped, &dropped_blocks, before, now).await?;
+    // Earlier scans have compared the checked stripes with each other.
+    let all_kept = [in_kept.new.clone(), in_kept.checked].concat();
+    let mut found = PartlyKeptStripes::new();
+    for (kept_stripes, dropped_stripes) in [
+        (all_kept, in_dropped.new),
+        (in_kept.new, in_dropped.checked),
+    ] {
+        let compare = compare_stripes(context, kept_stripes, &dropped, dropped_stripes);
+        found.extend(Box::pin(compare).await?);
+    }
     let ends = Instant::now() + MAX_TENANT_SCAN_TIME;
-    for (meta, numbers) in found {
+    for (_, (meta, numbers)) in found {
+        let numbers = Vec::from_iter(numbers);
         let is_done = match Instant::now() < ends {
             true => repair_stripe(restorer, &dropped, &meta, &numbers).await,
             false => Ok(false),
@@ -152,10 +152,76 @@ async fn repair_tenant(
             tracing::warn!(%tenant, block = %meta.block, %error, "cannot restore the dropped spans of partly kept traces; retrying");
             false
         }) {
-            compared.remove(&meta.block);
+            result.checked.remove(&meta.block);
+            result.repaired_at = None;
         }
     }
-    Ok(compared)
+    Ok(result)
+}
+
+async fn list_recent_blocks(
+    dataset: &RequestContext,
+    tenant: &TenantId,
+    now: UnixNano,
+) -> Result<Vec<Arc<BlockMeta>>, QueryError> {
+    let all = dataset.catalogue().refresh(tenant).await?;
+    let recent = all.metas.iter().filter(|meta| is_recent(meta, now));
+    Ok(recent.cloned().collect())
+}
+
+async fn list_recent_stripes(
+    dataset: &RequestContext,
+    blocks: &[Arc<BlockMeta>],
+    before: &CheckedBlockIds,
+    now: UnixNano,
+) -> Result<RecentStripes, QueryError> {
+    let is_wanted = |meta: &BlockMeta| is_recent(meta, now);
+    let stripes = list_stripes(dataset.store(), blocks, &is_wanted)
+        .await
+        .into_result()?;
+    let new_blocks: BTreeSet<BlockId> = blocks
+        .iter()
+        .filter(|meta| needs_repair_check(meta, before))
+        .map(|meta| meta.block)
+        .collect();
+    let (new, checked) = stripes
+        .into_iter()
+        .partition(|meta| new_blocks.contains(&meta.block));
+    Ok(RecentStripes { new, checked })
+}
+
+/// Compares every kept stripe with every dropped stripe. Loads their trace filters in batches, to limit memory.
+async fn compare_stripes(
+    kept: &RequestContext,
+    kept_stripes: Vec<Arc<BlockMeta>>,
+    dropped: &RequestContext,
+    mut dropped_stripes: Vec<Arc<BlockMeta>>,
+) -> Result<PartlyKeptStripes, QueryError> {
+    let max_bytes = 2 * kept.settings().trace_index_bytes;
+    let mut found = PartlyKeptStripes::new();
+    while !dropped_stripes.is_empty() && !kept_stripes.is_empty() {
+        let (dropped_batch, rest) =
+            load_trace_filters(dropped.store(), dropped_stripes, max_bytes).await?;
+        dropped_stripes = rest;
+        let mut remaining = kept_stripes.clone();
+        while !remaining.is_empty() {
+            let (kept_batch, rest) = load_trace_filters(kept.store(), remaining, max_bytes).await?;
+            remaining = rest;
+            let batch = dropped_batch.clone();
+            let overlaps =
+                takt_kit::blocking(move || partly_kept_stripe_traces(kept_batch, batch)).await;
+            for overlap in overlaps {
+                for at in overlap.dropped {
+                    let meta = &dropped_batch[at as usize];
+                    let (_, traces) = found
+                        .entry(meta.stripe_key())
+                        .or_insert_with(|| (meta.without_trace_filter(), BTreeSet::new()));
+                    traces.insert(overlap.trace);
+                }
+            }
+        }
+    }
+    Ok(found)
 }
 
 /// Restores the dropped traces in the stripe `meta` whose fingerprints are in `numbers`. If the tenant's restore lock
@@ -203,26 +269,4 @@ fn needs_repair_check(meta: &BlockMeta, compared: &CheckedBlockIds) -> bool {
     let replaces = &meta.takt.replaces;
     let is_merged = !replaces.is_empty() && replaces.iter().all(|it| compared.contains(it));
     !is_merged && !compared.contains(&meta.block)
-}
-
-/// Finds the traces that are both in a stripe of dropped traces and in a stripe of kept traces. Returns each such
-/// dropped stripe with the sorted [fingerprints](takt_block::TraceFilter::fingerprint) of those traces. Two stripes are
-/// compared only if at least one of them is new.
-fn find_partly_kept_traces(blocks: &[ScannedBlock]) -> Vec<(Arc<BlockMeta>, Vec<u64>)> {
-    let (kept, dropped): (Vec<&ScannedBlock>, Vec<&ScannedBlock>) =
-        blocks.iter().partition(|it| it.is_kept);
-    let metas = |side: &[&ScannedBlock]| Vec::from_iter(side.iter().map(|it| Arc::clone(&it.meta)));
-    let mut found = BTreeMap::<usize, Vec<u64>>::new();
-    for overlap in partly_kept_stripe_traces(metas(&kept), metas(&dropped)) {
-        let is_newly_kept = overlap.kept.iter().any(|at| kept[*at as usize].is_new);
-        for at in overlap.dropped.iter().map(|at| *at as usize) {
-            if is_newly_kept || dropped[at].is_new {
-                found.entry(at).or_default().push(overlap.trace);
-            }
-        }
-    }
-    let found = found.into_iter();
-    found
-        .map(|(at, numbers)| (Arc::clone(&dropped[at].meta), numbers))
-        .collect()
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde_json::Value;
-use takt_model::TenantId;
+use takt_model::{TenantId, TimeRange};
 use takt_query::{QuerierService, Settings};
 use takt_wire::takt::query::v1::querier_service_client::QuerierServiceClient;
 use takt_wire::takt::query::v1::{self as proto, run_request, run_response};
@@ -19,6 +19,8 @@ const KEPT: &str = "takt=at:5;th:8;p:2;v:1,ot=th:8";
 const DROPPED: &str = "takt=at:6;v:1";
 /// Trace state of a span that policy 3 dropped.
 const VETOED: &str = "takt=at:6;p:3;v:1";
+/// Part of the warning about trace filters that a query has skipped.
+const OVER_BUDGET: &str = "exceed a quarter of `query.trace_index_bytes`";
 
 pub(crate) fn count_path(query: &str) -> String {
     format!("/api/metrics/query?start=0&end=1000&q={}", escaped(query))
@@ -167,13 +169,7 @@ async fn a_trace_that_was_sampled_in_two_parts_is_whole_before_and_after_it_is_r
     assert_eq!(whole_results(&fixture).await, live);
 
     fixture.restore_split_traces();
-    let restored = async {
-        while fixture.metas(TenantId::SINGLE).await.len() < 2 {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    let restored = tokio::time::timeout(Duration::from_secs(30), restored);
-    restored.await.unwrap();
+    wait_until(async || fixture.metas(TenantId::SINGLE).await.len() >= 2).await;
     assert_eq!(whole_results(&fixture).await, live);
 
     // Nothing is left to restore, so no query reads the dropped block again.
@@ -248,7 +244,63 @@ async fn stripes_that_are_not_checked_for_dropped_parts_cause_a_warning() {
     let search = process.get(&path).await;
     assert_eq!(search.partial, None);
     let warning = search.warning.unwrap();
-    let reason = "the newest traces exceed a quarter of `query.trace_index_bytes`";
-    assert!(warning.contains(reason), "{warning}");
+    assert!(warning.contains(OVER_BUDGET), "{warning}");
+    fixture.close().await;
+}
+
+/// Two partly kept traces. Their kept parts arrived ten minutes ago, and only one of their trace filters fits in memory.
+async fn with_split_traces_over_budget() -> Fixture {
+    let fixture = Fixture::forgetful(Settings {
+        trace_index_bytes: 1,
+        ..Settings::default()
+    });
+    fixture.sample(TenantId::SINGLE).await;
+    let roots = ["1", "3"].map(|trace| span(trace, 1).at(100, 500).state(DROPPED));
+    fixture.drop_spans(TenantId::SINGLE, &roots).await;
+    let children = ["1", "3"].map(|trace| span(trace, 2).under(1).at(100, 5).state(KEPT));
+    fixture.send(TenantId::SINGLE, &children).await;
+    let start = fixture.executor.now().minus(Duration::from_mins(10));
+    let arrived = TimeRange { start, end: start };
+    fixture.flush(&fixture, arrived, 1000).await;
+    let maintenance = fixture.maintenance(TenantId::SINGLE, stripes_of(1));
+    maintenance.merge_all_blocks().await;
+    assert_eq!(maintenance.blocks().await.metas[0].groups, 2);
+    fixture
+}
+
+async fn wait_until(condition: impl AsyncFn() -> bool) {
+    let wait = async {
+        while !condition().await {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    let wait = tokio::time::timeout(Duration::from_secs(30), Box::pin(wait));
+    wait.await.unwrap();
+}
+
+#[tokio::test]
+async fn the_repair_restores_traces_whose_filters_exceed_its_budget() {
+    let fixture = with_split_traces_over_budget().await;
+    fixture.restore_split_traces();
+    // Each trace is in the merged block and in a block of restored spans.
+    wait_until(async || {
+        let blocks = fixture.metas(TenantId::SINGLE).await;
+        blocks.iter().map(|meta| meta.traces).sum::<u64>() == 4
+    })
+    .await;
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn skipped_stripes_cause_a_warning_until_the_repair_has_checked_them() {
+    let fixture = with_split_traces_over_budget().await;
+    let has_warning = async || {
+        let search = fixture.get(&search_path("{ }")).await;
+        assert_eq!(search.status, 200);
+        search.warning.is_some_and(|it| it.contains(OVER_BUDGET))
+    };
+    assert!(has_warning().await);
+    fixture.restore_split_traces();
+    wait_until(async || !has_warning().await).await;
     fixture.close().await;
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use moka::sync::Cache;
 use takt_block::{BlockKey, BlockMeta, TraceFilter};
-use takt_model::{TenantId, TimeRange};
+use takt_model::{TenantId, TimeRange, UnixNano};
 use takt_trace::{Projection, Segment, SpanColumns, reorder};
 use tokio::time::Instant;
 
@@ -22,7 +22,7 @@ use super::restore_reason::RestoreReason;
 use crate::context::RequestContext;
 use crate::error::QueryError;
 use crate::execution::{SpanSource, SplitTraceSources, gather};
-use crate::recent::{RecentSegment, SegmentLocation};
+use crate::recent::{RecentSegment, SegmentLocation, last_repair_time};
 use crate::sources::{QuerySources, sources_by_tenant};
 use crate::stripes::{TraceFingerprint, list_stripes, load_trace_filters};
 use crate::work::{QueryHandle, RunningQuery};
@@ -31,12 +31,13 @@ use crate::work::{QueryHandle, RunningQuery};
 const MAX_TRACES: usize = 4096;
 /// Maximum wait for the live store of dropped traces to catch up. Its lag must not slow down queries for kept traces.
 const MAX_WAIT: Duration = Duration::from_millis(500);
-/// Time that the background repair normally needs to check a block for partly kept traces, counted from its last span's arrival.
-const REPAIR_TIME: Duration = Duration::from_mins(2);
+/// Time from the arrival of a block's last span until the background repair can normally list the block.
+const FLUSH_TIME: Duration = Duration::from_mins(2);
 /// Maximum size of [`RestoredTraceCache`].
 const RESTORED_CACHE_BYTES: u64 = 16 << 20;
 
 const INCOMPLETE: &str = "some traces were sampled in two parts, of which one was kept and one was dropped; these traces may be missing spans until the dropped part is restored";
+const NOT_REPAIRED: &str = "the traces that the background repair has not checked yet exceed a quarter of `query.trace_index_bytes`";
 
 /// Remembers, for each block of dropped spans, which partly kept traces have nothing left to restore, and when that was found.
 ///
@@ -88,15 +89,16 @@ impl RestoredTraceCache {
 struct KeptOrDroppedSources {
     context: RequestContext,
     sources: Arc<[SpanSource]>,
+    /// The latest arrival in the stripes that are not in `sources` because their trace filters did not fit.
+    newest_skipped: Option<UnixNano>,
 }
 
 impl KeptOrDroppedSources {
-    /// Loads the trace filters of the recent stripes that overlap `within`. Adds a reason to `unchecked` if new ones do not fit.
+    /// Loads the trace filters of the recent stripes that overlap `within`.
     async fn new(
         context: RequestContext,
         all: &QuerySources,
         within: TimeRange,
-        unchecked: &mut Vec<String>,
     ) -> Result<Self, QueryError> {
         let now = context.executor().now();
         let is_wanted = |meta: &BlockMeta| is_recent(meta, now) && meta.overlaps(within);
@@ -106,15 +108,12 @@ impl KeptOrDroppedSources {
         // Restores take minutes at most, so the newest filters matter. A quarter of the budget fits in the store's cache.
         let max_bytes = context.settings().trace_index_bytes / 4;
         let (stripes, left_out) = load_trace_filters(context.store(), stripes, max_bytes).await?;
-        if (left_out.iter()).any(|meta| last_arrival(meta) >= now.minus(REPAIR_TIME)) {
-            unchecked
-                .push("the newest traces exceed a quarter of `query.trace_index_bytes`".into());
-        }
         let live = all.recent.iter().cloned().map(SpanSource::Live);
         Ok(Self {
             sources: live
                 .chain(stripes.into_iter().map(SpanSource::Block))
                 .collect(),
+            newest_skipped: left_out.iter().map(|meta| last_arrival(meta)).max(),
             context,
         })
     }
@@ -168,23 +167,19 @@ pub(crate) async fn sources_with_pending_restores(
         };
         let mut unchecked = dropped.missing;
         let sides = async {
-            let dropped = KeptOrDroppedSources::new(
-                dropped.context,
-                &dropped.sources,
-                within,
-                &mut unchecked,
-            )
-            .await?;
+            let dropped =
+                KeptOrDroppedSources::new(dropped.context, &dropped.sources, within).await?;
             if dropped.sources.is_empty() {
                 return Ok(None);
             }
-            let kept = KeptOrDroppedSources::new(
-                context.without_access_filter(),
-                sources,
-                TimeRange::ALL,
-                &mut unchecked,
-            )
-            .await?;
+            let unfiltered = context.without_access_filter();
+            let kept = KeptOrDroppedSources::new(unfiltered, sources, TimeRange::ALL).await?;
+            if let Some(skipped) = kept.newest_skipped.max(dropped.newest_skipped) {
+                let repaired = Box::pin(last_repair_time(context.executor(), tenant)).await;
+                if repaired.is_none_or(|at| skipped >= at.minus(FLUSH_TIME)) {
+                    unchecked.push(NOT_REPAIRED.to_owned());
+                }
+            }
             Ok(Some((kept, dropped)))
         };
         let sides = Box::pin(sides).await.unwrap_or_else(|error: QueryError| {

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
-use takt_model::{TenantId, TraceId};
+use takt_model::{TenantId, TraceId, UnixNano};
+use takt_peers::{LocalOrPeer, Peer};
 use takt_recent::SamplerReader;
 use takt_sampling::{Anomaly, DailySamplingCounts};
 use takt_wire::takt::query::v1::ObserveRequest;
@@ -28,6 +29,8 @@ pub struct IngestReport {
     pub refused: Option<(u64, String)>,
     pub standing: Option<SamplerTraceStatus>,
     pub waits_for_root: bool,
+    /// The tenant's entry in [`Executor::set_repair_times`] of the reporting process. It is not merged.
+    repaired_at: Option<UnixNano>,
     /// Reasons why the report may be incomplete.
     pub missing: Vec<String>,
 }
@@ -87,30 +90,52 @@ pub async fn collect_ingest_report(
         .peers()
         .into_iter()
         .flat_map(takt_peers::Peers::responsive_peers);
-    let there = others.map(|peer| async move {
-        let request = ObserveRequest {
-            tenant: tenant.to_string(),
-            trace_id: trace_id.map(|id| id.0.to_vec()).unwrap_or_default(),
-        };
-        let mut client = live_client(&peer);
-        let response = timeout(
-            executor.settings().querier_timeout,
-            peer.call(client.observe(request)),
-        )
-        .await;
-        let response = response.ok().and_then(Result::ok);
-        let response = response.and_then(|it| serde_json::from_slice(&it.get_ref().observed).ok());
-        response.unwrap_or_else(|| IngestReport {
-            missing: vec!["a process in the cluster did not respond".to_owned()],
-            ..IngestReport::default()
-        })
-    });
+    let there = others.map(|peer| peer_ingest_report(executor, peer, tenant, trace_id));
     let (mut all, there) = futures::join!(
         local_ingest_report(executor, tenant, trace_id),
         join_all(there)
     );
     there.into_iter().for_each(|other| all.merge(other));
     all
+}
+
+/// Returns when the last repair of a tenant's partly kept traces began, or `None` unless it is known to have restored all of them.
+pub(crate) async fn last_repair_time(executor: &Executor, tenant: &TenantId) -> Option<UnixNano> {
+    match executor.repair_owner(tenant) {
+        LocalOrPeer::Local => local_repair_time(executor, tenant),
+        LocalOrPeer::Remote(peer, _) => {
+            let report = peer_ingest_report(executor, peer, tenant, None).await;
+            report.repaired_at
+        }
+    }
+}
+
+fn local_repair_time(executor: &Executor, tenant: &TenantId) -> Option<UnixNano> {
+    executor.state().repair_times.lock().get(tenant).copied()
+}
+
+async fn peer_ingest_report(
+    executor: &Executor,
+    peer: Peer,
+    tenant: &TenantId,
+    trace_id: Option<TraceId>,
+) -> IngestReport {
+    let request = ObserveRequest {
+        tenant: tenant.to_string(),
+        trace_id: trace_id.map(|id| id.0.to_vec()).unwrap_or_default(),
+    };
+    let mut client = live_client(&peer);
+    let response = timeout(
+        executor.settings().querier_timeout,
+        peer.call(client.observe(request)),
+    )
+    .await;
+    let response = response.ok().and_then(Result::ok);
+    let response = response.and_then(|it| serde_json::from_slice(&it.get_ref().observed).ok());
+    response.unwrap_or_else(|| IngestReport {
+        missing: vec!["a process in the cluster did not respond".to_owned()],
+        ..IngestReport::default()
+    })
 }
 
 pub(super) async fn local_ingest_report(
@@ -128,6 +153,7 @@ pub(super) async fn local_ingest_report(
         }
         (None, _) => {}
     }
+    all.repaired_at = local_repair_time(executor, tenant);
     let lanes = executor.recent_span_locator().lanes();
     for sampler in lanes.into_iter().filter_map(|lane| lane.sampler) {
         all.merge(match trace_id {
