@@ -12,7 +12,8 @@ use anyhow::ensure;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use reqwest::Method;
 use takt_testkit::{
-    BlockTotals, Broker, CacheServer, Deployment, ReplayOptions, Server, eventually, spans_by_trace,
+    BlockTotals, Broker, CacheServer, Deployment, ReplayOptions, Server, Signal, eventually,
+    spans_by_trace,
 };
 use tempfile::TempDir;
 
@@ -400,6 +401,47 @@ async fn a_redaction_reaches_a_live_store_whose_trace_goes_on_growing_or_says_th
     live.kill().expect("it runs");
     ctl(door, &redaction);
     job_ends(door, "redaction", "is not responding").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka; run by `make test-all`"]
+async fn a_live_store_that_was_lost_during_a_redaction_discards_the_redacted_spans() {
+    let dir = directory();
+    let broker = broker(&dir, "").await;
+    let nodes = [
+        ("door", "control-plane, gateway, compactor, block-builder"),
+        ("live", "live-store"),
+    ];
+    let mut deployment = deployment(&dir, &broker, "compaction: { cycle: 1s }");
+    deployment.ingest = ", max_block_age: 1h".to_owned();
+    let [door, live] = deployment.start(Some(1), nodes).await.expect("they start");
+    let send = async |number: u64, name: &str| {
+        let span = Span {
+            span_id: number.to_be_bytes().to_vec(),
+            name: name.to_owned(),
+            ..span(1, false)
+        };
+        send_spans(&door, "single-tenant", vec![span]).await;
+    };
+    send(1, "secret").await;
+    reaches(&live, "takt_live_spans ", 1).await;
+    live.signal(Signal::Stop).expect("it runs");
+    let lost = eventually(SOON, || async {
+        let nodes = ctl(&door, &["node", "list", "-o", "json"]);
+        ensure!(nodes.contains("LOST"), "{nodes}");
+        Ok(())
+    });
+    lost.await.expect("the live store is marked as lost");
+    let redact = ["job", "redact-traces", "--tenant=single-tenant"];
+    let query = ["--query", r#"{ name = "secret" }"#];
+    ctl(&door, &[&redact[..], &query].concat());
+    job_ends(&door, "redaction", "JOB_STATE_DONE").await;
+    // The trace grows, so the live store cannot simply drop it when it reads the block builder's checkpoint.
+    send(2, "more").await;
+    send(3, "more").await;
+    live.signal(Signal::Continue).expect("it runs");
+    reaches(&live, "takt_live_spans ", 2).await;
+    finds(&door, "", 2).await;
 }
 
 /// Checks that a query reports spans that wait for a sampler as missing, even after the last policy is deleted.

@@ -9,6 +9,7 @@ use takt_kafka::{OffsetGenerations, PartitionCheckpoints};
 use takt_kit::Tasks;
 use takt_lane::{DiscardStoredSpansRequest, Lane};
 use takt_live::LiveStore;
+use takt_model::UnixNano;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
@@ -44,6 +45,8 @@ impl KafkaCluster {
             .journal_name(PartitionRole::Build, partition);
         let tasks = LaneTasks::default();
         let source = tasks.journal.child();
+        // Read this time first. The checkpoints then include the spans of all redactions up to it.
+        let redacted_at = self.view().redacted_at;
         let open = async {
             let checkpoints = self.deps.checkpoints.follow_checkpoints(&name).await?;
             let opened = PartitionCheckpoints::Followed(
@@ -78,7 +81,7 @@ impl KafkaCluster {
         let result = tokio::select! {
             () = self.linger_after_stop(stop) => Ok(None),
             () = failed => Err(LaneError::Failed),
-            reopen = self.apply_builder_checkpoints(checkpoints, &live, &mut purges, &source) => reopen.map(Some).map_err(LaneError::from),
+            reopen = self.apply_builder_checkpoints(checkpoints, &live, &mut purges, &source, redacted_at) => reopen.map(Some).map_err(LaneError::from),
         };
         let is_lost = source.is_stopped();
         if is_lost || matches!(&result, Ok(Some(reopen)) if reopen.needs_rescue) {
@@ -93,12 +96,16 @@ impl KafkaCluster {
 
     /// Frees the spans in `live` that the block builder's checkpoints show as stored. Returns when the partition has to
     /// be reopened: after Kafka has lost records, or when a redaction's request from `purges` cannot be met otherwise.
+    ///
+    /// A redaction that finishes after `redacted_at` also counts as a request, because a redaction does not wait for a
+    /// live store that the control plane has marked as lost.
     async fn apply_builder_checkpoints(
         &self,
         mut checkpoints: CheckpointFollower,
         live: &LiveStore,
         purges: &mut mpsc::Receiver<DiscardStoredSpansRequest>,
         source: &Tasks,
+        mut redacted_at: UnixNano,
     ) -> Result<ReopenPartitionRequest, MissedCheckpoints> {
         // The checkpoint state before any loss. After a loss, the builder's low watermark also skips records that are
         // in no block.
@@ -108,6 +115,8 @@ impl KafkaCluster {
         let mut may_have_stored_spans = false;
         loop {
             let purge = timeout(POLL_EVERY, purges.recv()).await.ok().flatten();
+            let previous = std::mem::replace(&mut redacted_at, self.view().redacted_at);
+            let is_purge_due = purge.is_some() || redacted_at != previous;
             let mut after_loss = None;
             while let Some(notes) = checkpoints.read_next_checkpoints().await? {
                 after_loss = Some(OffsetGenerations::from_checkpoints(checkpoints.state()))
@@ -149,7 +158,7 @@ impl KafkaCluster {
                     || lost_at.get_or_insert_with(Instant::now).elapsed() >= RESCUE_AFTER);
             // A trace that received more spans stays in memory as a whole, but a redaction must not leave its stored
             // spans here.
-            let must_purge = purge.is_some() && in_memory.start < cuts.low_watermark();
+            let must_purge = is_purge_due && in_memory.start < cuts.low_watermark();
             if after_loss.is_some() || has_waited || must_purge {
                 return Ok(ReopenPartitionRequest {
                     needs_rescue: after_loss.is_some_and(|now| !now.is_range_retained(&in_memory)),
