@@ -18,6 +18,7 @@ use takt_kit::{Problems, Tasks};
 use takt_peers::{LossRegistry, SpanLoss};
 use takt_placement::bucket::Spool;
 use takt_placement::kafka::DataLossReports;
+use takt_placement::{Leftovers, SPOOL_MARKERS};
 use tokio::time::{sleep, timeout};
 
 use super::ring::format_time;
@@ -69,6 +70,31 @@ impl ServerBuilder<'_> {
         Ok(())
     }
 
+    /// Returns the locations of spans that a redaction cannot remove. In a cluster, also starts to list this process's
+    /// files in the bucket.
+    pub(super) fn start_leftover_tracking(&self) -> Result<Leftovers> {
+        let settings = self.settings;
+        let bucket = match &settings.cluster {
+            Some(cluster) => {
+                let store = wiring::journal_store_settings(settings, cluster);
+                Some(takt_store::client(&store)?)
+            }
+            None => None,
+        };
+        let lanes = wiring::ingestion_lane_settings(settings);
+        let quarantine_dirs = vec![
+            lanes.kept.builder.quarantine_dir,
+            lanes.dropped.builder.quarantine_dir,
+        ];
+        let node = wiring::node_name(settings);
+        let leftovers = Leftovers::new(node, &settings.journal.dir, quarantine_dirs, bucket);
+        if settings.cluster.is_some() {
+            let tasks = &self.stages.cluster;
+            tasks.spawn("leftovers", leftovers.clone().run(tasks.clone()));
+        }
+        Ok(leftovers)
+    }
+
     /// Returns the route that lists and dismisses lost disks. A read-only process has none.
     pub(super) fn disk_loss_router(&self) -> Router {
         match &self.stores.disk_losses {
@@ -89,7 +115,7 @@ pub(super) struct SpoolMarker {
 impl SpoolMarker {
     pub(super) fn new(settings: &Settings, cluster: &ClusterConfig) -> Result<Self> {
         let (store, root) = takt_store::client(&wiring::journal_store_settings(settings, cluster))?;
-        let path = root.join("spools").join(wiring::node_name(settings));
+        let path = root.join(SPOOL_MARKERS).join(wiring::node_name(settings));
         Ok(Self { store, path })
     }
 

@@ -12,6 +12,8 @@ use tempfile::TempDir;
 
 use super::billing::used;
 use super::golden::{agree, recorded};
+use super::maintenance::retry_job;
+use super::tempo_blocks::job_ends;
 use super::{UNBOUNDED, ctl, directory, shop, wait_for_admin_changes};
 
 const SOON: Duration = Duration::from_secs(60);
@@ -319,6 +321,44 @@ async fn sampling_shards_and_redaction_reach_all_processes() {
     for (server, hint) in [(&a, ""), (&b, ""), (&a, " with (dropped=true)")] {
         assert_eq!(count(server, hint).await.expect("an answer"), (0, None));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "restarts a process of a cluster; run by `make test-all`"]
+async fn a_redaction_names_the_copies_that_it_cannot_remove_in_a_cluster() {
+    let world = World::new("compaction: { cycle: 1s }").await;
+    let cluster = world.cluster(", interval: 20ms, ack: disk");
+    let [a] = cluster.start(["a"]).await.expect("it starts");
+    let [mut b] = cluster.start(["b"]).await.expect("it joins");
+    world.send(&[&a], 0..1).await;
+    let dir = b.data_path("journal/set-aside");
+    std::fs::create_dir_all(&dir).expect("a directory");
+    let file = |tenant: &str| format!("{tenant}.{}.otlp", uuid::Uuid::nil());
+    for tenant in ["single-tenant", "another-tenant"] {
+        std::fs::write(dir.join(file(tenant)), "").expect("a file");
+    }
+    b.stop().await.expect("it drains");
+    // A crashed node leaves its spool marker. A journal's decisions contain no spans.
+    let objects = [
+        "takt-cluster/spools/crashed",
+        "takt-cluster/logs/crashed.1.0/spans/00000000000000000007.damaged",
+        "takt-cluster/logs/crashed.1.0/decisions/00000000000000000007.damaged",
+    ];
+    for name in objects {
+        world.bucket.insert(name, bytes::Bytes::new()).await;
+    }
+
+    let redact = ["job", "redact-traces", "--tenant=single-tenant"];
+    ctl(&a, &[&redact[..], &["--query", "{ true }"]].concat());
+    job_ends(&a, "redaction", "(3 in total)").await;
+    for name in [objects[0], objects[1], file("single-tenant").as_str()] {
+        job_ends(&a, "redaction", name).await;
+    }
+
+    std::fs::remove_file(dir.join(file("single-tenant"))).expect("the file exists");
+    b.run().await.expect("it starts again");
+    retry_job(&a, "redaction");
+    job_ends(&a, "redaction", "(2 in total)").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -8,6 +8,8 @@ use takt_testkit::{BlockTotals, Corpus, ReplayOptions, Server, eventually, spans
 use takt_wire::tempopb::backend_scheduler_client::BackendSchedulerClient;
 use takt_wire::tempopb::{RedactionMode, SubmitRedactionRequest, TraceQlSelector};
 
+use super::cluster::finds;
+use super::tempo_blocks::job_ends;
 use super::{ctl, directory, send, shop, start};
 
 const WAIT: Duration = Duration::from_secs(60);
@@ -234,6 +236,42 @@ async fn traces_that_were_taken_out_are_nowhere() {
     left.retain(|it| !it.starts_with(data.join("control")) && !it.ends_with("@control.backup"));
     assert!(left.is_empty(), "{order} is in {left:?}");
     assert!(set_aside.exists(), "the other traces stay");
+}
+
+/// Retries the only job of a kind, unless Takt is already retrying it.
+pub(super) fn retry_job(server: &Server, kind: &str) {
+    let jobs = ctl(server, &["job", "list", "--kinds", kind, "-o", "json"]);
+    let is_id = |text: &&str| uuid::Uuid::parse_str(text).is_ok();
+    let job = jobs.split('"').find(is_id).expect("the job has an ID");
+    super::try_ctl(server, &["job", "retry", job]);
+}
+
+#[tokio::test]
+async fn a_damaged_journal_file_keeps_a_redaction_and_a_tenant_deletion_from_finishing() {
+    let (dir, corpus) = (directory(), shop());
+    let server = start(&dir, BUSY).await;
+    ctl(&server, &["tenant", "create", "single-tenant"]);
+    send(&server, &corpus, [0]).await;
+    let name = "spans/00000000000000000007.damaged";
+    let damaged = server.data_path("journal").join(name);
+    std::fs::write(&damaged, "spans").expect("a file");
+    std::fs::write(server.data_path("journal/usage.damaged"), "no spans").expect("a file");
+
+    let redact = ["job", "redact-traces", "--tenant=single-tenant"];
+    ctl(&server, &[&redact[..], &["--query", "{ true }"]].concat());
+    job_ends(&server, "redaction", name).await;
+    finds(&server, "", corpus.request_span_count(0) as u64).await;
+
+    ctl(&server, &["tenant", "delete", "single-tenant"]);
+    job_ends(&server, "tenant_purge", name).await;
+    let stored = BlockTotals::from_dir(&server.data_path("blocks"));
+    assert_eq!(stored.expect("the store is readable").blocks, 0);
+    let tenant = ctl(&server, &["tenant", "get", "single-tenant", "-o", "json"]);
+    assert!(tenant.contains("DELETING"), "{tenant}");
+
+    std::fs::remove_file(damaged).expect("the file exists");
+    retry_job(&server, "tenant_purge");
+    job_ends(&server, "tenant_purge", "JOB_STATE_DONE").await;
 }
 
 #[tokio::test]

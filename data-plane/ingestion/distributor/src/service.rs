@@ -5,7 +5,7 @@ use std::sync::Arc;
 use takt_kit::Tasks;
 use takt_model::TenantId;
 use takt_peers::Peers;
-use takt_placement::{Placement, RouteError, TraceOwner as _};
+use takt_placement::{Leftovers, Placement, RouteError, TraceOwner as _};
 use takt_wire::takt::ingest::v1 as wire;
 use takt_wire::takt::ingest::v1::ingest_service_server::{self, IngestServiceServer};
 use tonic::codec::CompressionEncoding;
@@ -17,6 +17,7 @@ use crate::Distributor;
 pub struct IngestService {
     pub distributor: Arc<Distributor>,
     pub peers: Peers,
+    pub leftovers: Leftovers,
     /// The tasks that receive spans. Once they are told to stop, this service rejects spans too.
     pub receiving: Tasks,
 }
@@ -83,6 +84,9 @@ impl ingest_service_server::IngestService for IngestService {
         let logs = logs.ok_or_else(|| {
             Status::unavailable("recent spans have not been flushed to blocks yet")
         })?;
+        // The flush may have quarantined spans, and the caller reads the list next.
+        let published = self.leftovers.publish().await;
+        published.map_err(|error| Status::unavailable(error.to_string()))?;
         Ok(Response::new(wire::FlushResponse { logs }))
     }
 }

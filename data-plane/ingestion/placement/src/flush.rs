@@ -22,21 +22,32 @@ impl FlushedJournals {
         let flushed: BTreeSet<&String> = self.0.values().flatten().collect();
         journals.iter().all(|it| flushed.contains(&it.to_string()))
     }
+
+    /// Returns whether `node` has flushed at `address`. Another node may have taken over the address.
+    fn contains_node(&self, node: &str, address: &str) -> bool {
+        let mut journals = self.0.get(address).into_iter().flatten();
+        journals.any(|it| it.parse::<JournalName>().is_ok_and(|it| it.node == node))
+    }
 }
 
 impl Placement {
     /// Makes the processes write the spans that they have acknowledged to blocks, and remove those spans from the
-    /// journals. Returns false if some spans may remain, for example because a process did not respond.
-    pub async fn flush(&self) -> bool {
+    /// journals. Returns the nodes that have also emptied their spools, which exist only in a bucket cluster. Returns
+    /// `None` if some spans may remain in a journal, for example because a process did not respond.
+    pub async fn flush(&self) -> Option<BTreeSet<String>> {
         match self {
-            Self::Local(_) => self.flush_local().await.is_some(),
-            Self::Bucket(cluster) => match cluster.deps.bucket.list_open_journals().await {
-                Ok(open) => {
-                    let flushed = self.flush_with_peers(cluster.peers(), |_| true).await;
-                    flushed.contains_all(&open)
-                }
-                Err(_) => false,
-            },
+            Self::Local(_) => self.flush_local().await.map(|_| BTreeSet::new()),
+            Self::Bucket(cluster) => {
+                let open = cluster.deps.bucket.list_open_journals().await.ok()?;
+                let flushed = self.flush_with_peers(cluster.peers(), |_| true).await;
+                let (view, own) = (cluster.deps.lane.view.load(), cluster.peers().identity());
+                let nodes = view.nodes.iter().map(|it| (&it.node, &it.address));
+                let nodes = nodes
+                    .chain([(&own.node, &own.address)])
+                    .filter(|(node, address)| flushed.contains_node(node, address))
+                    .map(|(node, _)| node.clone());
+                flushed.contains_all(&open).then(|| nodes.collect())
+            }
             Self::Kafka(cluster) => {
                 let open = |duty| cluster.deps.partitions.open_journals(&cluster.view(), duty);
                 let peers = &cluster.deps.peers;
@@ -44,16 +55,17 @@ impl Placement {
                 // Samplers feed the block builders, and live stores discard what the block builders have stored.
                 let sampled = open(PartitionRole::Sample);
                 if !sampled.is_empty() && !at(Role::Sampler).await.contains_all(&sampled) {
-                    return false;
+                    return None;
                 }
                 let (built, view) = (open(PartitionRole::Build), cluster.view());
                 if !at(Role::BlockBuilder).await.contains_all(&built) {
-                    return false;
+                    return None;
                 }
                 let FlushedJournals(purged) = at(Role::LiveStore).await;
                 view.members
                     .iter()
                     .all(|it| purged.contains_key(&it.address))
+                    .then(BTreeSet::new)
             }
         }
     }

@@ -13,6 +13,7 @@ pub mod faults;
 mod flush;
 pub mod kafka;
 mod leases;
+mod leftovers;
 mod lifecycle;
 mod route;
 
@@ -32,6 +33,7 @@ use takt_recent::{LaneReader, ReadMeter, RecentSpanLocator};
 use crate::bucket::BucketCluster;
 pub use crate::control::{ControlClient, GrpcControlClient};
 use crate::kafka::KafkaCluster;
+pub use crate::leftovers::{LeftoverError, Leftovers, SPOOL_MARKERS};
 pub use crate::lifecycle::LaneError;
 pub use crate::route::{
     LONG_REQUEST_BYTES, PartialSuccess, RequestRouter, RouteError, RouteMetrics, TraceOwner,

@@ -9,7 +9,7 @@ use takt_kit::{Clock as _, ManualClock, Problems, SystemClock};
 use takt_lane::Lanes;
 use takt_lane::quarantine::QuarantineDir;
 use takt_model::{BlockId, TenantId, UnixNano};
-use takt_placement::Placement;
+use takt_placement::{Leftovers, Placement};
 use takt_store::{Catalogue, Metrics, Settings, Store, TenantBlocks, catalogue};
 use takt_trace::SpanColumns;
 use takt_trace::decode::{DecodeLimits, Decoder};
@@ -50,6 +50,7 @@ impl Fixture {
             view: ViewHandle::new(View::default()),
             placement: Placement::Local(Lanes::default()),
             quarantine: QuarantineDir::new(dir.path().join("set-aside")),
+            leftovers: Leftovers::default(),
             dropped: None,
             clock: Arc::new(clock.clone()),
             metrics: crate::Metrics::default(),

@@ -40,7 +40,7 @@ use takt_follower::{ControlChannel, ViewHandle};
 use takt_kit::{Clock, Problems, Tasks};
 use takt_lane::quarantine::QuarantineDir;
 use takt_model::{BlockFormat, RollupAttributes, TenantId};
-use takt_placement::Placement;
+use takt_placement::{Leftovers, Placement};
 use takt_store::Catalogue;
 
 use planner::CompactionPlanner;
@@ -128,6 +128,8 @@ pub struct CompactorContext {
     pub placement: Placement,
     /// The directory of spans that could not be written to a block.
     pub quarantine: QuarantineDir,
+    /// Finds the copies of spans that a job cannot remove.
+    pub leftovers: Leftovers,
     /// The store of the traces that sampling dropped, if such traces are retained.
     pub dropped: Option<DroppedTraceStore>,
     pub clock: Arc<dyn Clock>,

@@ -21,7 +21,7 @@ use takt_kit::{Clock as _, ManualClock, Problems, SystemClock};
 use takt_lane::Lanes;
 use takt_lane::quarantine::QuarantineDir;
 use takt_model::{TenantId, TraceId, UnixNano};
-use takt_placement::Placement;
+use takt_placement::{Leftovers, Placement};
 use takt_store::{Catalogue, Metrics, Store, TenantBlocks, catalogue};
 use takt_testkit::StoreProxy;
 use takt_trace::SpanColumns;
@@ -263,6 +263,7 @@ impl Tenant {
             view: ViewHandle::new(View::default()),
             placement: Placement::Local(Lanes::default()),
             quarantine: QuarantineDir::new(quarantine),
+            leftovers: Leftovers::default(),
             dropped: None,
             clock: Arc::new(self.clock.clone()),
             metrics: crate::Metrics::default(),

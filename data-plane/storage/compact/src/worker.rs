@@ -36,6 +36,8 @@ const KINDS: [&str; 5] = [
 ];
 /// Number of blocks that a tenant purge deletes between two progress reports.
 const PURGED_AT_ONCE: usize = 100;
+/// Maximum number of remaining copies that a job's error names. The control plane stores only a short message.
+const MAX_NAMED_COPIES: usize = 3;
 
 /// Why a job failed.
 #[derive(Debug, thiserror::Error)]
@@ -54,6 +56,23 @@ enum JobError {
 impl From<takt_store::Error> for JobError {
     fn from(error: takt_store::Error) -> Self {
         Self::Rewrite(error.into())
+    }
+}
+
+/// Descriptions of the copies of a tenant's spans that a job cannot remove.
+#[derive(Debug)]
+struct RemainingCopies(Vec<String>);
+
+impl RemainingCopies {
+    fn ensure_none(&self) -> Result<(), JobError> {
+        let count = self.0.len();
+        if count == 0 {
+            return Ok(());
+        }
+        Err(JobError::Retryable(format!(
+            "spans may remain in places that the job cannot clean up ({count} in total); fix each, then run `takt ctl job retry`: {}",
+            self.0[..count.min(MAX_NAMED_COPIES)].join("; ")
+        )))
     }
 }
 
@@ -208,8 +227,8 @@ impl<S: ControlChannel> CompactionWorker<S> {
             Some(Kind::TenantPurge(_)) => {
                 let _alone = self.pause_trace_restores(&tenant).await;
                 // Flush first, because spans that await a sampling decision may still go to the store of dropped traces.
-                self.flush_recent_spans().await?;
-                self.purge_tenant(&tenant).await
+                let copies = self.flush_recent_spans(&tenant).await?;
+                self.purge_tenant(&tenant, &copies).await
             }
             Some(Kind::Index(_)) => Box::pin(self.update_index(&tenant, progress)).await,
             Some(Kind::Conversion(_) | Kind::DecisionRetention(_)) | None => Err(
@@ -248,13 +267,18 @@ impl<S: ControlChannel> CompactionWorker<S> {
     }
 
     /// Makes all processes flush their recent spans, both kept and dropped, to blocks. Fails if some spans remain unflushed.
-    async fn flush_recent_spans(&self) -> Result<(), JobError> {
-        match self.parts.placement.flush().await {
-            true => Ok(()),
-            false => Err(JobError::Retryable(
+    ///
+    /// Returns the copies of the tenant's spans that a flush does not reach.
+    async fn flush_recent_spans(&self, tenant: &TenantId) -> Result<RemainingCopies, JobError> {
+        let Some(flushed) = self.parts.placement.flush().await else {
+            return Err(JobError::Retryable(
                 "the job must wait until all recent spans are stored in blocks: some are not flushed to blocks yet, or a process that has recent spans is not responding".to_owned(),
-            )),
-        }
+            ));
+        };
+        let copies = Box::pin(self.parts.leftovers.find(tenant, &flushed)).await;
+        copies.map(RemainingCopies).map_err(|error| {
+            JobError::Retryable(format!("cannot check for other copies of spans: {error}"))
+        })
     }
 
     async fn merge_blocks(
@@ -341,7 +365,11 @@ impl<S: ControlChannel> CompactionWorker<S> {
     }
 
     /// Deletes all stored data of a tenant that is being deleted, and reports the progress to the control plane.
-    async fn purge_tenant(&self, tenant: &TenantId) -> Result<log::JobResult, JobError> {
+    async fn purge_tenant(
+        &self,
+        tenant: &TenantId,
+        copies: &RemainingCopies,
+    ) -> Result<log::JobResult, JobError> {
         let report = |status: tonic::Status| match status.code() {
             tonic::Code::FailedPrecondition | tonic::Code::NotFound => {
                 JobError::Permanent(status.message().to_owned())
@@ -378,6 +406,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
             dropped.delete_tenant_data(tenant).await?;
         }
         self.delete_tenant_data(tenant).await?;
+        copies.ensure_none()?;
         let finished = Step::Finished(wire::PurgeEnd {});
         self.control
             .record_purge_step(name, finished)

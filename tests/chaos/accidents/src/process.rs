@@ -14,7 +14,7 @@ use takt_kit::{Clock, Problems, Tasks};
 use takt_lane::Lanes;
 use takt_lane::quarantine::QuarantineDir;
 use takt_model::Limits;
-use takt_placement::Placement;
+use takt_placement::{Leftovers, Placement};
 use takt_reconcile::installation::{
     self, ControlStateSource, StoreLocation, StoreOwnershipChecker,
 };
@@ -171,6 +171,7 @@ impl Process {
             view: self.following.view().clone(),
             placement: Placement::Local(Lanes::default()),
             quarantine: QuarantineDir::new(PathBuf::new()),
+            leftovers: Leftovers::default(),
             dropped: None,
             clock: Arc::clone(&self.clock),
             metrics: takt_compact::Metrics::default(),

@@ -25,7 +25,7 @@ use takt_kit::{Clock as _, ManualClock, Tasks};
 use takt_lane::quarantine::QuarantineDir;
 use takt_lane::{Lane, LaneStageTasks, LiveAndBuilderSettings, builder};
 use takt_model::{Limits, TenantId, TimeRange, UnixNano};
-use takt_placement::Placement;
+use takt_placement::{Leftovers, Placement};
 use takt_store::{Catalogue, Store, catalogue};
 use takt_testkit::StoreProxy;
 use takt_trace::{Column, Projection};
@@ -162,6 +162,7 @@ impl World {
             view: self.view.clone(),
             placement: Placement::Local(self.lane.clone().into()),
             quarantine: QuarantineDir::new(self.dir.path().join("set-aside")),
+            leftovers: Leftovers::default(),
             dropped: None,
             clock: Arc::new(self.clock.clone()),
             metrics: takt_compact::Metrics::default(),

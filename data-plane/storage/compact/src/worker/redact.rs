@@ -103,7 +103,11 @@ impl<S: ControlChannel> CompactionWorker<S> {
         };
         let began = self.parts.clock.now();
         let stores = self.store_redactions(tenant, job);
-        self.flush_recent_spans().await?;
+        let mut copies = self.flush_recent_spans(tenant).await?;
+        // A job that is limited to one block does not cover other copies.
+        if target_block(job).is_some() {
+            copies.0.clear();
+        }
         stores[0].ensure_tenant_exists().await?;
         let ids = job
             .trace_ids
@@ -131,6 +135,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
             for store in &stores {
                 store.ensure_no_unreadable_blocks(&result, "found").await?;
             }
+            copies.ensure_none()?;
             Arc::new(found)
         };
         let mut ended = Ok(());
@@ -144,7 +149,9 @@ impl<S: ControlChannel> CompactionWorker<S> {
                     .await
             });
         }
-        ended.and(Ok(result))
+        ended?;
+        copies.ensure_none()?;
+        Ok(result)
     }
 }
 
