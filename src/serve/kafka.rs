@@ -1,4 +1,4 @@
-//! Fetches the OAuth or AWS IAM tokens with which a Kafka connection authenticates (ADR 97).
+//! Provides the certificates (ADR 117) and the OAuth or AWS IAM tokens (ADR 97) of a Kafka connection.
 
 use std::sync::Arc;
 
@@ -7,7 +7,30 @@ use takt_kafka::{Connection, Sasl, TokenRefresher};
 use takt_kit::{SystemClock, Tasks};
 use takt_oidc::HttpIssuerClient;
 
+use super::reload::FileReloader;
 use crate::config::Settings;
+
+/// Loads the TLS files of a connection, and reloads them when they change. `setting` names their configuration keys.
+pub(super) fn load_certificates(
+    connection: &Connection,
+    setting: &'static str,
+    reloader: &FileReloader,
+) -> Result<()> {
+    let Some(tls) = connection.tls.clone() else {
+        return Ok(());
+    };
+    let failed = || format!("cannot set up TLS from `{setting}`");
+    let files = tls.read_files().with_context(failed)?;
+    tls.activate(&files).with_context(failed)?;
+    let shared = tls.clone();
+    reloader.watch(
+        setting,
+        files,
+        move || Ok(tls.read_files()?),
+        move |files| Ok(shared.activate(files)?),
+    );
+    Ok(())
+}
 
 /// Starts to fetch tokens in `tasks`, if the connection authenticates with them.
 pub(super) fn start_token_source(

@@ -172,8 +172,8 @@ impl ServerBuilder<'_> {
         let metrics = takt_kafka::Metrics::register(&mut self.registry);
         let tokens = match target.has_any(&KAFKA_ROLES) {
             true => {
-                let (connection, setting) = (&kafka.connection, "ingest.kafka.tls_cert_path");
-                super::tls::report_kafka_certificate_renewal(connection, setting, &self.reloader)?;
+                let (connection, setting) = (&kafka.connection, "ingest.kafka.tls_*");
+                super::kafka::load_certificates(connection, setting, &self.reloader)?;
                 super::kafka::start_token_source(connection, self.settings, tasks)
                     .context("cannot set up authentication to Kafka (`ingest.kafka`)")?
             }

@@ -308,10 +308,7 @@ fn read_tls(fields: &mut SectionReader<'_>) -> Option<Tls> {
             "is `false`, but certificate files are configured; set it to `true`, or remove the certificate settings",
         );
     }
-    enabled.then_some(Tls {
-        authority,
-        identity: certificate.zip(key),
-    })
+    enabled.then(|| Tls::new(authority, certificate.zip(key)))
 }
 
 #[cfg(test)]

@@ -150,14 +150,7 @@ pub(crate) fn base_config(settings: &Connection) -> ClientConfig {
         .set("topic.metadata.refresh.interval.ms", "5000")
         .set("reconnect.backoff.max.ms", "2000");
     if let Some(tls) = &settings.tls {
-        if let Some(authority) = &tls.authority {
-            config.set("ssl.ca.location", authority.to_string_lossy());
-        }
-        if let Some((certificate, key)) = &tls.identity {
-            config
-                .set("ssl.certificate.location", certificate.to_string_lossy())
-                .set("ssl.key.location", key.to_string_lossy());
-        }
+        tls.configure(&mut config);
     }
     match &settings.sasl {
         None => {}

@@ -26,10 +26,10 @@ mod sasl;
 mod subscription;
 #[cfg(test)]
 mod tests;
+mod tls;
 mod topics;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -46,6 +46,7 @@ pub use metrics::Metrics;
 pub use resume::{PartitionCheckpoints, ResumePoint};
 pub use sasl::{OAuthClient, Sasl, TokenRefresher};
 pub use subscription::Subscription;
+pub use tls::{Tls, TlsFiles};
 
 /// Settings of the journal in Kafka.
 #[derive(Debug, Clone)]
@@ -81,13 +82,11 @@ pub struct Connection {
     pub sasl: Option<Sasl>,
 }
 
-/// Paths of the PEM files for TLS.
-#[derive(Debug, Clone, Default)]
-pub struct Tls {
-    /// The CA certificates. If `None`, the system's certificates are used.
-    pub authority: Option<PathBuf>,
-    /// The client certificate and its private key.
-    pub identity: Option<(PathBuf, PathBuf)>,
+impl Connection {
+    /// Returns a number that changes whenever the certificates change. Read it before you create a client.
+    fn tls_version(&self) -> u64 {
+        self.tls.as_ref().map_or(0, Tls::version)
+    }
 }
 
 /// Why a Kafka operation failed.

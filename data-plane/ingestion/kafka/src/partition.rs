@@ -93,6 +93,7 @@ pub(crate) fn message_fingerprint(message: &BorrowedMessage<'_>) -> RecordFinger
 struct PositionedConsumer {
     consumer: Consumer,
     next: Offset,
+    tls_version: u64,
 }
 
 /// Opens a partition as a log, and starts a task in `tasks` that polls its end offset.
@@ -238,7 +239,9 @@ impl KafkaLog {
     }
 
     fn take_or_create_consumer(&self, next: Offset) -> KafkaResult<PositionedConsumer> {
+        let tls_version = self.kafka.0.settings.connection.tls_version();
         let mut cursors = self.cursors.lock();
+        cursors.retain(|cursor| cursor.tls_version == tls_version);
         if let Some(at) = cursors.iter().position(|cursor| cursor.next == next) {
             return Ok(cursors.remove(at));
         }
@@ -247,7 +250,11 @@ impl KafkaLog {
         }
         let at = (self.topic, self.number);
         let consumer = self.kafka.new_consumer(at, kafka_offset(next))?;
-        Ok(PositionedConsumer { consumer, next })
+        Ok(PositionedConsumer {
+            consumer,
+            next,
+            tls_version,
+        })
     }
 
     /// Fetches records. Returns them only if the partition has not been recreated or truncated since the previous read.
@@ -292,7 +299,8 @@ impl KafkaLog {
         from: Offset,
         max_bytes: usize,
     ) -> Result<(LogBatch, Vec<RecordFingerprint>), Error> {
-        let PositionedConsumer { consumer, next } = self.take_or_create_consumer(from)?;
+        let mut cursor = self.take_or_create_consumer(from)?;
+        let (consumer, next) = (&cursor.consumer, cursor.next);
         let records = Vec::new();
         let (mut batch, mut bytes, mut fingerprints) = (LogBatch { records, next }, 0, Vec::new());
         let limit = self
@@ -339,11 +347,9 @@ impl KafkaLog {
         {
             batch.next = from.max(log_offset_relative_to(from, stands).min(limit));
         }
-        let next = batch.next;
-        if next < limit {
-            self.cursors
-                .lock()
-                .push(PositionedConsumer { consumer, next });
+        cursor.next = batch.next;
+        if cursor.next < limit {
+            self.cursors.lock().push(cursor);
         }
         Ok((batch, fingerprints))
     }

@@ -87,12 +87,17 @@ impl Producer {
             why,
             "Kafka has lost records that this process wrote; reconnecting as a new producer"
         );
+        self.discard_client().await;
+        Ok(())
+    }
+
+    /// Makes the next write create a new client.
+    pub(crate) async fn discard_client(&self) {
         self.known_partitions.lock().await.clear();
-        // The writers of the old client end when their queues are closed.
+        // The writers of the old client end when their queues are closed and empty.
         let mut queues = self.queues.lock();
         queues.clear();
         *self.sender.lock() = None;
-        Ok(())
     }
 
     pub(crate) fn waiting_bytes(&self) -> usize {

@@ -12,9 +12,10 @@ use rdkafka::consumer::{CommitMode, Consumer as _, StreamConsumer};
 use rdkafka::error::KafkaResult;
 use rdkafka::{Offset, TopicPartitionList};
 use takt_kit::rate::Throttle;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
-use crate::client::{self, CallbackContext, Client, REQUEST_TIMEOUT, run_on_own_thread};
+use crate::client::{self, CallbackContext, REQUEST_TIMEOUT, run_on_own_thread};
+use crate::partition::Consumer;
 use crate::{Connection, Error, TokenRefresher};
 
 /// A batch is complete at this many messages, or at `BATCH_BYTES`.
@@ -27,7 +28,11 @@ const WARN_EVERY: Duration = Duration::from_secs(60);
 #[derive(derive_more::Debug)]
 #[debug("Subscription({topic})")]
 pub struct Subscription {
-    consumer: Client<StreamConsumer<CallbackContext>>,
+    consumer: Consumer,
+    connection: Connection,
+    /// The version of the certificates with which `consumer` was created.
+    tls_version: u64,
+    group: String,
     context: CallbackContext,
     topic: String,
     /// The offset of the last message returned from each partition.
@@ -50,18 +55,12 @@ impl Subscription {
         group: &str,
         from_first: bool,
     ) -> Result<Self, Error> {
-        let (mut config, context) = (
-            client::consumer_config(connection, group),
-            CallbackContext::new(tokens),
-        );
-        config
-            .set("enable.auto.commit", "true")
-            .set("auto.commit.interval.ms", "1000")
-            .set("session.timeout.ms", "10000")
-            .set("auto.offset.reset", "earliest");
-        let consumer = Client::<StreamConsumer<CallbackContext>>::new(&config, &context)?;
+        let (tls_version, context) = (connection.tls_version(), CallbackContext::new(tokens));
         Ok(Self {
-            consumer,
+            consumer: new_consumer(connection, group, &context)?,
+            connection: connection.clone(),
+            tls_version,
+            group: group.to_owned(),
             context,
             topic: topic.to_owned(),
             delivered: BTreeMap::new(),
@@ -71,26 +70,25 @@ impl Subscription {
         })
     }
 
-    /// Waits for a batch of messages, and returns their values.
+    /// Waits briefly for a batch of messages, and returns their values. The batch can be empty.
     pub async fn next_batch(&mut self) -> Vec<Bytes> {
-        while !self.is_subscribed {
-            match self.subscribe().await {
-                Ok(()) => self.is_subscribed = true,
-                Err(error) => {
-                    self.warn_read_failure(&error);
-                    sleep(RETRY).await;
-                }
-            }
+        if let Err(error) = self.ensure_subscribed().await {
+            self.warn_read_failure(&error);
+            sleep(RETRY).await;
+            return Vec::new();
         }
         let (mut batch, mut bytes, consumer) = (Vec::new(), 0, self.consumer.clone());
         while batch.len() < BATCH_MESSAGES && bytes < BATCH_BYTES {
             let fetched = match batch.is_empty() {
-                true => Some(consumer.recv().await),
+                true => timeout(RETRY, consumer.recv()).await.ok(),
                 false => consumer.recv().now_or_never(),
             };
             match fetched {
                 None => break,
-                Some(Err(error)) => self.warn_read_failure(&error),
+                Some(Err(error)) => {
+                    self.warn_read_failure(&error);
+                    break;
+                }
                 Some(Ok(message)) => {
                     self.delivered.insert(message.partition(), message.offset());
                     bytes += message.payload_len();
@@ -103,12 +101,26 @@ impl Subscription {
         batch
     }
 
-    async fn subscribe(&self) -> Result<(), Error> {
+    /// Subscribes to the topic. First replaces the consumer if the certificates have changed.
+    async fn ensure_subscribed(&mut self) -> Result<(), Error> {
+        let tls_version = self.connection.tls_version();
+        if tls_version != self.tls_version {
+            commit_processed(self.consumer.clone()).await;
+            self.consumer = new_consumer(&self.connection, &self.group, &self.context)?;
+            // Messages that arrived after the first subscription must not be skipped.
+            self.from_first |= self.is_subscribed;
+            (self.tls_version, self.is_subscribed) = (tls_version, false);
+        }
+        if self.is_subscribed {
+            return Ok(());
+        }
         if !self.from_first {
             let (consumer, topic) = (self.consumer.clone(), self.topic.clone());
             run_on_own_thread(move || commit_initial_offsets(&consumer, &topic)).await?;
         }
-        Ok(self.consumer.subscribe(&[&self.topic])?)
+        self.consumer.subscribe(&[&self.topic])?;
+        self.is_subscribed = true;
+        Ok(())
     }
 
     /// Marks all messages returned so far as processed, so that their offsets are committed.
@@ -122,8 +134,7 @@ impl Subscription {
 
     /// Tries to commit the offsets of the processed messages, with a short timeout.
     pub async fn close(self) {
-        let commit = move || self.consumer.commit_consumer_state(CommitMode::Sync);
-        let _or_read_again = run_on_own_thread(commit).await;
+        commit_processed(self.consumer).await;
     }
 
     fn warn_read_failure(&self, error: &dyn fmt::Display) {
@@ -132,6 +143,25 @@ impl Subscription {
             tracing::warn!(topic, %error, last, "cannot read a Kafka topic; retrying");
         }
     }
+}
+
+fn new_consumer(
+    connection: &Connection,
+    group: &str,
+    context: &CallbackContext,
+) -> KafkaResult<Consumer> {
+    let mut config = client::consumer_config(connection, group);
+    config
+        .set("enable.auto.commit", "true")
+        .set("auto.commit.interval.ms", "1000")
+        .set("session.timeout.ms", "10000")
+        .set("auto.offset.reset", "earliest");
+    Consumer::new(&config, context)
+}
+
+async fn commit_processed(consumer: Consumer) {
+    let commit = move || consumer.commit_consumer_state(CommitMode::Sync);
+    let _or_read_again = run_on_own_thread(commit).await;
 }
 
 /// Commits the end offsets of `topic` if the consumer group has never committed an offset for that topic. Without this

@@ -52,8 +52,8 @@ impl Kafka {
     }
 
     /// Refreshes topic metadata and, if allowed, creates missing partitions, until the tasks stop. `wanted` returns the
-    /// number of partitions that each topic needs. A topic that needs none is not created. Also watches for
-    /// interruptions in which Kafka may lose this process's records.
+    /// number of partitions that each topic needs. A topic that needs none is not created. Also replaces clients whose
+    /// certificates have changed, and watches for interruptions in which Kafka may lose this process's records.
     ///
     /// # Errors
     /// Fails if the producer has a fatal error, after which nothing can be written.
@@ -63,7 +63,14 @@ impl Kafka {
     ) -> Result<(), Error> {
         let kafka = self.clone();
         let tend = async move {
+            // Start below every version, because the certificates may have changed since the first client was created.
+            let mut tls_version = 0;
             loop {
+                let current = self.0.settings.connection.tls_version();
+                if std::mem::replace(&mut tls_version, current) != current {
+                    self.0.metadata_clients.lock().clear();
+                    self.0.producer.discard_client().await;
+                }
                 let topics = wanted();
                 for (topic, wanted) in topics {
                     self.maintain_topic(topic, wanted).await;
