@@ -11,6 +11,7 @@ use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use prost::Message as _;
 use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
+use rdkafka::mocking::MockCluster;
 use rdkafka::producer::{FutureProducer, FutureRecord};
 use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 use reqwest::header::CONTENT_TYPE;
@@ -319,6 +320,51 @@ async fn a_topic_is_read_whole_past_bad_messages_refusals_and_a_restart() {
         spans(3..5),
         "none is read twice"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_kafka_receiver_waits_while_a_message_exceeds_the_rate_limit() {
+    let (dir, corpus) = (directory(), shop());
+    let cluster = MockCluster::new(1).expect("a mock of Kafka");
+    cluster.create_topic("otlp_spans", 1, 1).expect("a topic");
+    let brokers = cluster.bootstrap_servers();
+    let producer = ClientConfig::new()
+        .set("bootstrap.servers", &brokers)
+        .create();
+    let producer: FutureProducer = producer.expect("a client");
+    let value = corpus.request(0, ReplayOptions::default()).to_vec();
+    let record = FutureRecord::<(), _>::to("otlp_spans").payload(&value);
+    producer.send(record, SOON).await.expect("it is written");
+    let set_limit = |server: &Server, bytes: &str| {
+        let rate = format!("--set=ingestion.rate_limit_bytes={bytes}");
+        let burst = format!("--set=ingestion.burst_size_bytes={bytes}");
+        ctl(
+            server,
+            &[
+                "overrides",
+                "change",
+                "--defaults",
+                rate.as_str(),
+                burst.as_str(),
+            ],
+        );
+    };
+    let mut server = start(&dir, "").await;
+    // The message can never fit this limit, so an exporter would get a permanent error.
+    set_limit(&server, "10");
+    crate::wait_for_admin_changes(&[&server]).await;
+    let receivers = format!(", kafka: {{ brokers: \"{brokers}\", initial_offset: earliest }}");
+    restart(&mut server, receivers, "").await;
+    let retried = eventually(SOON, || async {
+        ensure!(server.metric("takt_receive_refused_requests").await? >= 2);
+        ensure!(server.log().contains("RATE_LIMITED"));
+        Ok(())
+    });
+    assert!(retried.await.is_ok(), "{}", server.log());
+    set_limit(&server, "1GB");
+    finds(&server, "", corpus.request_span_count(0) as u64).await;
+    let discarded = server.metric("tempo_discarded_spans").await;
+    assert_eq!(discarded.expect("a response"), 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
