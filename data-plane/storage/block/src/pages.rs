@@ -40,6 +40,18 @@ pub(crate) fn page_index_start(footer: &ParquetMetaData) -> Option<u64> {
         .and_then(|offset| u64::try_from(offset).ok())
 }
 
+/// Returns the offset at which the offset index begins, in a file of `size` bytes. The column index precedes it.
+pub(crate) fn offset_index_start(footer: &ParquetMetaData, size: u64) -> Result<u64, Error> {
+    let columns = footer.row_groups().iter().flat_map(|it| it.columns());
+    let start = columns
+        .map(ColumnChunkMetaData::offset_index_offset)
+        .min()
+        .flatten();
+    let start = start.and_then(|start| u64::try_from(start).ok());
+    let start = start.filter(|start| *start < size);
+    start.ok_or(Error::Footer("a column has no page index"))
+}
+
 /// Returns the pages of one column chunk in file order, starting with the dictionary page, if any.
 /// Fails unless the pages are in order, cover every row once, and end before `data_end`.
 pub(crate) fn locate_pages(

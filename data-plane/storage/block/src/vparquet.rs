@@ -6,6 +6,7 @@
 //! Start reading at [`schema`], then [`VparquetFooter`].
 
 pub mod bloom;
+mod checksums;
 mod dedicated;
 mod read;
 mod schema;

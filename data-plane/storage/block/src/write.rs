@@ -335,7 +335,7 @@ impl NativeMeta {
 }
 
 /// Reads the length of the footer from the end of a Parquet file.
-fn footer_size(data: &[u8]) -> u32 {
+pub(crate) fn footer_size(data: &[u8]) -> u32 {
     let mut size = [0; 4];
     size.copy_from_slice(&data[data.len() - 8..data.len() - 4]);
     u32::from_le_bytes(size)

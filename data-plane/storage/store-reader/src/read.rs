@@ -191,8 +191,8 @@ impl StoreReader {
         open().await.map_err(Error::Shared)
     }
 
-    /// Like [`open_cached`](Self::open_cached), but without the caches, for a caller that copies all spans. The pages that Takt writes in Tempo's
-    /// formats have no checksums, so this first verifies the checksum of the whole object.
+    /// Like [`open_cached`](Self::open_cached), but without the caches, for a caller that copies all spans. The pages that earlier releases wrote in
+    /// Tempo's formats have no checksums, so this first verifies the checksum of the whole object.
     ///
     /// # Errors
     /// As [`open_cached`](Self::open_cached).

@@ -18,12 +18,13 @@ pub const COMPACTED: &str = "meta.compacted.json";
 pub const NO_COMPACT: &str = "nocompact.flg";
 
 impl StoreReader {
-    /// Returns false only if a block certainly lacks a trace. Reads the block's bloom filter if the metadata has no trace filter.
+    /// Returns false only if a block certainly lacks a trace. Reads its bloom filter if the block has no trace filter.
     ///
     /// # Errors
     /// When the bloom filter cannot be read.
     pub async fn may_contain(&self, meta: &BlockMeta, trace: TraceId) -> Result<bool, Error> {
-        if meta.takt.filter.is_some() || meta.block_format() == BlockFormat::Native {
+        // A bloom filter has no checksum, so only the blocks that Tempo wrote rely on it.
+        if meta.has_trace_filter() || meta.block_format() == BlockFormat::Native {
             return Ok(meta.may_contain(trace));
         }
         let cached = self.caches.opened.get(&meta.stripe_key()).await;

@@ -17,6 +17,7 @@ use takt_model::{BlockFormat, TraceId};
 use takt_trace::decode::{DecodeLimits, Decoder};
 use takt_trace::{Projection, SpanColumns};
 
+use super::checksums::PageChecksums;
 use super::schema::{LeafId, VparquetSchema};
 use super::table::ShreddedTable;
 use crate::pages::{self, PageLocation};
@@ -34,6 +35,8 @@ pub struct VparquetFooter {
     parquet: ParquetMetaData,
     /// For each leaf column of `schema`, its column index in the file.
     column_indexes: Vec<usize>,
+    /// Empty until [`VparquetFooter::open`] reads them.
+    checksums: PageChecksums,
 }
 
 /// An open vParquet block. Each Parquet row is one trace.
@@ -85,6 +88,7 @@ impl VparquetFooter {
             schema,
             parquet,
             column_indexes,
+            checksums: PageChecksums::default(),
         };
         footer
             .find_undeclared_column()
@@ -142,6 +146,7 @@ impl VparquetFooter {
         let tail = bytes.get(&self.parquet_metadata_range()?)?;
         let indexed = catch_parquet_panic(|| Ok(pages::parse_footer(&tail, self.meta.size)));
         self.parquet = indexed.map_err(Error::FooterDecode)??;
+        self.checksums = PageChecksums::from_tail(&self.meta, &self.parquet, &tail)?;
         let count = u32::try_from(self.parquet.file_metadata().num_rows());
         let count = count.map_err(|_| Error::Footer("a row number does not fit 32 bits"))?;
         let (mut ids, mut starts, mut spans) = (Vec::new(), Vec::new(), Vec::new());
@@ -195,14 +200,7 @@ impl VparquetFooter {
 
     /// Returns the byte range from the start of the page index to the end of the file.
     fn parquet_metadata_range(&self) -> Result<Range<u64>, Error> {
-        let columns = self.parquet.row_groups().iter().flat_map(|it| it.columns());
-        let start = columns
-            .map(ColumnChunkMetaData::offset_index_offset)
-            .min()
-            .flatten();
-        let start = start.and_then(|start| u64::try_from(start).ok());
-        let start = start.filter(|start| *start < self.meta.size);
-        Ok(start.ok_or(Error::Footer("a column has no page index"))?..self.meta.size)
+        Ok(pages::offset_index_start(&self.parquet, self.meta.size)?..self.meta.size)
     }
 
     /// Returns, for each Parquet row group that overlaps `traces`, its index, its first trace number and the overlapping rows.
@@ -270,6 +268,17 @@ impl VparquetFooter {
         bytes: &FetchedRanges,
     ) -> Result<ColumnReader, Error> {
         let pages = self.pages_for_rows(group, leaf, rows)?;
+        for page in &pages {
+            let at = page.bytes.start;
+            if self.checksums.is_damaged(at, &bytes.get(&page.bytes)?) {
+                return Err(Error::Page {
+                    at,
+                    column: self.column_chunk(group, leaf).column_path().string(),
+                    group,
+                    why: "the checksum of a page does not match",
+                });
+            }
+        }
         let first = pages.iter().find(|page| !page.dictionary);
         let before = first.map_or(0, |page| rows.start - page.rows.start) as usize;
         let ranges = pages::coalesce_ranges(pages.into_iter().map(|it| it.bytes).collect(), 0);
@@ -322,6 +331,7 @@ impl VparquetBlock {
         let columns = 1000 * self.file.column_indexes.len();
         self.ids.len() * (size_of::<TraceId>() + size_of::<u64>())
             + self.file.parquet.memory_size()
+            + self.file.checksums.memory()
             + columns
     }
 
@@ -442,7 +452,7 @@ fn skip_rows(column: &mut ColumnReader, rows: usize) -> Result<usize, ParquetErr
     }
 }
 
-/// Runs `decode` and converts a panic to an error. The `parquet` crate can panic on corrupt metadata, which has no checksum.
+/// Runs `decode` and converts a panic to an error. The `parquet` crate can panic on corrupt data that no checksum covers.
 fn catch_parquet_panic<T>(
     decode: impl FnOnce() -> Result<T, ParquetError>,
 ) -> Result<T, ParquetError> {

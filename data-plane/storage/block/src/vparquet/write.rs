@@ -18,7 +18,7 @@ use takt_model::BlockFormat;
 use takt_trace::SpanColumns;
 
 use super::schema::{EncodingAndCodec, LeafId, VparquetSchema};
-use super::{DedicatedColumnSpec, bloom};
+use super::{DedicatedColumnSpec, bloom, checksums};
 use crate::write::split_into_row_groups;
 use crate::{BlockMeta, BlockSpec, EncodedBlock, Error};
 
@@ -39,6 +39,7 @@ pub(crate) fn write(
     traces.sort_unstable_by_key(|trace| ids[*trace as usize].0);
     let groups = split_into_row_groups(columns, &traces, group_spans);
     let data = encode(columns, &schema, &groups).map_err(Error::Encode)?;
+    let (data, tail_size) = checksums::insert(data)?;
     let lasts = groups.iter().filter_map(|group| group.last());
     let lasts: Vec<String> = lasts
         .map(|last| BASE64_STANDARD.encode(ids[*last as usize].0))
@@ -46,6 +47,7 @@ pub(crate) fn write(
     let index = Bytes::from(serde_json::json!({ "rowGroups": lasts }).to_string());
     let blooms = bloom::build_shards(ids);
     let mut meta = BlockMeta::from_spans(columns, spec, &data, &index, groups.len())?;
+    meta.takt.tail_size = tail_size;
     meta.index_page_size = Some(0);
     meta.bloom_shards = u32::try_from(blooms.len()).ok();
     meta.dedicated_columns = dedicated;

@@ -368,7 +368,10 @@ fn the_times_of_a_meta_cover_traces_that_came_late() {
 
 #[test]
 fn damage_anywhere_ends_in_an_answer_or_an_error() {
-    let whole = written(&shop(5), BlockFormat::Vparquet5, 99);
+    let mut whole = written(&shop(5), BlockFormat::Vparquet5, 99);
+    // Read the block without its checksums, like one from an earlier release.
+    whole.meta.takt.tail_size = 0;
+    assert!(all(&whole).is_ok());
     let mut refused = 0;
     for at in (0..whole.data.len()).step_by(37) {
         let mut data = whole.data.to_vec();
@@ -382,4 +385,47 @@ fn damage_anywhere_ends_in_an_answer_or_an_error() {
         );
     }
     assert!(refused > 100, "{refused}");
+}
+
+fn with_flipped_bit(block: &EncodedBlock, at: usize) -> EncodedBlock {
+    let mut data = block.data.to_vec();
+    data[at] ^= 1;
+    EncodedBlock {
+        data: data.into(),
+        ..block.clone()
+    }
+}
+
+#[test]
+fn checksums_detect_damage_that_still_decodes() {
+    let id = b"an id!~8";
+    let columns = of_spans([Span {
+        trace_id: vec![1; 16],
+        span_id: id.to_vec(),
+        ..Span::default()
+    }]);
+    for format in FORMATS {
+        let block = written(&columns, format, 9);
+        let in_page = block.data.windows(8).position(|it| it == id).unwrap();
+        let error = all(&with_flipped_bit(&block, in_page)).unwrap_err();
+        assert!(
+            matches!(&error, Error::Page { column, .. } if column.ends_with("SpanID")),
+            "{error}"
+        );
+        // The footer names the program that wrote the file.
+        let in_footer = block.data.windows(4).rposition(|it| it == b"takt").unwrap();
+        let error = all(&with_flipped_bit(&block, in_footer)).unwrap_err();
+        assert!(matches!(error, Error::Footer(_)), "{error}");
+    }
+}
+
+#[test]
+fn damage_never_changes_the_spans_that_are_read() {
+    let block = written(&shop(5), BlockFormat::Vparquet4, 99);
+    let expected = all(&block).unwrap();
+    for at in (0..block.data.len()).step_by(101) {
+        if let Ok(spans) = all(&with_flipped_bit(&block, at)) {
+            assert!(spans == expected, "byte {at}");
+        }
+    }
 }

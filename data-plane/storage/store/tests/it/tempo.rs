@@ -265,6 +265,19 @@ async fn a_trace_is_looked_for_in_the_bloom_filter_alone_and_one_that_lies_is_da
 }
 
 #[tokio::test]
+async fn a_damaged_bloom_filter_hides_no_trace_of_a_block_that_takt_wrote() {
+    let catalogue = Bucket::default().catalogue(false);
+    let mut block = of_takt(BlockFormat::Vparquet4, &[]);
+    let mut bloom = block.blooms[0].to_vec();
+    bloom[24..].fill(0);
+    block.blooms[0] = bloom.into();
+    let store = catalogue.store();
+    store.put_block(&block).await.unwrap();
+    let meta = block.meta.without_trace_filter();
+    assert!(store.may_contain(&meta, TraceId([3; 16])).await.unwrap());
+}
+
+#[tokio::test]
 async fn a_meta_cannot_lead_to_the_blocks_of_another_tenant() {
     let bucket = Bucket::default();
     let block = bucket.tempo_writes(1).await;
