@@ -18,6 +18,7 @@ use takt_canary::{Canary, Client, Metrics, ProbeResult};
 use takt_follower::AsyncAction;
 use takt_kit::{Clock as _, SystemClock, ids};
 use tokio::net::TcpListener;
+use tokio::sync::Mutex;
 
 use crate::config::{self, Secret};
 use crate::query::{self, ServerArgs};
@@ -136,30 +137,59 @@ pub(crate) fn build_embedded_canary(
         token_file: None,
         ca: settings.ca_file.clone(),
     };
+    let otlp = settings.otlp_url.to_string();
     let canary = Canary {
-        clients: build_clients(&server, settings.otlp_url.as_str()).context("`canary`")?,
+        clients: build_clients(&server, &otlp).context("`canary`")?,
         other_tenant: settings.stranger.as_ref().map(ToString::to_string),
-        metered_tenant: server.tenant.filter(|_| settings.metered),
+        metered_tenant: server.tenant.clone().filter(|_| settings.metered),
         timeout: settings.patience,
     };
-    let (shared, pause) = (
-        Arc::new((canary, Metrics::register(registry))),
-        settings.pause,
-    );
+    let shared = Arc::new(Mutex::new(EmbeddedCanary {
+        canary,
+        server,
+        otlp,
+        metrics: Metrics::register(registry),
+        pause: settings.pause,
+    }));
     Ok(Box::new(move || {
         let shared = Arc::clone(&shared);
-        async move { run_and_log_failures(&shared.0, &shared.1, pause).await }.boxed()
+        async move { shared.lock().await.run_and_log_failures().await }.boxed()
     }))
 }
 
-async fn run_and_log_failures(canary: &Canary, metrics: &Metrics, pause: Duration) -> Infallible {
-    loop {
-        // Pause first, so that a server that is still replaying its journal does not count as failing.
-        tokio::time::sleep(pause).await;
-        for finding in run_round(canary, metrics).await {
-            let (kind, check) = (finding.kind.name(), finding.check.name());
-            let (trace, why) = (finding.trace, finding.outcome.err());
-            tracing::warn!(kind, check, trace, why, "canary check failed");
+/// The canary of a server, with the settings from which it creates its clients.
+struct EmbeddedCanary {
+    canary: Canary,
+    server: ServerArgs,
+    otlp: String,
+    metrics: Metrics,
+    pause: Duration,
+}
+
+impl EmbeddedCanary {
+    async fn run_and_log_failures(&mut self) -> Infallible {
+        loop {
+            // Pause first, so that a server that is still replaying its journal does not count as failing.
+            tokio::time::sleep(self.pause).await;
+            if self.server.ca.is_some() {
+                self.reload_ca_file();
+            }
+            for finding in run_round(&self.canary, &self.metrics).await {
+                let (kind, check) = (finding.kind.name(), finding.check.name());
+                let (trace, why) = (finding.trace, finding.outcome.err());
+                tracing::warn!(kind, check, trace, why, "canary check failed");
+            }
+        }
+    }
+
+    fn reload_ca_file(&mut self) {
+        match build_clients(&self.server, &self.otlp) {
+            Ok(clients) => self.canary.clients = clients,
+            Err(error) => {
+                tracing::warn!(
+                    "cannot reload `canary.ca_file`; using the previous version: {error:#}"
+                );
+            }
         }
     }
 }

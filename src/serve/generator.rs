@@ -11,7 +11,7 @@ use axum::{Extension, Router};
 use http::HeaderMap;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use takt_follower::ViewHandle;
-use takt_generator::remote_write::{Endpoint, Queue};
+use takt_generator::remote_write::{Queue, client_builder};
 use takt_generator::{Format, GeneratorDeps, Generators, Metrics};
 use takt_journal::{Appender, JournalEngine as _, LocalJournals, Topic};
 use takt_kit::{ApiError, ErrorCode};
@@ -67,11 +67,10 @@ impl ServerBuilder<'_> {
         let mut endpoints = Vec::new();
         for (endpoint, ca_file) in own.endpoints.iter().cloned() {
             let section = format!("metrics_generator.storage.remote_write.{}", endpoint.name);
-            let authorities = super::tls::read_ca_certificates(ca_file.as_deref(), &section)?;
-            endpoints.push(Endpoint {
-                authorities,
-                ..endpoint
-            });
+            let timeout = endpoint.timeout;
+            let builder = move || client_builder(timeout);
+            let client = super::tls::reloading_client(builder, ca_file, &section, &self.reloader)?;
+            endpoints.push((endpoint, client));
         }
         // Double the reserve, so that the queue never uses the last disk space that spans need.
         let settings = takt_journal::Settings {
@@ -86,7 +85,7 @@ impl ServerBuilder<'_> {
             .open(Topic::SAMPLES)
             .await?;
         let (intake, tasks) = (Arc::clone(&taken.appender), &self.stages.api);
-        let queue = Queue::new(taken, endpoints, own.queue_bytes.as_usize(), view, metrics)?;
+        let queue = Queue::new(taken, endpoints, own.queue_bytes.as_usize(), view, metrics);
         tasks.spawn("remote_write", queue.run(tasks.clone()));
         Ok(intake)
     }

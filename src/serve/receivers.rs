@@ -18,7 +18,7 @@ use takt_gateway::{AuthMode, Gateway};
 use takt_http::Peer;
 use takt_kafka::Subscription;
 use takt_kit::Tasks;
-use takt_receive::{Destination, Forwarders, MessageReceiver, Receiver, Transport};
+use takt_receive::{Forwarders, MessageReceiver, Receiver, Transport};
 use tokio::net::{TcpListener, UdpSocket};
 
 use super::edge::bind;
@@ -174,15 +174,10 @@ impl ServerBuilder<'_> {
         }
         let mut destinations = BTreeMap::new();
         for (name, (destination, ca_file)) in self.settings.forwarders.clone() {
-            let authorities =
-                tls::read_ca_certificates(ca_file.as_deref(), &format!("forwarders.{name}"))?;
-            destinations.insert(
-                name,
-                Destination {
-                    authorities,
-                    ..destination
-                },
-            );
+            let (section, is_grpc) = (format!("forwarders.{name}"), destination.is_grpc);
+            let builder = move || Forwarders::client_builder(is_grpc);
+            let client = tls::reloading_client(builder, ca_file, &section, &self.reloader)?;
+            destinations.insert(name, (destination, client));
         }
         // Forwarders stop after the receivers, so that they get the receivers' last requests.
         let tasks = &self.stages.pipeline.live;
@@ -195,7 +190,7 @@ impl ServerBuilder<'_> {
                 &mut self.registry,
             ),
             cells,
-            forwarders: Forwarders::start(destinations, view.clone(), tasks, &mut self.registry)?,
+            forwarders: Forwarders::start(destinations, view.clone(), tasks, &mut self.registry),
             clock: Arc::clone(&self.clock),
         };
         Ok(Receiver::new(settings, parts, &mut self.registry))

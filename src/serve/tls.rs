@@ -1,13 +1,14 @@
 //! Loads TLS certificates, keys and CA files.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use reqwest::Certificate;
+use reqwest::{Certificate, Client, ClientBuilder};
 use takt_http::{Acceptor, ClientCertPolicy, ServerTls};
 use takt_kafka::Connection;
+use tokio::sync::watch;
 
 use super::reload::FileReloader;
 use crate::config::{ClientAuth, ListenerTlsConfig, ServerConfig};
@@ -96,17 +97,34 @@ pub(super) fn report_kafka_certificate_renewal(
     Ok(())
 }
 
-/// Reads the `ca_file` of a `section`, if it has one.
-pub(super) fn read_ca_certificates(file: Option<&Path>, section: &str) -> Result<Vec<Certificate>> {
-    let Some(file) = file else {
-        return Ok(Vec::new());
+/// Builds an HTTP client that also trusts the `ca_file` of `section`, if it has one. Replaces the client whenever that
+/// file changes.
+pub(super) fn reloading_client(
+    builder: impl Fn() -> ClientBuilder + Send + 'static,
+    ca_file: Option<PathBuf>,
+    section: &str,
+    reloader: &FileReloader,
+) -> Result<watch::Receiver<Client>> {
+    let Some(file) = ca_file else {
+        return Ok(watch::channel(builder().build()?).1);
     };
-    let named = format!("`{}` (`{section}.ca_file`)", file.display());
-    let pem = fs::read(file).with_context(|| format!("cannot read {named}"))?;
-    let authorities = Certificate::from_pem_bundle(&pem).unwrap_or_default();
-    ensure!(
-        !authorities.is_empty(),
-        "{named} contains no PEM certificate"
-    );
-    Ok(authorities)
+    // The name identifies the file's problem until the process ends.
+    let setting: &'static str = format!("{section}.ca_file").leak();
+    let named = format!("`{}` (`{setting}`)", file.display());
+    let build = move |pem: &[u8]| -> Result<Client> {
+        let authorities = Certificate::from_pem_bundle(pem).unwrap_or_default();
+        ensure!(
+            !authorities.is_empty(),
+            "{named} contains no PEM certificate"
+        );
+        Ok(builder().tls_certs_merge(authorities).build()?)
+    };
+    let current = read_file(&file, setting)?;
+    let (sender, client) = watch::channel(build(current.as_slice())?);
+    let read = move || read_file(&file, setting);
+    reloader.watch(setting, current, read, move |pem: &Vec<u8>| {
+        sender.send_replace(build(pem.as_slice())?);
+        Ok(())
+    });
+    Ok(client)
 }

@@ -129,7 +129,7 @@ fn read_redis(fields: &mut SectionReader<'_>) -> Option<RedisSettings> {
             ],
         );
         let db = fields.value("db", "0", "Redis database number.");
-        let (tls, ca_pem) = read_tls(fields);
+        let (tls, ca_file) = read_tls(fields);
         if is_cluster && (master.is_some() || db != 0) {
             fields.reject_field(
                 "cluster",
@@ -161,13 +161,13 @@ fn read_redis(fields: &mut SectionReader<'_>) -> Option<RedisSettings> {
             credentials: shown,
             db,
             tls,
-            ca_pem,
+            ca_file,
         })
     })
 }
 
-/// Returns whether TLS is enabled, and the CA certificates in PEM if a file is configured.
-fn read_tls(fields: &mut SectionReader<'_>) -> (bool, Option<Vec<u8>>) {
+/// Returns whether TLS is enabled, and the CA file if one is configured.
+fn read_tls(fields: &mut SectionReader<'_>) -> (bool, Option<PathBuf>) {
     let tls: bool = fields.value(
         "tls_enabled",
         "false",
@@ -181,7 +181,7 @@ fn read_tls(fields: &mut SectionReader<'_>) -> (bool, Option<Vec<u8>>) {
     let authority = authority.and_then(|path| {
         let reason = match std::fs::read_to_string(&path) {
             Ok(_) if !tls => "requires `tls_enabled: true`".to_owned(),
-            Ok(pem) if pem.contains("BEGIN CERTIFICATE") => return Some(pem.into()),
+            Ok(pem) if pem.contains("BEGIN CERTIFICATE") => return Some(path),
             Ok(_) => format!("`{}` contains no PEM certificate", path.display()),
             Err(error) => format!("cannot read `{}`: {error}", path.display()),
         };

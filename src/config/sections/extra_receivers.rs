@@ -233,8 +233,8 @@ pub(super) fn read_forwarders(fields: &mut SectionReader<'_>) -> ForwarderConfig
             fields.reject_field("endpoint", "must not end with `/v1/traces`; `protocol: http` appends that path automatically");
         }
         let selectors = only.map(|it| (it, true)).into_iter().chain(except.map(|it| (it, false))).collect();
-        let (is_grpc, authorities) = (protocol == "grpc", Vec::new());
-        Some((Destination { endpoint: endpoint?, is_grpc, authorization, authorities, selectors }, ca_file))
+        let is_grpc = protocol == "grpc";
+        Some((Destination { endpoint: endpoint?, is_grpc, authorization, selectors }, ca_file))
     });
     all.into_iter()
         .filter_map(|(name, it)| Some((name, it?)))

@@ -182,15 +182,13 @@ fn read_remote_write(
     let of_tenants = of_tenants
         .into_iter()
         .filter_map(|(tenant, it)| Some((tenant, it?)));
-    let (name, authorities) = (name.to_owned(), Vec::new());
     Some((
         Endpoint {
-            name,
+            name: name.to_owned(),
             url: url?,
             version,
             authorization,
             tenant_authorization: of_tenants.collect(),
-            authorities,
             timeout,
         },
         ca_file,

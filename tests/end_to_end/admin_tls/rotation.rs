@@ -1,4 +1,4 @@
-//! Tests that a running server reloads its certificates and its admin token.
+//! Tests that a running server reloads its certificates, its CA files and its admin token.
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr};
@@ -13,7 +13,7 @@ use takt_server::auth::generate_secret;
 use takt_testkit::{ControlPlane, eventually};
 
 use super::{ADA, Authority, Server, tls_client};
-use crate::{ctl, directory, start};
+use crate::{UNBOUNDED, ctl, directory, send, shop, start};
 
 const SOON: Duration = Duration::from_secs(60);
 const LOOPBACK: SanType = SanType::IpAddress(IpAddr::V4(Ipv4Addr::LOCALHOST));
@@ -145,4 +145,31 @@ async fn a_valid_admin_token_replaces_the_previous_one() {
     wait_for_problems(0).await;
     assert_eq!(status(&new_token).await, 200);
     assert_eq!(status(&old_token).await, 401);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_forwarder_reloads_its_ca_file() {
+    let (dir, sender_dir) = (directory(), directory());
+    write_certificates(dir.path());
+    Authority::new(dir.path(), "trusted");
+    let destination = Server::start(dir.path(), "optional").await;
+    let file = dir.path().join("trusted.ca");
+    let config = format!(
+        "{}forwarders: {{ next: {{ endpoint: 'https://127.0.0.1:{}', protocol: http, ca_file: {} }} }}",
+        UNBOUNDED.replace("defaults: {", "defaults: { forwarders: [next],"),
+        destination.receivers[0],
+        file.display(),
+    );
+    let binary = Path::new(env!("CARGO_BIN_EXE_takt"));
+    let sender = takt_testkit::Server::start(binary, sender_dir.path(), &config).await;
+    let sender = sender.unwrap();
+
+    fs::copy(dir.path().join("ours.ca"), &file).unwrap();
+    send(&sender, &shop(), 0..1).await;
+    // The forwarder has no token, so a handshake leads to this response.
+    let connected = eventually(SOON, || async {
+        ensure!(sender.log().contains("401 Unauthorized"));
+        Ok(())
+    });
+    assert!(connected.await.is_ok(), "{}", sender.log());
 }

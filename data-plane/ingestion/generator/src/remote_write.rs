@@ -18,13 +18,14 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use http::{HeaderMap, HeaderName, HeaderValue};
-use reqwest::{Certificate, Url};
+use reqwest::{Client, Url};
 use serde::{Deserialize, Serialize};
 use takt_follower::ViewHandle;
 use takt_journal::{Checkpoint, Offset, OpenedLog};
 use takt_kit::rate::Throttle;
 use takt_kit::{Backoff, Tasks};
 use takt_model::TenantId;
+use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 pub use self::encode::WriteRequest;
@@ -54,8 +55,6 @@ pub struct Endpoint {
     pub authorization: Option<HeaderValue>,
     /// `Authorization` values by tenant ID. They take precedence over `authorization`.
     pub tenant_authorization: BTreeMap<String, HeaderValue>,
-    /// CA certificates to trust in addition to the system's.
-    pub authorities: Vec<Certificate>,
     /// Timeout of one request.
     pub timeout: Duration,
 }
@@ -140,29 +139,25 @@ struct QueueProgress {
 
 impl Queue {
     /// Creates a queue on the log in `open_log`. When the queue exceeds `max_bytes`, it drops the oldest samples.
-    ///
-    /// # Errors
-    /// Fails if TLS cannot be set up, for example because the machine has no root certificates.
+    /// Each attempt uses the endpoint's current client.
     pub fn new(
         open_log: OpenedLog,
-        endpoints: Vec<Endpoint>,
+        endpoints: Vec<(Endpoint, watch::Receiver<Client>)>,
         max_bytes: usize,
         view: &ViewHandle,
         metrics: Metrics,
-    ) -> reqwest::Result<Self> {
-        let sender = |endpoint| {
-            EndpointSender::new(endpoint, Arc::clone(&open_log.log), view.clone()).map(Arc::new)
+    ) -> Self {
+        let sender = |(endpoint, client)| {
+            let log = Arc::clone(&open_log.log);
+            Arc::new(EndpointSender::new(endpoint, client, log, view.clone()))
         };
-        let senders: Vec<_> = endpoints
-            .into_iter()
-            .map(sender)
-            .collect::<Result<_, _>>()?;
+        let senders: Vec<_> = endpoints.into_iter().map(sender).collect();
         let earlier = open_log
             .checkpoints
             .serialized_meter_state()
             .and_then(|json| serde_json::from_str(json).ok());
         let earlier: QueueProgress = earlier.unwrap_or_default();
-        Ok(Self {
+        Self {
             warnings: senders
                 .iter()
                 .map(|_| Throttle::once_per(WARN_EVERY))
@@ -176,7 +171,7 @@ impl Queue {
             saved: earlier.clone(),
             earlier,
             opened: open_log,
-        })
+        }
     }
 
     /// Sends requests until `tasks` stop, and then for a few more seconds while receivers accept them.

@@ -19,7 +19,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
-use reqwest::{Certificate, Client, Url};
+use reqwest::{Client, ClientBuilder, Url};
 use takt_follower::ViewHandle;
 use takt_kit::{Backoff, FairBudget, FairReservation, Tasks};
 use takt_model::TenantId;
@@ -28,7 +28,7 @@ use takt_trace::SpanColumns;
 use takt_trace::decode::{DecodeLimits, Decoder};
 use takt_trace::scan::{ScannedSpan, memory_budget, scan};
 use takt_trace::wire::ProtobufError;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::timeout;
 use tonic::Code;
 
@@ -58,8 +58,6 @@ pub struct Destination {
     pub endpoint: Url,
     pub is_grpc: bool,
     pub authorization: Option<HeaderValue>,
-    /// CA certificates to trust in addition to the system's.
-    pub authorities: Vec<Certificate>,
     /// Span filters, each paired with `true` if a span must match the filter, or `false` if a span must not match. A
     /// span is sent only if it meets all of these conditions.
     pub selectors: Vec<(Arc<SpanSelector>, bool)>,
@@ -91,7 +89,7 @@ struct QueuedRequest {
 struct Forwarder {
     name: String,
     destination: Destination,
-    client: Client,
+    client: watch::Receiver<Client>,
     permits: Semaphore,
     selecting: Semaphore,
     outcomes: ForwarderMetrics,
@@ -110,16 +108,25 @@ struct OutcomeLabels {
 type ForwardAttemptError = (String, bool);
 
 impl Forwarders {
-    /// Starts a task for each destination, which sends copies until `tasks` stop.
-    ///
-    /// # Errors
-    /// Fails if the system's certificates cannot be read.
+    /// Configures the HTTP client of a forwarder.
+    pub fn client_builder(is_grpc: bool) -> ClientBuilder {
+        let client = Client::builder()
+            .redirect(reqwest::redirect::Policy::none())
+            .timeout(REQUEST_TIMEOUT);
+        match is_grpc {
+            true => client.http2_prior_knowledge(),
+            false => client,
+        }
+    }
+
+    /// Starts a task for each destination, which sends copies until `tasks` stop. Each attempt uses the destination's
+    /// current client.
     pub fn start(
-        destinations: BTreeMap<String, Destination>,
+        destinations: BTreeMap<String, (Destination, watch::Receiver<Client>)>,
         view: ViewHandle,
         tasks: &Tasks,
         registry: &mut Registry,
-    ) -> reqwest::Result<Self> {
+    ) -> Self {
         let (outcomes, mut queues) = (ForwarderMetrics::default(), BTreeMap::new());
         registry.register("takt_forwarder_requests", "Forwarded requests by outcome: `sent`, `failed`, `dropped` (queue full), `copy` (already a forwarded copy, so skipped) or `unknown` (no such forwarder)", outcomes.0.clone());
         let waiting = Family::<[(&str, String); 1], Gauge>::default();
@@ -128,16 +135,7 @@ impl Forwarders {
             "Bytes of requests queued for a forwarder",
             waiting.clone(),
         );
-        for (name, destination) in destinations {
-            let client = Client::builder()
-                .redirect(reqwest::redirect::Policy::none())
-                .timeout(REQUEST_TIMEOUT);
-            let client = client.tls_certs_merge(destination.authorities.clone());
-            let client = if destination.is_grpc {
-                client.http2_prior_knowledge()
-            } else {
-                client
-            };
+        for (name, (destination, client)) in destinations {
             let (sender, copies) = mpsc::channel(MAX_QUEUED_BYTES / MIN_REQUEST_BYTES);
             let queue = ForwardQueue {
                 budget: FairBudget::new(MAX_QUEUED_BYTES, MAX_QUEUED_BYTES / 4),
@@ -149,18 +147,18 @@ impl Forwarders {
             let forwarder = Forwarder {
                 name,
                 destination,
-                client: client.build()?,
+                client,
                 permits,
                 selecting: Semaphore::new(MAX_CONCURRENT_FILTERS),
                 outcomes,
             };
             tasks.spawn("forwarder", forwarder.run(copies, tasks.clone()));
         }
-        Ok(Self {
+        Self {
             queues,
             view,
             outcomes,
-        })
+        }
     }
 
     /// Queues an accepted request for each forwarder that is configured for the tenant. Queues nothing if `is_copy` is
@@ -336,6 +334,7 @@ impl Forwarder {
         let base = endpoint.as_str().trim_end_matches('/');
         let at = |path, kind| {
             self.client
+                .borrow()
                 .post(format!("{base}{path}"))
                 .header(CONTENT_TYPE, kind)
         };

@@ -2,6 +2,7 @@
 
 mod aws;
 mod azure;
+mod ca_file;
 mod container;
 mod credentials;
 mod environment;

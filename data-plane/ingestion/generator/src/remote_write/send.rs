@@ -11,7 +11,7 @@ use reqwest::{Client, ClientBuilder, RequestBuilder, Response};
 use takt_follower::ViewHandle;
 use takt_journal::{Log, Offset};
 use takt_model::TenantId;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 
 use super::{Endpoint, Version, encode};
 use crate::collection::SeriesSnapshot;
@@ -34,7 +34,7 @@ const INVALID_REQUEST: [StatusCode; 4] = [
 #[derive(Debug)]
 pub(super) struct EndpointSender {
     pub(super) endpoint: Endpoint,
-    client: Client,
+    client: watch::Receiver<Client>,
     log: Arc<dyn Log>,
     view: ViewHandle,
     permits: Semaphore,
@@ -111,19 +111,17 @@ impl From<SendError> for DeliveryError {
 impl EndpointSender {
     pub(super) fn new(
         endpoint: Endpoint,
+        client: watch::Receiver<Client>,
         log: Arc<dyn Log>,
         view: ViewHandle,
-    ) -> reqwest::Result<Self> {
-        let client = client_builder(endpoint.timeout)
-            .tls_certs_merge(endpoint.authorities.clone())
-            .build()?;
-        Ok(Self {
+    ) -> Self {
+        Self {
             endpoint,
             client,
             log,
             view,
             permits: Semaphore::new(MAX_CONCURRENT_REQUESTS),
-        })
+        }
     }
 
     pub(super) async fn send(
@@ -142,6 +140,7 @@ impl EndpointSender {
         })?;
         let request = self
             .client
+            .borrow()
             .post(self.endpoint.url.clone())
             .headers(self.headers(tenant));
         let response = send_once(request.body(body)).await?;

@@ -147,17 +147,16 @@ impl World {
             authorization: Some(HeaderValue::from_static("Bearer of-all")),
             tenant_authorization: [("b".to_owned(), HeaderValue::from_static("Bearer of-b"))]
                 .into(),
-            authorities: Vec::new(),
             timeout: Duration::from_secs(20),
         };
+        let (_, client) = watch::channel(client_builder(endpoint.timeout).build().unwrap());
         let queue = Queue::new(
             taken,
-            vec![endpoint],
+            vec![(endpoint, client)],
             max_bytes,
             &self.view,
             self.metrics.clone(),
-        )
-        .unwrap();
+        );
         let tasks = Tasks::default();
         tasks.spawn("queue", queue.run(tasks.clone()));
         let reached = eventually(Duration::from_secs(30), || async {

@@ -1,5 +1,6 @@
 //! Redis client for the shared cache. Supports a single server, a cluster and Sentinel.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -23,8 +24,8 @@ pub struct RedisSettings {
     /// The Redis database number. Must be 0 for a cluster.
     pub db: u32,
     pub tls: bool,
-    /// CA certificates in PEM format, trusted instead of the system's root certificates.
-    pub ca_pem: Option<Vec<u8>>,
+    /// PEM file with CA certificates, trusted instead of the system's. It is read again for each connection.
+    pub ca_file: Option<PathBuf>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -59,13 +60,13 @@ impl RedisSettings {
             .first()
             .ok_or("no Redis endpoint is configured")?
             .clone();
-        let server = match (&self.topology, self.certificates()) {
+        let server = match (&self.topology, self.certificates().await?) {
             (RedisTopology::Single, None) => redis::Client::open(first)?,
             (RedisTopology::Single, Some(trusted)) => {
                 redis::Client::build_with_tls(first, trusted)?
             }
-            (RedisTopology::Sentinel(name, auth), _) => {
-                self.find_master(&endpoints, name, auth).await?
+            (RedisTopology::Sentinel(name, auth), trusted) => {
+                self.find_master(&endpoints, name, auth, trusted).await?
             }
             (RedisTopology::Cluster, trusted) => {
                 // Retry only once, for a hash slot that has moved to another node. A cache miss is cheaper than further retries.
@@ -108,11 +109,17 @@ impl RedisSettings {
         Ok(info.set_redis_settings(auth))
     }
 
-    fn certificates(&self) -> Option<TlsCertificates> {
-        Some(TlsCertificates {
+    async fn certificates(&self) -> Result<Option<TlsCertificates>, CacheError> {
+        let Some(path) = &self.ca_file else {
+            return Ok(None);
+        };
+        let file = path.clone();
+        let pem = takt_kit::blocking(move || std::fs::read(file)).await;
+        let pem = pem.map_err(|error| format!("cannot read `{}`: {error}", path.display()))?;
+        Ok(Some(TlsCertificates {
             client_tls: None,
-            root_cert: Some(self.ca_pem.clone()?),
-        })
+            root_cert: Some(pem),
+        }))
     }
 
     async fn find_master(
@@ -120,6 +127,7 @@ impl RedisSettings {
         sentinels: &[ConnectionInfo],
         name: &str,
         auth: &RedisCredentials,
+        trusted: Option<TlsCertificates>,
     ) -> RedisResult<redis::Client> {
         let sentinels = sentinels.iter().map(|it| it.addr().clone());
         let mut builder = SentinelClientBuilder::new(sentinels, name, SentinelServerType::Master)?;
@@ -139,7 +147,7 @@ impl RedisSettings {
         if self.tls {
             builder = builder.set_client_to_redis_tls_mode(TlsMode::Secure);
         }
-        builder = set_if_some(builder, self.certificates(), |it, trusted| {
+        builder = set_if_some(builder, trusted, |it, trusted| {
             it.set_client_to_redis_certificates(trusted.clone())
                 .set_client_to_sentinel_certificates(trusted)
         });

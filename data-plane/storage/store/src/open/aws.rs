@@ -7,6 +7,7 @@ use http::{HeaderValue, Uri};
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key};
 use object_store::client::HttpConnector;
 
+use super::ca_file::CaFileConnector;
 use super::container::{ContainerAuthToken, TokenInjector};
 use super::credentials::CloudIdentity;
 use super::network::{self, check_header, check_url};
@@ -34,7 +35,7 @@ const INSTANCE_ENDPOINT: &str = "http://169.254.169.254";
 pub(super) fn build_client(
     s3: &S3,
     settings: &Settings,
-    connector: impl HttpConnector + Clone,
+    connector: impl HttpConnector,
 ) -> Result<(AmazonS3, String), Error> {
     let has_keys = s3.access_key.is_some() || s3.secret_key.is_some() || s3.session_token.is_some();
     // Ignore the environment if the configuration has keys, because its variables may be meant for another account or store.
@@ -48,13 +49,14 @@ pub(super) fn build_client(
     let region = s3.region.as_deref().or(own_region).unwrap_or("us-east-1");
     check_header(region, "the region")?;
     let ca_bundle = environment.get("AWS_CA_BUNDLE").map(Path::new);
+    let connector = CaFileConnector::new(connector, settings, ca_bundle)?;
     let is_path_style = uses_path_style(s3);
     let mut builder = AmazonS3Builder::new()
         .with_bucket_name(&s3.bucket)
         .with_region(region)
         .with_virtual_hosted_style_request(!is_path_style)
         .with_retry(network::retry_config(settings))
-        .with_client_options(network::client_options(settings, s3.insecure, ca_bundle)?)
+        .with_client_options(network::client_options(settings, s3.insecure))
         .with_http_connector(connector.clone());
     if let Some(endpoint) = &s3.endpoint {
         let mut url = network::endpoint_url(endpoint, s3.insecure);

@@ -5,6 +5,7 @@ use std::path::Path;
 use object_store::azure::{MicrosoftAzure, MicrosoftAzureBuilder, authority_hosts, split_sas};
 use object_store::client::HttpConnector;
 
+use super::ca_file::CaFileConnector;
 use super::credentials::CloudIdentity;
 use super::network::{self, check_header, check_url};
 use super::refresh::with_background_refresh;
@@ -24,7 +25,7 @@ const ACCOUNT_KEY: [&str; 4] = [
 ];
 const SAS_TOKEN: [&str; 2] = ["AZURE_STORAGE_SAS_TOKEN", "AZURE_STORAGE_SAS_KEY"];
 /// The endpoint that the client uses by default for a managed identity.
-const METADATA_ENDPOINT: &str = "http://169.254.169.254";
+pub(super) const METADATA_ENDPOINT: &str = "http://169.254.169.254";
 
 /// Builds the Azure client, and returns it with a description of the identity that it uses.
 pub(super) fn build_client(
@@ -38,8 +39,8 @@ pub(super) fn build_client(
         .with_account(&azure.storage_account_name)
         .with_container_name(&azure.container_name)
         .with_retry(network::retry_config(settings))
-        .with_client_options(network::client_options(settings, insecure, None)?)
-        .with_http_connector(connector);
+        .with_client_options(network::client_options(settings, insecure))
+        .with_http_connector(CaFileConnector::new(connector, settings, None)?);
     if let Some(endpoint) = &azure.endpoint {
         builder = builder.with_endpoint(network::endpoint_url(endpoint, insecure));
     }

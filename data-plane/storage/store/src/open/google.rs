@@ -11,6 +11,7 @@ use object_store::gcp::{GoogleCloudStorage, GoogleCloudStorageBuilder};
 use serde::Deserialize as _;
 use serde_json::Value;
 
+use super::ca_file::CaFileConnector;
 use super::credentials::CloudIdentity;
 use super::federation::{ExternalAccount, FederatedTokenSource};
 use super::refresh::with_background_refresh;
@@ -30,7 +31,8 @@ pub(super) fn build_client(
     connector: impl HttpConnector,
 ) -> Result<(GoogleCloudStorage, String), Error> {
     let insecure = network::is_plain_http(gcs.endpoint.as_deref());
-    let options = network::client_options(settings, insecure, None)?;
+    let options = network::client_options(settings, insecure);
+    let connector = CaFileConnector::new(connector, settings, None)?;
     let mut builder = GoogleCloudStorageBuilder::new()
         .with_bucket_name(&gcs.bucket_name)
         .with_retry(network::retry_config(settings))

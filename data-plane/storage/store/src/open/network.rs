@@ -1,6 +1,5 @@
-//! The HTTP settings that all buckets share: timeouts, retries, CA certificates and proxies.
+//! The HTTP settings that all buckets share: timeouts, retries and proxies.
 
-use std::path::Path;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -8,9 +7,9 @@ use http::{HeaderValue, Uri};
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
 };
-use object_store::{BackoffConfig, Certificate, ClientOptions, RetryConfig};
+use object_store::{BackoffConfig, ClientOptions, RetryConfig};
 
-use super::{Environment, Settings, read_file};
+use super::{Environment, Settings};
 use crate::Error;
 
 /// Hosts that a proxy cannot reach on this machine's behalf: the machine itself, and the metadata services of the clouds.
@@ -65,29 +64,11 @@ impl HttpService for PerSchemeClient {
     }
 }
 
-/// Returns the HTTP client options: timeouts and CA certificates. `ca_bundle` applies if the settings name no CA file.
-pub(super) fn client_options(
-    settings: &Settings,
-    allow_http: bool,
-    ca_bundle: Option<&Path>,
-) -> Result<ClientOptions, Error> {
-    let options = ClientOptions::new()
+pub(super) fn client_options(settings: &Settings, allow_http: bool) -> ClientOptions {
+    ClientOptions::new()
         .with_timeout(settings.try_timeout)
         .with_connect_timeout(settings.try_timeout.min(Duration::from_secs(5)))
-        .with_allow_http(allow_http);
-    let Some(file) = settings.ca_file.as_deref().or(ca_bundle) else {
-        return Ok(options);
-    };
-    let pem = read_file(file, "the CA file")?;
-    match Certificate::from_pem_bundle(&pem) {
-        Ok(certificates) if !certificates.is_empty() => Ok(certificates
-            .into_iter()
-            .fold(options, ClientOptions::with_root_certificate)),
-        _ => Err(Error::Setup(format!(
-            "the CA file `{}` does not contain certificates in PEM format",
-            file.display()
-        ))),
-    }
+        .with_allow_http(allow_http)
 }
 
 pub(super) fn retry_config(settings: &Settings) -> RetryConfig {

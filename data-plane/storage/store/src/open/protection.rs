@@ -6,6 +6,7 @@ use object_store::client::HttpConnector;
 use object_store::{ObjectStoreExt as _, PutPayload};
 use serde_json::Value;
 
+use super::ca_file::CaFileConnector;
 use super::federation::{CloudRequestError, send};
 use super::network::{self, ProxyConnector};
 use super::{Backend, BackendClient, Gcs, Settings, google};
@@ -56,12 +57,11 @@ impl DeletedObjectRetention {
     async fn detect_gcs(
         gcs: &Gcs,
         settings: &Settings,
-        connector: impl HttpConnector,
+        connector: impl HttpConnector + Clone,
     ) -> Result<Self, CloudRequestError> {
         let endpoint = gcs.endpoint.as_deref().unwrap_or("storage.googleapis.com");
-        let options =
-            network::client_options(settings, network::is_plain_http(Some(endpoint)), None)?;
-        let client = connector.connect(&options)?;
+        let options = network::client_options(settings, network::is_plain_http(Some(endpoint)));
+        let client = CaFileConnector::new(connector.clone(), settings, None)?.connect(&options)?;
         let (store, _) = google::build_client(gcs, settings, connector)?;
         let credential = store.credentials().get_credential().await?;
         let (base, bucket) = (network::endpoint_url(endpoint, false), &gcs.bucket_name);

@@ -14,7 +14,9 @@ use object_store::client::HttpConnector;
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::{ObjectStore, ObjectStoreScheme};
 
+use super::ca_file::CaFileConnector;
 use super::network::{self, ProxyConnector, check_header, check_url};
+use super::refresh::with_background_refresh;
 use super::{Azure, Environment, Gcs, S3, Settings, aws, azure, google};
 use crate::Error;
 
@@ -37,12 +39,9 @@ const OTHER_AZURE_IDENTITIES: [&str; 4] = [
     "AZURE_STORAGE_TOKEN",
     "AZURE_USE_AZURE_CLI",
 ];
-const OTHER_GOOGLE_IDENTITIES: [&str; 4] = [
-    "GOOGLE_BEARER_TOKEN",
-    "GOOGLE_SERVICE_ACCOUNT",
-    "GOOGLE_SERVICE_ACCOUNT_KEY",
-    "GOOGLE_SERVICE_ACCOUNT_PATH",
-];
+const OTHER_GOOGLE_IDENTITIES: [&str; 2] = ["GOOGLE_BEARER_TOKEN", "GOOGLE_SERVICE_ACCOUNT_KEY"];
+/// The variables in which `object_store` expects the path of a Google service account key.
+const GOOGLE_KEY_FILE: [&str; 2] = ["GOOGLE_SERVICE_ACCOUNT_PATH", "GOOGLE_SERVICE_ACCOUNT"];
 
 /// A placeholder bucket name for clients that are built only to obtain their credential provider, and never send a request.
 const UNUSED: &str = "unused";
@@ -122,8 +121,8 @@ fn s3_client(
     let ca_bundle = settings.environment.get("AWS_CA_BUNDLE").map(Path::new);
     let mut builder = AmazonS3Builder::new()
         .with_url(url)
-        .with_client_options(network::client_options(settings, false, ca_bundle)?)
-        .with_http_connector(connector)
+        .with_client_options(network::client_options(settings, false))
+        .with_http_connector(CaFileConnector::new(connector, settings, ca_bundle)?)
         .with_credentials(Arc::clone(authenticated.credentials()));
     for (key, value) in options_from_variables(variables, "AWS_") {
         if let AmazonS3ConfigKey::Endpoint | AmazonS3ConfigKey::S3Endpoint = key {
@@ -140,7 +139,9 @@ fn azure_client(
     settings: &Settings,
     connector: impl HttpConnector + Clone,
 ) -> Result<Arc<dyn ObjectStore>, Error> {
-    let mut builder = MicrosoftAzureBuilder::new().with_url(url);
+    let mut builder = MicrosoftAzureBuilder::new()
+        .with_url(url)
+        .with_http_connector(connector.clone());
     for (key, value) in options_from_variables(variables, "AZURE_") {
         if key == AzureConfigKey::AccountName {
             check_header(&value, "`AZURE_STORAGE_ACCOUNT_NAME`")?;
@@ -153,13 +154,22 @@ fn azure_client(
             storage_account_name: UNUSED.to_owned(),
             ..Azure::default()
         };
-        let (authenticated, _) = azure::build_client(&account, settings, connector.clone())?;
+        let (authenticated, _) = azure::build_client(&account, settings, connector)?;
         builder = builder.with_credentials(Arc::clone(authenticated.credentials()));
-    } else if let Some(url) = settings.environment.get("IDENTITY_ENDPOINT") {
-        builder = builder.with_msi_endpoint(url);
+    } else {
+        let endpoint = settings.environment.get("IDENTITY_ENDPOINT");
+        if let Some(url) = endpoint {
+            builder = builder.with_msi_endpoint(url);
+        }
+        // Errors name this as the source of the credentials.
+        let source = match is_any_enabled(variables, &["AZURE_USE_AZURE_CLI"]) {
+            true => "az",
+            false => endpoint.unwrap_or(azure::METADATA_ENDPOINT),
+        };
+        let plain = builder.clone().build().map_err(Error::Open)?;
+        builder = builder.with_credentials(with_background_refresh(plain.credentials(), source));
     }
-    let client = builder.with_http_connector(connector).build();
-    Ok(Arc::new(client.map_err(Error::Open)?))
+    Ok(Arc::new(builder.build().map_err(Error::Open)?))
 }
 
 fn gcs_client(
@@ -173,8 +183,13 @@ fn gcs_client(
         builder = builder.with_config(key, value);
     }
     if !is_any_enabled(variables, &OTHER_GOOGLE_IDENTITIES) {
+        let values = GOOGLE_KEY_FILE
+            .iter()
+            .filter_map(|name| variables.get(*name));
+        let file = values.map(|it| it.trim()).find(|it| !it.is_empty());
         let gcs = Gcs {
             bucket_name: UNUSED.to_owned(),
+            service_account_file: file.map(PathBuf::from),
             ..Gcs::default()
         };
         let (authenticated, _) = google::build_client(&gcs, settings, connector.clone())?;

@@ -310,10 +310,12 @@ async fn over_tls_only_a_server_of_the_authority_is_used() {
     let more = "port 0\ntls-port {port}\ntls-cert-file ../pem\ntls-key-file ../pem\ntls-auth-clients no\n\
                 user default off\nuser takt on >word ~takt:* +getrange +setex";
     let server = CacheServer::redis(dir.path(), more).await.unwrap();
-    let trusting = |authority: String| {
+    let trusting = |name: &str, authority: String| {
+        let file = dir.path().join(name);
+        std::fs::write(&file, authority).unwrap();
         User::of(CacheServers::Redis(RedisSettings {
             tls: true,
-            ca_pem: Some(authority.into()),
+            ca_file: Some(file),
             credentials: RedisCredentials {
                 username: Some("takt".to_owned()),
                 ..password("word")
@@ -321,7 +323,11 @@ async fn over_tls_only_a_server_of_the_authority_is_used() {
             ..at(&[&server])
         }))
     };
-    let wary = trusting(authority("theirs").pem());
-    trusting(ours.pem()).keeps(0..10).await;
+    let wary = trusting("wary.ca", authority("theirs").pem());
+    trusting("ours.ca", ours.pem()).keeps(0..10).await;
     assert!(!wary.has(1).await && wary.metrics().contains("outcome=\"away\""));
+
+    // The next connection uses a replaced CA file.
+    std::fs::write(dir.path().join("wary.ca"), ours.pem()).unwrap();
+    wary.keeps([1]).await;
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use takt_kit::Tasks;
+use takt_testkit::eventually;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
@@ -11,7 +12,7 @@ use tokio_rustls::rustls::crypto::aws_lc_rs::default_provider;
 use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 
 use super::aws::credentials;
-use super::{Mock, TextFile, assert_contains, put, settings, try_put};
+use super::{Mock, SOON, TextFile, assert_contains, put, settings, try_put};
 use crate::open::BackendClient;
 use crate::{Backend, S3, Settings};
 
@@ -100,4 +101,24 @@ async fn a_private_ca_is_trusted_only_if_it_is_configured() {
     ca.write("not a certificate");
     let error = BackendClient::new(&from_file).err().unwrap();
     assert_contains(&error.to_string(), "PEM format");
+}
+
+#[tokio::test]
+async fn a_replaced_ca_file_is_used_without_a_new_client() {
+    let (url, ca) = bucket_with_tls().await;
+    let other = rcgen::generate_simple_self_signed(vec!["other".to_owned()]).unwrap();
+    let file = TextFile::new(&other.cert.pem());
+    let trusting = Settings {
+        ca_file: Some(file.path().into()),
+        ..settings(bucket_at(&url), &[KEY_ID, SECRET_KEY])
+    };
+    let client = BackendClient::new(&trusting).unwrap();
+    assert!(try_put(&client).await.is_err());
+
+    file.write(&std::fs::read_to_string(ca.path()).unwrap());
+    let stored = eventually(SOON, || async {
+        try_put(&client).await?;
+        Ok(())
+    });
+    stored.await.unwrap();
 }

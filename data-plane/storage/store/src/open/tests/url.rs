@@ -56,6 +56,23 @@ async fn the_variables_of_the_storage_client_select_an_identity_too() {
 }
 
 #[tokio::test]
+async fn the_azure_identities_of_the_storage_client_use_the_refreshing_provider() {
+    let mock = Mock::start().await;
+    mock.respond("/msi/token", 400, "denied");
+    let endpoint = ("IDENTITY_ENDPOINT", "http://localhost:9/msi/token");
+    let variables = [ACCOUNT, ("AZURE_OBJECT_ID", "object-1"), endpoint];
+    let store = open(&mock, &MicrosoftAzure, "az://backups", &variables).unwrap();
+    let error = store.put(&"log".into(), "events".into()).await.unwrap_err();
+    // Only that provider reports errors in this form.
+    assert_contains(
+        &error.to_string(),
+        "cannot get credentials from `localhost:9`",
+    );
+    let [token] = mock.requests();
+    assert_contains(&token.url, "object_id=object-1");
+}
+
+#[tokio::test]
 async fn an_incomplete_identity_does_not_fall_back_to_that_of_the_machine() {
     let mock = Mock::start().await;
     for (scheme, url, variable, expected) in [
@@ -76,6 +93,12 @@ async fn an_incomplete_identity_does_not_fall_back_to_that_of_the_machine() {
             GoogleCloudStorage,
             "gs://b",
             "GOOGLE_APPLICATION_CREDENTIALS",
+            "cannot read",
+        ),
+        (
+            GoogleCloudStorage,
+            "gs://b",
+            "GOOGLE_SERVICE_ACCOUNT",
             "cannot read",
         ),
     ] {
