@@ -6,6 +6,9 @@ use takt_distributor::RETRY_AFTER;
 use takt_kit::{ApiError, ErrorCode, fair_budget};
 use takt_model::IdError;
 
+/// Reason code for a request that is too large for a rate limit of another cell. That cell has counted the rejection.
+pub(crate) const CELL_RATE_LIMITED: &str = "CELL_RATE_LIMITED";
+
 /// Why a request was rejected.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ReceiveError {
@@ -181,12 +184,15 @@ impl ReceiveError {
 /// Returns whether the gateway or the distributor has rejected a request permanently because of its size.
 fn is_too_large(error: &ApiError) -> bool {
     error.code == ErrorCode::Invalid
-        && (error.reason == "REQUEST_TOO_LARGE" || is_rate_limit(error))
+        && (error.reason == "REQUEST_TOO_LARGE" || is_rate_limit(error.reason))
 }
 
-/// Returns whether a rate limit caused the error. Another cell reports that only in the prefix of its message.
-pub(crate) fn is_rate_limit(error: &ApiError) -> bool {
-    error.message.starts_with("RATE_LIMITED:")
+/// Returns whether an error's reason code is that of a rate limit.
+pub(crate) fn is_rate_limit(reason: &str) -> bool {
+    matches!(
+        reason,
+        "RATE_LIMITED" | "CREDENTIAL_RATE_LIMITED" | CELL_RATE_LIMITED
+    )
 }
 
 #[cfg(test)]

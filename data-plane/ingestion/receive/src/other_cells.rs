@@ -20,8 +20,10 @@ use takt_cells::{CELL_REFUSED, CellClient, CellRouter, PerCellCounter};
 use takt_distributor::{PushError, PushResponse};
 use takt_kit::{ApiError, ErrorCode, MemoryBudget, Tasks};
 use takt_model::TenantId;
+use tonic_types::RpcStatusExt as _;
 use tonic_types::pb::Status;
 
+use crate::error::{CELL_RATE_LIMITED, is_rate_limit};
 use crate::forward::counted_bytes;
 use mirror::MirrorQueue;
 
@@ -154,6 +156,43 @@ fn to_api_error(
     };
     ApiError {
         retry_after: takt_kit::retry_after(headers),
-        ..ApiError::new(code, CELL_REFUSED, text)
+        ..ApiError::new(code, rejection_reason(code, body), text)
+    }
+}
+
+/// Returns the reason code for a cell's rejection. A request above a rate limit is invalid only until an operator
+/// raises the limit, so it gets its own code.
+fn rejection_reason(code: ErrorCode, body: &[u8]) -> &'static str {
+    let status = Status::decode(body).ok();
+    let info = status.and_then(|status| status.get_details_error_info());
+    match code == ErrorCode::Invalid && info.is_some_and(|info| is_rate_limit(&info.reason)) {
+        true => CELL_RATE_LIMITED,
+        false => CELL_REFUSED,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Transport;
+    use crate::error::ReceiveError;
+
+    #[test]
+    fn a_rate_limit_is_recognized_by_its_reason_and_not_by_its_message() {
+        let code = ErrorCode::Invalid;
+        for (reason, message, expected) in [
+            ("RATE_LIMITED", "too large", (413, true)),
+            ("CREDENTIAL_RATE_LIMITED", "too large", (413, true)),
+            ("REQUEST_MALFORMED", "RATE_LIMITED: quoted", (400, false)),
+        ] {
+            let local = ApiError::new(code, reason, message);
+            let reason = rejection_reason(code, local.to_grpc_status().details());
+            for reject in [local, ApiError::new(code, reason, message)] {
+                let error = ReceiveError::Rejected(reject);
+                let is_retried = Transport::Kafka.should_retry(&error);
+                let status = error.http_status().as_u16();
+                assert_eq!((status, is_retried), expected, "{error:?}");
+            }
+        }
     }
 }

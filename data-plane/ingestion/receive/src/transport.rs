@@ -51,7 +51,7 @@ impl Transport {
         self == Self::Kafka && {
             let reject = error.to_api_error();
             reject.reason == "TENANT_INVALID"
-                || is_rate_limit(&reject)
+                || is_rate_limit(reject.reason)
                 || reject.code != ErrorCode::Invalid && reject.reason != "REQUEST_TOO_LARGE"
         }
     }
