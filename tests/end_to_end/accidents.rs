@@ -156,6 +156,22 @@ async fn dismisses_lost_disk(server: &mut Server, spans: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_failed_first_start_is_not_a_lost_disk() {
+    let (dir, binary) = (directory(), Path::new(env!("CARGO_BIN_EXE_takt")));
+    // The server reads this file after its first heartbeat, but before it opens the journal.
+    let config = "metrics_generator: { storage: { remote_write: { main: { url: 'https://127.0.0.1:9/', ca_file: missing.pem } } } }";
+    let mut server = Server::prepare(binary, dir.path(), config).expect("ports are free");
+    let error = server.run().await.expect_err("the file is missing");
+    assert!(error.to_string().contains("missing.pem"), "{error}");
+
+    server.configure("").expect("it is written");
+    server.run().await.expect("it starts");
+    let losses = server.client().get("/partition/losses").await;
+    let losses = losses.expect("a response").json().expect("JSON");
+    assert_eq!(losses["losses"], serde_json::json!([]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts a cluster four times; run by `make test-all`"]
 async fn a_lost_spool_makes_results_partial_only_after_a_crash() {
     let (dir, bucket) = (directory(), Bucket::start(0).await.expect("a port is free"));

@@ -127,6 +127,29 @@ async fn rules_cannot_be_changed_with_rules_read_or_with_selectors() {
     node.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn selectors_for_the_default_tenant_leave_the_roles_for_all_other_tenants() {
+    let node = Node::start().await;
+    // The guard evaluates a role for all tenants against this tenant's name.
+    let mut restricted = policy(&["tenant:admin"], "single-tenant");
+    restricted.realms[0].allow = vec![r#"{ resource.team = "red" }"#.into()];
+    let mut spec = policy(&["tenant:admin"], "*");
+    spec.realms.extend(restricted.realms);
+    let token = bearer(&node.token("wildcard", &spec).await);
+
+    let listed = node.call(AdminMethod::TenantListTenants, &token, &[]).await;
+    assert_eq!(listed.code, Code::Ok, "{listed:?}");
+    let caller = node.call(AdminMethod::SessionWhoAmI, &token, &[]).await;
+    let caller: wire::WhoAmIResponse = caller.read();
+    let of_all = &caller.tenants[0];
+    assert_eq!(of_all.tenant, "");
+    assert!(
+        of_all.may.iter().any(|it| it == "rules:write"),
+        "{of_all:?}"
+    );
+    node.stop().await;
+}
+
 /// Returns the `authorization` header of a new token with the scope `rules:write`.
 async fn writer(node: &Node, tenant: &str) -> String {
     bearer(&node.token("rules", &policy(&["rules:write"], tenant)).await)

@@ -247,6 +247,25 @@ async fn a_large_trace_is_summarized() {
 }
 
 #[tokio::test]
+async fn a_trace_is_summarized_even_if_its_analysis_fails() {
+    // The trace has 1 MB. This limit is enough to look it up, but the analysis needs ten times its size.
+    let fixture = Fixture::open(Settings {
+        query_memory_bytes: 8 << 20,
+        ..enabled()
+    });
+    let large = |id: u8| span("1", id).with("db", format!("{id} {}", "x".repeat(4000)).as_str());
+    let spans: Vec<_> = (1..=250).map(large).collect();
+    fixture.fill(&[spans], Where::Live).await;
+    let trace = call_for_json(&fixture, "get-trace", json!({"trace_id": "1"})).await;
+    let summary = &trace["summary"];
+    let error = summary["analysisError"].as_str().unwrap();
+    assert!(error.contains("memory allowed per query"), "{error}");
+    assert_eq!(summary["spanCount"], 250);
+    assert_eq!(summary.get("operations"), None);
+    fixture.close().await;
+}
+
+#[tokio::test]
 async fn many_series_are_summarized() {
     let fixture = large_trace().await;
     let mut arguments = json!({
