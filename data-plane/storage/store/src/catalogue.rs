@@ -5,6 +5,7 @@
 mod change;
 mod cleanup;
 mod expired;
+mod missing;
 
 use std::sync::Arc;
 

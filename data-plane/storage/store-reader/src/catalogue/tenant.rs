@@ -45,7 +45,7 @@ pub struct TenantBlocks {
     pub partitions: Arc<IndexPartitions>,
 }
 
-/// A block that exists but cannot be queried, because it is damaged or its metadata cannot be read.
+/// A block that cannot be queried, because it is damaged or missing, or its metadata cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnreadableBlock {
     pub block: BlockId,
@@ -77,7 +77,7 @@ struct CatalogueState {
     unreadable: BTreeMap<BlockId, String>,
     /// The blocks of `unreadable` for which the request to the store failed, so a retry may succeed.
     failed_reads: BTreeSet<BlockId>,
-    /// The blocks of `unreadable` that have valid metadata, but damaged data or a damaged index.
+    /// The blocks of `unreadable` that were quarantined, because their data or index is damaged or missing.
     damaged: BTreeSet<BlockId>,
     removed: BTreeMap<BlockId, UnixNano>,
     /// The blocks of `removed` that retention has expired, and that can still be restored.
@@ -428,7 +428,10 @@ impl CatalogueState {
         }
         self.expired.extend(&change.expires);
         for (block, reason) in &change.damaged {
-            if self.metas.remove(block).is_some() {
+            // `metas` lacks a block that has vanished before the catalogue index listed it.
+            if !self.removed.contains_key(block) {
+                self.metas.remove(block);
+                self.own.remove(block);
                 self.unreadable.insert(*block, reason.clone());
                 self.damaged.insert(*block);
             }

@@ -312,6 +312,7 @@ impl Catalogue {
     }
 
     /// Excludes a damaged block from all queries, whose results then report the omission. Its objects are kept for repair.
+    /// The block stays listed as unreadable until it is repaired, it expires, or an operator deletes its directory.
     ///
     /// # Errors
     /// When the block is no longer active, or the store is unreachable.
@@ -328,7 +329,12 @@ impl Catalogue {
             ..CatalogueChange::default()
         };
         let precondition = CommitPrecondition::require_active(vec![block]);
-        self.commit_change(tenant, change, precondition).await
+        let is_marked = self.mark_if_missing(tenant, block).await?;
+        let committed = self.commit_change(tenant, change, precondition).await;
+        if is_marked && matches!(committed, Err(CommitError::Gone(_))) {
+            self.remove_missing_marker(tenant, block).await?;
+        }
+        committed
     }
 
     pub(super) async fn commit_change(

@@ -65,7 +65,7 @@ impl Catalogue {
     }
 
     /// Reactivates unreadable blocks that have become readable: they were repaired, or this build supports a newer format than the
-    /// build that found them unreadable. Each call checks only some of the blocks.
+    /// build that found them unreadable. Forgets those whose directory was deleted. Each call checks only some of the blocks.
     ///
     /// # Errors
     /// When the store is unreachable.
@@ -78,10 +78,16 @@ impl Catalogue {
             blocks.into_iter().cycle().skip(first).take(count)
         };
         let metas = turn(damaged, MAX_VERIFIED).chain(turn(unread.clone(), MAX_REREAD));
-        let metas = stream::iter(metas).map(|block| self.store.read_meta(tenant, block));
-        let mut metas = metas.buffered(MAX_VERIFIED);
-        let mut adds = Vec::new();
-        while let Some(meta) = metas.try_next().await? {
+        let read = |block: BlockId| async move {
+            Ok::<_, Error>((block, self.store.read_meta(tenant, block).await?))
+        };
+        let reads: Vec<_> = metas.map(read).collect();
+        let mut metas = stream::iter(reads).buffered(MAX_VERIFIED);
+        let (mut adds, mut is_any_deleted) = (Vec::new(), false);
+        while let Some((block, meta)) = metas.try_next().await? {
+            if !is_any_deleted && matches!(meta, StoredMeta::Absent) {
+                is_any_deleted = self.lacks_data_and_marker(tenant, block).await?;
+            }
             let StoredMeta::Block(meta) = meta else {
                 continue;
             };
@@ -104,6 +110,9 @@ impl Catalogue {
             tracing::info!(%tenant, block = %meta.block, "a previously unreadable block is readable again");
             adds.push(BlockMeta::clone(&meta));
         }
+        if is_any_deleted {
+            Box::pin(self.write_index(tenant)).await?;
+        }
         if adds.is_empty() {
             return Ok(());
         }
@@ -112,7 +121,7 @@ impl Catalogue {
 
     /// Rewrites a tenant's index from a full listing, and deletes inactive blocks and the changes that the index has made obsolete.
     /// If `grace` is zero, replaced blocks are deleted immediately, and unfinished blocks as soon as no process can still be
-    /// writing them.
+    /// writing them. Quarantines the active blocks whose objects are missing.
     ///
     /// # Errors
     /// When the store is unreachable.
@@ -183,6 +192,7 @@ impl Catalogue {
                 .unfinished_partitions
                 .push((id, block_creation_time(BlockId(id))));
         }
+        Box::pin(self.quarantine_missing_blocks(tenant, &found)).await?;
         Ok(tidied)
     }
 

@@ -95,6 +95,7 @@ async fn suite(store: Store) {
     store.delete_block(&tenant, id).await.unwrap();
     store.delete_block(&tenant, id).await.unwrap();
     assert!(!store.has_block(&tenant, id).await.unwrap());
+    remove(&catalogue, &tenant, id).await.unwrap();
     assert_eq!(catalogue.refresh(&tenant).await.unwrap().metas.len(), 0);
     replaced(&store, &second).await;
     Box::pin(striped(&store)).await;

@@ -6,6 +6,7 @@ mod conformance;
 mod damage;
 mod expired;
 mod fixture;
+mod missing;
 mod poll;
 mod shared;
 mod tempo;

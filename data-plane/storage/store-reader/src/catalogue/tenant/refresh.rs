@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use takt_block::BlockMeta;
 use takt_block::partition::PartitionId;
-use takt_model::{BlockId, TenantId, UnixNano};
+use takt_model::{BlockFormat, BlockId, TenantId, UnixNano};
 use tokio::time::Instant;
 
 use super::{
@@ -33,11 +33,27 @@ struct FullListing<'a> {
     names: &'a ObjectListing,
     /// The blocks known before the listing began. Any other block that the listing lacks may be newer, so it does not count as deleted.
     known: BTreeSet<BlockId>,
+    /// The blocks that were unreadable before the listing began.
+    known_unreadable: BTreeSet<BlockId>,
+    is_shared_with_tempo: bool,
 }
 
 impl FullListing<'_> {
-    fn is_meta_deleted(&self, block: BlockId) -> bool {
-        self.known.contains(&block) && !self.names.metas.contains_key(&block)
+    /// Whether the listing shows what Tempo leaves of a block that it removes: a `meta.compacted.json`, and later nothing.
+    fn looks_removed_by_tempo(&self, block: BlockId) -> bool {
+        let names = self.names;
+        self.is_shared_with_tempo
+            && !names.metas.contains_key(&block)
+            && (names.compacted.contains(&block) || !names.objects.contains_key(&block))
+    }
+
+    fn is_removed_by_tempo(&self, block: BlockId) -> bool {
+        self.known.contains(&block) && self.looks_removed_by_tempo(block)
+    }
+
+    /// Whether an operator has given up an unreadable block, by deleting its directory.
+    fn is_dismissed(&self, block: BlockId) -> bool {
+        self.known_unreadable.contains(&block) && !self.names.objects.contains_key(&block)
     }
 
     fn is_fully_deleted(&self, block: BlockId) -> bool {
@@ -92,9 +108,13 @@ impl TenantCatalogue {
         let began = Instant::now();
         let index = self.cached_or_stored_index(store, tenant).await?;
         let mut known = self.state.lock().known_blocks();
+        let mut known_unreadable = self.state.lock().known_unreadable_blocks();
+        let mut was_shared = self.may_be_shared_with_tempo();
         if let Some(index) = &index {
             known.extend(index.blocks.iter().map(|meta| meta.block));
             known.extend(index.removed.keys());
+            known_unreadable.extend(index.unreadable.keys());
+            was_shared |= index.blocks.iter().any(has_tempo_format);
         }
         let mut names = store.list_objects(tenant, None).await?;
         // List again if Tempo has merged blocks. A listing is not atomic, so it can miss both a merge's result and its sources.
@@ -108,9 +128,17 @@ impl TenantCatalogue {
         let all = FullListing {
             names: &names,
             known,
+            known_unreadable,
+            is_shared_with_tempo: was_shared || names.is_shared_with_tempo(),
         };
         self.apply_poll(found, Some(&all));
         Ok(names)
+    }
+
+    /// Whether Tempo may remove this tenant's blocks, which leaves no change record.
+    pub fn may_be_shared_with_tempo(&self) -> bool {
+        let state = self.state.lock();
+        state.compacted.is_some() || state.metas.values().any(|meta| has_tempo_format(meta))
     }
 
     /// Returns the cached catalogue index, or reads it from the store if none is cached.
@@ -213,12 +241,16 @@ impl TenantCatalogue {
             state.removed.clone_from(&index.removed);
             state.expired.clone_from(&index.expired);
             state.partitions.clone_from(&index.partitions);
-            if all.is_none() {
-                state.unreadable.clone_from(&index.unreadable);
+            state.unreadable.clone_from(&index.unreadable);
+            if let Some(all) = all {
+                // `found.newer` has the current state of the blocks that have a `meta.json`.
+                let metas = &all.names.metas;
+                state
+                    .unreadable
+                    .retain(|block, _| !metas.contains_key(block));
             }
-            let is_there =
-                |meta: &&BlockMeta| all.is_none_or(|all| !all.is_meta_deleted(meta.block));
-            for meta in index.blocks.iter().filter(is_there) {
+            // A block stays active even if its objects are missing, so that its loss is reported (ADR 126).
+            for meta in &index.blocks {
                 let known = before.metas.get(&meta.block).cloned();
                 let known = known.unwrap_or_else(|| Arc::new(meta.clone()));
                 state.metas.insert(meta.block, known);
@@ -263,12 +295,22 @@ impl TenantCatalogue {
             state.apply(*number, change);
         }
         (state.changes, state.listed_partitions) = (found.changes, found.partitions);
+        let unlisted = state.unlisted_blocks(&before);
         if let Some(all) = all {
             state.forget_deleted(all);
         }
         state.retain_local_blocks(before.own, found.began, all.is_some());
+        for meta in unlisted {
+            if all.is_none_or(|all| !all.is_removed_by_tempo(meta.block)) {
+                state.metas.insert(meta.block, meta);
+            }
+        }
         self.publish_snapshot(&mut state);
     }
+}
+
+fn has_tempo_format(meta: &BlockMeta) -> bool {
+    meta.block_format() != BlockFormat::Native
 }
 
 impl CatalogueState {
@@ -276,6 +318,32 @@ impl CatalogueState {
     fn known_blocks(&self) -> BTreeSet<BlockId> {
         let removed = self.removed.keys();
         self.metas.keys().chain(removed).copied().collect()
+    }
+
+    /// Returns the IDs of the unreadable blocks, and of those that a poll would mark as damaged when it applies the changes again.
+    fn known_unreadable_blocks(&self) -> BTreeSet<BlockId> {
+        let damaged = self.changes.values().flat_map(|it| it.damaged.keys());
+        self.unreadable.keys().chain(damaged).copied().collect()
+    }
+
+    /// Returns the blocks of new spans that were active `before` and that this state lacks, although no change has removed them.
+    /// Only its `meta.json` records such a block until the catalogue index lists it.
+    fn unlisted_blocks(&self, before: &Self) -> Vec<Arc<BlockMeta>> {
+        let first_change = |state: &Self| state.index.as_ref().map_or(0, |it| it.next_change);
+        // Without every change record, a block may have been merged and deleted unnoticed.
+        let has_all_changes = (self.index.is_some() || before.index.is_none())
+            && self.next_change >= before.next_change
+            && (first_change(before)..first_change(self))
+                .all(|number| before.changes.contains_key(&number));
+        let is_unlisted = |meta: &&Arc<BlockMeta>| {
+            has_all_changes
+                && !self.metas.contains_key(&meta.block)
+                && meta.takt.replaces.is_empty()
+                && !self.unreadable.contains_key(&meta.block)
+                && !self.removed.contains_key(&meta.block)
+                && !self.voids.contains(&meta.block)
+        };
+        before.metas.values().filter(is_unlisted).cloned().collect()
     }
 
     /// Removes the blocks that other blocks name as replaced. For a tenant without an index, whose change records may be missing too.
@@ -292,23 +360,25 @@ impl CatalogueState {
         self.removed.extend(replaced);
     }
 
-    /// Forgets the blocks and retired partitions that a complete listing shows to be deleted from the store.
+    /// Forgets the blocks and retired partitions that a complete listing shows to be deleted on purpose.
     fn forget_deleted(&mut self, all: &FullListing<'_>) {
         self.removed
             .retain(|block, _| !all.is_fully_deleted(*block));
         self.expired.retain(|block| !all.is_fully_deleted(*block));
         let (names, retired) = (all.names, &mut self.partitions.retired);
         retired.retain(|id, _| names.partitions.contains_key(id));
-        if names.is_shared_with_tempo() {
-            // Tempo may have deleted any block, including one that a change record has just added back.
-            self.metas.retain(|block, _| !all.is_meta_deleted(*block));
-        }
+        // Tempo may have deleted any block, including one that a change record has just added back.
+        self.metas
+            .retain(|block, _| !all.is_removed_by_tempo(*block));
+        let stays = |block: BlockId| !all.is_dismissed(block) && !all.looks_removed_by_tempo(block);
+        self.unreadable.retain(|block, _| stays(*block));
+        self.damaged.retain(|block| stays(*block));
         self.compacted = names
             .is_shared_with_tempo()
             .then(|| names.compacted.clone());
     }
 
-    /// Adds back the locally known blocks (`own`) that the listing could have missed. If it lacks any other, a merge has removed it.
+    /// Adds back the locally known blocks (`own`) that the listing could have missed.
     fn retain_local_blocks(
         &mut self,
         own: BTreeMap<BlockId, (Arc<BlockMeta>, Instant)>,
