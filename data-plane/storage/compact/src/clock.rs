@@ -1,17 +1,29 @@
-//! Checks the machine's clock before anything is deleted because of its age (ADR 78).
+//! Checks the machine's clock before anything is deleted because of its age (ADR 78 and 126).
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use takt_block::BlockMeta;
 use takt_kit::Problem;
-use takt_model::UnixNano;
+use takt_model::{BlockId, Limits, UnixNano};
+use takt_store::TenantBlocks;
+use takt_store::catalogue::ClockGaps;
 
 use crate::CompactorContext;
+use crate::plan::{due_for_retention, expired_unreadable_blocks, expiry_time, retention_start};
 use crate::retention::format_duration;
 
 /// Maximum difference between this machine's clock and the object store's. Retention pauses if it is exceeded.
 const MAX_SKEW: Duration = Duration::from_mins(15);
 /// Retention pauses if the clock is this far ahead of the control log, which records the time at least twice a day.
 const MAX_AHEAD_OF_LOG: Duration = Duration::from_hours(24);
+
+/// The blocks of a tenant that are past their retention.
+#[derive(Debug)]
+pub(crate) struct DueBlocks {
+    pub(crate) metas: Vec<Arc<BlockMeta>>,
+    pub(crate) unreadable: Vec<BlockId>,
+}
 
 impl CompactorContext {
     /// Returns the current time if it agrees with the object store and the control log. Otherwise reports a problem and returns `None`.
@@ -26,7 +38,35 @@ impl CompactorContext {
         let problem = detect_clock_skew(now, store_time, self.view.load().decided_at);
         let confirmed = problem.is_none().then_some(now);
         self.problems.set("clock", problem);
+        // Also while nothing is due, because a day without a recorded time would count as a gap.
+        self.clock_gaps(now).await?;
         Ok(confirmed)
+    }
+
+    /// Records the time `now`, and returns the periods that retention must not count.
+    pub(crate) async fn clock_gaps(&self, now: UnixNano) -> Result<ClockGaps, takt_store::Error> {
+        let log_time = self.view.load().decided_at;
+        Box::pin(self.catalogue.record_time(now, log_time)).await
+    }
+
+    /// Returns the blocks that are past their retention at `now`, without counting the time in `gaps`.
+    pub(crate) fn due_blocks(
+        &self,
+        blocks: &TenantBlocks,
+        limits: &Limits,
+        gaps: &ClockGaps,
+        now: UnixNano,
+    ) -> DueBlocks {
+        let mut metas = due_for_retention(blocks, self.catalogue.store(), limits, now);
+        metas.retain(|meta| expiry_time(meta, limits) <= gaps.subtract(retention_start(meta), now));
+        let unreadable = blocks.unreadable.iter().flat_map(|known| {
+            let now = gaps.subtract(known.created_at, now);
+            expired_unreadable_blocks(std::slice::from_ref(known), limits, now)
+        });
+        DueBlocks {
+            metas,
+            unreadable: unreadable.collect(),
+        }
     }
 }
 

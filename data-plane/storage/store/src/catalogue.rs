@@ -4,6 +4,7 @@
 
 mod change;
 mod cleanup;
+mod clock_gaps;
 mod expired;
 mod missing;
 
@@ -15,6 +16,7 @@ pub use takt_store_reader::catalogue::{Settings, block_creation_time};
 
 pub use self::change::{BlockDisposal, CommitError, PartitionChange};
 pub use self::cleanup::CleanupReport;
+pub use self::clock_gaps::ClockGaps;
 use crate::{Metrics, Store};
 
 /// A handle that reads and changes each tenant's list of blocks. Clones share their state.

@@ -11,7 +11,8 @@ use takt_trace::SpanColumns;
 use takt_wire::takt::control::log::v1 as log;
 
 use super::{CompactionWorker, JobError, ProgressCounter};
-use crate::plan::{due_for_retention, expired_unreadable_blocks, retention_start};
+use crate::clock::DueBlocks;
+use crate::plan::retention_start;
 use crate::retention::format_duration;
 use crate::rewrite::RewriteError;
 use crate::select::TraceSelector;
@@ -35,15 +36,18 @@ impl<S: ControlChannel> CompactionWorker<S> {
         let catalogue = &self.parts.catalogue;
         let listed = catalogue.refresh(tenant).await?;
         let limits = Arc::clone(self.parts.view.load().limits(tenant));
-        let due = due_for_retention(&listed, catalogue.store(), &limits, now);
+        let gaps = self.parts.clock_gaps(now).await?;
+        let DueBlocks {
+            metas: due,
+            unreadable: mut gone,
+        } = self.parts.due_blocks(&listed, &limits, &gaps, now);
         progress.reset(due.len());
-        let mut gone = expired_unreadable_blocks(&listed.unreadable, &limits, now);
         let job = self.parts.tenant_compactor(tenant);
         let mut batches = SplitTraceBatches::new(job, &listed, &due, Arc::default());
         for (at, meta) in due.iter().enumerate() {
             let base = retention_start(meta);
             let mut longer = Vec::from_iter(limits.keeps.iter());
-            longer.retain(|rule| base.plus(rule.keep) > now);
+            longer.retain(|rule| base.plus(rule.keep) > gaps.subtract(base, now));
             let Some(next) = longer.iter().map(|rule| base.plus(rule.keep)).min() else {
                 gone.push(meta.block);
                 progress.increment();
@@ -147,6 +151,46 @@ mod tests {
         fixture.clock.advance(YEAR);
         run_job(&fixture).await;
         assert_eq!(fixture.blocks().await.metas.len(), 1);
+    }
+
+    /// Shows the compactor a control log whose time is `jump` behind the clock, and then one that trusts the clock.
+    async fn trust_clock_after_jump(fixture: &Fixture, jump: Duration, limits: Limits) {
+        let (now, defaults) = (fixture.parts.clock.now(), Arc::new(limits));
+        for decided_at in [now.minus(jump), now] {
+            let mut view = View::default();
+            (view.decided_at, view.defaults) = (decided_at, Arc::clone(&defaults));
+            fixture.parts.view.publish(view);
+            Box::pin(run_job(fixture)).await;
+        }
+    }
+
+    #[tokio::test]
+    async fn retention_in_a_directory_does_not_count_a_jump_of_the_clock() {
+        let day = Duration::from_hours(24);
+        for (days_before_jump, remaining) in [(13, 1), (15, 0)] {
+            let fixture = Fixture::new(YEAR + day * days_before_jump).await;
+            let limits = Limits {
+                block_retention: day * 14,
+                ..Limits::default()
+            };
+            trust_clock_after_jump(&fixture, YEAR, limits).await;
+            assert_eq!(fixture.blocks().await.metas.len(), remaining);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_keep_rule_does_not_count_a_jump_of_the_clock() {
+        let day = Duration::from_hours(24);
+        let fixture = Fixture::new(YEAR + day * 15).await;
+        let limits = Limits {
+            block_retention: day * 14,
+            keeps: r#"30d { name = "kept" }"#.parse().unwrap(),
+            ..Limits::default()
+        };
+        trust_clock_after_jump(&fixture, YEAR, limits).await;
+        run_job(&fixture).await;
+        let blocks = fixture.blocks().await;
+        assert_eq!(blocks.metas[0].takt.replaces, [fixture.block]);
     }
 
     #[tokio::test]
