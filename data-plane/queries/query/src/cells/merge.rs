@@ -18,7 +18,7 @@ use crate::search::respond::NO_ROOT;
 use crate::series::NIL;
 
 /// Merges another cell's search results into `whole`, sorts them, and returns whether they were truncated to `limit`.
-/// A trace in both responses is treated as a copy if `has_mirror` is set or they share a span, and otherwise as two parts.
+/// A trace in both responses is treated as a copy if `has_mirror` is set or [`is_copy`] says so, and otherwise as two parts.
 pub(crate) fn merge_search_responses(
     whole: &mut SearchResponse,
     other: SearchResponse,
@@ -31,7 +31,7 @@ pub(crate) fn merge_search_responses(
         let id = TraceId::parse(&trace.trace_id).unwrap_or_default();
         match known.entry(id) {
             Entry::Vacant(place) => drop(place.insert(trace)),
-            Entry::Occupied(mut place) if has_mirror || have_common_span(place.get(), &trace) => {
+            Entry::Occupied(mut place) if has_mirror || is_copy(place.get(), &trace) => {
                 if span_count(&trace) > span_count(place.get()) {
                     place.insert(trace);
                 }
@@ -55,13 +55,22 @@ pub(crate) fn merge_search_responses(
     is_truncated
 }
 
-/// Whether two search results list the same span, which means that one is a copy of the other.
-fn have_common_span(one: &TraceSearchMetadata, other: &TraceSearchMetadata) -> bool {
+/// Whether two search results for one trace have a span in common, which means that one is a copy of the other.
+///
+/// A result lists only a few spans, or none in a search by tags, so this also compares the summaries.
+fn is_copy(one: &TraceSearchMetadata, other: &TraceSearchMetadata) -> bool {
     let shown = |trace: &TraceSearchMetadata| -> BTreeSet<String> {
         let spans = trace.span_sets.iter().flat_map(|set| &set.spans);
         spans.map(|span| span.span_id.clone()).collect()
     };
-    !shown(one).is_disjoint(&shown(other))
+    let starts_alike = one.start_time_unix_nano == other.start_time_unix_nano
+        && one.root_service_name == other.root_service_name
+        && one.root_trace_name == other.root_trace_name;
+    let has_root = !["", NO_ROOT].contains(&one.root_service_name.as_str());
+    let has_same_summary = one.span_sets.is_empty()
+        && one.duration_ms == other.duration_ms
+        && one.service_stats == other.service_stats;
+    (starts_alike && (has_root || has_same_summary)) || !shown(one).is_disjoint(&shown(other))
 }
 
 fn span_count(trace: &TraceSearchMetadata) -> u64 {

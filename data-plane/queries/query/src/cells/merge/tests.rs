@@ -64,6 +64,21 @@ fn parts_of_a_trace_are_one_and_a_copy_counts_once() {
 }
 
 #[test]
+fn a_copy_counts_once_if_the_cells_list_other_spans_or_none() {
+    let span_count =
+        |one, other| joined(one, other, 9).0.traces[0].service_stats["shop"].span_count;
+    let listing = |root, span| trace("a", 100, 50, root, &[span]);
+    assert_eq!(span_count(listing("web", "1"), listing("web", "2")), 1);
+    // Without a root, these can be two parallel spans.
+    assert_eq!(span_count(listing(NO_ROOT, "1"), listing(NO_ROOT, "2")), 2);
+    for root in ["web", NO_ROOT] {
+        let mut by_tags = listing(root, "1");
+        by_tags.traces[0].span_sets.clear();
+        assert_eq!(span_count(by_tags.clone(), by_tags), 1, "{root}");
+    }
+}
+
+#[test]
 fn the_newest_of_both_cells_stay() {
     let (found, cut) = joined(trace("a", 1, 1, "", &[]), trace("b", 2, 1, "", &[]), 1);
     assert_eq!((found.traces[0].trace_id.as_str(), cut), ("b", true));
