@@ -10,6 +10,7 @@ use serde::Deserialize;
 use takt_kit::Clock;
 use takt_model::UnixNano;
 use takt_policy::credentials::sanitize_name;
+use tokio::time::Instant;
 
 use super::key_set::{self, KeySet, PublicKey};
 use super::{JwtError, LEEWAY_SECONDS};
@@ -32,6 +33,13 @@ pub trait IssuerClient: fmt::Debug + Send + Sync + 'static {
     /// Fetches a document, such as a key set. Returns its body, and its cache lifetime if the response gives one.
     async fn fetch(&self, url: &str) -> Result<(Vec<u8>, Option<Duration>), FetchError>;
 
+    /// Fetches a document as [`fetch`](Self::fetch) does, and also returns the issuer's time if the response gives it.
+    async fn fetch_with_date(&self, url: &str) -> Result<DatedDocument, FetchError> {
+        let (body, ttl) = self.fetch(url).await?;
+        let date = None;
+        Ok(DatedDocument { body, ttl, date })
+    }
+
     /// Posts a form to a token endpoint and returns the response body. `basic` is the user name and password for HTTP
     /// Basic authentication. The default implementation serves no token endpoint.
     async fn post_form(
@@ -42,6 +50,14 @@ pub trait IssuerClient: fmt::Debug + Send + Sync + 'static {
     ) -> Result<Vec<u8>, FetchError> {
         Err(FetchError::Status(http::StatusCode::NOT_FOUND.as_u16()))
     }
+}
+
+/// A document from an issuer, with its cache lifetime and the time in its `Date` header.
+#[derive(Debug)]
+pub struct DatedDocument {
+    body: Vec<u8>,
+    ttl: Option<Duration>,
+    date: Option<UnixNano>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -92,10 +108,18 @@ impl HttpIssuerClient {
 #[async_trait::async_trait]
 impl IssuerClient for HttpIssuerClient {
     async fn fetch(&self, url: &str) -> Result<(Vec<u8>, Option<Duration>), FetchError> {
+        let document = self.fetch_with_date(url).await?;
+        Ok((document.body, document.ttl))
+    }
+
+    async fn fetch_with_date(&self, url: &str) -> Result<DatedDocument, FetchError> {
         let response = self.0.get(url).send().await?;
         let control = response.headers().get(http::header::CACHE_CONTROL);
         let ttl = control.and_then(|value| parse_max_age(value.to_str().ok()?));
-        Ok((read_success_body(response).await?, ttl))
+        let date = response.headers().get(http::header::DATE);
+        let date = date.and_then(|value| parse_date(value.to_str().ok()?));
+        let body = read_success_body(response).await?;
+        Ok(DatedDocument { body, ttl, date })
     }
 
     async fn post_form(
@@ -150,6 +174,11 @@ impl IssuerClient for NullIssuerClient {
     }
 }
 
+fn parse_date(date: &str) -> Option<UnixNano> {
+    let date = chrono::DateTime::parse_from_rfc2822(date).ok()?;
+    date.timestamp().try_into().ok().map(UnixNano::from_secs)
+}
+
 pub(crate) fn parse_max_age(control: &str) -> Option<Duration> {
     let mut words = control.split(',').map(str::trim);
     let forbids_caching = |word: &str| matches!(word, "no-cache" | "no-store");
@@ -174,6 +203,8 @@ struct CachedKeys {
     keys: Option<KeySet>,
     fetched: UnixNano,
     fresh_until: UnixNano,
+    /// The issuer's time at the last fetch, and the reading of the monotonic clock at that moment.
+    date: Option<(UnixNano, Instant)>,
 }
 
 /// A cache of the issuers' public keys, by key set URL. Clones share it.
@@ -194,8 +225,14 @@ impl KeyCache {
         }
     }
 
-    pub(crate) fn now(&self) -> UnixNano {
-        self.clock.now()
+    /// Returns the time at which to check the tokens of the key set at `url`. This is the later of the local time and
+    /// the issuer's time, so that a local clock that is behind does not accept expired tokens.
+    #[must_use]
+    pub fn issuer_time(&self, url: &str) -> UnixNano {
+        let issuer = self.issuers.lock().get(url).cloned();
+        let date = issuer.and_then(|issuer| issuer.cached.lock().date);
+        let of_issuer = date.map(|(date, fetched)| date.plus(fetched.elapsed()));
+        self.clock.now().max(of_issuer.unwrap_or_default())
     }
 
     /// Returns whether the key set at `url` contains the key with the ID `kid`. Uses the cache while it is fresh, and
@@ -277,7 +314,7 @@ impl KeyCache {
         // After a timeout, the callers that waited for this fetch must not each start another one.
         *last_fetch = Some(self.clock.now());
         match fetched {
-            Ok((keys, ttl)) => {
+            Ok((keys, DatedDocument { ttl, date, .. })) => {
                 if keys.is_empty() {
                     tracing::warn!(
                         url,
@@ -289,6 +326,7 @@ impl KeyCache {
                     keys: Some(keys),
                     fetched: now,
                     fresh_until: now.plus(ttl),
+                    date: date.map(|date| (date, Instant::now())),
                 };
             }
             Err(error) => {
@@ -301,9 +339,9 @@ impl KeyCache {
         }
     }
 
-    async fn fetch_key_set(&self, url: &str) -> Result<(KeySet, Option<Duration>), FetchError> {
-        let (body, ttl) = self.fetch.fetch(url).await?;
-        Ok((key_set::parse(&body)?, ttl))
+    async fn fetch_key_set(&self, url: &str) -> Result<(KeySet, DatedDocument), FetchError> {
+        let document = self.fetch.fetch_with_date(url).await?;
+        Ok((key_set::parse(&document.body)?, document))
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! The gateway and the control plane's server both call [`verify`], so they accept the same tokens; start there.
 //! A token must have a `kid`, and use a public-key algorithm that is configured for its issuer. Time claims are checked
-//! against the local clock with a minute of leeway. [`SignInFlow`] implements the authorization code flow.
+//! against [`KeyCache::issuer_time`] with a minute of leeway. [`SignInFlow`] implements the authorization code flow.
 
 mod key_set;
 mod keys;
@@ -19,7 +19,9 @@ use takt_policy::selector;
 use takt_wire::takt::admin::v1::{ClaimMapping, OidcIssuer, OidcIssuerSpec};
 
 use key_set::PublicKey;
-pub use keys::{FetchError, HttpIssuerClient, IssuerClient, KeyCache, NullIssuerClient};
+pub use keys::{
+    DatedDocument, FetchError, HttpIssuerClient, IssuerClient, KeyCache, NullIssuerClient,
+};
 pub use sign_in::{
     AuthorizationCode, CodeExchangeError, OAuthClientConfig, ProviderMetadata, SignInFlow,
     percent_encode,
@@ -131,7 +133,7 @@ pub async fn verify(
             verify_signature(token, &candidates, algorithm).map_err(|_| missing)?
         }
     };
-    let until = check_claims(&spec, &claims, keys.now())?;
+    let until = check_claims(&spec, &claims, keys.issuer_time(&spec.jwks_url))?;
     let subject = claims.get("sub").and_then(Value::as_str);
     Ok(VerifiedToken {
         issuer: issuer.name,

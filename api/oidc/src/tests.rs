@@ -179,6 +179,29 @@ async fn a_key_that_may_be_newer_than_the_cached_keys_is_unavailable_and_not_unk
     assert_eq!(corp.find("one").await, Err(JwtError::KeyUnknown));
 }
 
+#[tokio::test]
+async fn a_token_expires_by_the_issuers_time_if_the_local_clock_is_behind() {
+    // `NOW` is 22:13:20 on that day, and the token is valid for five minutes.
+    for (date, expected) in [
+        ("Tue, 14 Nov 2023 20:00:00 GMT", Ok(())),
+        ("Tue, 14 Nov 2023 22:30:00 GMT", Err(JwtError::Expired)),
+    ] {
+        let mut corp = Corp::new();
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        corp.spec.jwks_url = format!("http://{}/keys", listener.local_addr().unwrap());
+        let client = Arc::new(HttpIssuerClient::new().unwrap());
+        corp.keys = KeyCache::new(client, Arc::new(corp.clock.clone()));
+        let body = corp.issuer.body.lock().clone();
+        let respond = move || std::future::ready(([("date", date)], body.clone()));
+        let routes = axum::Router::new().route("/keys", axum::routing::get(respond));
+        let token = corp.token("one", claims());
+        tokio::select! {
+            verified = corp.verify(&token) => assert_eq!(verified.map(drop), expected, "{date}"),
+            ended = axum::serve(listener, routes).into_future() => panic!("{ended:?}"),
+        }
+    }
+}
+
 /// An issuer whose every request times out.
 #[derive(Debug)]
 struct TimesOut(ManualClock);
@@ -200,7 +223,8 @@ async fn concurrent_callers_share_one_timeout() {
     for found in futures::future::join_all(callers).await {
         assert_eq!(found.unwrap_err(), JwtError::KeysUnavailable);
     }
-    assert_eq!(keys.now(), NOW.plus(keys::MIN_FETCH_INTERVAL));
+    let now = keys.issuer_time("https://accounts.example/keys");
+    assert_eq!(now, NOW.plus(keys::MIN_FETCH_INTERVAL));
 }
 
 #[tokio::test]

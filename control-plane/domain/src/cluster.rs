@@ -85,7 +85,7 @@ impl Event {
 }
 
 /// Returns a `RecordTime` command if the leader should write its time, `clock`, to the log. That is due after 12
-/// idle hours, and hourly while `clock` is too far ahead to be trusted.
+/// idle hours, when a token or an access policy expires, and hourly while `clock` is too far ahead to be trusted.
 #[must_use]
 pub fn record_time_if_due(state: &State, clock: UnixNano) -> Option<Command> {
     state

@@ -7,7 +7,8 @@
 //! [`State::trusted_now`] then stays at the trusted time. So the control plane does not remove sampling policies as
 //! expired, does not expire licences, and does not close billing months automatically.
 //!
-//! Tokens and access policies do not use the trusted time: they expire by the clock of each process that checks them.
+//! A token or an access policy expires once the clock of the process that checks it, or the trusted time, reaches its
+//! expiry. The leader writes the time to the log at that moment, for the processes whose clock is behind.
 //! A sampler also checks the start and expiry of a sampling policy itself, even if the policy is not removed yet.
 //!
 //! The clock becomes trusted once the log has seen it advance for [`CONFIRMED_AFTER`] hours, under any leader. A batch
@@ -61,10 +62,21 @@ impl State {
             return false;
         }
         match self.clock_jump {
-            _ if !self.has_clock_jumped_ahead(clock) => clock >= self.at.plus(DAY / 2),
+            _ if !self.has_clock_jumped_ahead(clock) => {
+                clock >= self.at.plus(DAY / 2) || self.has_unrecorded_expiry(clock)
+            }
             Some(ahead) => clock >= ahead.at.plus(HOUR) || clock.plus(HOUR) <= ahead.at,
             None => true,
         }
+    }
+
+    /// Returns whether a token or an access policy has expired by `clock`, but not by the state's time.
+    fn has_unrecorded_expiry(&self, clock: UnixNano) -> bool {
+        let (tokens, policies) = (self.access.tokens(), self.access.policies());
+        let of_tokens = tokens.values().filter_map(|it| it.spec.expires_at);
+        let of_policies = policies.values().filter_map(|it| it.spec.expires_at);
+        let mut expiries = of_tokens.chain(of_policies);
+        expiries.any(|expiry| self.at < expiry && expiry <= clock)
     }
 
     /// Advances the state's time to `clock`, the timestamp of an applied batch. If `clock` is more than a day ahead,

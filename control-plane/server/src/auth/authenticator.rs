@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use http::HeaderMap;
 use http::header::{HOST, ORIGIN};
+use takt_domain::State;
 use takt_domain::access::{self, AccessState, Day, Name, PolicySpec};
 use takt_http::Peer;
 use takt_kit::Clock;
@@ -41,10 +42,12 @@ pub(super) struct AuthenticationFailure {
 impl ApiAuthenticator {
     pub(super) async fn authenticate(
         &self,
-        access: &AccessState,
+        state: &State,
         headers: &HeaderMap,
         peer: Option<&Peer>,
     ) -> Result<Caller, AuthenticationFailure> {
+        // This process's clock may be behind.
+        let (access, now) = (&state.access, self.clock.now().max(state.at));
         let address = peer.map(|peer| peer.address);
         let unknown = |reason, who: Option<String>| AuthenticationFailure {
             reason,
@@ -60,7 +63,7 @@ impl ApiAuthenticator {
                 })
                 .ok_or_else(|| unknown("CREDENTIALS_MISSING", None)),
             Ok(Credentials::Secret { secret, tenants }) => {
-                let found = self.authenticate_token(access, &secret, &tenants, address);
+                let found = self.authenticate_token(access, &secret, &tenants, address, now);
                 found.map_err(|(reason, who)| {
                     unknown(reason, who.map(|name| format!("token:{name}")))
                 })
@@ -71,7 +74,7 @@ impl ApiAuthenticator {
                 let verified_token = verified_token.await;
                 let verified_token =
                     verified_token.map_err(|error| unknown(error.reason(), None))?;
-                Ok(self.caller_from_jwt(access, verified_token, address))
+                Ok(Self::caller_from_jwt(access, verified_token, address, now))
             }
         }
     }
@@ -96,13 +99,13 @@ impl ApiAuthenticator {
         secret: &TokenSecret,
         tenants: &[takt_model::TenantId],
         address: Option<IpAddr>,
+        now: UnixNano,
     ) -> Result<Caller, (&'static str, Option<Name>)> {
         let admin = self.settings.admin.as_ref();
         if admin.is_some_and(|admin| admin.matches(secret)) {
             let all = [RoleGrant::for_installation(Role::Admin)];
             return Ok(new_caller(Principal::Admin, address, all));
         }
-        let now = self.clock.now();
         let found = access::authenticate(access, &secret.hash(), now);
         let found = found.map_err(|error| (error.reason(), None))?;
         let spec = &found.policy.spec;
@@ -114,7 +117,8 @@ impl ApiAuthenticator {
             return Err(("TENANT_OUT_OF_REALM", named()));
         }
         if let Some(token) = access.tokens().get(found.token) {
-            self.uses.record(found.token, token, Day::from_time(now));
+            self.uses
+                .record(found.token, token, Day::from_time(self.clock.now()));
         }
         let principal = Principal::Token(found.token.clone());
         Ok(new_caller(principal, address, RoleGrant::from_policy(spec)))
@@ -123,12 +127,11 @@ impl ApiAuthenticator {
     /// Builds the caller for a verified JWT. Ignores access policies that do not exist, are not in force or exclude
     /// the caller's address.
     fn caller_from_jwt(
-        &self,
         access: &AccessState,
         verified_token: takt_oidc::VerifiedToken,
         address: Option<IpAddr>,
+        now: UnixNano,
     ) -> Caller {
-        let now = self.clock.now();
         let given = |name: &String| {
             let name = Name::new(name).ok()?;
             let spec = access.policies().get(&name).map(|policy| &policy.spec)?;

@@ -13,6 +13,7 @@ use axum::response::Response;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue};
 use prometheus_client::registry::Registry;
+use takt_domain::State;
 use takt_domain::access::AccessState;
 use takt_http::{BodyError, Peer, read_body};
 use takt_kit::{
@@ -223,9 +224,7 @@ impl AuthGuard {
     ) -> Result<AuthenticatedHttpRequest, Status> {
         let state = self.0.log.local_state();
         let mut call = RequestAuditDetails::new(method);
-        let found = self
-            .authenticate(&state.access, headers, peer, &mut call)
-            .await;
+        let found = self.authenticate(&state, headers, peer, &mut call).await;
         let found = found.and_then(|caller| {
             let rule = rule_for(method);
             if rule.tenant.is_none() {
@@ -265,7 +264,7 @@ impl AuthGuard {
             }
             None => {
                 let headers = request.headers();
-                self.authenticate(&state.access, headers, peer.as_ref(), call)
+                self.authenticate(&state, headers, peer.as_ref(), call)
                     .await?
             }
         };
@@ -297,7 +296,7 @@ impl AuthGuard {
 
     async fn authenticate(
         &self,
-        access: &AccessState,
+        state: &State,
         headers: &HeaderMap,
         peer: Option<&Peer>,
         call: &mut RequestAuditDetails,
@@ -314,7 +313,7 @@ impl AuthGuard {
         match self
             .0
             .authenticator
-            .authenticate(access, headers, peer)
+            .authenticate(state, headers, peer)
             .await
         {
             Ok(caller) => {

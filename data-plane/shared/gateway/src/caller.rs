@@ -116,7 +116,7 @@ impl Gateway {
                     }),
                 };
             }
-            Ok(Credentials::Jwt(token)) => match self.verify_jwt(access, &token, now).await {
+            Ok(Credentials::Jwt(token)) => match self.verify_jwt(access, &token).await {
                 Ok(vouched) => {
                     let key = hasher.hash_one((&vouched.issuer, &vouched.subject));
                     let identity = identity(key, AuthMethod::Issuer(Arc::clone(&vouched)));
@@ -265,11 +265,10 @@ impl Gateway {
         &self,
         access: &AccessIndex,
         token: &str,
-        now: UnixNano,
     ) -> Result<Arc<VerifiedToken>, JwtError> {
         let key = Sha256::digest(token).into();
         if let Some(known) = self.0.verified_jwts.get(&key)
-            && self.is_jwt_still_valid(access, &known, now).await
+            && self.is_jwt_still_valid(access, &known).await
         {
             return Ok(known);
         }
@@ -282,18 +281,13 @@ impl Gateway {
 
     /// Returns whether a cached JWT is still valid. The JWT must not have expired. Its issuer must be unchanged, and
     /// must still publish the key that signed the JWT.
-    async fn is_jwt_still_valid(
-        &self,
-        access: &AccessIndex,
-        vouched: &VerifiedToken,
-        now: UnixNano,
-    ) -> bool {
+    async fn is_jwt_still_valid(&self, access: &AccessIndex, vouched: &VerifiedToken) -> bool {
         let issuer = access.issuer(&vouched.issuer);
-        let issuer =
-            issuer.filter(|issuer| issuer.version == vouched.version && now < vouched.until);
+        let issuer = issuer.filter(|issuer| issuer.version == vouched.version);
         let Some(spec) = issuer.and_then(|issuer| issuer.spec.as_ref()) else {
             return false;
         };
-        self.0.keys.has_key(&spec.jwks_url, &vouched.kid).await
+        let (keys, url) = (&self.0.keys, &spec.jwks_url);
+        keys.has_key(url, &vouched.kid).await && keys.issuer_time(url) < vouched.until
     }
 }

@@ -56,6 +56,35 @@ fn a_policy_is_made_changed_and_deleted() {
 }
 
 #[test]
+fn the_leader_records_the_time_when_a_token_or_a_policy_expires() {
+    let after = |seconds| NOW.plus(Duration::from_secs(seconds));
+    let policy = PolicySpec {
+        expires_at: Some(after(20)),
+        ..reader()
+    };
+    let token = Event::TokenCreated {
+        name: name("brief"),
+        spec: Arc::new(TokenSpec {
+            expires_at: Some(after(10)),
+            ..spec_of("reader", 1)
+        }),
+    };
+    let events = [created("reader", policy), token];
+    for (recorded, clock, is_due) in [
+        (0, 9, false),
+        (0, 10, true),
+        (10, 19, false),
+        (10, 20, true),
+    ] {
+        let decided = given(events.clone())
+            .until(after(recorded))
+            .at(after(clock))
+            .when(takt_domain::cluster::Command::RecordTime);
+        decided.then(is_due.then_some(takt_domain::cluster::Event::TimeNoted));
+    }
+}
+
+#[test]
 fn what_a_policy_says_must_make_sense() {
     let of = |change: &dyn Fn(&mut PolicySpec)| {
         let mut spec = reader();

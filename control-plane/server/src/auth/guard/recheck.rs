@@ -82,7 +82,7 @@ impl AuthGuard {
             let state = self.0.log.local_state();
             let (access, peer) = (&state.access, saved.peer.as_ref());
             let mut call = RequestAuditDetails::new(saved.method);
-            let caller = self.authenticate(access, &saved.headers, peer, &mut call);
+            let caller = self.authenticate(&state, &saved.headers, peer, &mut call);
             let allowed = caller.await.and_then(|caller| {
                 let rule = rule_for(saved.method);
                 self.authorise(access, &caller, rule, saved.frame.as_ref(), &mut call)

@@ -124,6 +124,20 @@ async fn a_call_is_retryable_while_the_keys_of_its_issuer_are_unavailable() {
     node.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_token_stays_expired_if_the_clock_is_behind_the_control_log() {
+    let node = Node::start().await;
+    let minute = Duration::from_secs(60);
+    let secret = node.token_until("short-lived", Some(minute)).await;
+    node.clock.advance(minute);
+    // Every change records the time.
+    node.token_until("created-later", None).await;
+    node.clock.set(NOW);
+    let answer = node.call(METHOD, &format!("Bearer {secret}"), &[]).await;
+    assert_eq!(answer.code, Code::Unauthenticated);
+    node.stop().await;
+}
+
 async fn refused(node: &Node, token: &str, reason: &str) {
     for method in [METHOD, AdminMethod::TenantCreateTenant] {
         let authorization = format!("Bearer {token}");
