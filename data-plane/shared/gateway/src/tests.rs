@@ -418,6 +418,54 @@ fn what_a_caller_sees_is_what_their_policies_show_together() {
     assert!(stood_in.visibility_rule(&b).is_some());
 }
 
+#[test]
+fn hidden_spans_are_omitted_for_a_caller_that_can_write_to_their_tenant() {
+    let (read, write) = (Scope::TracesRead, Scope::TracesWrite);
+    let mut reader = spec(&[read], &["a"]);
+    reader.realms[0].allow = vec!["{ resource.team = \"red\" }".to_owned()];
+    let mut both = reader.clone();
+    both.scopes.push(write.to_string());
+    let writer = |tenant| spec(&[write], &[tenant]);
+    for (policies, expected) in [
+        (vec![(1, reader.clone())], RedactionLevel::Attributes),
+        (vec![(1, both)], RedactionLevel::Spans),
+        (
+            vec![(1, reader.clone()), (2, writer("*"))],
+            RedactionLevel::Spans,
+        ),
+        (
+            vec![(1, reader), (2, writer("b"))],
+            RedactionLevel::Attributes,
+        ),
+    ] {
+        let mut view = view(&policies);
+        register_issuer(&mut view, 1, false);
+        let clock = ManualClock::new(SystemClock.now());
+        let (issuer, token) = issuer_and_token(&clock);
+        let gateway = with_issuer(view, issuer, Arc::new(clock));
+        let mut headers = HeaderMap::new();
+        headers.insert(AUTHORIZATION, format!("Bearer {token}").parse().unwrap());
+        let admitted = gateway.admit(&mut headers, None, read).now_or_never();
+        let filter = admitted.unwrap().unwrap().access_filter.unwrap();
+        assert_eq!(filter.redaction.mode, expected, "{policies:?}");
+    }
+}
+
+#[test]
+fn a_policy_expires_by_the_time_of_the_control_log_if_the_local_clock_is_behind() {
+    let read = Scope::TracesRead;
+    let expiry = SystemClock.now().plus(Duration::from_secs(3600));
+    let mut policy = spec(&[read], &["a"]);
+    policy.expires_at = Some(expiry.0);
+    let mut view = view(&[(1, policy)]);
+    let gateway = gateway(view.clone());
+    let ask = || ask(&gateway, secret(1).reveal(), "", read);
+    assert_eq!(ask(), Ok("a".to_owned()));
+    view.decided_at = expiry;
+    gateway.0.view.publish(view);
+    assert_eq!(ask(), Err("POLICY_EXPIRED"));
+}
+
 /// A mock forward authentication service. It accepts Ada, rejects Eve, and responds with 502 to any other caller.
 fn company(asked: &AtomicU64, headers: &HeaderMap) -> (http::StatusCode, HeaderMap) {
     asked.fetch_add(1, Ordering::Relaxed);
