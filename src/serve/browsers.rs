@@ -9,6 +9,8 @@ use axum::Router;
 use axum::extract::{Request, State};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
+use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt as _, PutPayload};
 use takt_gateway::AuthMode;
 use takt_gateway::routes::{RouteAccess, required_access};
 use takt_http::BrowserPolicy;
@@ -17,13 +19,16 @@ use takt_policy::credentials::Credentials;
 
 use crate::config::{CorsConfig, Settings};
 
+/// Name of the marker, both in `control.dir` and in a cluster's bucket.
+const MARKER: &str = "checks-browsers";
+
 /// Returns the file whose presence says that the installation has checked browsers since it was created.
 fn marker_path(settings: &Settings) -> PathBuf {
-    settings.control.log.dir.join("checks-browsers")
+    settings.control.log.dir.join(MARKER)
 }
 
-/// Whether this process is about to create an installation. A member of a cluster cannot know that, because its
-/// directory is also empty if it joins an old cluster.
+/// Whether this process is about to create an installation that is not a cluster. A member of a cluster must ask the
+/// bucket, because its directory is also empty if it joins an old cluster.
 pub(super) fn is_new_installation(settings: &Settings) -> bool {
     let control = &settings.control;
     settings.cluster.is_none() && control.addresses.is_empty() && !control.log.file_path().exists()
@@ -31,7 +36,33 @@ pub(super) fn is_new_installation(settings: &Settings) -> bool {
 
 pub(super) fn record_new_installation(settings: &Settings) -> Result<()> {
     let path = marker_path(settings);
-    std::fs::write(&path, "").with_context(|| format!("cannot create `{}`", path.display()))
+    std::fs::create_dir_all(&settings.control.log.dir)
+        .and_then(|()| std::fs::write(&path, ""))
+        .with_context(|| format!("cannot create `{}`", path.display()))
+}
+
+/// Copies the marker from a cluster's bucket to this process. If this process has the marker and `is_founding` the
+/// cluster, copies it to the bucket instead.
+pub(super) async fn share_marker(
+    settings: &Settings,
+    store: &Arc<dyn ObjectStore>,
+    root: &Path,
+    is_founding: bool,
+) -> Result<()> {
+    let path = root.clone().join(MARKER);
+    if !marker_path(settings).exists() {
+        match store.head(&path).await {
+            Err(object_store::Error::NotFound { .. }) => {}
+            found => {
+                found.with_context(|| format!("cannot read `{path}` in the cluster's bucket"))?;
+                record_new_installation(settings)?;
+            }
+        }
+    } else if is_founding {
+        let put = store.put(&path, PutPayload::new()).await;
+        put.with_context(|| format!("cannot write `{path}` to the cluster's bucket"))?;
+    }
+    Ok(())
 }
 
 /// Whether a request without credentials can read or change anything.

@@ -5,6 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
+use object_store::ObjectStore;
+use object_store::path::Path;
 use takt_follower::{FollowerHandle, View, ViewHandle};
 use takt_journal::bucket::{BucketJournals, LISTING_TTL};
 use takt_journal::{JournalEngine as _, LocalJournals, Topic};
@@ -18,15 +20,18 @@ use takt_reconcile::generation::{ControlPlaneBucket, ControlPlaneGeneration};
 use takt_reconcile::voters;
 use takt_wire::takt::admin::v1::Resource;
 use takt_wire::takt::control::v1::NodeRole;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::edge::ClusterReadiness;
 use super::losses::SpoolMarker;
-use super::{ControlPlaneTransport, IngestionDeps, ServerBuilder, wiring};
+use super::members::MemberRecords;
+use super::{ControlPlaneTransport, IngestionDeps, ServerBuilder, browsers, wiring};
 use crate::config::{AckMode, ClusterConfig, ProcessRole};
 
 /// How long a process that has a saved copy of the settings (view) waits for the control plane before it serves anyway.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a process without the `control-plane` role waits for the bucket before it starts anyway.
+const BUCKET_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a process that is cut off from the rest of its cluster reports that it is not ready. After that it reports
 /// ready again, because it may be the only process left.
@@ -83,12 +88,17 @@ impl ServerBuilder<'_> {
         }
         let is_member = target.has(ProcessRole::ControlPlane);
         self.stores.check_layout_matches_cluster(is_member).await?;
+        let protecting = Box::pin(self.protect_ports(&store, &root, is_member));
         if !is_member {
+            if let failure @ (Err(_) | Ok(Err(_))) = timeout(BUCKET_TIMEOUT, protecting).await {
+                tracing::warn!(?failure, "starting without access to the cluster's bucket");
+            }
             return Ok(DiscoveredCluster {
                 bucket,
                 control: None,
             });
         }
+        protecting.await?;
         let generation_store = ControlPlaneBucket::new(store, root, cluster.restore_after);
         let mut log = self.settings.control.log.clone();
         let generation = generation_store
@@ -103,6 +113,39 @@ impl ServerBuilder<'_> {
         }
         let control = Some((generation, log));
         Ok(DiscoveredCluster { bucket, control })
+    }
+
+    /// Records this process's certificate in the bucket (ADR 128), and finds out whether the cluster rejects unknown
+    /// host names (ADR 121). A process that `can_found` a new cluster enables both checks before the cluster exists.
+    async fn protect_ports(
+        &mut self,
+        store: &Arc<dyn ObjectStore>,
+        root: &Path,
+        can_found: bool,
+    ) -> Result<()> {
+        let (settings, control) = (self.settings, &self.settings.control);
+        let lists_members = (control.nodes.tls.as_ref()).is_some_and(|it| !it.members.is_empty());
+        if !lists_members && let Some(tls) = &self.node_tls {
+            let (node, identity) = (wiring::node_name(settings), tls.identity.subscribe());
+            let records = MemberRecords::new(Arc::clone(store), root.clone(), node, identity);
+            self.member_records = Some(Arc::new(records));
+        }
+        let bucket = ControlPlaneBucket::new(Arc::clone(store), root.clone(), Duration::ZERO);
+        let generation = bucket.newest_generation().await;
+        let is_empty = generation.context("cannot read the cluster's bucket")? == 0;
+        // A process with local state is converting an existing installation to a cluster.
+        let is_new = is_empty && !control.log.file_path().exists() && !control.view_dir.exists();
+        if is_new {
+            browsers::record_new_installation(settings)?;
+        }
+        browsers::share_marker(settings, store, root, can_found && is_empty).await?;
+        if let Some(records) = &self.member_records {
+            records.record_own_certificate().await?;
+            if can_found && is_new {
+                records.mark_complete().await?;
+            }
+        }
+        Ok(())
     }
 
     /// Fails if the local journal from a standalone run has spans that are not in a block yet, because a cluster would

@@ -6,15 +6,19 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use futures::{FutureExt as _, StreamExt as _};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
 use takt_http::{Acceptor, ClientCertPolicy, ServerTls};
 use takt_kit::Tasks;
 use takt_log::{AuditArchive, ClientTls, Dialer, TcpDialer, TlsCredentials};
 use takt_server::VoterAllowlist;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
 use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 
+use super::members::certificate_identity;
 use super::reload::FileReloader;
 use super::tls::read_file;
 use crate::config::NodePortConfig;
@@ -38,6 +42,8 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 pub(super) struct NodeTls {
     server: Acceptor,
     client: ClientTls,
+    /// The identity of the current certificate, by which the other processes recognize this one.
+    pub(super) identity: watch::Sender<String>,
 }
 
 /// Loads this node's TLS files and follows their changes, if `control.tls` is set.
@@ -60,14 +66,22 @@ pub(super) fn load_tls(nodes: &NodePortConfig, reloader: &FileReloader) -> Resul
     let tls = NodeTls {
         server: Acceptor::new(&server_tls(&credentials), &[b"h2"]).context(failed)?,
         client: ClientTls::new(&credentials).context(failed)?,
+        identity: watch::Sender::new(own_identity(&credentials).context(failed)?),
     };
     let (shared, clock) = (tls.clone(), Arc::clone(&reloader.clock));
     reloader.watch("control.tls", credentials, read, move |credentials| {
         // The server's checks include the client's, so either both sides change or neither does.
         shared.server.replace(&server_tls(credentials), &*clock)?;
-        Ok(shared.client.replace(credentials)?)
+        shared.client.replace(credentials)?;
+        shared.identity.send_replace(own_identity(credentials)?);
+        Ok(())
     });
     Ok(Some(tls))
+}
+
+fn own_identity(credentials: &TlsCredentials) -> Result<String> {
+    let own = CertificateDer::from_pem_slice(&credentials.certificate)?;
+    Ok(certificate_identity(&own))
 }
 
 fn server_tls(credentials: &TlsCredentials) -> ServerTls {

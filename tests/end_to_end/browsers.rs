@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use reqwest::RequestBuilder;
-use takt_testkit::{Server, plain_http_client};
+use takt_testkit::{Bucket, Cluster, Server, plain_http_client};
 
 use super::{directory, start};
 
@@ -83,4 +83,36 @@ async fn an_upgraded_installation_only_warns_until_its_hosts_are_listed() {
     server.run().await.unwrap();
     assert_eq!(status(search(&server, "takt.test")).await, 200);
     assert_eq!(status(search(&server, "evil.test")).await, 403);
+}
+
+/// Returns the status with which a cluster of two processes responds to a page of an unknown host. The first process
+/// may have been a single process of an earlier release.
+async fn cluster_statuses(is_upgraded: bool) -> [u16; 2] {
+    let (dir, bucket) = (directory(), Bucket::start(0).await.expect("a free port"));
+    let cluster = Cluster {
+        binary: Path::new(env!("CARGO_BIN_EXE_takt")),
+        dir: dir.path(),
+        bucket: &bucket,
+        fields: "",
+        storage: "",
+        more: "",
+    };
+    let (mut first, _) = cluster.prepare("a", None).expect("a configuration");
+    if is_upgraded {
+        fs::create_dir_all(first.data_path("control/view")).expect("a directory");
+    }
+    first.run().await.expect("the first process starts");
+    let [second] = cluster.start(["b"]).await.expect("the second one starts");
+    let search = |server| status(from_page(server, "evil.test", "/api/search"));
+    [search(&first).await, search(&second).await]
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn all_processes_of_a_new_cluster_reject_unknown_hosts() {
+    assert_eq!(cluster_statuses(false).await, [403, 403]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_process_of_an_upgraded_cluster_serves_unknown_hosts() {
+    assert_eq!(cluster_statuses(true).await, [200, 200]);
 }

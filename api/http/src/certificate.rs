@@ -1,6 +1,6 @@
 //! Identifies a client by the names in its certificate, which the TLS handshake has already verified.
 
-use x509_parser::prelude::{FromDer as _, GeneralName, X509Certificate};
+use x509_parser::prelude::{FromDer as _, GeneralName, ParsedExtension, X509Certificate};
 
 use crate::Peer;
 
@@ -51,6 +51,21 @@ pub fn certificate_names(der: &[u8]) -> Vec<String> {
     let subject = certificate.subject().iter_common_name();
     let subject = subject.filter_map(|name| Some(format!("CN={}", name.as_str().ok()?)));
     uris.chain(hosts).chain(subject).collect()
+}
+
+/// Returns the encoded subject and alternative names of a DER certificate, or all of `der` if it does not parse.
+#[must_use]
+pub fn certificate_subject(der: &[u8]) -> Vec<u8> {
+    let Ok((_, certificate)) = X509Certificate::from_der(der) else {
+        return der.to_vec();
+    };
+    let mut subject = certificate.subject().as_raw().to_vec();
+    for extension in certificate.extensions() {
+        if let ParsedExtension::SubjectAlternativeName(_) = extension.parsed_extension() {
+            subject.extend_from_slice(extension.value);
+        }
+    }
+    subject
 }
 
 /// Whether a DER certificate has expired or is not valid yet.

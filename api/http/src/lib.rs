@@ -35,7 +35,7 @@ use tower::Service;
 
 pub use body::{BodyError, discard_body, read_body};
 pub use browser::{BrowserPolicy, matches_pattern};
-pub use certificate::{CertificateNameRule, certificate_names};
+pub use certificate::{CertificateNameRule, certificate_names, certificate_subject};
 pub use revocable::RevocableBody;
 use slots::{ConnectionSlot, ConnectionSlots};
 pub use tls::{Acceptor, ClientCertPolicy, ServerTls, TlsError};

@@ -265,7 +265,10 @@ impl ControlPlaneBucket {
 
     /// Returns the number of the control plane's newest generation in the bucket, or 0 if there is none. A directory
     /// without a `founder` object does not count, because no process created a generation there.
-    async fn newest_generation(&self) -> Result<u64, object_store::Error> {
+    ///
+    /// # Errors
+    /// Fails if the bucket cannot be read.
+    pub async fn newest_generation(&self) -> Result<u64, object_store::Error> {
         for number in self.list_generations().await? {
             if self.read(&self.path(number, FOUNDER)).await?.is_some() {
                 return Ok(number);

@@ -55,4 +55,4 @@ pub use retention::{RetentionChange, RetentionPreviewer};
 pub use scheduler::TempoRedactionService;
 pub use services::{CLUSTER_NAME, ControlServices, SubscriptionServer};
 pub use takt_wire::DESCRIPTORS;
-pub use voters::{VoterAllowlist, client_certificate_names};
+pub use voters::{VoterAllowlist, client_certificate};

@@ -67,14 +67,19 @@ impl VoterAllowlist {
 
 type TlsConnection = TlsConnectInfo<TcpConnectInfo>;
 
-/// Returns the names in the connection's client certificate, if there is one.
+/// Returns the DER encoding of the connection's client certificate, if there is one.
 #[must_use]
-pub fn client_certificate_names(request: &Request) -> Vec<String> {
+pub fn client_certificate(request: &Request) -> Option<Vec<u8>> {
     let connection = request.extensions().get::<TlsConnection>();
     let shown = connection.and_then(TlsConnectInfo::peer_certs);
     // The first certificate is the peer's own. The others form the chain to the certificate authority.
     let own = shown.as_deref().and_then(|chain| chain.first());
-    own.map(|own| certificate_names(own)).unwrap_or_default()
+    own.map(|own| own.to_vec())
+}
+
+fn client_certificate_names(request: &Request) -> Vec<String> {
+    let own = client_certificate(request);
+    own.map(|own| certificate_names(&own)).unwrap_or_default()
 }
 
 fn caller_from_certificate(request: &Request) -> Caller {

@@ -104,8 +104,8 @@ pub(crate) struct NodeTlsConfig {
     pub(crate) certificate: PathBuf,
     pub(crate) key: PathBuf,
     pub(crate) authority: PathBuf,
-    /// Patterns for the certificate names of the nodes that may use the port. If empty, any certificate signed by the CA
-    /// qualifies.
+    /// Patterns for the certificate names of the nodes that may use the port. If empty, a cluster admits the
+    /// certificates that are recorded in its bucket.
     pub(crate) members: Vec<String>,
     /// Certificate names of the nodes that may be Raft voters. If empty, any member qualifies.
     pub(crate) voters: Vec<String>,
@@ -280,7 +280,7 @@ impl NodeTlsConfig {
             let certificate = file(fields, "cert_file", "PEM file with this node's certificate. It must be valid for the name or address that other nodes use to reach it.");
             let key = file(fields, "key_file", "PEM file with this node's private key.");
             let authority = file(fields, "ca_file", "PEM file with the CA that verifies node certificates.");
-            let members: Option<Vec<String>> = fields.optional_value("members", "`$TAKT_CONTROL_MEMBERS`, or else every certificate signed by the CA", "Names in the certificates of all of this installation's processes, including the voters. The internal port rejects other certificates. Each entry is a DNS name, a URI, or a common name written as `CN=NAME`. A leading `*.` matches one label of a DNS name, and a trailing `*` matches any suffix. Takt reports a problem until you set this.");
+            let members: Option<Vec<String>> = fields.optional_value("members", "`$TAKT_CONTROL_MEMBERS`, or else the certificates that a cluster's processes record in its bucket", "Names in the certificates of all of this installation's processes, including the voters. The internal port rejects other certificates. Each entry is a DNS name, a URI, or a common name written as `CN=NAME`. A leading `*.` matches one label of a DNS name, and a trailing `*` matches any suffix. Without this list and without `cluster.enabled`, the port admits every certificate signed by the CA, and Takt reports a problem.");
             if members.is_some() && authority.is_none() {
                 fields.reject_field("members", "requires TLS, but `cert_file`, `key_file` and `ca_file` are missing");
             }

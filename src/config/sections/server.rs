@@ -107,7 +107,7 @@ impl ServerConfig {
 
 fn read_allowed_hosts(fields: &mut SectionReader<'_>) -> Option<Vec<String>> {
     let doc = "Host names that browsers may use for Takt without credentials, such as `takt.example.com` or `*.example.com`. IP addresses, names without a dot and cluster-internal names are always allowed. This prevents DNS rebinding.";
-    let absent = "none; a cluster or an upgraded installation only warns about other names";
+    let absent = "none; an upgraded installation only warns about other names";
     let hosts: Vec<String> = fields.optional_value("allowed_hosts", absent, doc)?;
     let is_legal = |c: char| c.is_ascii_alphanumeric() || "-._*".contains(c);
     let is_invalid = |it: &&String| !it.chars().all(is_legal) || it.matches('*').count() > 1;
