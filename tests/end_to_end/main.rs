@@ -19,6 +19,7 @@ mod joining;
 mod kafka;
 mod maintenance;
 mod migrate;
+mod old_store;
 mod open_files;
 mod operator;
 mod outage;

@@ -4,7 +4,7 @@ use std::io::{self, Write as _};
 
 use serde::{Deserialize, Serialize};
 
-use super::records::{LogRestoreRecord, StoreOwnerRecord, decode, encode};
+use super::records::{LogRestoreRecord, StoreOwnerRecord, StorePosition, decode, encode};
 use super::{Settings, StoreOwnershipChecker};
 
 const FILE: &str = "store.json";
@@ -16,6 +16,9 @@ pub(super) struct LastUsedStoreRecord {
     pub(super) owner: Option<StoreOwnerRecord>,
     /// Sequence number of the last heartbeat that this process wrote.
     pub(super) beat: u64,
+    /// The newest position of the store that this process has seen, if other processes may write the heartbeat.
+    #[serde(default)]
+    pub(super) position: Option<StorePosition>,
     /// Whether this installation may record itself as the owner of a store that has none. That is allowed if the store
     /// had no Takt blocks, or if this installation presumably wrote them before an upgrade.
     pub(super) may_claim: bool,

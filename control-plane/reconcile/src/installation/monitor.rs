@@ -25,7 +25,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval of the monitor's less urgent work, as a multiple of `Settings::period`. That work is backing up routine
 /// changes and exchanging problem reports with other processes.
 const SLOW_PERIODS: u32 = 3;
-/// Number of heartbeats by which the block store may lag behind the last one that this process wrote. A small lag is
+/// Number of heartbeats by which the block store may lag behind the last one that this process knows. A small lag is
 /// normal, because a retried write can overwrite a later one. A larger lag means that the store was rolled back.
 const MAX_LATE_BEATS: u64 = 6;
 /// How long operators see a warning after the control log was restored from a backup.
@@ -244,6 +244,13 @@ impl StoreOwnershipMonitor {
             heartbeat,
             deployment,
         );
+        if let Some(owner) = &owner
+            && !matches!(deployment, OtherHeartbeatWriters::Alone { .. })
+            && verdict != Some(StoreOwnershipStatus::Moved)
+            && Box::pin(installation.detect_rollback(owner, heartbeat, late_beats)).await?
+        {
+            verdict = Some(StoreOwnershipStatus::RolledBack);
+        }
         if verdict == Some(StoreOwnershipStatus::Unclaimed) {
             let local = &mut installation.local;
             local.may_claim = local.may_claim || !blocks.has_takt_blocks().await?;
@@ -418,7 +425,7 @@ impl StoreOwnershipMonitor {
         let heartbeat = StoreOwnerHeartbeat {
             installation: id.to_string(),
             holder: self.installation.process_name(),
-            beat: heartbeat.beat.max(local.beat) + 1,
+            beat: self.installation.next_beat(heartbeat.beat),
             running,
             layout: settings.cluster.as_ref().map(|it| it.layout.clone()),
             restored: local.restored.or(heartbeat.restored),
@@ -427,6 +434,9 @@ impl StoreOwnershipMonitor {
         settings.blocks.write(&heartbeat).await?;
         let local = &mut self.installation.local;
         (local.beat, local.restored) = (heartbeat.beat, None);
+        if !self.is_only_replica() {
+            Box::pin(self.installation.write_position(heartbeat.beat)).await?;
+        }
         Ok(())
     }
 

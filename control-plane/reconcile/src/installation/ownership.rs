@@ -158,7 +158,7 @@ impl StoreOwnershipChecker {
                 ),
             ),
             StoreOwnershipStatus::RolledBack => (
-                "The store is an older copy of the one that this process used before",
+                "The store is an older copy of the one that Takt used before",
                 format!(
                     "`{store}` lacks what was written after the copy was made. {HELD} Use the current store, or copy it again while Takt is stopped. To accept the loss, {TAKE_OVER}."
                 ),

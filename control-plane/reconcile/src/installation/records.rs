@@ -57,6 +57,20 @@ pub(super) struct StoreOwnerHeartbeat {
     pub(super) restored: Option<LogRestoreRecord>,
 }
 
+/// A point in the history of a block store: its owner, and the sequence number of a heartbeat.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct StorePosition {
+    pub(super) owner: StoreOwnerRecord,
+    pub(super) beat: u64,
+}
+
+/// Record that a process found the cluster's block store to be an older copy. It is stored under the cluster's prefix,
+/// and has no effect once the store has reached `expected`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct RollbackRecord {
+    pub(super) expected: StorePosition,
+}
+
 /// Record that pairs a cluster with its block store. It is stored under the cluster's prefix.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ClusterStoreBinding {
@@ -72,6 +86,14 @@ impl JsonRecord for StoreOwnerRecord {
 
 impl JsonRecord for StoreOwnerHeartbeat {
     const NAME: &'static str = "@control.json";
+}
+
+impl JsonRecord for StorePosition {
+    const NAME: &'static str = "@position.json";
+}
+
+impl JsonRecord for RollbackRecord {
+    const NAME: &'static str = "rollback.json";
 }
 
 impl JsonRecord for ClusterStoreBinding {

@@ -6,8 +6,10 @@ use takt_model::UnixNano;
 
 use super::ownership::{OtherHeartbeatWriters, StoreOwnershipStatus};
 use super::records::{
-    BACKUP, ClusterStoreBinding, JsonRecord, StoreOwnerHeartbeat, StoreOwnerRecord,
+    BACKUP, ClusterStoreBinding, JsonRecord, RollbackRecord, StoreOwnerHeartbeat, StoreOwnerRecord,
+    StorePosition,
 };
+use super::rollback::RollbackCheck;
 use super::{StoreLocation, StoreOwnershipChecker, StoreOwnershipError};
 
 /// The state of a store's ownership.
@@ -61,12 +63,13 @@ impl StoreOwnershipChecker {
             Some(_) => OtherHeartbeatWriters::Shared,
             None => OtherHeartbeatWriters::Alone { late_beats: 0 },
         };
-        let verdict = match self.find_ownership_mismatch(
-            id,
-            owner.as_ref(),
-            heartbeat.as_ref(),
-            deployment,
-        ) {
+        let found =
+            self.find_ownership_mismatch(id, owner.as_ref(), heartbeat.as_ref(), deployment);
+        let found = match (found, &owner) {
+            (None, Some(owner)) => Box::pin(self.find_rollback(owner, heartbeat.as_ref())).await?,
+            (found, _) => found,
+        };
+        let verdict = match found {
             Some(StoreOwnershipStatus::Unclaimed)
                 if self.local.may_claim || !blocks.has_takt_blocks().await? =>
             {
@@ -107,6 +110,22 @@ impl StoreOwnershipChecker {
         })
     }
 
+    async fn find_rollback(
+        &self,
+        owner: &StoreOwnerRecord,
+        heartbeat: Option<&StoreOwnerHeartbeat>,
+    ) -> Result<Option<StoreOwnershipStatus>, StoreOwnershipError> {
+        match self.check_rollback(owner, heartbeat, 0).await {
+            Ok(RollbackCheck::Current(_)) => Ok(None),
+            Ok(_) => Ok(Some(StoreOwnershipStatus::RolledBack)),
+            Err(error @ StoreOwnershipError::Damaged { .. }) => {
+                let why = error.to_string();
+                Ok(Some(StoreOwnershipStatus::Damaged { why }))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
     /// Makes installation `id` the owner of the store. A running process notices within one check period.
     /// Returns the new name of the previous owner's backup, if there was one.
     ///
@@ -137,12 +156,15 @@ impl StoreOwnershipChecker {
         // Write the heartbeat first, so that a process that sees the new owner also sees the new heartbeat.
         blocks.write(&heartbeat).await?;
         blocks.write(&owner).await?;
+        blocks.delete(&blocks.path(StorePosition::NAME)).await?;
         if let Some(cluster) = &self.settings.cluster {
             let binding = ClusterStoreBinding {
                 layout: cluster.layout.clone(),
                 is_upgraded: false,
             };
-            cluster.location.write(&binding).await?;
+            let root = &cluster.location;
+            root.write(&binding).await?;
+            root.delete(&root.path(RollbackRecord::NAME)).await?;
         }
         Ok(kept)
     }
