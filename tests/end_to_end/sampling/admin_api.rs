@@ -1,11 +1,12 @@
 //! Tests that the admin API looks up and counts sampling decisions, in all three deployments.
 
-use std::path::Path;
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use opentelemetry_proto::tonic::trace::v1::Span;
-use serde_json::Value;
+use serde_json::{Value, json};
 use takt_kit::{Clock as _, SystemClock};
 use takt_model::Limits;
 use takt_testkit::{Bucket, Cluster, Deployment, Server, eventually};
@@ -22,6 +23,8 @@ const WAIT: Duration = Duration::from_secs(60);
 /// Number of traces that the policy `half` keeps. It drops as many, and one more trace has an error.
 const HALF: u64 = 8;
 const FAILED: u64 = 2 * HALF;
+/// Seconds in a day.
+const DAY: u64 = 24 * 3600;
 
 /// Returns an ID that the policy `half` keeps if `trace` is less than `HALF`. The tenth byte decides.
 fn trace_id(trace: u64) -> u128 {
@@ -71,18 +74,24 @@ fn sum(rows: &Value, policy: Option<&str>, field: &str) -> u64 {
     rows.filter_map(|row| row[field].as_u64()).sum()
 }
 
+/// Checks that `server` reports the complete counts for the traces of `send_traces`.
+fn check_counts(server: &Server) -> anyhow::Result<()> {
+    let counts = get_counts(server)?;
+    let found = [
+        sum(&counts["totals"], None, "kept"),
+        sum(&counts["totals"], None, "dropped"),
+        sum(&counts["policies"], Some("half"), "kept"),
+        sum(&counts["policies"], Some("errors"), "kept"),
+    ];
+    ensure!(found == [HALF + 1, HALF, HALF, 1], "{counts}");
+    ensure!(counts["missing"].is_null(), "{counts}");
+    Ok(())
+}
+
 /// Waits until `server` reports the expected counts and decisions for the traces of `send_traces`.
 async fn check_decisions(server: &Server) {
     let checked = eventually(WAIT, || async {
-        let counts = get_counts(server)?;
-        let found = [
-            sum(&counts["totals"], None, "kept"),
-            sum(&counts["totals"], None, "dropped"),
-            sum(&counts["policies"], Some("half"), "kept"),
-            sum(&counts["policies"], Some("errors"), "kept"),
-        ];
-        ensure!(found == [HALF + 1, HALF, HALF, 1], "{counts}");
-        ensure!(counts["missing"].is_null(), "{counts}");
+        check_counts(server)?;
         for (trace, outcome, policy, probability) in [
             (0, "DECISION_OUTCOME_KEPT", "half", 0.5),
             (HALF, "DECISION_OUTCOME_DROPPED", "half", 0.5),
@@ -130,6 +139,48 @@ async fn a_single_process_explains_and_counts_decisions_before_and_after_a_resta
     assert!(error.contains("`nope` is not a valid trace id"), "{error}");
 }
 
+/// Waits until a sampler has saved counts in the store, and returns their file.
+async fn saved_counts(server: &Server) -> PathBuf {
+    let dir = server.data_path("blocks/@decision-counts").join(TENANT);
+    let saved = eventually(WAIT, || async {
+        let mut files = fs::read_dir(&dir)?.flatten();
+        // The name of an unfinished write contains `#`.
+        let file = files.find(|file| !file.file_name().to_string_lossy().contains('#'));
+        Ok(file.context("no counts are saved")?.path())
+    });
+    saved.await.expect("the sampler saves its first counts")
+}
+
+#[tokio::test]
+async fn counts_include_earlier_days_and_report_a_crashed_sampler() {
+    let dir = directory();
+    let mut server = start(&dir, CONFIG).await;
+    keep_errors_and_half(&server).await;
+    send_traces(&server).await;
+    let file = saved_counts(&server).await;
+    server.kill().expect("it runs");
+    let today = SystemClock.now().as_secs() / DAY * DAY;
+    for (age, kept) in [(20, 1000), (40, 5000)] {
+        let start = today - age * DAY;
+        let counts = json!({
+            "id": age, "is_final": true, "start": start, "traces": kept, "kept": kept, "policies": [],
+        });
+        let path = file.with_file_name(format!("{start}-{age}"));
+        fs::write(path, counts.to_string()).expect("the store is writable");
+    }
+
+    server.run().await.expect("the server starts again");
+    let reported = eventually(WAIT, || async {
+        let counts = get_counts(&server)?;
+        let kept = sum(&counts["totals"], None, "kept");
+        ensure!((1000..=1001 + HALF).contains(&kept), "{counts}");
+        let missing = counts["missing"].to_string();
+        ensure!(missing.contains("a sampler has crashed"), "{counts}");
+        Ok(())
+    });
+    reported.await.expect("the counts are marked as incomplete");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts a cluster, which can take over ten seconds; run by `make test-all`"]
 async fn a_cluster_explains_and_counts_the_decisions_of_all_its_samplers() {
@@ -144,13 +195,19 @@ async fn a_cluster_explains_and_counts_the_decisions_of_all_its_samplers() {
         storage: "",
         more: &more,
     };
-    let [a, b] = cluster.start(["a", "b"]).await.expect("they start");
+    let [a, mut b] = cluster.start(["a", "b"]).await.expect("they start");
     keep_errors_and_half(&a).await;
     wait_for_admin_changes(&[&a, &b]).await;
     send_traces(&a).await;
     for server in [&a, &b] {
         check_decisions(server).await;
     }
+
+    b.stop().await.expect("it stops");
+    let _may_be_absent = fs::remove_file(b.data_path("journal/sampling.json"));
+    b.run().await.expect("it starts again");
+    let counted = eventually(WAIT, || async { check_counts(&a) });
+    counted.await.expect("the counts outlive their sampler");
 }
 
 #[tokio::test(flavor = "multi_thread")]

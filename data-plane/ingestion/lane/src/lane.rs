@@ -16,6 +16,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::QueryAdapter;
 use crate::builder::{self, BlockBuilder};
+use crate::count_saver::CountSaver;
 use crate::sampler::{self, Sampler, SamplerHandle};
 use crate::setup::LaneMetrics;
 use crate::{JournalTopics, LaneDeps, LaneStageTasks, LiveAndBuilderSettings, Settings};
@@ -344,7 +345,8 @@ fn spawn_sampler(
             id_warning: parts.metrics.id_warning.clone(),
         },
     );
-    let sampling = sampler.run(stages.sample.clone());
+    let saver = CountSaver::new(handle.clone(), parts.clone());
+    let sampling = saver.run_with(Box::pin(sampler.run(stages.sample.clone())));
     stages.first_view.spawn(&stages.sample, "sampler", sampling);
     let output = BlockDestination {
         catalogue: &parts.dropped,

@@ -11,6 +11,7 @@
 //! Start reading at [`Lane`], which has one constructor for each kind of lane.
 
 pub mod builder;
+mod count_saver;
 mod for_queries;
 mod lane;
 mod lanes;

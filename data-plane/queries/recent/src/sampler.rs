@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use takt_model::journal::Offset;
 use takt_model::{TenantId, TraceId};
 use takt_sampling::{
-    DecisionTiming, SamplingDecision, SamplingWindow, SpanCopyOffsets, TrafficStats,
+    DecisionTiming, SamplerCounts, SamplingDecision, SamplingWindow, SpanCopyOffsets, TrafficStats,
 };
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -121,6 +121,12 @@ impl SamplerReader {
             DecisionTiming::Early => !self.has_copied_spans_of(&decision),
             DecisionTiming::Restoring => !decision.is_user_restore,
         })
+    }
+
+    /// Returns the sampler's daily counts of a tenant's decisions. Those of past days may be only in the object store.
+    #[must_use]
+    pub fn decision_counts(&self, tenant: &TenantId) -> Vec<SamplerCounts> {
+        self.window.lock().counts_mut().for_tenant(tenant)
     }
 
     /// Calls `read` with the statistics of a tenant's traffic, if the sampler has any.

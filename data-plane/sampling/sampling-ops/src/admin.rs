@@ -4,7 +4,6 @@
 
 use std::collections::BTreeMap;
 use std::slice;
-use std::time::Duration;
 
 use takt_kit::{ApiError, ErrorCode};
 use takt_model::{TenantId, TimeRange, TraceId, UnixNano};
@@ -13,13 +12,13 @@ use takt_query::scan::list_sources;
 use takt_query::work::Deadline;
 use takt_query::{Executor, QueryError, RequestContext};
 use takt_sampling::{DailySamplingCounts, PolicyEffect, TailPolicySet};
+use takt_store::decision_counts::RETENTION;
 use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
 
+use crate::counts::decision_history;
 use crate::decision::{NamedPolicy, SamplingOutcome};
-use crate::explain::{SamplingExplanation, explain, observed_traffic};
-
-const DAY: Duration = Duration::from_hours(24);
+use crate::explain::{SamplingExplanation, explain};
 
 /// Returns whether a trace was kept or dropped, and why.
 ///
@@ -116,15 +115,14 @@ async fn count_decisions(
         missing: running.partial_reasons()?,
         ..wire::GetDecisionCountsResponse::default()
     };
-    let report = observed_traffic(context, tenants).await?;
+    let report = Box::pin(decision_history(context, tenants, RETENTION)).await?;
     response.missing.extend(report.missing);
     let view = context.executor().view();
     let policies = view.sampling.tail_policies(tenant).map(AsRef::as_ref);
     for day in &report.days {
-        let start = UnixNano::from_secs(day.start);
         response.totals.push(wire::DecisionCount {
-            period_start: start.0,
-            period_end: start.plus(DAY).0,
+            period_start: UnixNano::from_secs(day.start).0,
+            period_end: UnixNano::from_secs(day.end()).0,
             kept: day.kept,
             dropped: day.traces.saturating_sub(day.kept),
         });

@@ -9,6 +9,7 @@
 
 mod admin;
 mod backtest;
+mod counts;
 mod decision;
 mod explain;
 mod recommend;
@@ -21,6 +22,7 @@ use takt_query::{InvalidRequest, QueryError, RequestContext};
 
 pub use admin::{decision_counts, trace_decision};
 pub use backtest::DEFAULT_BACKTEST_SPANS;
+pub use counts::{DecisionHistory, decision_history};
 pub use decision::{SamplingDecisionReport, find_decision};
 pub use explain::{
     DetectedAnomaly, SamplingExplanation, explain, list_anomalies, observed_traffic,

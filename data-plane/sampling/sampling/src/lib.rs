@@ -14,6 +14,7 @@
 //! backtests. Start reading at [`SamplingWindow`].
 
 mod backtest;
+mod counts;
 mod decision;
 mod features;
 mod hash;
@@ -27,6 +28,7 @@ mod traffic;
 mod window;
 
 pub use backtest::{Backtest, BacktestOutcome};
+pub use counts::{DailySamplingCounts, DecisionCounts, PolicyEffectCount, SamplerCounts};
 pub use decision::{
     DecisionTiming, END_OF_DECISIONS, PolicyEffect, SamplingDecision, SamplingWeightMode,
     SpanCopyOffsets, SpanToCopy, decode, encode,
@@ -36,7 +38,6 @@ pub use selector::SpanSelector;
 pub use span::truncate_strings;
 pub use traffic::TrafficStats;
 pub use traffic::anomaly::{Anomaly, Symptom};
-pub use traffic::days::{DailySamplingCounts, PolicyEffectCount};
 pub use window::{
     ActivePolicySets, ArrivalLogRecord, DecisionsByTenant, EvaluatedRecords, PolicyEffectCounts,
     ResumeOffsets, SamplingWindow, Settings, TenantSamplingDecisions, TrafficStatsByTenant,

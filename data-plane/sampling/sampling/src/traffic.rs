@@ -5,7 +5,6 @@
 
 pub(crate) mod anomaly;
 pub(crate) mod budget;
-pub(crate) mod days;
 pub(crate) mod diversity;
 pub(crate) mod rates;
 mod trace_ids;
@@ -53,8 +52,7 @@ pub(crate) enum AdaptiveSampler {
     Anomaly(anomaly::AnomalySampler),
 }
 
-/// The traffic statistics of one tenant: the state of its adaptive rules, its daily counts of decisions, and how late
-/// its root spans tend to arrive.
+/// The traffic statistics of one tenant: the state of its adaptive rules, and how late its root spans tend to arrive.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct TrafficStats {
     /// The Unix second whose traces were decided most recently, according to the timestamps of the arrivals log.
@@ -64,8 +62,6 @@ pub struct TrafficStats {
     kinds: BTreeMap<RuleStateId, diversity::FingerprintCounts>,
     baselines: BTreeMap<RuleStateId, AnomalyBaselines>,
     pub(crate) operations: OperationNames,
-    #[serde(default)]
-    pub(crate) days: days::LastTwoDaysCounts,
     #[serde(default)]
     pub(crate) waits: waits::RootSpanWaitTimes,
     #[serde(skip)]
@@ -146,7 +142,6 @@ impl TrafficStats {
             budgets: self.budgets.clone(),
             rates: self.rates.clone(),
             kinds: self.kinds.clone(),
-            days: self.days.clone(),
             waits: self.waits.clone(),
             ..Self::default()
         }
@@ -216,12 +211,6 @@ impl TrafficStats {
                 detector.retain_anomalous_traces(baselines, now, names, samplers, candidates);
             }
         }
-    }
-
-    /// Returns the counts for the day that contains `second` and for the day before, the newer first.
-    #[must_use]
-    pub fn daily_counts(&self, second: u64) -> Vec<days::DailySamplingCounts> {
-        self.days.today_and_yesterday(second)
     }
 
     /// Returns the detected anomalies, the newest first.

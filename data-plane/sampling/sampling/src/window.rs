@@ -23,8 +23,8 @@ use takt_policy::sampling::{PolicyId, SamplingVote};
 
 use crate::features::TraceFeatures;
 use crate::{
-    DecisionTiming, PolicyEffect, PolicyEffectCount, SamplingDecision, SpanCopyOffsets,
-    TrafficStats,
+    DecisionCounts, DecisionTiming, PolicyEffect, PolicyEffectCount, SamplingDecision,
+    SpanCopyOffsets, TrafficStats,
 };
 pub use arrive::{ActivePolicySets, EvaluatedRecords};
 use decision_cache::SamplingDecisionCache;
@@ -102,6 +102,7 @@ pub struct SamplingWindow {
     cache: SamplingDecisionCache,
     traffic_stats: TrafficStatsByTenant,
     tally: PolicyEffectCounts,
+    counts: DecisionCounts,
     tenants_with_non_random_ids: BTreeSet<TenantId>,
 }
 
@@ -150,6 +151,7 @@ impl SamplingWindow {
             cache: SamplingDecisionCache::default(),
             traffic_stats,
             tally: PolicyEffectCounts::new(),
+            counts: DecisionCounts::default(),
             tenants_with_non_random_ids: BTreeSet::new(),
         }
     }
@@ -254,7 +256,7 @@ impl SamplingWindow {
                     },
                 );
         let (day, from) = (
-            traffic.days.day_mut(batch.turn.second),
+            self.counts.day_mut(tenant, batch.turn.second),
             self.read.unwrap_or(0),
         );
         let mut made = Vec::with_capacity(decisions.len());
@@ -371,6 +373,11 @@ impl SamplingWindow {
     /// Returns how many traces each policy has kept or dropped (or would have) since the last call.
     pub fn take_effect_counts(&mut self) -> PolicyEffectCounts {
         std::mem::take(&mut self.tally)
+    }
+
+    /// Returns the daily counts of the decisions that this window has made.
+    pub fn counts_mut(&mut self) -> &mut DecisionCounts {
+        &mut self.counts
     }
 
     /// Returns the tenants whose trace IDs were found not to be random since the last call.

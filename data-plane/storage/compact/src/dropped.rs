@@ -1,4 +1,5 @@
 //! Retention for the traces that sampling dropped. Their blocks are indexed but never merged, and last `sampling.dropped_retention`.
+//! The same task deletes the samplers' expired counts of decisions.
 
 use std::time::Duration;
 
@@ -6,7 +7,7 @@ use takt_follower::TenantState;
 use takt_lane::quarantine::QuarantineDir;
 use takt_model::{BlockId, TenantId, UnixNano};
 use takt_store::catalogue::CommitError;
-use takt_store::{BlockDisposal, Catalogue, TenantBlocks};
+use takt_store::{BlockDisposal, Catalogue, TenantBlocks, decision_counts};
 
 use crate::CompactorContext;
 use crate::index::{IndexStep, plan_empty_partition_removal, remove_partitions};
@@ -44,6 +45,33 @@ impl CompactorContext {
             ..self.merge_policy(tenant)
         }
     }
+
+    /// Deletes the counts of sampling decisions that have expired or belong to a deleted tenant.
+    async fn delete_expired_counts(&self) -> Result<(), takt_store::Error> {
+        let store = self.catalogue.store();
+        let counts = store.with_sub_prefix(decision_counts::DIRECTORY);
+        for tenant in counts.list_tenants().await? {
+            let state = self.view.load().tenants.get(&tenant).map(|it| it.state);
+            if state == Some(TenantState::Deleted) {
+                counts.delete_tenant(&tenant).await?;
+                continue;
+            }
+            let mut keys = store.list_decision_counts(&tenant).await?;
+            let now = self.clock.now();
+            keys.retain(|key| key.has_expired(now));
+            if keys.is_empty() {
+                continue;
+            }
+            let confirmed = self.now_unless_clock_skewed().await?;
+            if confirmed.is_none_or(|time| time < now) {
+                continue;
+            }
+            for key in keys {
+                store.delete_decision_counts(&tenant, key).await?;
+            }
+        }
+        Ok(())
+    }
 }
 
 impl DroppedTraceStore {
@@ -59,6 +87,9 @@ impl DroppedTraceStore {
                 if let Err(error) = Box::pin(self.clean_up_tenant(&tenant, &parts)).await {
                     tracing::warn!(%tenant, %error, "cannot delete expired blocks of dropped traces; these blocks stay in the object store longer than the retention period");
                 }
+            }
+            if let Err(error) = Box::pin(parts.delete_expired_counts()).await {
+                tracing::warn!(%error, "cannot delete expired counts of sampling decisions; retrying");
             }
         }
     }
@@ -100,7 +131,8 @@ impl DroppedTraceStore {
     ) -> Result<bool, takt_store::Error> {
         let keep = parts.view.load().limits(tenant).dropped_retention;
         let now = parts.clock.now();
-        let is_over = |from: UnixNano| from.plus(keep) <= now;
+        let gaps = parts.clock_gaps(now).await?;
+        let is_over = |from: UnixNano| from.plus(keep) <= gaps.subtract(from, now);
         let metas = blocks
             .metas
             .iter()
@@ -133,6 +165,23 @@ impl DroppedTraceStore {
 mod tests {
     use super::*;
     use crate::fixture::{Fixture, YEAR};
+
+    #[tokio::test]
+    async fn only_expired_counts_of_decisions_are_deleted() {
+        let fixture = Fixture::new(Duration::ZERO).await;
+        let (parts, tenant) = (&fixture.parts, &fixture.tenant);
+        let (store, now) = (parts.catalogue.store(), parts.clock.now());
+        let [recent, expired] = [now, now.minus(YEAR)].map(|day| decision_counts::CountsKey {
+            day: day.as_secs(),
+            id: 1,
+        });
+        for key in [recent, expired] {
+            let put = store.put_decision_counts(tenant, key, "{}".into());
+            put.await.unwrap();
+        }
+        Box::pin(parts.delete_expired_counts()).await.unwrap();
+        assert_eq!(store.list_decision_counts(tenant).await.unwrap(), [recent]);
+    }
 
     #[tokio::test]
     async fn a_clock_that_is_ahead_deletes_no_dropped_traces() {

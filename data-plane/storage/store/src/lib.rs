@@ -10,6 +10,7 @@
 mod blocks;
 pub mod catalogue;
 mod conditional;
+mod counts;
 mod objects;
 mod open;
 mod ranged;
@@ -27,7 +28,7 @@ use takt_kit::{StoreAccess, StoreAccessLevel};
 use takt_model::UnixNano;
 pub use takt_store_reader::{
     CatalogueDelta, Error, IndexPartitions, Metrics, PartitionReader, RowGroupSpans,
-    RowGroupStream, TenantBlocks, UnreadableBlock, shared, splits,
+    RowGroupStream, TenantBlocks, UnreadableBlock, decision_counts, shared, splits,
 };
 use takt_store_reader::{LocalDirectory, StoreConnection, StoreReader};
 

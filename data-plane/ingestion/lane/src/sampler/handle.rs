@@ -17,7 +17,7 @@ pub struct SamplerHandle {
     pub log: Arc<dyn Log>,
     pub(crate) appender: Arc<dyn Appender>,
     pub(super) truncated_to: watch::Receiver<Offset>,
-    pub(super) window: Arc<Mutex<SamplingWindow>>,
+    pub(crate) window: Arc<Mutex<SamplingWindow>>,
 }
 
 impl SamplerHandle {

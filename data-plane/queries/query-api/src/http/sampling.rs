@@ -1,5 +1,7 @@
 //! The routes that explain sampling decisions, backtest policies and restore traces.
 
+use std::time::Duration;
+
 use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
@@ -13,7 +15,7 @@ use takt_model::TraceId;
 use takt_query::work::buffered_in_order;
 use takt_query::{InvalidRequest, QueryError};
 use takt_sampling_ops::{
-    DEFAULT_BACKTEST_SPANS, find_decision, list_anomalies, observed_traffic, recent_rejections,
+    DEFAULT_BACKTEST_SPANS, decision_history, find_decision, list_anomalies, recent_rejections,
 };
 
 use super::ApiState;
@@ -138,8 +140,10 @@ async fn restore_traces(State(state): State<ApiState>, query: IncomingQuery) -> 
 async fn daily_sampling_counts(query: IncomingQuery) -> Response {
     query
         .run(OperationLabel::Metadata, async |call: AdmittedQuery| {
-            let days = observed_traffic(&call.context, &call.tenants).await?.days;
-            respond_json(&call, &json!({ "days": days })).await
+            let today_and_yesterday = Duration::from_hours(48);
+            let counts = decision_history(&call.context, &call.tenants, today_and_yesterday);
+            let counts = counts.boxed().await?;
+            respond_json(&call, &counts).await
         })
         .await
 }

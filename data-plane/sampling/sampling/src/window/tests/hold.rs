@@ -184,10 +184,7 @@ fn ending_the_holds_of_a_tenant_leaves_what_else_its_policies_have_learned() {
     );
     assert!(run.window.is_waiting_for_root(&tenant, trace));
     run.window.clear_obsolete_root_waits(|_| false);
-    assert_eq!(
-        run.window.traffic_stats[&tenant].daily_counts(1060)[0].traces,
-        1
-    );
+    assert!(run.window.traffic_stats[&tenant].last_decided_second() > 0);
     (0..2 * 12).for_each(|_| run.read());
     assert!(!run.window.is_waiting_for_root(&tenant, trace));
 }

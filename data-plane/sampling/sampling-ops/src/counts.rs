@@ -1,0 +1,94 @@
+//! Adds up a tenant's counts of sampling decisions, from the running samplers and from the object store (ADR 125).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures::{StreamExt as _, stream};
+use serde::Serialize;
+use takt_model::{TenantId, UnixNano};
+use takt_query::{QueryError, RequestContext};
+use takt_sampling::{DailySamplingCounts, SamplerCounts};
+use takt_store::decision_counts::CountsKey;
+
+use crate::explain::observed_traffic;
+use crate::single_tenant;
+
+const CONCURRENT_READS: usize = 32;
+
+/// A tenant's counts of decisions, summed over all samplers.
+#[derive(Debug, Serialize)]
+pub struct DecisionHistory {
+    /// The days that have decisions, the newest first.
+    pub days: Vec<DailySamplingCounts>,
+    /// Reasons why the counts may be too low.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub missing: BTreeSet<String>,
+}
+
+/// Returns the counts of the days that began less than `max_age` ago.
+///
+/// # Errors
+/// Fails if the caller has a label policy, or the tenant has spans in another cell.
+pub async fn decision_history(
+    context: &RequestContext,
+    tenants: &[TenantId],
+    max_age: Duration,
+) -> Result<DecisionHistory, QueryError> {
+    let (tenant, now) = (single_tenant(context, tenants)?, context.executor().now());
+    let is_recent = |day: u64| UnixNano::from_secs(day).plus(max_age) > now;
+    // Read the store second, so that it has the final counts of a sampler that stops in the meantime.
+    let running = observed_traffic(context, tenants).await?;
+    let (mut found, mut missing) = (running.days, BTreeSet::from_iter(running.missing));
+    let keys = match context.store().list_decision_counts(tenant).await {
+        Ok(keys) => keys,
+        Err(error) => {
+            missing.insert(format!("the saved counts cannot be listed: {error}"));
+            Vec::new()
+        }
+    };
+    let mut reads = Vec::new();
+    for key in keys {
+        if is_recent(key.day) && found.iter().all(|counts| counts.id != key.id) {
+            reads.push(read_saved_counts(context, tenant, key));
+        }
+    }
+    let mut reads = stream::iter(reads).buffer_unordered(CONCURRENT_READS);
+    while let Some(read) = reads.next().await {
+        match read {
+            Ok(counts) => {
+                if !counts.is_final {
+                    missing.insert(format!(
+                        "a sampler has crashed or is unreachable, so the counts of the day that starts at Unix time {} may lack its last decisions",
+                        counts.day.start
+                    ));
+                }
+                found.push(counts);
+            }
+            Err(error) => {
+                missing.insert(format!("some saved counts cannot be read: {error}"));
+            }
+        }
+    }
+    let mut days = BTreeMap::<u64, DailySamplingCounts>::new();
+    for SamplerCounts { day, .. } in found {
+        if is_recent(day.start) {
+            days.entry(day.start).or_default().merge(day);
+        }
+    }
+    let days = days.into_values().rev().collect();
+    Ok(DecisionHistory { days, missing })
+}
+
+async fn read_saved_counts(
+    context: &RequestContext,
+    tenant: &TenantId,
+    key: CountsKey,
+) -> Result<SamplerCounts, String> {
+    let store = context.store();
+    let read = store.read_decision_counts(tenant, key).await;
+    let bytes = read.map_err(|error| error.to_string())?;
+    serde_json::from_slice(&bytes).map_err(|error| {
+        let path = store.decision_counts_path(tenant, key);
+        format!("`{path}` is damaged, so delete it: {error}")
+    })
+}

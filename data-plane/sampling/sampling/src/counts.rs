@@ -1,0 +1,133 @@
+//! Counts of sampling decisions by policy and UTC day.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use takt_model::TenantId;
+
+use crate::PolicyEffect;
+
+const DAY: u64 = 24 * 3600;
+
+/// Counts of the traces that began on one day.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DailySamplingCounts {
+    /// The start of the day, in seconds since the Unix epoch.
+    pub start: u64,
+    pub traces: u64,
+    pub kept: u64,
+    /// A trace counts for the policy that decided on it, and for each shadow policy that would keep or drop it.
+    pub policies: Vec<PolicyEffectCount>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PolicyEffectCount {
+    pub id: u32,
+    pub effect: PolicyEffect,
+    pub traces: u64,
+}
+
+/// The counts that one sampler has made for one tenant and day since it started.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SamplerCounts {
+    /// A random ID that tells these counts from those of other samplers. Samplers of earlier releases report none.
+    #[serde(default)]
+    pub id: u64,
+    /// Whether a saved copy is complete: the sampler has stopped, or saves the counts again as soon as they change.
+    #[serde(default)]
+    pub is_final: bool,
+    #[serde(flatten)]
+    pub day: DailySamplingCounts,
+}
+
+/// A sampler's counts, by tenant and start of the day.
+#[derive(Debug, Default)]
+pub struct DecisionCounts {
+    /// The counts of decisions that are not durable yet. After a restart, the sampler makes these decisions again.
+    pending: BTreeMap<(TenantId, u64), DailySamplingCounts>,
+    committed: BTreeMap<(TenantId, u64), SamplerCounts>,
+}
+
+impl DecisionCounts {
+    /// Returns the pending counts for the day that contains `second`.
+    pub(crate) fn day_mut(&mut self, tenant: &TenantId, second: u64) -> &mut DailySamplingCounts {
+        let start = second - second % DAY;
+        let day = self.pending.entry((tenant.clone(), start)).or_default();
+        day.start = start;
+        day
+    }
+
+    /// Includes the decisions since the last call, which must be durable by now. `new_id` returns a random ID.
+    pub fn commit(&mut self, new_id: impl Fn() -> u64) {
+        for (key, day) in std::mem::take(&mut self.pending) {
+            let counts = self.committed.entry(key).or_insert_with(|| SamplerCounts {
+                id: new_id(),
+                ..SamplerCounts::default()
+            });
+            counts.day.merge(day);
+        }
+    }
+
+    /// Returns the committed counts of a tenant.
+    #[must_use]
+    pub fn for_tenant(&self, tenant: &TenantId) -> Vec<SamplerCounts> {
+        let days = (tenant.clone(), 0)..=(tenant.clone(), u64::MAX);
+        let found = self.committed.range(days);
+        found.map(|(_, counts)| counts.clone()).collect()
+    }
+
+    /// Discards the committed counts for which `keep` returns false.
+    pub fn retain(&mut self, mut keep: impl FnMut(&TenantId, &SamplerCounts) -> bool) {
+        self.committed
+            .retain(|(tenant, _), counts| keep(tenant, counts));
+    }
+}
+
+impl DailySamplingCounts {
+    /// Returns the end of the day (exclusive), in seconds since the Unix epoch.
+    #[must_use]
+    pub fn end(&self) -> u64 {
+        self.start.saturating_add(DAY)
+    }
+
+    /// Adds other counts for the same day. `self` may be the default value.
+    pub fn merge(&mut self, other: Self) {
+        self.start = other.start;
+        self.traces += other.traces;
+        self.kept += other.kept;
+        other.policies.into_iter().for_each(|more| self.add(more));
+    }
+
+    pub(crate) fn add(&mut self, more: PolicyEffectCount) {
+        match self
+            .policies
+            .binary_search_by_key(&(more.id, more.effect), |one| (one.id, one.effect))
+        {
+            Ok(at) => self.policies[at].traces += more.traces,
+            Err(at) => self.policies.insert(at, more),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn decisions_count_for_their_day_once_they_are_committed() {
+        let (mut counts, tenant) = (
+            DecisionCounts::default(),
+            TenantId::for_single_tenant_mode(),
+        );
+        for second in [7 * DAY, 8 * DAY - 1, 9 * DAY] {
+            counts.day_mut(&tenant, second).traces += 1;
+            counts.commit(|| second);
+        }
+        counts.day_mut(&tenant, 9 * DAY).traces += 1;
+        let found = counts.for_tenant(&tenant).into_iter();
+        let found: Vec<_> = found
+            .map(|it| (it.id, it.day.start, it.day.traces))
+            .collect();
+        assert_eq!(found, [(7 * DAY, 7 * DAY, 2), (9 * DAY, 9 * DAY, 1)]);
+    }
+}
