@@ -49,7 +49,7 @@ UNITTEST := $(BUILT) $(TOOLS)/python/bin/python -m unittest discover --durations
 in_sdks = for sdk in $1; do flock --close sdk-clients/$$sdk $(MAKE) --directory sdk-clients/$$sdk $(BUILT) $2 || exit; done
 INSTALL := tests/services/install
 
-.PHONY: run quick console check lint clippy rustdoc test test-all build-tests build-programs test-rust test-servers test-random test-programs test-runner test-compat-files test-compat-kafka test-console-units test-console test-sdks test-deploy test-docs test-applications application-tools test-compat docs budgets verify verify-contract fix bench bench-blocks bench-control bench-growth bench-sampling compare-imports bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test sampling-test soak tempo-test upgrade-test kubernetes-test outage-test store-test week-test fuzz worst-request differential model-test explore accident-test guard-test sim dist-binary image release release-key release-contract deploy-tools tools test-tools debian-packages native
+.PHONY: run quick console check lint clippy rustdoc test test-all build-tests build-programs test-rust test-servers test-random test-programs test-runner test-compat-files test-compat-kafka test-console-units test-console test-sdks test-deploy test-docs test-applications application-tools test-compat docs budgets verify verify-contract fix bench bench-blocks bench-control bench-growth bench-sampling compare-imports bench-generator demo cluster scale chaos scale-test sim-journal bench-scale bench-roles roles crash-test cluster-test sampling-test soak short-soak tempo-test upgrade-test kubernetes-test outage-test store-test week-test fuzz worst-request differential model-test explore accident-test guard-test sim dist-binary image release release-key release-contract deploy-tools tools test-tools debian-packages native
 
 run: quick ## runs the server on localhost with its data in ./takt-data; CONFIG=FILE selects another configuration
 	$(QUICK) serve --config $(or $(CONFIG),deploy/try.yaml)
@@ -86,7 +86,7 @@ FAULT_SIZES := CLUSTER_SECONDS=10 KILLS=4 AWAY_SECONDS=10 LAG_SECONDS=5 ACCIDENT
 # The simulations and the fuzzer have their own clocks, so they can use the processor time in which the other tests wait.
 test-all: test ## also runs the tests that need servers, Go, Java or a browser, and installs those
 	@$(FAULT_SIZES) $(STAGES) 'build-programs test-programs' test-random tools --then \
-		'test-servers test-console crash-test cluster-test scale-test sampling-test' \
+		'test-servers test-console crash-test cluster-test scale-test sampling-test short-soak' \
 		'low: test-sdks test-deploy test-docs test-compat-kafka test-applications' \
 		'idle: sim fuzz' 'idle: sim-journal accident-test' --note 'The fault tests ran with $(FAULT_SIZES).'
 
@@ -280,6 +280,9 @@ soak: native $(CONSOLE) $(SEAWEEDFS) ## runs a cluster on SeaweedFS for an hour,
 	ulimit -Sn $$(ulimit -Hn) && $(SOAK_BUILD)/takt-chaos soak --takt $(or $(BINARY),$(SOAK_BUILD)/takt) --programs $(dir $(SEAWEEDFS))bin \
 		$(SOAK_SECONDS:%=--seconds %) $(SENDERS:%=--senders %) $(TENANTS:%=--tenants %) $(SPANS_PER_SECOND:%=--spans-per-second %)
 
+short-soak: chaos ## runs the soak test for a minute, with fewer senders and debug builds
+	$(MAKE) soak BINARY=$(CARGO_TARGET_DIR)/debug/takt SOAK_SECONDS=60 TENANTS=20 SENDERS=300 SPANS_PER_SECOND=200
+
 tempo-test: tools $(CONSOLE) ## compares Kafka records, blocks and span metrics with the Tempo binary TEMPO=FILE
 	@test -x "$(TEMPO)" || { echo 'make tempo-test needs TEMPO=FILE, the binary of Tempo 3' >&2; exit 1; }
 	TAKT_TEST_TEMPO=$(abspath $(TEMPO)) $(NEXTEST) --test end_to_end --run-ignored only --no-capture --filterset '$(NEED_TEMPO)'
@@ -391,7 +394,7 @@ $(KAFKA):
 
 test-tools: $(TEST_PYTHON) $(NODE)
 
-tools: test-tools $(PYTHON) debian-packages $(CHROMIUM) $(KAFKA) $(VERSITYGW) $(COLLECTOR) application-tools ## installs everything that the tests need
+tools: test-tools $(PYTHON) debian-packages $(CHROMIUM) $(KAFKA) $(VERSITYGW) $(SEAWEEDFS) $(COLLECTOR) application-tools ## installs everything that the tests need
 
 # Java needs its compiler to run a source file. PostgreSQL is Debian's, because the user that runs it in place of root may not be able to read TOOLS.
 application-tools: $(PYTHON) $(APPLICATIONS_PYTHON) $(APPLICATIONS_NODE) $(APPLICATIONS_JAVA)

@@ -168,6 +168,8 @@ struct ServerBuilder<'a> {
     started: UnixNano,
     /// TLS certificates for connections between nodes, or `None` if `control.tls` is not set.
     node_tls: Option<nodes::NodeTls>,
+    /// The certificates of a cluster's members. `None` without TLS, or if `control.tls.members` lists them.
+    member_records: Option<Arc<members::MemberRecords>>,
     dial: Arc<dyn Dialer>,
     reloader: reload::FileReloader,
     stages: ShutdownStages,
@@ -214,6 +216,7 @@ struct SpanStorage {
     catalogue: Catalogue,
     /// Catalogue of the blocks that contain the traces that sampling has dropped.
     dropped: Catalogue,
+    leftovers: takt_placement::Leftovers,
     generators: Generators,
 }
 
@@ -259,6 +262,7 @@ impl<'a> ServerBuilder<'a> {
             clock,
             dial: nodes::build_dialer(node_tls.as_ref()),
             node_tls,
+            member_records: None,
             reloader,
             stages,
             journal: takt_journal::Metrics::register(&mut registry),
@@ -332,6 +336,7 @@ impl<'a> ServerBuilder<'a> {
             placement,
             catalogue: self.stores.kept.clone(),
             dropped: self.stores.dropped.clone(),
+            leftovers: self.start_leftover_tracking()?,
             generators,
         };
         Ok((control, storage))
@@ -432,6 +437,7 @@ impl<'a> ServerBuilder<'a> {
             view: storage.view.clone(),
             placement: storage.placement.clone(),
             quarantine: QuarantineDir::new(lanes.kept.builder.quarantine_dir),
+            leftovers: storage.leftovers.clone(),
             dropped: Some(takt_compact::DroppedTraceStore {
                 catalogue: storage.dropped.clone(),
                 quarantine: QuarantineDir::new(lanes.dropped.builder.quarantine_dir),
@@ -472,6 +478,7 @@ impl<'a> ServerBuilder<'a> {
                     IngestService {
                         distributor,
                         peers,
+                        leftovers: storage.leftovers.clone(),
                         receiving,
                     }
                     .into_server(),
@@ -488,8 +495,7 @@ impl<'a> ServerBuilder<'a> {
             }
             (Some(admin), _) => admin.services.peer_routes(voters, more),
         };
-        let config = &self.settings.control.nodes;
-        let routes = members::admit_only_members(routes, config, &self.problems);
+        let routes = self.admit_only_members(routes, &control.following);
         nodes::serve(port, routes, self.node_tls.as_ref(), &self.stages.control);
     }
 

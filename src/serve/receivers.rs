@@ -168,8 +168,8 @@ impl ServerBuilder<'_> {
                 .map(|(transport, _, at)| (transport, at.port()))
                 .collect();
             if let Some(topic) = &receivers.extra.topic {
-                let setting = "receivers.kafka.tls_cert_path";
-                tls::report_kafka_certificate_renewal(&topic.connection, setting, &self.reloader)?;
+                let setting = "receivers.kafka.tls_*";
+                kafka::load_certificates(&topic.connection, setting, &self.reloader)?;
             }
         }
         let mut destinations = BTreeMap::new();

@@ -4,10 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use reqwest::{Certificate, Client, ClientBuilder};
 use takt_http::{Acceptor, ClientCertPolicy, ServerTls};
-use takt_kafka::Connection;
 use tokio::sync::watch;
 
 use super::reload::FileReloader;
@@ -78,23 +77,6 @@ fn read_pem_files(tls: &ListenerTlsConfig, section: &str) -> Result<ServerTls> {
 /// Reads the file that the configuration key `setting` names.
 pub(super) fn read_file(path: &Path, setting: &str) -> Result<Vec<u8>> {
     fs::read(path).with_context(|| format!("cannot read `{}` (`{setting}`)", path.display()))
-}
-
-/// Reports a problem once the client certificate for Kafka is replaced, because librdkafka cannot reload it.
-pub(super) fn report_kafka_certificate_renewal(
-    connection: &Connection,
-    setting: &'static str,
-    reloader: &FileReloader,
-) -> Result<()> {
-    let Some((path, _)) = connection.tls.clone().and_then(|tls| tls.identity) else {
-        return Ok(());
-    };
-    let current = read_file(&path, setting)?;
-    let read = move || read_file(&path, setting);
-    reloader.watch(setting, current, read, |_| {
-        bail!("a running Kafka client cannot change its certificate; restart this process before the old one expires")
-    });
-    Ok(())
 }
 
 /// Builds an HTTP client that also trusts the `ca_file` of `section`, if it has one. Replaces the client whenever that

@@ -1,5 +1,6 @@
 //! Tests roles in separate processes, with a real Kafka broker. `make cluster-test` tests them under faults.
 
+mod certificates;
 mod foreign_topic;
 mod limits;
 mod lost_records;

@@ -28,6 +28,7 @@ use takt_follower::{View, ViewHandle};
 use takt_journal::{
     AppendError, Appender, LogBatch, NewRecord, Offset, OpenedLog, ReadError, Record,
 };
+use takt_kit::ids::random_seed;
 use takt_kit::{Backoff, Clock, Tasks};
 use takt_meter::Meter;
 use takt_model::TenantId;
@@ -199,6 +200,7 @@ impl Sampler {
                 // Save nothing, because the learned state includes traces that the next run decides again.
                 return Ok(());
             }
+            self.window.lock().counts_mut().commit(random_seed);
             if !append_with_retries(&*self.deps.spans.appender, ahead, &tasks).await
                 || !self.copy_decided_spans(&tasks).await?
             {

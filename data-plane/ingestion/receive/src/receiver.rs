@@ -397,7 +397,7 @@ impl Receiver {
         tracing::debug!(reason, %refusal, "export request rejected");
         // Another cell counts its own rejections.
         if let Some(tenant) = &sent.tenant
-            && reason != CELL_REFUSED
+            && !matches!(reason, CELL_REFUSED | crate::error::CELL_RATE_LIMITED)
         {
             let amount = (sent.spans, sent.bytes);
             self.0

@@ -30,7 +30,7 @@ use takt_kit::rate::RateLimiter;
 use takt_kit::{ApiError, Clock, CredentialKey, ErrorCode};
 use takt_model::TenantId;
 use takt_oidc::{KEYS_UNAVAILABLE, KeyCache, VerifiedToken};
-use takt_policy::access_filter::{AccessFilter, VisibilityRule};
+use takt_policy::access_filter::{AccessFilter, RedactionLevel, VisibilityRule};
 use takt_policy::credentials::{FROM_CELL, PROXY_ASSERTION};
 use takt_policy::enforced_attribute::EnforcedAttribute;
 use takt_policy::scope::Scope;
@@ -262,6 +262,8 @@ impl Gateway {
         let (view, now) = (self.0.view.load(), self.0.clock.now());
         let access = &view.access;
         let asked = (headers, peer, scope);
+        // This process's clock may be behind. The control log records the time whenever a token or a policy expires.
+        let now = now.max(view.decided_at);
         let caller = self.authenticate(access, headers, peer, now).await;
         let caller = caller.map_err(|AuthenticationError { reject, identity }| {
             self.record_rejection(access, &reject, identity.as_ref(), asked);
@@ -297,6 +299,8 @@ impl Gateway {
             let text = "you are authenticated, but no active access policy applies to you; contact an administrator";
             return Err(denied_error("POLICY_MISSING", text));
         }
+        let mut writers = policies.clone();
+        writers.retain(|policy| policy.scopes.contains(&Scope::TracesWrite));
         let address = peer.map(|peer| peer.address);
         policies.retain(|policy| policy.allows_address(address));
         if policies.is_empty() {
@@ -356,7 +360,7 @@ impl Gateway {
         };
         Ok(AccessGrant {
             tenants: Some(tenants.map_err(|_| no_tenant_error())?),
-            access_filter: sight.map(Arc::new),
+            access_filter: sight.map(|it| Arc::new(omit_hidden_spans_for_writers(it, &writers))),
             stamps,
         })
     }
@@ -495,6 +499,20 @@ fn combined_access_filter(
     let redaction = redactions.cloned().reduce(|all, other| all.combine(&other));
     let redaction = redaction.unwrap_or_default();
     Some(AccessFilter { rules, redaction })
+}
+
+/// Omits hidden spans if one of `writers`, the caller's policies that may send spans, covers a restricted tenant. The
+/// caller could otherwise add a visible span to a hidden trace, and then read the outline of that trace.
+fn omit_hidden_spans_for_writers(
+    mut filter: AccessFilter,
+    writers: &[&AccessPolicy],
+) -> AccessFilter {
+    let can_write =
+        |tenant: &TenantId| (writers.iter()).any(|it| it.visibility_rule(tenant).is_some());
+    if filter.rules.keys().any(can_write) {
+        filter.redaction.mode = filter.redaction.mode.max(RedactionLevel::Spans);
+    }
+    filter
 }
 
 fn restricted_token_error(scope: Scope) -> ApiError {

@@ -368,10 +368,9 @@ impl<S: ControlChannel> CompactionPlanner<S> {
     ) -> Result<(), PlanningError> {
         let (catalogue, view) = (&self.parts.catalogue, self.parts.view.load());
         let (limits, now) = (view.limits(tenant), self.parts.clock.now());
-        let is_any_due = !plan::due_for_retention(blocks, catalogue.store(), limits, now)
-            .is_empty()
-            || !plan::expired_unreadable_blocks(&blocks.unreadable, limits, now).is_empty();
-        if is_any_due {
+        let gaps = self.parts.clock_gaps(now).await?;
+        let due = self.parts.due_blocks(blocks, limits, &gaps, now);
+        if !due.metas.is_empty() || !due.unreadable.is_empty() {
             let retention = Kind::Retention(log::RetentionJob {});
             self.control.plan_job(tenant.as_str(), retention, 5).await?;
         }

@@ -16,6 +16,7 @@
 mod cache;
 pub mod catalogue;
 mod columns;
+pub mod decision_counts;
 mod files;
 mod groups;
 pub mod listing;

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use takt_model::{TenantId, TraceId, UnixNano};
 use takt_peers::{LocalOrPeer, Peer};
 use takt_recent::SamplerReader;
-use takt_sampling::{Anomaly, DailySamplingCounts};
+use takt_sampling::{Anomaly, SamplerCounts};
 use takt_wire::takt::query::v1::ObserveRequest;
 use tokio::time::timeout;
 
@@ -19,8 +19,8 @@ use crate::executor::Executor;
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct IngestReport {
-    /// The sampling counts for today and yesterday, today first.
-    pub days: Vec<DailySamplingCounts>,
+    /// The daily counts of each running sampler. The object store has those of other samplers and earlier days.
+    pub days: Vec<SamplerCounts>,
     /// The detected anomalies, newest first, each with the ID of the policy that found it.
     pub anomalies: Vec<(u32, Anomaly)>,
     /// The spans and bytes rejected in the last hour, by reason.
@@ -48,13 +48,7 @@ pub enum SamplerTraceStatus {
 
 impl IngestReport {
     fn merge(&mut self, other: Self) {
-        for day in other.days {
-            match self.days.iter_mut().find(|it| it.start == day.start) {
-                Some(same) => same.merge(day),
-                None => self.days.push(day),
-            }
-        }
-        self.days.sort_by_key(|day| Reverse(day.start));
+        self.days.extend(other.days);
         // Each sampler detects an anomaly independently, so matching anomalies that overlap in time are duplicates.
         let before = self.anomalies.len();
         for (policy, found) in other.anomalies {
@@ -160,7 +154,6 @@ pub(super) async fn local_ingest_report(
             Some(id) => sampler_status(executor, &sampler, tenant, id).await,
             None => {
                 let seen = sampler.with_traffic_stats(tenant, |traffic| IngestReport {
-                    days: traffic.daily_counts(now.as_secs()),
                     anomalies: traffic
                         .anomalies()
                         .into_iter()
@@ -168,7 +161,10 @@ pub(super) async fn local_ingest_report(
                         .collect(),
                     ..IngestReport::default()
                 });
-                seen.unwrap_or_default()
+                IngestReport {
+                    days: sampler.decision_counts(tenant),
+                    ..seen.unwrap_or_default()
+                }
             }
         });
     }
