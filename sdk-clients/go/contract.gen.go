@@ -424,6 +424,7 @@ const (
 	ErrTooManyTerms                Reason = "TOO_MANY_TERMS"
 	ErrTooManyTiers                Reason = "TOO_MANY_TIERS"
 	ErrTracesNotHere               Reason = "TRACES_NOT_HERE"
+	ErrTracesUnreadable            Reason = "TRACES_UNREADABLE"
 	ErrTraceIDInvalid              Reason = "TRACE_ID_INVALID"
 	ErrUnauthenticated             Reason = "UNAUTHENTICATED"
 	ErrUnitZero                    Reason = "UNIT_ZERO"

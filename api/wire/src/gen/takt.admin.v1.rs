@@ -1638,6 +1638,10 @@ pub struct ListRecommendationsResponse {
     /// the running policies have learned about normal traffic.
     #[prost(message, optional, tag = "3")]
     pub kept: ::core::option::Option<TraceCounts>,
+    /// Reasons why some traces could not be read. If there are any, the counts may be too low, and recommendations may be
+    /// absent.
+    #[prost(string, repeated, tag = "4")]
+    pub missing: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ApplyRecommendationRequest {
@@ -2551,7 +2555,7 @@ pub struct GetDecisionCountsResponse {
     /// Counts of each period and policy, in the order of `totals` and then by policy ID.
     #[prost(message, repeated, tag = "2")]
     pub policies: ::prost::alloc::vec::Vec<PolicyDecisionCount>,
-    /// Reasons why the counts may be too low, such as a sampler that did not respond.
+    /// Reasons why the counts may be too low, such as a sampler that crashed or did not respond.
     #[prost(string, repeated, tag = "3")]
     pub missing: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -2814,7 +2818,7 @@ pub mod decision_service_client {
                 .insert(GrpcMethod::new("takt.admin.v1.DecisionService", "GetDecision"));
             self.inner.unary(req, path, codec).await
         }
-        /// Counts a tenant's sampling decisions by policy and UTC day, for today and yesterday.
+        /// Counts a tenant's sampling decisions by policy and UTC day, for the last 31 days.
         pub async fn get_decision_counts(
             &mut self,
             request: impl tonic::IntoRequest<super::GetDecisionCountsRequest>,

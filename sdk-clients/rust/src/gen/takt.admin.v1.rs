@@ -909,6 +909,10 @@ pub struct ListRecommendationsResponse {
     /// the running policies have learned about normal traffic.
     #[prost(message, optional, tag = "3")]
     pub kept: ::core::option::Option<TraceCounts>,
+    /// Reasons why some traces could not be read. If there are any, the counts may be too low, and recommendations may be
+    /// absent.
+    #[prost(string, repeated, tag = "4")]
+    pub missing: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ApplyRecommendationRequest {
@@ -1285,7 +1289,7 @@ pub struct GetDecisionCountsResponse {
     /// Counts of each period and policy, in the order of `totals` and then by policy ID.
     #[prost(message, repeated, tag = "2")]
     pub policies: ::prost::alloc::vec::Vec<PolicyDecisionCount>,
-    /// Reasons why the counts may be too low, such as a sampler that did not respond.
+    /// Reasons why the counts may be too low, such as a sampler that crashed or did not respond.
     #[prost(string, repeated, tag = "3")]
     pub missing: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }

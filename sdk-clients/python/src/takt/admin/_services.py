@@ -130,7 +130,7 @@ class DecisionService:
         self.get_decision = Unary(caller, "/takt.admin.v1.DecisionService/GetDecision", takt.admin.v1.decisions_pb2.GetDecisionRequest, takt.admin.v1.decisions_pb2.GetDecisionResponse)
         """Returns whether a trace was kept or dropped, and why. The response contains no span data."""
         self.get_decision_counts = Unary(caller, "/takt.admin.v1.DecisionService/GetDecisionCounts", takt.admin.v1.decisions_pb2.GetDecisionCountsRequest, takt.admin.v1.decisions_pb2.GetDecisionCountsResponse)
-        """Counts a tenant's sampling decisions by policy and UTC day, for today and yesterday."""
+        """Counts a tenant's sampling decisions by policy and UTC day, for the last 31 days."""
         self.list_segments = Paged(caller, "/takt.admin.v1.DecisionService/ListSegments", takt.admin.v1.decisions_pb2.ListSegmentsRequest, takt.admin.v1.decisions_pb2.ListSegmentsResponse, takt.admin.v1.decisions_pb2.Segment)
         """Lists a tenant's decision segments, which are stored files of sampling decisions."""
         self.get_segment = Unary(caller, "/takt.admin.v1.DecisionService/GetSegment", takt.admin.v1.decisions_pb2.GetSegmentRequest, takt.admin.v1.decisions_pb2.GetSegmentResponse)

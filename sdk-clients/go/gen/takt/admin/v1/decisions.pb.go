@@ -740,7 +740,7 @@ type GetDecisionCountsResponse struct {
 	Totals []*DecisionCount `protobuf:"bytes,1,rep,name=totals,proto3" json:"totals,omitempty"`
 	// Counts of each period and policy, in the order of `totals` and then by policy ID.
 	Policies []*PolicyDecisionCount `protobuf:"bytes,2,rep,name=policies,proto3" json:"policies,omitempty"`
-	// Reasons why the counts may be too low, such as a sampler that did not respond.
+	// Reasons why the counts may be too low, such as a sampler that crashed or did not respond.
 	Missing       []string `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

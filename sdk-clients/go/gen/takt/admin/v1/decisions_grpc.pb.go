@@ -35,7 +35,7 @@ const (
 type DecisionServiceClient interface {
 	// Returns whether a trace was kept or dropped, and why. The response contains no span data.
 	GetDecision(ctx context.Context, in *GetDecisionRequest, opts ...grpc.CallOption) (*GetDecisionResponse, error)
-	// Counts a tenant's sampling decisions by policy and UTC day, for today and yesterday.
+	// Counts a tenant's sampling decisions by policy and UTC day, for the last 31 days.
 	GetDecisionCounts(ctx context.Context, in *GetDecisionCountsRequest, opts ...grpc.CallOption) (*GetDecisionCountsResponse, error)
 	// Lists a tenant's decision segments, which are stored files of sampling decisions.
 	ListSegments(ctx context.Context, in *ListSegmentsRequest, opts ...grpc.CallOption) (*ListSegmentsResponse, error)
@@ -113,7 +113,7 @@ func (c *decisionServiceClient) RetireSegment(ctx context.Context, in *RetireSeg
 type DecisionServiceServer interface {
 	// Returns whether a trace was kept or dropped, and why. The response contains no span data.
 	GetDecision(context.Context, *GetDecisionRequest) (*GetDecisionResponse, error)
-	// Counts a tenant's sampling decisions by policy and UTC day, for today and yesterday.
+	// Counts a tenant's sampling decisions by policy and UTC day, for the last 31 days.
 	GetDecisionCounts(context.Context, *GetDecisionCountsRequest) (*GetDecisionCountsResponse, error)
 	// Lists a tenant's decision segments, which are stored files of sampling decisions.
 	ListSegments(context.Context, *ListSegmentsRequest) (*ListSegmentsResponse, error)

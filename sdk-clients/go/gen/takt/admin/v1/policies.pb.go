@@ -2019,7 +2019,10 @@ type ListRecommendationsResponse struct {
 	Seen *TraceCounts `protobuf:"bytes,2,opt,name=seen,proto3" json:"seen,omitempty"`
 	// Totals for the traces in `seen` that the current policies would keep. This is a simulation, which does not use what
 	// the running policies have learned about normal traffic.
-	Kept          *TraceCounts `protobuf:"bytes,3,opt,name=kept,proto3" json:"kept,omitempty"`
+	Kept *TraceCounts `protobuf:"bytes,3,opt,name=kept,proto3" json:"kept,omitempty"`
+	// Reasons why some traces could not be read. If there are any, the counts may be too low, and recommendations may be
+	// absent.
+	Missing       []string `protobuf:"bytes,4,rep,name=missing,proto3" json:"missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2071,6 +2074,13 @@ func (x *ListRecommendationsResponse) GetSeen() *TraceCounts {
 func (x *ListRecommendationsResponse) GetKept() *TraceCounts {
 	if x != nil {
 		return x.Kept
+	}
+	return nil
+}
+
+func (x *ListRecommendationsResponse) GetMissing() []string {
+	if x != nil {
+		return x.Missing
 	}
 	return nil
 }
@@ -2438,11 +2448,12 @@ const file_takt_admin_v1_policies_proto_rawDesc = "" +
 	"\bpatterns\x18\x05 \x01(\x04R\bpatterns\"R\n" +
 	"\x1aListRecommendationsRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1c\n" +
-	"\tdismissed\x18\x02 \x01(\bR\tdismissed\"\xc6\x01\n" +
+	"\tdismissed\x18\x02 \x01(\bR\tdismissed\"\xe0\x01\n" +
 	"\x1bListRecommendationsResponse\x12G\n" +
 	"\x0frecommendations\x18\x01 \x03(\v2\x1d.takt.admin.v1.RecommendationR\x0frecommendations\x12.\n" +
 	"\x04seen\x18\x02 \x01(\v2\x1a.takt.admin.v1.TraceCountsR\x04seen\x12.\n" +
-	"\x04kept\x18\x03 \x01(\v2\x1a.takt.admin.v1.TraceCountsR\x04kept\"\x8b\x01\n" +
+	"\x04kept\x18\x03 \x01(\v2\x1a.takt.admin.v1.TraceCountsR\x04kept\x12\x18\n" +
+	"\amissing\x18\x04 \x03(\tR\amissing\"\x8b\x01\n" +
 	"\x1aApplyRecommendationRequest\x12-\n" +
 	"\x06change\x18\x01 \x01(\v2\x15.takt.admin.v1.ChangeR\x06change\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12&\n" +

@@ -344,14 +344,16 @@ class ListRecommendationsRequest(_message.Message):
     def __init__(self, tenant: _Optional[str] = ..., dismissed: _Optional[bool] = ...) -> None: ...
 
 class ListRecommendationsResponse(_message.Message):
-    __slots__ = ("recommendations", "seen", "kept")
+    __slots__ = ("recommendations", "seen", "kept", "missing")
     RECOMMENDATIONS_FIELD_NUMBER: _ClassVar[int]
     SEEN_FIELD_NUMBER: _ClassVar[int]
     KEPT_FIELD_NUMBER: _ClassVar[int]
+    MISSING_FIELD_NUMBER: _ClassVar[int]
     recommendations: _containers.RepeatedCompositeFieldContainer[Recommendation]
     seen: TraceCounts
     kept: TraceCounts
-    def __init__(self, recommendations: _Optional[_Iterable[_Union[Recommendation, _Mapping]]] = ..., seen: _Optional[_Union[TraceCounts, _Mapping]] = ..., kept: _Optional[_Union[TraceCounts, _Mapping]] = ...) -> None: ...
+    missing: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, recommendations: _Optional[_Iterable[_Union[Recommendation, _Mapping]]] = ..., seen: _Optional[_Union[TraceCounts, _Mapping]] = ..., kept: _Optional[_Union[TraceCounts, _Mapping]] = ..., missing: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ApplyRecommendationRequest(_message.Message):
     __slots__ = ("change", "tenant", "recommendation")

@@ -322,6 +322,7 @@ class Reason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     REASON_TOO_MANY_TERMS: _ClassVar[Reason]
     REASON_TOO_MANY_TIERS: _ClassVar[Reason]
     REASON_TRACES_NOT_HERE: _ClassVar[Reason]
+    REASON_TRACES_UNREADABLE: _ClassVar[Reason]
     REASON_TRACE_ID_INVALID: _ClassVar[Reason]
     REASON_UNAUTHENTICATED: _ClassVar[Reason]
     REASON_UNIT_ZERO: _ClassVar[Reason]
@@ -659,6 +660,7 @@ REASON_TOO_MANY_SKUS: Reason
 REASON_TOO_MANY_TERMS: Reason
 REASON_TOO_MANY_TIERS: Reason
 REASON_TRACES_NOT_HERE: Reason
+REASON_TRACES_UNREADABLE: Reason
 REASON_TRACE_ID_INVALID: Reason
 REASON_UNAUTHENTICATED: Reason
 REASON_UNIT_ZERO: Reason

@@ -387,7 +387,7 @@ export type GetDecisionCountsResponse = Message<"takt.admin.v1.GetDecisionCounts
   policies: PolicyDecisionCount[];
 
   /**
-   * Reasons why the counts may be too low, such as a sampler that did not respond.
+   * Reasons why the counts may be too low, such as a sampler that crashed or did not respond.
    *
    * @generated from field: repeated string missing = 3;
    */
@@ -688,7 +688,7 @@ export const DecisionService: GenService<{
     output: typeof GetDecisionResponseSchema;
   },
   /**
-   * Counts a tenant's sampling decisions by policy and UTC day, for today and yesterday.
+   * Counts a tenant's sampling decisions by policy and UTC day, for the last 31 days.
    *
    * @generated from rpc takt.admin.v1.DecisionService.GetDecisionCounts
    */
