@@ -34,7 +34,7 @@ pub(crate) mod wiring;
 use std::io::Write as _;
 use std::sync::Arc;
 
-use anyhow::{Result, anyhow};
+use anyhow::{Context as _, Result, anyhow};
 use axum::Router;
 use parking_lot::Mutex;
 use prometheus_client::metrics::family::Family;
@@ -290,6 +290,14 @@ impl<'a> ServerBuilder<'a> {
         mut discovered: Option<cluster::DiscoveredCluster>,
     ) -> Result<(ControlPlaneHandles, SpanStorage)> {
         let settings = self.settings;
+        // Even if the journal is elsewhere, this directory holds local state, such as what sampling policies learn.
+        let dir = &settings.journal.dir;
+        std::fs::create_dir_all(dir).with_context(|| {
+            format!(
+                "cannot create the directory `{}` (`journal.dir`)",
+                dir.display()
+            )
+        })?;
         let control = match discovered.as_mut().map(|it| it.control.take()) {
             None if settings.control.addresses.is_empty() => {
                 self.start_control_plane(settings.control.log.clone(), None)

@@ -85,7 +85,7 @@ impl ServerBuilder<'_> {
             control: self.control_client(control),
             lane,
             generators: parts.generators,
-            meter: self.open_non_partition_meter()?,
+            meter: self.open_non_partition_meter(),
             metrics: placement::Metrics::register(&mut self.registry),
         };
         let settings = placement::Settings {
@@ -124,21 +124,9 @@ impl ServerBuilder<'_> {
     }
 
     /// Returns the meter for usage that belongs to no Kafka partition, such as queries and rejected requests.
-    fn open_non_partition_meter(&mut self) -> Result<Meter> {
-        let dir = &self.settings.journal.dir;
-        std::fs::create_dir_all(dir).with_context(|| {
-            format!(
-                "cannot create the directory `{}` (`journal.dir`)",
-                dir.display()
-            )
-        })?;
-        let file = dir.join("usage.json");
-        Ok(Meter::open(
-            &file,
-            LogId(Uuid::nil()),
-            Offset(0),
-            &mut self.registry,
-        ))
+    fn open_non_partition_meter(&mut self) -> Meter {
+        let file = self.settings.journal.dir.join("usage.json");
+        Meter::open(&file, LogId(Uuid::nil()), Offset(0), &mut self.registry)
     }
 
     fn open_data_loss_reports(

@@ -204,7 +204,8 @@ async fn a_cluster_explains_and_counts_the_decisions_of_all_its_samplers() {
     }
 
     b.stop().await.expect("it stops");
-    let _may_be_absent = fs::remove_file(b.data_path("journal/sampling.json"));
+    let learned = b.data_path("journal/sampling.json");
+    fs::remove_file(learned).expect("the sampler saves what it has learned");
     b.run().await.expect("it starts again");
     let counted = eventually(WAIT, || async { check_counts(&a) });
     counted.await.expect("the counts outlive their sampler");
