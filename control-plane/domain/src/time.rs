@@ -8,7 +8,7 @@
 //! expired, does not expire licences, and does not close billing months automatically.
 //!
 //! A token or an access policy expires once the clock of the process that checks it, or the trusted time, reaches its
-//! expiry. The leader writes the time to the log at that moment, for the processes whose clock is behind.
+//! expiry. The leader writes the time to the log at that moment, for the processes whose clock is up to a day behind.
 //! A sampler also checks the start and expiry of a sampling policy itself, even if the policy is not removed yet.
 //!
 //! The clock becomes trusted once the log has seen it advance for [`CONFIRMED_AFTER`] hours, under any leader. A batch

@@ -46,8 +46,12 @@ impl ApiAuthenticator {
         headers: &HeaderMap,
         peer: Option<&Peer>,
     ) -> Result<Caller, AuthenticationFailure> {
-        // This process's clock may be behind.
-        let (access, now) = (&state.access, self.clock.now().max(state.at));
+        let (access, now) = (&state.access, self.clock.now());
+        // This process's clock may be behind, but a wrong clock may also have left the log's time far ahead.
+        let now = match state.at.since(now) <= takt_domain::time::DAY {
+            true => now.max(state.at),
+            false => now,
+        };
         let address = peer.map(|peer| peer.address);
         let unknown = |reason, who: Option<String>| AuthenticationFailure {
             reason,

@@ -263,7 +263,12 @@ impl Gateway {
         let access = &view.access;
         let asked = (headers, peer, scope);
         // This process's clock may be behind. The control log records the time whenever a token or a policy expires.
-        let now = now.max(view.decided_at);
+        // That time never goes back, so it is ignored if a wrong clock may have left it far ahead.
+        let is_log_plausible = view.decided_at.since(now) <= Duration::from_hours(24);
+        let now = match is_log_plausible {
+            true => now.max(view.decided_at),
+            false => now,
+        };
         let caller = self.authenticate(access, headers, peer, now).await;
         let caller = caller.map_err(|AuthenticationError { reject, identity }| {
             self.record_rejection(access, &reject, identity.as_ref(), asked);

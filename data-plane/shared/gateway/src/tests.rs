@@ -462,8 +462,12 @@ fn a_policy_expires_by_the_time_of_the_control_log_if_the_local_clock_is_behind(
     let ask = || ask(&gateway, secret(1).reveal(), "", read);
     assert_eq!(ask(), Ok("a".to_owned()));
     view.decided_at = expiry;
-    gateway.0.view.publish(view);
+    gateway.0.view.publish(view.clone());
     assert_eq!(ask(), Err("POLICY_EXPIRED"));
+    // A leader's clock was once a year ahead.
+    view.decided_at = expiry.plus(Duration::from_hours(365 * 24));
+    gateway.0.view.publish(view);
+    assert_eq!(ask(), Ok("a".to_owned()));
 }
 
 /// A mock forward authentication service. It accepts Ada, rejects Eve, and responds with 502 to any other caller.
