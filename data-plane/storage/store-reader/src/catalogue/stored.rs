@@ -60,7 +60,7 @@ pub struct CatalogueIndex {
     pub blocks: Vec<BlockMeta>,
     /// Blocks that cannot be read, with the reason.
     pub unreadable: BTreeMap<BlockId, String>,
-    /// The blocks of `unreadable` whose metadata is readable.
+    /// The blocks of `unreadable` whose data is damaged or missing.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub damaged: BTreeSet<BlockId>,
     /// Blocks that are no longer active but may still be stored, with the time of their removal.

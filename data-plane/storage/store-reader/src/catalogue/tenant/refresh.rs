@@ -171,7 +171,12 @@ impl TenantCatalogue {
             let state = self.state.lock();
             let mut unreadable = state.unreadable.clone();
             unreadable.retain(|block, _| !state.failed_reads.contains(block));
-            (state.changes.clone(), state.metas.clone(), unreadable)
+            // A change that this process has missed may have removed a cached block, which was then deleted after the listing.
+            let metas = match state.next_change < next {
+                true => BTreeMap::new(),
+                false => state.metas.clone(),
+            };
+            (state.changes.clone(), metas, unreadable)
         };
         let voids = self.state.lock().voids.clone();
         changes.retain(|number, _| *number >= next);
