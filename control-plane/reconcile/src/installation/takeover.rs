@@ -137,7 +137,13 @@ impl StoreOwnershipChecker {
             Err(StoreOwnershipError::Damaged { .. }) => None,
             before => before?,
         };
-        let counts = before.iter().chain(&self.local.owner);
+        // A process with an empty disk does not know of the takeovers that an older copy lacks.
+        let report = match &self.settings.cluster {
+            Some(cluster) => cluster.location.read::<RollbackRecord>().await,
+            None => Ok(None),
+        };
+        let reported = report.ok().flatten().map(|it| it.expected.owner);
+        let counts = before.iter().chain(&self.local.owner).chain(&reported);
         let takeovers = counts.map(|it| it.takeovers).max().unwrap_or(0) + 1;
         let kept = rename_backup(blocks, takeovers).await?;
         let layout = self.settings.cluster.as_ref().map(|it| it.layout.clone());
@@ -156,7 +162,11 @@ impl StoreOwnershipChecker {
         // Write the heartbeat first, so that a process that sees the new owner also sees the new heartbeat.
         blocks.write(&heartbeat).await?;
         blocks.write(&owner).await?;
-        blocks.delete(&blocks.path(StorePosition::NAME)).await?;
+        // Keep an earlier owner's position, because a check that has just read that owner still needs it.
+        let position = blocks.read::<StorePosition>().await;
+        if !matches!(position, Ok(Some(it)) if it.owner.takeovers < takeovers) {
+            blocks.delete(&blocks.path(StorePosition::NAME)).await?;
+        }
         if let Some(cluster) = &self.settings.cluster {
             let binding = ClusterStoreBinding {
                 layout: cluster.layout.clone(),

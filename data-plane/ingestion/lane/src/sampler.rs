@@ -178,6 +178,10 @@ impl Sampler {
     /// Fails if a journal cannot be read. Continuing would hide the loss of acknowledged spans.
     pub async fn run(mut self, tasks: Tasks) -> Result<(), SamplerError> {
         self.load_sampling_decisions().await?;
+        // An adopted journal repeats the counts in its former owner's file, and that process imports them.
+        if self.deps.learned.is_some() {
+            self.window.lock().import_earlier_counts();
+        }
         let mut end = self.deps.arrivals.log.watch_end();
         let mut stopped = std::pin::pin!(tasks.stopped());
         let mut truncate_at = Instant::now() + TRUNCATE_EVERY;

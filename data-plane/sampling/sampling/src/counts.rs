@@ -1,6 +1,7 @@
 //! Counts of sampling decisions by policy and UTC day.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use serde::{Deserialize, Serialize};
 use takt_model::TenantId;
@@ -46,6 +47,8 @@ pub struct DecisionCounts {
     /// The counts of decisions that are not durable yet. After a restart, the sampler makes these decisions again.
     pending: BTreeMap<(TenantId, u64), DailySamplingCounts>,
     committed: BTreeMap<(TenantId, u64), SamplerCounts>,
+    /// The counts that an earlier release has made. They do not change.
+    imported: Vec<(TenantId, SamplerCounts)>,
 }
 
 impl DecisionCounts {
@@ -55,6 +58,18 @@ impl DecisionCounts {
         let day = self.pending.entry((tenant.clone(), start)).or_default();
         day.start = start;
         day
+    }
+
+    /// Adds the counts of an earlier release. Their ID depends only on the arguments, so that a second import after a
+    /// crash replaces the first in the store.
+    pub(crate) fn import(&mut self, tenant: &TenantId, day: DailySamplingCounts, saved_at: u64) {
+        let hasher = BuildHasherDefault::<DefaultHasher>::default();
+        let counts = SamplerCounts {
+            id: hasher.hash_one((saved_at, day.start, day.traces, day.kept)),
+            is_final: false,
+            day,
+        };
+        self.imported.push((tenant.clone(), counts));
     }
 
     /// Includes the decisions since the last call, which must be durable by now. `new_id` returns a random ID.
@@ -72,14 +87,18 @@ impl DecisionCounts {
     #[must_use]
     pub fn for_tenant(&self, tenant: &TenantId) -> Vec<SamplerCounts> {
         let days = (tenant.clone(), 0)..=(tenant.clone(), u64::MAX);
-        let found = self.committed.range(days);
-        found.map(|(_, counts)| counts.clone()).collect()
+        let own = self.committed.range(days).map(|(_, counts)| counts);
+        let imported = self.imported.iter().filter(|(of, _)| of == tenant);
+        let imported = imported.map(|(_, counts)| counts);
+        own.chain(imported).cloned().collect()
     }
 
     /// Discards the committed counts for which `keep` returns false.
     pub fn retain(&mut self, mut keep: impl FnMut(&TenantId, &SamplerCounts) -> bool) {
         self.committed
             .retain(|(tenant, _), counts| keep(tenant, counts));
+        self.imported
+            .retain(|(tenant, counts)| keep(tenant, counts));
     }
 }
 

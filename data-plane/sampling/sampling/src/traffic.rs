@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use takt_policy::sampling::{PolicyId, Threshold};
 
+use crate::DailySamplingCounts;
 use crate::features::TraceFeatures;
 use anomaly::{Anomaly, AnomalyBaselines, OperationNames};
 
@@ -62,6 +63,9 @@ pub struct TrafficStats {
     kinds: BTreeMap<RuleStateId, diversity::FingerprintCounts>,
     baselines: BTreeMap<RuleStateId, AnomalyBaselines>,
     pub(crate) operations: OperationNames,
+    /// The counts of decisions that earlier releases saved here. A sampler imports them when it starts.
+    #[serde(default, skip_serializing)]
+    pub(crate) days: Vec<DailySamplingCounts>,
     #[serde(default)]
     pub(crate) waits: waits::RootSpanWaitTimes,
     #[serde(skip)]

@@ -375,6 +375,16 @@ impl SamplingWindow {
         std::mem::take(&mut self.tally)
     }
 
+    /// Moves the counts that an earlier release saved in the traffic statistics to this window's counts.
+    pub fn import_earlier_counts(&mut self) {
+        for (tenant, traffic) in &mut self.traffic_stats {
+            let saved_at = traffic.last_decided_second();
+            for day in traffic.days.drain(..).filter(|day| day.traces > 0) {
+                self.counts.import(tenant, day, saved_at);
+            }
+        }
+    }
+
     /// Returns the daily counts of the decisions that this window has made.
     pub fn counts_mut(&mut self) -> &mut DecisionCounts {
         &mut self.counts

@@ -15,6 +15,8 @@ use crate::plan::{MergePolicy, retention_start};
 
 /// How often the blocks of dropped traces are checked for expiry.
 const SWEEP_EVERY: Duration = Duration::from_secs(300);
+/// How often the counts of decisions are checked for expiry, which takes one request per tenant.
+const SWEEP_COUNTS_EVERY: Duration = Duration::from_hours(1);
 
 /// The storage for traces that sampling dropped, which is separate from that of kept traces.
 #[derive(Debug, Clone)]
@@ -77,6 +79,7 @@ impl CompactorContext {
 impl DroppedTraceStore {
     /// Periodically deletes the expired blocks of dropped traces. A failed deletion is logged and retried in the next cycle.
     pub(crate) async fn run_retention(self, parts: CompactorContext) {
+        let mut counts_due = tokio::time::Instant::now();
         loop {
             tokio::time::sleep(SWEEP_EVERY).await;
             if self.catalogue.store().ensure_may_delete_blocks().is_err() {
@@ -88,6 +91,10 @@ impl DroppedTraceStore {
                     tracing::warn!(%tenant, %error, "cannot delete expired blocks of dropped traces; these blocks stay in the object store longer than the retention period");
                 }
             }
+            if tokio::time::Instant::now() < counts_due {
+                continue;
+            }
+            counts_due = tokio::time::Instant::now() + SWEEP_COUNTS_EVERY;
             if let Err(error) = Box::pin(parts.delete_expired_counts()).await {
                 tracing::warn!(%error, "cannot delete expired counts of sampling decisions; retrying");
             }

@@ -406,6 +406,9 @@ impl<S: ControlChannel> CompactionWorker<S> {
             dropped.delete_tenant_data(tenant).await?;
         }
         self.delete_tenant_data(tenant).await?;
+        let store = self.parts.catalogue.store();
+        let counts = store.with_sub_prefix(takt_store::decision_counts::DIRECTORY);
+        counts.delete_tenant(tenant).await?;
         copies.ensure_none()?;
         let finished = Step::Finished(wire::PurgeEnd {});
         self.control

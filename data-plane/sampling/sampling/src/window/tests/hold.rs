@@ -175,6 +175,26 @@ fn a_hold_ends_when_decisions_take_all_their_room_or_the_tenant_has_no_policies(
 }
 
 #[test]
+fn the_counts_of_an_earlier_release_are_imported_with_a_stable_id() {
+    let tenant = TenantId::for_single_tenant_mode();
+    let mut saved = serde_json::to_value(TrafficStats::default()).unwrap();
+    saved["days"] = serde_json::json!([
+        { "start": 86_400, "traces": 9, "kept": 2, "policies": [{ "id": 1, "effect": "kept", "traces": 2 }] },
+        { "start": 0, "traces": 0, "kept": 0, "policies": [] },
+    ]);
+    let import = || {
+        let traffic = serde_json::from_value(saved.clone()).unwrap();
+        let learned = TrafficStatsByTenant::from([(tenant.clone(), traffic)]);
+        let mut window = SamplingWindow::new(settings(20), learned);
+        window.import_earlier_counts();
+        window.counts_mut().for_tenant(&tenant)
+    };
+    let first = import();
+    assert_eq!((first.len(), first[0].day.traces), (1, 9));
+    assert_eq!(first, import());
+}
+
+#[test]
 fn ending_the_holds_of_a_tenant_leaves_what_else_its_policies_have_learned() {
     let mut run = keeping_whole(&[job("a", 0, 40), job("a", 45, 40)]);
     (0..2 * 60).for_each(|_| run.read());
