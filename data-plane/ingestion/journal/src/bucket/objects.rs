@@ -20,6 +20,8 @@ use crate::{Metrics, OpenError};
 const HEAD_BYTES: u64 = 4096;
 /// A write that takes longer than this is sent a second time (hedged). The first response is used.
 const HEDGE_AFTER: Duration = Duration::from_secs(1);
+/// Maximum number of objects in one delete request. S3 allows 1,000, but a busy SeaweedFS can then exceed the timeout.
+const DELETE_BATCH: usize = 100;
 
 #[derive(Debug, Clone)]
 pub(super) struct EntryStore {
@@ -238,16 +240,17 @@ fn parse_get_response(
     }
 }
 
-/// Deletes objects in as few requests as the store allows. A missing object counts as deleted.
+/// Deletes objects in batches. A missing object counts as deleted.
 pub(super) async fn delete(store: &dyn ObjectStore, paths: Vec<Path>) -> Result<(), Error> {
-    if paths.is_empty() {
-        return Ok(());
-    }
-    let mut deleted = store.delete_stream(stream::iter(paths).map(Ok).boxed());
-    while let Some(deleted) = deleted.next().await {
-        match deleted {
-            Ok(_) | Err(Error::NotFound { .. }) => {}
-            Err(error) => return Err(error),
+    let mut paths = paths.into_iter();
+    while !paths.as_slice().is_empty() {
+        let batch = Vec::from_iter(paths.by_ref().take(DELETE_BATCH).map(Ok));
+        let mut deleted = store.delete_stream(stream::iter(batch).boxed());
+        while let Some(deleted) = deleted.next().await {
+            match deleted {
+                Ok(_) | Err(Error::NotFound { .. }) => {}
+                Err(error) => return Err(error),
+            }
         }
     }
     Ok(())
