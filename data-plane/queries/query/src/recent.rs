@@ -7,6 +7,7 @@
 mod observe;
 mod partitions;
 mod remote;
+mod sampler_lag;
 mod service;
 mod wire;
 
@@ -18,7 +19,7 @@ use takt_block::TraceFilter;
 use takt_model::journal::{JournalName, PartitionRole, Topic};
 use takt_model::{BlockId, TenantId, TraceId};
 use takt_peers::{JournalEpoch, JournalRegistry, JournalTracker};
-use takt_recent::{LaneReader, SamplerReader};
+use takt_recent::LaneReader;
 use takt_store_reader::CatalogueDelta;
 use takt_trace::Segment;
 
@@ -27,6 +28,7 @@ pub use self::observe::{IngestReport, SamplerTraceStatus, collect_ingest_report}
 use self::partitions::kafka_snapshot;
 pub(crate) use self::remote::RemoteSegment;
 use self::remote::peer_snapshot;
+use self::sampler_lag::excessive_sampler_lag;
 pub use self::service::RecentSpansService;
 use crate::context::{KeptOrDropped, RequestContext};
 use crate::stripes::TraceFingerprint;
@@ -34,8 +36,6 @@ use crate::work::QueryHandle;
 
 /// Maximum number of journals named in the reason for a partial result, which must fit into a header.
 const MAX_NAMED_JOURNALS: usize = 4;
-/// Maximum lag of a Kafka partition's sampler before results are marked as partial. Sampling always adds some delay.
-const MAX_SAMPLER_LAG: Duration = Duration::from_secs(15);
 
 /// The special lag value that marks a journal which a process knows about but does not read.
 const UNREAD_JOURNAL_LAG: Duration = Duration::from_nanos(u64::MAX);
@@ -207,7 +207,9 @@ async fn local_snapshot(
     let is_sent =
         context.kept_or_dropped() == KeptOrDropped::Dropped || placement.catch_up(wait).await;
     let lanes = placement.lanes();
-    let progress = lanes.iter().map(|lane| lane_progress(context, lane));
+    let progress = lanes
+        .iter()
+        .map(|lane| lane_progress(context, lane, tenants));
     let mut progress = join_all(progress).await;
     if let Some(own) = progress.first_mut() {
         own.is_caught_up &= is_sent;
@@ -255,10 +257,18 @@ async fn local_snapshot(
     }
 }
 
-async fn lane_progress(context: &RequestContext, lane: &LaneReader) -> LaneProgress {
-    let is_apart = lane.kept.is_none();
-    let sampler = lane.sampler.as_ref().map(SamplerReader::lag);
-    let sampler = sampler.filter(|lag| is_apart && *lag > MAX_SAMPLER_LAG);
+async fn lane_progress(
+    context: &RequestContext,
+    lane: &LaneReader,
+    tenants: &[TenantId],
+) -> LaneProgress {
+    let is_sampled = {
+        let view = context.executor().view();
+        tenants
+            .iter()
+            .any(|tenant| view.sampling.may_have_weighted_spans(tenant))
+    };
+    let sampler = excessive_sampler_lag(lane, is_sampled).await;
     let live = lane.live_store_for(context.kept_or_dropped().topic());
     let (is_caught_up, lag) = match (sampler, live) {
         (Some(lag), _) => (false, lag),
