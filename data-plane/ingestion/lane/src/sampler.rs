@@ -94,7 +94,7 @@ pub struct Sampler {
     /// determine how many bytes to request when the sampler reads these records again to copy them.
     uncopied: VecDeque<(Offset, usize)>,
     truncated_to: watch::Sender<Offset>,
-    /// When the sampler last finished saving its new decisions and copying the spans of decided traces.
+    /// The time up to which the sampler has read the arrivals, saved its decisions and copied the decided traces.
     idle_at: watch::Sender<Instant>,
     /// The offset in the journal of arrivals up to which the meter has saved the tenants' usage.
     metered: Offset,
@@ -186,6 +186,8 @@ impl Sampler {
         let mut stopped = std::pin::pin!(tasks.stopped());
         let mut truncate_at = Instant::now() + TRUNCATE_EVERY;
         let mut save_at = Instant::now() + SAVE_EVERY;
+        // Where the journal ended at an earlier time. Once the sampler gets there, it has caught up with that time.
+        let (mut goal, mut goal_set_at) = (*end.borrow(), Instant::now());
         while !tasks.is_stopped() {
             let (read, mut ahead) = (*self.read.borrow(), Vec::new());
             if *end.borrow_and_update() > read {
@@ -210,7 +212,10 @@ impl Sampler {
             {
                 break;
             }
-            self.idle_at.send_replace(Instant::now());
+            if *self.read.borrow() >= goal {
+                self.idle_at.send_replace(goal_set_at);
+                (goal, goal_set_at) = (*end.borrow(), Instant::now());
+            }
             self.deps
                 .metrics
                 .update_from_window(&mut self.window.lock());

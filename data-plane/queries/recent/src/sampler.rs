@@ -30,7 +30,7 @@ pub struct SamplerProgress {
     pub read: watch::Receiver<Offset>,
     /// The offsets in the sampler's input journal up to which it has copied spans to its output.
     pub copied: watch::Receiver<SpanCopyOffsets>,
-    /// When the sampler last finished saving its new decisions and copying the spans of decided traces.
+    /// The time up to which the sampler has read the arrivals, saved its decisions and copied the decided traces.
     pub idle_at: watch::Receiver<Instant>,
 }
 
