@@ -87,8 +87,7 @@ impl AccidentRun {
             Accident::OldStore => {
                 self.world.copy_store(COPY).await?;
                 self.advance_hours(0..5).await?;
-                self.use_wrong_prefix(COPY, "that this process used before")
-                    .await?;
+                self.use_wrong_prefix(COPY, "is an older copy").await?;
             }
             Accident::ForeignProcess => self.run_second_process(false).await?,
             Accident::ClonedProcess => self.run_second_process(true).await?,
