@@ -347,7 +347,7 @@ fn shared_zipkin_ids_form_one_chain_of_services() {
         ("stock", "orders call"),
     ];
     let expected = expected.map(|(child, parent)| (child.to_owned(), parent.to_owned()));
-    // Large traces look parents up in a map.
+    // Spans without a parent in the trace do not change the chain.
     for orphans in [0_u8, 30] {
         let orphans = (0..orphans).map(|number| ("orphan", 100 + number, 99, INTERNAL));
         let spans = chain.into_iter().chain(orphans).zip(0_u64..);

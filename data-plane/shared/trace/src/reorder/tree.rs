@@ -8,8 +8,8 @@ use takt_model::SpanId;
 
 use crate::columns::{NO_ROW, SpanColumns, SpanKind};
 
-/// Maximum number of spans in a trace for which parents are found by linear search. Larger traces use a hash map.
-const MAX_LINEAR_SEARCH: usize = 24;
+/// Capacity that the map of span IDs keeps after a large trace. The time to clear a map grows with its capacity.
+const RETAINED_IDS: usize = 256;
 
 /// The earliest span, the earliest client span and the earliest server span that have one span ID. Each is a row, or
 /// [`NO_ROW`] if there is none. Spans can share an ID because Zipkin gives the same ID to the client and server spans
@@ -48,7 +48,7 @@ pub(super) struct CallTreeWalker<'a> {
     /// The parent row of each row. It is filled one trace at a time.
     pub(super) parents: Vec<u32>,
     rows: Vec<u32>,
-    by_id: HashMap<SpanId, RowsWithSpanId, RandomState>,
+    by_id: HashMap<u64, RowsWithSpanId, RandomState>,
     /// For each position in `rows`, the position of the span's first child. `next_sibling` is indexed in the same way.
     first_child: Vec<u32>,
     next_sibling: Vec<u32>,
@@ -78,6 +78,8 @@ impl<'a> CallTreeWalker<'a> {
         let columns = self.columns;
         self.rows.clear();
         self.rows.extend(columns.trace_rows(trace));
+        // `trace_rows` goes backwards. In ascending order, the rows of a stored trace are almost sorted already.
+        self.rows.reverse();
         self.rows.sort_unstable_by_key(|row| {
             (
                 columns.start[*row as usize],
@@ -86,14 +88,11 @@ impl<'a> CallTreeWalker<'a> {
             )
         });
         self.by_id.clear();
-        if self.rows.len() > MAX_LINEAR_SEARCH {
-            for row in &self.rows {
-                let id = columns.span_id[*row as usize];
-                let same = self.by_id.entry(id).or_insert(RowsWithSpanId::NONE);
-                same.add(*row, columns.kind[*row as usize]);
-            }
-        }
+        self.by_id.shrink_to(self.rows.len().max(RETAINED_IDS));
         for (at, row) in (0..).zip(&self.rows) {
+            let id = u64::from_le_bytes(columns.span_id[*row as usize].0);
+            let same = self.by_id.entry(id).or_insert(RowsWithSpanId::NONE);
+            same.add(*row, columns.kind[*row as usize]);
             self.position[*row as usize] = at;
         }
         for at in 0..self.rows.len() {
@@ -156,16 +155,8 @@ impl<'a> CallTreeWalker<'a> {
     }
 
     fn rows_with_id(&self, id: SpanId) -> RowsWithSpanId {
-        if self.rows.len() > MAX_LINEAR_SEARCH {
-            return self.by_id.get(&id).copied().unwrap_or(RowsWithSpanId::NONE);
-        }
-        let mut same = RowsWithSpanId::NONE;
-        for row in &self.rows {
-            if self.columns.span_id[*row as usize] == id {
-                same.add(*row, self.columns.kind[*row as usize]);
-            }
-        }
-        same
+        let same = self.by_id.get(&u64::from_le_bytes(id.0));
+        same.copied().unwrap_or(RowsWithSpanId::NONE)
     }
 
     /// Appends the rows of a trace to `out`, parents first. Returns a hash of the trace's call tree, by which similar
