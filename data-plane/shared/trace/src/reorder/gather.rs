@@ -45,7 +45,7 @@ pub(super) fn gather_rows(from: &SpanColumns, rows: &[u32]) -> SpanColumns {
 struct RowMapping {
     new_of_old: Vec<u32>,
     len: usize,
-    /// Scratch buffer that all columns reuse: for each new row, the index of its value in the current column.
+    /// Scratch buffer that all columns reuse: for each new row that has a value in the current column, its index.
     slots: RefCell<Vec<u32>>,
 }
 
@@ -66,9 +66,9 @@ impl RowMapping {
         Some(self.new_of_old[old as usize]).filter(|new| *new != NO_ROW)
     }
 
-    /// Reorders a sparse column. Sorts the values if few rows have one, and otherwise makes one pass over `slots`.
+    /// Reorders a sparse column. Sorts the values if very few rows have one, and otherwise orders them with a bit set.
     fn remap_sparse<T: Copy>(&self, from: &SparseColumn<T>) -> SparseColumn<T> {
-        if from.len() * 16 < self.len {
+        if from.len() * 256 < self.len {
             let mut pairs: Vec<(u32, T)> = from
                 .iter()
                 .filter_map(|(row, value)| Some((self.new_row(row)?, value)))
@@ -78,21 +78,25 @@ impl RowMapping {
             return SparseColumn { rows, values };
         }
         let mut slots = self.slots.borrow_mut();
-        slots.clear();
         slots.resize(self.len, NO_ROW);
+        let slots = slots.as_mut_slice();
+        let mut has_value = vec![0_u64; self.len.div_ceil(64)];
         for (at, row) in (0..).zip(&from.rows) {
             if let Some(new) = self.new_row(*row) {
                 slots[new as usize] = at;
+                has_value[new as usize / 64] |= 1 << (new % 64);
             }
         }
-        let mut to = SparseColumn {
-            rows: Vec::with_capacity(from.len().min(self.len)),
-            values: Vec::with_capacity(from.len().min(self.len)),
-        };
-        for (row, at) in (0..).zip(&*slots).filter(|(_, at)| **at != NO_ROW) {
-            to.push(row, from.values[*at as usize]);
+        let mut rows = Vec::with_capacity(from.len().min(self.len));
+        for (first, mut bits) in (0_u32..).step_by(64).zip(has_value) {
+            while bits != 0 {
+                rows.push(first + bits.trailing_zeros());
+                bits &= bits - 1;
+            }
         }
-        to
+        let value = |row: &u32| from.values[slots[*row as usize] as usize];
+        let values = rows.iter().map(value).collect();
+        SparseColumn { rows, values }
     }
 
     /// Reorders a sparse column of codes, and builds a dictionary of only the remaining values.

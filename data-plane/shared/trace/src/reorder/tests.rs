@@ -211,6 +211,21 @@ fn a_selection_shows_nothing_of_what_it_left() {
     );
 }
 
+#[test]
+fn sparse_values_follow_their_rows_at_every_density() {
+    let mut all = columns(&[(1, 1, 0, 0); 1000]);
+    let rows = Vec::from_iter((0..1000_u32).map(|row| row * 7 % 1000).take(900));
+    for step in [1, 3, 64, 400] {
+        all.flags.truncate_from(0);
+        for row in (0..1000_u32).step_by(step) {
+            all.flags.push(row, row + 1);
+        }
+        let moved = (0_u32..).zip(&rows);
+        let expected = moved.filter_map(|(new, old)| Some((new, all.flags.get(*old)?)));
+        assert!(select_rows(&all, &rows).flags.iter().eq(expected), "{step}");
+    }
+}
+
 proptest! {
     #[test]
     fn clustering_and_selecting_lose_and_change_nothing(spans in proptest::collection::vec((1u8..6, 1u8..40, 0u8..40, 0u64..100), 1..120)) {
