@@ -2,12 +2,15 @@
 
 mod expire;
 mod index;
+#[cfg(test)]
+mod lease_tests;
 mod redact;
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use takt_block::BlockMeta;
 use takt_follower::ControlChannel;
@@ -34,6 +37,8 @@ const KINDS: [&str; 5] = [
     "tenant_purge",
     "index",
 ];
+/// How long shutdown waits for the response to a lease request.
+const LEASE_WAIT_AT_SHUTDOWN: Duration = Duration::from_secs(2);
 /// Number of blocks that a tenant purge deletes between two progress reports.
 const PURGED_AT_ONCE: usize = 100;
 /// Maximum number of remaining copies that a job's error names. The control plane stores only a short message.
@@ -106,6 +111,7 @@ impl ProgressCounter {
 /// Returns the output of `work`, or `None` if shutdown begins first.
 async fn run_until_stopped<T>(tasks: &Tasks, work: impl Future<Output = T>) -> Option<T> {
     tokio::select! {
+        biased;
         () = tasks.stopped() => None,
         done = work => Some(done),
     }
@@ -126,16 +132,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
     /// # Errors
     /// Never.
     pub(crate) async fn run(self, tasks: Tasks) -> Result<(), Infallible> {
-        let lease = || async {
-            self.parts
-                .catalogue
-                .store()
-                .access()
-                .wait_until_owner()
-                .await;
-            self.control.lease_job(&KINDS).await
-        };
-        while let Some(leased) = run_until_stopped(&tasks, lease()).await {
+        while let Some(leased) = self.lease_job(&KINDS, &tasks).await {
             let rest = match leased {
                 Ok(Some(job)) => {
                     self.run_and_report(&job, &tasks).await;
@@ -152,6 +149,27 @@ impl<S: ControlChannel> CompactionWorker<S> {
         Ok(())
     }
 
+    /// Requests a job of one of `kinds`. Returns `None` if shutdown has begun.
+    ///
+    /// Shutdown waits briefly for a request that was already sent. The control plane may have granted it, and no other worker
+    /// could run that job until the lease expires.
+    async fn lease_job(
+        &self,
+        kinds: &[&str],
+        tasks: &Tasks,
+    ) -> Option<Result<Option<wire::LeasedJob>, tonic::Status>> {
+        let store = self.parts.catalogue.store();
+        run_until_stopped(tasks, store.access().wait_until_owner()).await?;
+        let deadline = async {
+            tasks.stopped().await;
+            tokio::time::sleep(LEASE_WAIT_AT_SHUTDOWN).await;
+        };
+        tokio::select! {
+            leased = self.control.lease_job(kinds) => Some(leased),
+            () = deadline => None,
+        }
+    }
+
     /// Runs a job while renewing its lease, and reports the result to the control plane. Abandons the job if the lease is lost.
     async fn run_and_report(&self, job: &wire::LeasedJob, tasks: &Tasks) {
         let progress = ProgressCounter::default();
@@ -160,9 +178,10 @@ impl<S: ControlChannel> CompactionWorker<S> {
             let mut stopped = std::pin::pin!(tasks.stopped());
             loop {
                 tokio::select! {
-                    ended = &mut work => break ended,
+                    biased;
                     // Fail the job, so that another worker need not wait for the lease to expire.
                     () = &mut stopped => break Err(JobError::Retryable("the process stopped".to_owned())),
+                    ended = &mut work => break ended,
                     () = tokio::time::sleep(TTL / 4) => {}
                 }
                 let (done, total) = (&progress.done, &progress.total);
@@ -436,8 +455,6 @@ impl<S: ControlChannel> CompactionWorker<S> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
     use crate::DroppedTraceStore;
     use crate::fixture::{Fixture, control};
