@@ -27,8 +27,8 @@ use crate::{CompactorContext, JobClient};
 
 /// Minimum delay before a tenant is planned again. Limits the rate of requests to the object store.
 const BETWEEN_TENANTS: Duration = Duration::from_secs(1);
-/// Tenants that store fewer bytes than this get a higher priority for their merges.
-const SMALL_TENANT_BYTES: u64 = 1 << 30;
+/// The priority of all merges. Within one priority, the control plane lets tenants take turns.
+const MERGE_PRIORITY: u32 = 1;
 /// How often an unchanged tenant is checked for objects that crashed processes have left behind.
 const SWEEP_INTERVAL: Duration = Duration::from_hours(24);
 /// Number of hours for which a storage usage report is retried if the control plane does not know the tenant.
@@ -331,12 +331,6 @@ impl<S: ControlChannel> CompactionPlanner<S> {
         if policy.window.is_none() {
             return Ok(backlog);
         }
-        // Small tenants get a higher priority, because their blocks have the most overhead per span.
-        let priority = if backlog.stored < SMALL_TENANT_BYTES {
-            2
-        } else {
-            1
-        };
         let known = blocks.metas.iter().map(|meta| (meta.block, meta));
         let known: HashMap<BlockId, &Arc<BlockMeta>> = known.collect();
         for merge in plan::plan_merges(&self.mergeable_blocks(&blocks.metas).await?, policy) {
@@ -354,7 +348,9 @@ impl<S: ControlChannel> CompactionPlanner<S> {
                 bytes,
                 oldest: complete.0,
             });
-            let planned = self.control.plan_job(tenant.as_str(), compaction, priority);
+            let planned = self
+                .control
+                .plan_job(tenant.as_str(), compaction, MERGE_PRIORITY);
             planned.await?;
         }
         Ok(backlog)

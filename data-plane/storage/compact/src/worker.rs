@@ -30,13 +30,14 @@ use crate::rewrite::{RewriteError, RewriteOptions, stored_bytes};
 use crate::{CompactorContext, JobClient, SpanFilterFn};
 
 /// The kinds of jobs that the worker leases from the control plane.
-const KINDS: [&str; 5] = [
+const KINDS: &[&str] = &[
+    "index",
     "compaction",
     "retention",
     "redaction",
     "tenant_purge",
-    "index",
 ];
+const KINDS_EXCEPT_INDEX: &[&str] = KINDS.split_at(1).1;
 /// How long shutdown waits for the response to a lease request.
 const LEASE_WAIT_AT_SHUTDOWN: Duration = Duration::from_secs(2);
 /// Number of blocks that a tenant purge deletes between two progress reports.
@@ -132,10 +133,21 @@ impl<S: ControlChannel> CompactionWorker<S> {
     /// # Errors
     /// Never.
     pub(crate) async fn run(self, tasks: Tasks) -> Result<(), Infallible> {
-        while let Some(leased) = self.lease_job(&KINDS, &tasks).await {
+        let mut kinds = KINDS;
+        while let Some(leased) = self.lease_job(kinds, &tasks).await {
             let rest = match leased {
                 Ok(Some(job)) => {
                     self.run_and_report(&job, &tasks).await;
+                    // Index jobs have a higher priority than merges, and with many tenants one is always due, so they take turns.
+                    kinds = match job.payload.and_then(|payload| payload.kind) {
+                        Some(Kind::Index(_)) => KINDS_EXCEPT_INDEX,
+                        Some(Kind::Compaction(_)) => KINDS,
+                        _ => kinds,
+                    };
+                    continue;
+                }
+                Ok(None) if kinds == KINDS_EXCEPT_INDEX => {
+                    kinds = KINDS;
                     continue;
                 }
                 Ok(None) => self.parts.settings.poll_interval,

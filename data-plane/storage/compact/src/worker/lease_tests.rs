@@ -124,3 +124,14 @@ async fn a_stopping_worker_returns_its_lease_and_takes_no_other() {
     let reports = Box::pin(queue.run_worker()).await;
     assert_eq!(reports, ["compaction: the process stopped"]);
 }
+
+#[tokio::test]
+async fn merges_and_index_jobs_take_turns() {
+    let (index, merge) = ("index", "compaction");
+    let queue = JobQueue {
+        waiting: Mutex::new(vec![index, index, index, index, merge, merge]),
+        ..JobQueue::default()
+    };
+    let reports = Box::pin(queue.run_worker()).await;
+    assert_eq!(reports, [index, merge, index, merge, index, index]);
+}
