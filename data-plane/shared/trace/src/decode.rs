@@ -290,7 +290,9 @@ impl Decoder {
         scope: u32,
         message: &[u8],
     ) -> Result<(), ProtobufError> {
-        let head = SpanHeader::parse(message)?;
+        let mut fields = ProtobufReader::new(message);
+        let mut head = SpanHeader::read_leading_fields(&mut fields);
+        head.read_remaining_fields(fields, |_| {})?;
         let digest = self.seen.as_ref().map(|seen| seen.digest(&head));
         if let (Some(seen), Some(digest)) = (&self.seen, digest)
             && seen.contains(digest)
@@ -298,7 +300,9 @@ impl Decoder {
             self.strings.counts.duplicates += 1;
             return Ok(());
         }
-        let mut fields = ProtobufReader::new(message);
+        while let Some(attribute) = fields.next_bytes_if(9) {
+            decode_attribute(&mut columns.attrs, row, attribute, &mut self.strings)?;
+        }
         while let Some((number, value)) = fields.next()? {
             match number {
                 9 => decode_attribute(

@@ -10,7 +10,8 @@ use takt_model::{SpanId, TraceId};
 
 use crate::cost::{ATTRIBUTE, DistinctKeys, ENVELOPES, KEY, MemoryEstimate, SPAN as SPAN_COST};
 use crate::encode::SpanConversionError;
-use crate::validate::{self, RESOURCE, SCOPE, SPAN};
+use crate::validate::{self, SCOPE, SPAN};
+use crate::walk::SpanHeader;
 use crate::wire::{
     Field, ProtobufError, ProtobufReader, parse_resource_or_scope_header, put_message,
 };
@@ -45,7 +46,7 @@ pub struct ScannedSpan<'a> {
     /// The error if the span, its resource or its scope is malformed. The caller must reject such a span, because the
     /// span cannot be decoded. `trace_id` and `span_id` are set only if they were read before the error.
     pub malformed: Option<ProtobufError>,
-    /// The encoded span. A caller can parse more fields from it with [`SpanHeader`](crate::walk::SpanHeader).
+    /// The encoded span. A caller can parse more fields from it with [`SpanHeader`].
     pub message: &'a [u8],
 }
 
@@ -162,7 +163,7 @@ impl<K: FnMut(&ScannedSpan<'_>) -> bool> RequestScanner<K> {
 
     fn scan_resource_spans(&mut self, message: &[u8], at: usize) -> Result<(), ProtobufError> {
         let (resource, _) = parse_resource_or_scope_header(message)?;
-        let malformed = validate::validate_message(resource, &RESOURCE, &mut self.cost).err();
+        let malformed = validate::validate_resource(resource, &mut self.cost).err();
         let mut any = false;
         let mut fields = ProtobufReader::new(message);
         while let Some((number, value)) = fields.next()? {
@@ -256,6 +257,9 @@ impl<'a> ScannedIds<'a> {
         cost: &mut MemoryEstimate,
     ) -> Result<(), ProtobufError> {
         let mut fields = ProtobufReader::new(message);
+        let head = SpanHeader::read_leading_fields(&mut fields);
+        (self.trace, self.span) = (head.trace_id, head.span_id);
+        validate::validate_next_attributes(&mut fields, 9, &SPAN, cost)?;
         while let Some((number, value)) = fields.next()? {
             match number {
                 1 => self.trace = value.bytes(number)?,

@@ -5,7 +5,8 @@
 
 use crate::cost::{EVENT as EVENT_COST, LINK as LINK_COST, MemoryEstimate, NESTED};
 use crate::wire::{
-    Field, MAX_DEPTH, ProtobufError, ProtobufReader, parse_short_key_value, parse_short_string,
+    Field, MAX_DEPTH, ProtobufError, ProtobufReader, parse_int, parse_short_key_value,
+    parse_short_string,
 };
 
 /// The field types of a message, indexed by field number. Fields with higher numbers are unknown and not validated.
@@ -90,6 +91,34 @@ pub(crate) fn validate_field(
     validate_field_at_depth(number, value, layout, MAX_DEPTH, cost)
 }
 
+/// Validates the attributes that come next in `fields`, and adds their memory estimate to `cost`. `number` is the field
+/// number of attributes in `layout`. This is faster than calling [`validate_field`] for each.
+#[inline]
+pub(crate) fn validate_next_attributes(
+    fields: &mut ProtobufReader<'_>,
+    number: u8,
+    layout: &MessageLayout,
+    cost: &mut MemoryEstimate,
+) -> Result<(), ProtobufError> {
+    if let Some(Attribute(table)) = layout.get(usize::from(number)) {
+        while let Some(attribute) = fields.next_bytes_if(number) {
+            validate_attribute(attribute, *table, MAX_DEPTH, cost)?;
+        }
+    }
+    Ok(())
+}
+
+/// Validates a resource, and adds its memory estimate to `cost`.
+pub(crate) fn validate_resource(
+    resource: &[u8],
+    cost: &mut MemoryEstimate,
+) -> Result<(), ProtobufError> {
+    let mut fields = ProtobufReader::new(resource);
+    validate_next_attributes(&mut fields, 1, &RESOURCE, cost)?;
+    let rest = &resource[resource.len() - fields.remaining()..];
+    validate_message(rest, &RESOURCE, cost)
+}
+
 #[inline(never)]
 fn validate_fields(
     message: &[u8],
@@ -104,7 +133,11 @@ fn validate_fields(
     Ok(())
 }
 
-#[inline]
+#[expect(
+    clippy::inline_always,
+    reason = "a call costs more than most attributes do"
+)]
+#[inline(always)]
 fn validate_attribute(
     message: &[u8],
     table: u8,
@@ -114,7 +147,7 @@ fn validate_attribute(
     let Some((key, value)) = parse_short_key_value(message) else {
         return validate_attribute_slow(message, table, levels, cost);
     };
-    if parse_short_string(value).is_none() {
+    if parse_short_string(value).is_none() && parse_int(value).is_none() {
         validate_fields(value, &VALUE, levels, cost)?;
     }
     cost.add_attribute(table, key);

@@ -96,26 +96,61 @@ impl<'a> SpanHeader<'a> {
     #[inline]
     pub fn parse_with_attributes(
         span: &'a [u8],
-        mut each: impl FnMut(&'a [u8]),
+        each: impl FnMut(&'a [u8]),
     ) -> Result<Self, ProtobufError> {
-        let mut head = Self::default();
         let mut fields = ProtobufReader::new(span);
+        let mut head = Self::read_leading_fields(&mut fields);
+        head.read_remaining_fields(fields, each)?;
+        Ok(head)
+    }
+
+    /// Reads the fields that precede a span's attributes, as far as they are well-formed and in ascending order, which
+    /// is how encoders write them. The rest of `fields` can still contain any field, and then overrides the result.
+    #[expect(
+        clippy::inline_always,
+        reason = "a call would move the reader from registers to memory"
+    )]
+    #[inline(always)]
+    pub(crate) fn read_leading_fields(fields: &mut ProtobufReader<'a>) -> Self {
+        Self {
+            trace_id: fields.next_bytes_if(1).unwrap_or_default(),
+            span_id: fields.next_bytes_if(2).unwrap_or_default(),
+            trace_state: fields.next_bytes_if(3).unwrap_or_default(),
+            parent_id: fields.next_bytes_if(4).unwrap_or_default(),
+            name: fields.next_bytes_if(5).unwrap_or_default(),
+            kind: u8::try_from(fields.next_varint_if(6).unwrap_or(0)).unwrap_or(0),
+            start: fields.next_fixed64_if(7).unwrap_or(0),
+            end: fields.next_fixed64_if(8).unwrap_or(0),
+            ..Self::default()
+        }
+    }
+
+    /// Completes the header from `fields`, and calls `each` with every encoded attribute.
+    #[inline]
+    pub(crate) fn read_remaining_fields(
+        &mut self,
+        mut fields: ProtobufReader<'a>,
+        mut each: impl FnMut(&'a [u8]),
+    ) -> Result<(), ProtobufError> {
+        while let Some(attribute) = fields.next_bytes_if(9) {
+            each(attribute);
+        }
         while let Some((number, value)) = fields.next()? {
             match number {
-                1 => head.trace_id = value.bytes(number)?,
-                2 => head.span_id = value.bytes(number)?,
-                3 => head.trace_state = value.bytes(number)?,
-                4 => head.parent_id = value.bytes(number)?,
-                5 => head.name = value.bytes(number)?,
-                6 => head.kind = u8::try_from(value.varint(number)?).unwrap_or(0),
-                7 => head.start = value.fixed64(number)?,
-                8 => head.end = value.fixed64(number)?,
+                1 => self.trace_id = value.bytes(number)?,
+                2 => self.span_id = value.bytes(number)?,
+                3 => self.trace_state = value.bytes(number)?,
+                4 => self.parent_id = value.bytes(number)?,
+                5 => self.name = value.bytes(number)?,
+                6 => self.kind = u8::try_from(value.varint(number)?).unwrap_or(0),
+                7 => self.start = value.fixed64(number)?,
+                8 => self.end = value.fixed64(number)?,
                 9 => each(value.bytes(number)?),
-                15 => head.parse_status(value.bytes(number)?)?,
+                15 => self.parse_status(value.bytes(number)?)?,
                 _ => {}
             }
         }
-        Ok(head)
+        Ok(())
     }
 
     fn parse_status(&mut self, message: &'a [u8]) -> Result<(), ProtobufError> {
@@ -182,8 +217,43 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::wire::{put_bytes, put_fixed64, put_varint_field};
+
+    /// An encoded field, which may be malformed or have the wrong wire type.
+    fn field() -> impl Strategy<Value = Vec<u8>> {
+        (1..17_u32, 0..8_u8, 0..300_usize).prop_map(|(number, form, size)| {
+            let mut out = Vec::new();
+            match (form, number) {
+                (0, _) | (2.., 6) => put_varint_field(&mut out, number, size as u64),
+                (_, 7 | 8) => put_fixed64(&mut out, number, size as u64),
+                _ => put_bytes(&mut out, number, &vec![b'x'; size]),
+            }
+            out.truncate(out.len() - usize::from(form == 1));
+            out
+        })
+    }
 
     proptest! {
+        #[test]
+        fn a_header_does_not_depend_on_which_fields_come_in_order(
+            mut fields in prop::collection::vec(field(), 0..10),
+            sorted in 0..20_usize,
+        ) {
+            let sorted = sorted.min(fields.len());
+            fields[..sorted].sort();
+            let span = fields.concat();
+            let parse = |span: &[u8]| {
+                let mut attributes = Vec::new();
+                let head = SpanHeader::parse_with_attributes(span, |it| attributes.push(it));
+                format!("{head:?} {attributes:?}")
+            };
+            // After an unknown field, all fields go through the general loop.
+            let mut with_unknown = Vec::new();
+            put_varint_field(&mut with_unknown, 99, 0);
+            with_unknown.extend(&span);
+            prop_assert_eq!(parse(&span), parse(&with_unknown));
+        }
+
         #[test]
         fn the_short_way_through_a_pair_finds_what_the_long_one_does(
             key in prop::collection::vec(any::<u8>(), 0..140),
@@ -191,8 +261,8 @@ mod tests {
             more in prop::sample::select(vec![&[][..], &[0x0a, 1, b'k'], &[0x12, 0], &[0xff]]),
         ) {
             let mut message = Vec::new();
-            crate::wire::put_bytes(&mut message, 1, &key);
-            crate::wire::put_bytes(&mut message, 2, &value);
+            put_bytes(&mut message, 1, &key);
+            put_bytes(&mut message, 2, &value);
             message.extend(more);
             prop_assert_eq!(parse_key_value(&message), parse_key_value_slow(&message));
         }

@@ -100,28 +100,47 @@ impl<'a> ProtobufReader<'a> {
         Ok(next.map(|(number, value)| (number, value, whole)))
     }
 
+    /// Reads the next field if it is length-delimited and has this `number`, which must be below 16. Otherwise, or if
+    /// the field is malformed, reads nothing and leaves the field to [`next`](Self::next).
+    ///
+    /// This is much faster than `next` if the caller can predict the field, because it compares only one byte.
     #[inline]
-    fn read_varint(&mut self) -> Result<u64, ProtobufError> {
-        if let [byte @ 0..0x80, rest @ ..] = self.rest {
-            self.rest = rest;
-            return Ok(u64::from(*byte));
-        }
-        self.read_varint_slow()
+    pub(crate) fn next_bytes_if(&mut self, number: u8) -> Option<&'a [u8]> {
+        let (length, rest) = split_varint(self.after_tag(number, 2)?).ok()?;
+        let (value, rest) = rest.split_at_checked(usize::try_from(length).ok()?)?;
+        self.rest = rest;
+        Some(value)
     }
 
-    fn read_varint_slow(&mut self) -> Result<u64, ProtobufError> {
-        let mut value = 0u64;
-        for (at, byte) in self.rest.iter().enumerate().take(10) {
-            value |= u64::from(byte & 0x7f) << (7 * at);
-            if at == 9 && *byte > 1 {
-                return Err(ProtobufError::Varint);
-            }
-            if *byte < 0x80 {
-                self.rest = &self.rest[at + 1..];
-                return Ok(value);
-            }
-        }
-        Err(ProtobufError::Truncated)
+    /// Like [`next_bytes_if`](Self::next_bytes_if), for a varint field.
+    #[inline]
+    pub(crate) fn next_varint_if(&mut self, number: u8) -> Option<u64> {
+        let (value, rest) = split_varint(self.after_tag(number, 0)?).ok()?;
+        self.rest = rest;
+        Some(value)
+    }
+
+    /// Like [`next_bytes_if`](Self::next_bytes_if), for a 64-bit field.
+    #[inline]
+    pub(crate) fn next_fixed64_if(&mut self, number: u8) -> Option<u64> {
+        let (value, rest) = self.after_tag(number, 1)?.split_first_chunk::<8>()?;
+        self.rest = rest;
+        Some(u64::from_le_bytes(*value))
+    }
+
+    /// Returns the bytes after the next tag, if that tag is one byte with this field number and wire type.
+    #[inline]
+    fn after_tag(&self, number: u8, wire_type: u8) -> Option<&'a [u8]> {
+        debug_assert!(number < 16, "the tag has one byte");
+        let (tag, rest) = self.rest.split_first()?;
+        (*tag == ((number << 3) | wire_type)).then_some(rest)
+    }
+
+    #[inline]
+    fn read_varint(&mut self) -> Result<u64, ProtobufError> {
+        let (value, rest) = split_varint(self.rest)?;
+        self.rest = rest;
+        Ok(value)
     }
 
     #[inline]
@@ -145,8 +164,36 @@ impl<'a> ProtobufReader<'a> {
     }
 }
 
+/// Returns the varint at the start of `bytes`, and the bytes after it.
+#[inline]
+fn split_varint(bytes: &[u8]) -> Result<(u64, &[u8]), ProtobufError> {
+    match bytes {
+        [low @ 0..0x80, rest @ ..] => Ok((u64::from(*low), rest)),
+        [low, high @ 0..0x80, rest @ ..] => {
+            Ok((u64::from(low & 0x7f) | (u64::from(*high) << 7), rest))
+        }
+        _ => split_long_varint(bytes),
+    }
+}
+
+/// Takes a slice and not the reader, so that the compiler can keep the reader in registers.
+fn split_long_varint(bytes: &[u8]) -> Result<(u64, &[u8]), ProtobufError> {
+    let mut value = 0u64;
+    for (at, byte) in bytes.iter().enumerate().take(10) {
+        value |= u64::from(byte & 0x7f) << (7 * at);
+        if at == 9 && *byte > 1 {
+            return Err(ProtobufError::Varint);
+        }
+        if *byte < 0x80 {
+            return Ok((value, &bytes[at + 1..]));
+        }
+    }
+    Err(ProtobufError::Truncated)
+}
+
 /// Typed accessors. Each fails if the value has another wire type, and names the field number `field` in the error.
 impl<'a> Field<'a> {
+    #[inline]
     pub fn bytes(self, field: u32) -> Result<&'a [u8], ProtobufError> {
         match self {
             Self::Bytes(bytes) => Ok(bytes),
@@ -154,6 +201,7 @@ impl<'a> Field<'a> {
         }
     }
 
+    #[inline]
     pub fn varint(self, field: u32) -> Result<u64, ProtobufError> {
         match self {
             Self::Varint(number) => Ok(number),
@@ -161,6 +209,7 @@ impl<'a> Field<'a> {
         }
     }
 
+    #[inline]
     pub fn fixed64(self, field: u32) -> Result<u64, ProtobufError> {
         match self {
             Self::Fixed64(number) => Ok(number),
@@ -168,6 +217,7 @@ impl<'a> Field<'a> {
         }
     }
 
+    #[inline]
     pub(crate) fn fixed32(self, field: u32) -> Result<u32, ProtobufError> {
         match self {
             Self::Fixed32(number) => Ok(number),
@@ -175,6 +225,7 @@ impl<'a> Field<'a> {
         }
     }
 
+    #[inline]
     fn wire_type_error(self, field: u32) -> ProtobufError {
         let found = match self {
             Self::Varint(_) => 0,
@@ -231,6 +282,14 @@ pub(crate) fn parse_short_string(value: &[u8]) -> Option<&[u8]> {
         [0x0a, length @ 0..0x80, text @ ..] if text.len() == usize::from(*length) => Some(text),
         _ => None,
     }
+}
+
+/// Fast path for an `AnyValue` that has only an integer. Returns `None` for any other value.
+#[inline]
+pub(crate) fn parse_int(value: &[u8]) -> Option<i64> {
+    let mut fields = ProtobufReader::new(value);
+    let number = fields.next_varint_if(3)?;
+    fields.rest.is_empty().then_some(number.cast_signed())
 }
 
 /// Appends a length-delimited field.

@@ -9,8 +9,8 @@ use crate::dict::Dict;
 use crate::truncation::{MAX_REPORTED_KEY_BYTES, TRUNCATED_ATTRIBUTES};
 use crate::validate::{self, VALUE};
 use crate::wire::{
-    Field, ProtobufError, ProtobufReader, parse_short_key_value, parse_short_string, put_bytes,
-    put_fixed64, put_message, put_varint_field, read_two_fields,
+    Field, ProtobufError, ProtobufReader, parse_int, parse_short_key_value, parse_short_string,
+    put_bytes, put_fixed64, put_message, put_varint_field, read_two_fields,
 };
 
 /// Maximum number of invalid UTF-8 sequences in a request that are replaced with U+FFFD. Further ones are dropped, to
@@ -227,6 +227,9 @@ enum ParsedValue<'a> {
 fn parse_any_value(message: &[u8]) -> Result<ParsedValue<'_>, ProtobufError> {
     if let Some(text) = parse_short_string(message) {
         return Ok(ParsedValue::String(text));
+    }
+    if let Some(number) = parse_int(message) {
+        return Ok(ParsedValue::Int(number));
     }
     let mut parsed = ParsedValue::Other;
     let mut fields = ProtobufReader::new(message);

@@ -110,6 +110,28 @@ fn a_malformed_resource_or_scope_takes_its_spans_along_and_no_others() {
 }
 
 #[test]
+fn fields_after_the_attributes_override_those_before_them() {
+    let attribute = |key: &[u8], value: &[u8]| field(9, &[field(1, key), field(2, value)].concat());
+    // The second integer of `a` replaces the first.
+    let rest = [
+        field(5, b"first"),
+        attribute(b"a", &[0x18, 1, 0x18, 0xac, 0x02]),
+        field(1, &[2; 16]),
+        attribute(b"b", &[0x18, 0x80, 0x80, 0x01]),
+        field(5, b"last"),
+    ];
+    let request = resource_spans(&[], &[], &[span(1, &rest.concat())]);
+    let found = scan(&request, |span| span.trace_id == Some(TraceId([2; 16]))).unwrap();
+    assert_eq!((found.spans, found.rejected, found.attributes), (1, 0, 2));
+    let (columns, _) = decoded(&request).unwrap();
+    assert_eq!(columns.traces.id, [TraceId([2; 16])]);
+    assert_eq!(columns.names.text(columns.name[0]), "last");
+    let int = |number| Some(crate::ValueRef::Int(number));
+    assert_eq!(columns.attrs.get(0, "a"), int(300));
+    assert_eq!(columns.attrs.get(0, "b"), int(1 << 14));
+}
+
+#[test]
 fn a_malformed_resource_without_spans_hurts_nobody() {
     let request = [
         resource_spans(&field(1, TRUNCATED), b"", &[]),
