@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use http_body::Body;
 use http_body_util::BodyExt as _;
 
@@ -63,8 +63,11 @@ async fn read_body_without_timeout<E>(
     mut reserve: impl FnMut(usize) -> Result<(), E>,
 ) -> Result<Bytes, BodyError<E>> {
     let mut body = std::pin::pin!(body);
+    let declared = body.size_hint().upper();
+    let declared = declared.and_then(|bytes| usize::try_from(bytes).ok());
+    let max_length = declared.unwrap_or(limit).min(limit);
     let mut first = Bytes::new();
-    let mut whole = BytesMut::new();
+    let mut whole = Vec::<u8>::new();
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|_| BodyError::Broken)?;
         let Ok(data) = frame.into_data() else {
@@ -80,14 +83,41 @@ async fn read_body_without_timeout<E>(
             continue;
         }
         // A body of one chunk is not copied. From the second chunk on, all chunks are copied into one buffer.
+        if length > whole.capacity() {
+            // Growing copies the buffer, so leave room for more chunks. The declared length is only an upper limit,
+            // because a client that sends nothing must not use memory.
+            let capacity = length.saturating_mul(2).min(max_length).max(length);
+            whole.reserve_exact(capacity - whole.len());
+        }
         if !first.is_empty() {
             whole.extend_from_slice(&std::mem::take(&mut first));
         }
         whole.extend_from_slice(&data);
     }
     Ok(if first.is_empty() {
-        whole.freeze()
+        Bytes::from(whole)
     } else {
         first
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+
+    use http_body::Frame;
+    use http_body_util::StreamBody;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn chunks_are_joined_in_a_buffer_that_stays_within_the_limit() {
+        let chunks = [1_u8, 2, 3, 4, 5].map(|byte| vec![byte; 1000]);
+        let frame = |chunk: Vec<u8>| Ok::<_, Infallible>(Frame::data(Bytes::from(chunk)));
+        let body = StreamBody::new(futures::stream::iter(chunks.clone().map(frame)));
+        let read = read_body_without_timeout(body, 5000, |_| Ok::<(), Infallible>(())).await;
+        let read = read.unwrap();
+        assert_eq!(read, chunks.concat());
+        assert_eq!(read.try_into_mut().unwrap().capacity(), 5000);
+    }
 }
