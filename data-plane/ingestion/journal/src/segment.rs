@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use parking_lot::RwLock;
+use rustix::buffer::spare_capacity;
+use rustix::io::{pread, retry_on_intr};
 use uuid::Uuid;
 
 use crate::record::{self, DecodedEntry, FIXED, HEADER, SYNC_MARKER_BYTES, SyncMarker};
@@ -487,17 +489,40 @@ impl ReadAheadBuffer {
                 "a journal entry extends past the end of its segment",
             ));
         }
-        let mut bytes = vec![0; length.max(READ_AHEAD.min(left))];
-        file.read_exact_at(&mut bytes, at)?;
+        self.bytes = read_range(file, at, length.max(READ_AHEAD.min(left)))?.into();
         self.at = at;
-        self.bytes = bytes.into();
         Ok(self.bytes.slice(..length))
     }
+}
+
+/// Reads exactly `length` bytes at position `at`. Unlike `read_exact_at`, it needs no buffer that is zeroed first.
+fn read_range(file: &File, at: u64, length: usize) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::<u8>::with_capacity(length);
+    while bytes.len() < length {
+        let at = at + bytes.len() as u64;
+        if retry_on_intr(|| pread(file, spare_capacity(&mut bytes), at))? == 0 {
+            return Err(io::Error::new(
+                io::ErrorKind::UnexpectedEof,
+                "a journal segment is shorter than the data that was written to it",
+            ));
+        }
+    }
+    bytes.truncate(length);
+    Ok(bytes)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_range_is_read_completely_or_not_at_all() {
+        let file = tempfile::tempfile().unwrap();
+        file.write_all_at(b"abcdef", 0).unwrap();
+        assert_eq!(read_range(&file, 1, 3).unwrap(), b"bcd");
+        let error = read_range(&file, 4, 3).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);
+    }
 
     #[test]
     fn a_length_that_nothing_proves_yet_takes_no_memory() {
