@@ -177,19 +177,6 @@ impl LeafColumn {
         matches!(self.content, LeafContent::Fixed(AttributeScope::Span, fixed) if !fixed.source.is_sparse())
     }
 
-    /// Returns the column's path in the Parquet schema.
-    pub(crate) fn path(&self) -> Vec<String> {
-        match self.parent_list() {
-            None => vec![self.name.clone()],
-            Some(list) => vec![
-                list.to_owned(),
-                "list".to_owned(),
-                "element".to_owned(),
-                self.name.clone(),
-            ],
-        }
-    }
-
     fn arrow_field(&self, text: DataType) -> Field {
         let kind = match self.leaf_type {
             LeafType::Id(length) => DataType::FixedSizeBinary(length),

@@ -1,8 +1,10 @@
 //! Encodes span columns as a block. Each stripe is encoded on its own: its spans are grouped by trace, then written and indexed.
 
-mod arrays;
 mod chunks;
+mod columns;
+mod dictionary;
 mod encoding;
+mod levels;
 mod overflow;
 mod schema;
 mod striped;
@@ -11,25 +13,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use parquet::arrow::ArrowWriter;
-use parquet::arrow::arrow_writer::{ArrowWriterOptions, compute_leaves};
+use parquet::arrow::ArrowSchemaConverter;
 use parquet::file::metadata::ParquetMetaData;
+use parquet::file::writer::SerializedFileWriter;
 use takt_model::{BlockFormat, TimeRange, UnixNano};
-use takt_trace::{SpanColumns, reorder};
+use takt_trace::{Column, SpanColumns, reorder};
 
-use crate::index::column_directory::ColumnDirectory;
+use crate::index::column_directory::{ColumnDirectory, ColumnEncoding};
 use crate::index::groups::{self, PageInfo, RowGroupMeta};
 use crate::index::{self, IndexHeader, tables, traces, values};
-use crate::layout::ColumnLayout;
+use crate::layout::{ColumnLayout, LeafColumn, LeafContent};
 use crate::meta::{
     BlockMeta, BlockSpec, NativeMeta, UNSTRIPED_VERSION, VERSION, covering_range, format_name,
 };
 use crate::scan::write::ScanIndexBuilder;
 use crate::split_hints::future_starts;
 use crate::{Error, SamplingDecisionIndex, SplitHints, TraceFilter, pages};
-use arrays::{ArrayBuilder, LeafNullMask, OutputColumn};
-use chunks::ColumnChunkWriter;
-pub(crate) use encoding::PAGE_ROWS;
+pub(crate) use chunks::PAGE_ROWS;
+use chunks::{ColumnChunk, ColumnChunkWriter, Values};
+use columns::LeafValues;
+use levels::{Levels, ListElements};
 pub use schema::AttributeKeyCounts;
 pub use striped::{BytesToAppend, StripedBlockWriter};
 
@@ -37,6 +40,8 @@ pub use striped::{BytesToAppend, StripedBlockWriter};
 const GROUP_ROWS: u32 = 128 << 10;
 /// Typical encoded size of one span, used to preallocate the output buffer.
 const USUAL_SPAN_BYTES: usize = 40;
+/// The zstd level for data pages. They contain codes, random IDs and times, which higher levels hardly shrink.
+const PAGE_ZSTD: i32 = 1;
 
 /// The encoded objects of a block. Store `meta` last, because it makes the block visible.
 #[derive(Debug, Clone)]
@@ -130,10 +135,12 @@ fn encode_row_group(
     spec: &BlockSpec,
 ) -> Result<(EncodedBlock, ScanIndexBuilder), Error> {
     let layout = ColumnLayout::new(&catalogue, VERSION);
-    let texts = overflow::build_json_columns(columns, &catalogue, &layout);
-    catalogue.codings = encoding::choose_encodings(columns, &layout, &texts);
-
-    let (data, present) = encode_parquet(columns, &layout, &catalogue, &texts)?;
+    let ParquetFile {
+        data,
+        codings,
+        has_values,
+    } = encode_parquet(columns, &layout, &catalogue)?;
+    catalogue.codings = codings;
     let size = data.len() as u64;
     let footer = pages::parse_footer(&data, size)?;
     let tail = pages::page_index_start(&footer)
@@ -145,7 +152,7 @@ fn encode_row_group(
         tail_size: size - tail,
         tail_crc: crc32fast::hash(&data[offset_to_usize(tail)..]),
     };
-    let group = build_row_group_meta(columns, &footer, tail, &data, &present)?;
+    let group = build_row_group_meta(columns, &footer, tail, &data, &has_values)?;
     let (trace_table, id_chunks) = traces::encode(columns);
     let (index, sections) = index::encode_index(
         &header,
@@ -175,58 +182,65 @@ fn encode_row_group(
     ))
 }
 
-/// Encodes a Parquet file with one row group. Also returns the null mask of each leaf column.
+/// An encoded Parquet file with one row group.
+struct ParquetFile {
+    data: Bytes,
+    codings: Vec<ColumnEncoding>,
+    /// For each page of each leaf column, whether it is a data page with at least one value.
+    has_values: Vec<Vec<bool>>,
+}
+
 fn encode_parquet(
     columns: &SpanColumns,
     layout: &ColumnLayout,
     catalogue: &ColumnDirectory,
-    texts: &[Option<overflow::JsonColumn>],
-) -> Result<(Bytes, Vec<LeafNullMask>), Error> {
-    let source = ArrayBuilder {
-        columns,
-        layout,
-        schema: layout.write_schema(),
-        codings: &catalogue.codings,
-        texts,
-    };
-    let options = ArrowWriterOptions::new()
-        .with_properties(encoding::writer_properties(layout, &catalogue.codings)?)
-        // Other programs then see plain Parquet types. Takt gets the Arrow types from the index.
-        .with_skip_arrow_metadata(true);
+) -> Result<ParquetFile, Error> {
+    let texts = overflow::build_json_columns(columns, catalogue, layout);
+    let events = ListElements::new(&columns.events.span);
+    let links = ListElements::new(&columns.links.span);
+    let schema = ArrowSchemaConverter::new().convert(&layout.write_schema());
+    let schema = schema.map_err(Error::Encode)?;
     let buffer = Vec::with_capacity(USUAL_SPAN_BYTES * columns.len());
-    let writer = ArrowWriter::try_new_with_options(buffer, source.schema.clone(), options);
-    let (mut file, groups) = writer
-        .and_then(ArrowWriter::into_serialized_writer)
-        .map_err(Error::Encode)?;
-    let descriptions = file.schema_descr().columns().to_vec();
-    let mut chunks = ColumnChunkWriter::new(Arc::clone(file.properties()));
-    let writers = groups.create_column_writers(0).map_err(Error::Encode)?;
-    let mut writers = writers.into_iter();
+    let file = SerializedFileWriter::new(buffer, schema.root_schema_ptr(), Arc::default());
+    let mut file = file.map_err(Error::Encode)?;
     let mut group = file.next_row_group().map_err(Error::Encode)?;
-    let present = source.for_each_column(|field, column| {
-        let leaf = descriptions.len() - writers.len();
-        let appended = chunks.try_append_column(&mut group, &descriptions[leaf], column);
-        if appended.map_err(Error::Encode)? {
-            writers.next();
-            return Ok(());
-        }
-        let OutputColumn::Array(array) = column else {
-            return Err(Error::Layout(
-                "a dictionary column was not written with dictionary encoding",
-            ));
+    let mut writer = ColumnChunkWriter::default();
+    let (mut codings, mut has_values) = (Vec::new(), Vec::new());
+    for ((leaf, json), column) in layout.leaves.iter().zip(&texts).zip(schema.columns()) {
+        let LeafValues { present, values } = LeafValues::new(columns, leaf, json.as_ref())?;
+        let coding = match values {
+            Values::Dictionary(_) => ColumnEncoding::Dictionary,
+            _ => ColumnEncoding::Plain,
         };
-        let leaves = compute_leaves(field, array).map_err(Error::Encode)?;
-        for (leaf, mut writer) in leaves.iter().zip(&mut writers) {
-            writer
-                .write(leaf)
-                .and_then(|()| writer.close())
-                .and_then(|column| column.append_to_row_group(&mut group))
-                .map_err(Error::Encode)?;
-        }
-        Ok(())
-    })?;
+        let list = |name: &str| if name == "events" { &events } else { &links };
+        let chunk = ColumnChunk {
+            rows: columns.len(),
+            levels: Levels {
+                list: leaf.parent_list().map(list),
+                present: present.as_deref(),
+                is_nullable: leaf.nullable,
+            },
+            values: &values,
+            zstd_level: zstd_level(leaf),
+        };
+        let appended = writer.append(&mut group, column, &chunk);
+        has_values.push(appended.map_err(Error::Encode)?);
+        codings.push(coding);
+    }
     group.close().map_err(Error::Encode)?;
-    Ok((file.into_inner().map_err(Error::Encode)?.into(), present))
+    Ok(ParquetFile {
+        data: file.into_inner().map_err(Error::Encode)?.into(),
+        codings,
+        has_values,
+    })
+}
+
+/// Returns the zstd level for the data pages of a leaf, or `None` if they are not compressed.
+fn zstd_level(leaf: &LeafColumn) -> Option<i32> {
+    match leaf.content {
+        LeafContent::Fixed(_, fixed) if matches!(fixed.part_of, [Column::SpanId]) => None,
+        _ => Some(PAGE_ZSTD),
+    }
 }
 
 fn build_row_group_meta(
@@ -234,17 +248,17 @@ fn build_row_group_meta(
     footer: &ParquetMetaData,
     tail: u64,
     data: &Bytes,
-    present: &[LeafNullMask],
+    has_values: &[Vec<bool>],
 ) -> Result<RowGroupMeta, Error> {
     let count = |it: usize| u32::try_from(it).expect("rows are u32 by construction");
     let (rows, traces) = (count(columns.len()), &columns.traces);
     // If a clock was wrong, a trace is filed under other times than its spans have. A query must find it by both.
     let starts = columns.start.iter().chain(&traces.start).copied();
     let ends = (0..rows).map(|row| columns.end_time(row));
-    let pages = present.iter().enumerate().map(|(leaf, present)| {
+    let pages = has_values.iter().enumerate().map(|(leaf, has_values)| {
         let pages = pages::locate_pages(footer, tail, 0, leaf)?;
-        let info = |page| build_page_info(page, data, present);
-        Ok(pages.iter().map(info).collect())
+        let info = |(page, has_values): (_, &bool)| build_page_info(page, data, *has_values);
+        Ok(pages.iter().zip(has_values).map(info).collect())
     });
     Ok(RowGroupMeta {
         rows,
@@ -256,12 +270,11 @@ fn build_row_group_meta(
     })
 }
 
-fn build_page_info(page: &pages::PageLocation, data: &Bytes, present: &LeafNullMask) -> PageInfo {
+fn build_page_info(page: &pages::PageLocation, data: &Bytes, has_values: bool) -> PageInfo {
     let bytes = &data[offset_to_usize(page.bytes.start)..offset_to_usize(page.bytes.end)];
-    let rows = page.rows.start as usize..page.rows.end as usize;
     PageInfo {
         crc: crc32fast::hash(bytes),
-        has_values: !page.dictionary && present.has_value_in(rows),
+        has_values,
     }
 }
 

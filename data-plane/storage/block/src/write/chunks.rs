@@ -1,351 +1,262 @@
-//! Writes the Parquet pages of dictionary columns and of ID columns.
+//! Writes the pages of a Parquet column chunk.
 //!
-//! The `parquet` crate is slow for both: it hashes dictionary values that already have a code, and reference-counts every ID.
-//! The encodings are specified at <https://parquet.apache.org/docs/file-format/data-pages/encodings/>.
+//! The `parquet` crate is several times slower: it needs a level for every null, and hashes values that already have a code.
 
-#![expect(
-    clippy::cast_possible_truncation,
-    reason = "rows are u32, and the texts of a column fit 31 bits"
-)]
+use std::borrow::Cow;
+use std::ops::Range;
 
-use std::io::Write;
-
-use arrow_array::cast::AsArray as _;
-use arrow_array::types::{UInt8Type, UInt32Type};
-use arrow_array::{Array as _, ArrayRef, ArrowPrimitiveType, FixedSizeBinaryArray, PrimitiveArray};
-use arrow_buffer::{ArrowNativeType as _, NullBuffer};
 use bytes::Bytes;
-use parquet::basic::{Compression, Encoding, EncodingMask, PageType};
+use parquet::basic::{Compression, Encoding, EncodingMask, PageType, Type, ZstdLevel};
 use parquet::column::page::{CompressedPage, Page, PageWriteSpec, PageWriter as _};
 use parquet::column::writer::ColumnCloseResult;
 use parquet::errors::{ParquetError, Result};
-use parquet::file::metadata::{ColumnChunkMetaData, OffsetIndexBuilder, PageEncodingStats};
-use parquet::file::properties::WriterPropertiesPtr;
+use parquet::file::metadata::{
+    ColumnChunkMetaData, ColumnIndexBuilder, OffsetIndexBuilder, PageEncodingStats,
+};
+use parquet::file::statistics::Statistics;
 use parquet::file::writer::{SerializedPageWriter, SerializedRowGroupWriter, TrackedWrite};
 use parquet::schema::types::ColumnDescPtr;
+use takt_trace::Dict;
 use zstd::bulk::Compressor;
 
-use super::arrays::OutputColumn;
-use super::encoding::PAGE_ROWS;
+use super::dictionary::DictionaryValues;
+use super::encoding::{put_byte_streams, put_deltas, put_rle_hybrid, put_with_length};
+use super::levels::Levels;
 use crate::codec::ByteWriter;
 
-/// Exclusive limit for `u32` values that are used directly as indexes into the lookup table of [`dictionary_pages`].
-const MAX_DIRECT_CODE: usize = 1 << 20;
+/// Number of rows per data page. Reading a single trace decompresses at least this many rows of each column.
+pub(crate) const PAGE_ROWS: usize = 4_096;
+/// A page of strings ends early, after the row that brings them to this size.
+const PAGE_TEXT_BYTES: usize = 1 << 20;
+const DICTIONARY_PAGE_ZSTD: i32 = 3;
 
-/// Writes columns of one file, with the encoding and the compression that the file's properties select.
-pub(crate) struct ColumnChunkWriter {
-    properties: WriterPropertiesPtr,
+/// The non-null values of a column chunk. The variant selects their Parquet encoding.
+pub(super) enum Values<'a> {
+    Dictionary(DictionaryValues<'a>),
+    /// Concatenated IDs, and the length of each.
+    Ids(Vec<u8>, usize),
+    /// Times, or the bit patterns of floating-point numbers.
+    Words(Cow<'a, [u64]>),
+    Integers(&'a [i64]),
+    /// Booleans, as 0 and 1.
+    Booleans(Vec<u32>),
+    /// Strings that rarely repeat, as codes and their dictionary.
+    Texts(&'a [u32], &'a Dict),
+}
+
+impl Values<'_> {
+    const fn encoding(&self) -> Encoding {
+        match self {
+            Self::Dictionary(_) => Encoding::RLE_DICTIONARY,
+            Self::Ids(..) => Encoding::PLAIN,
+            Self::Words(_) => Encoding::BYTE_STREAM_SPLIT,
+            Self::Integers(_) => Encoding::DELTA_BINARY_PACKED,
+            Self::Booleans(_) => Encoding::RLE,
+            Self::Texts(..) => Encoding::DELTA_LENGTH_BYTE_ARRAY,
+        }
+    }
+
+    /// Writes the values of one data page. `indexes` is a scratch buffer.
+    fn put(&self, range: Range<usize>, indexes: &mut Vec<u32>, out: &mut ByteWriter) {
+        match self {
+            Self::Dictionary(values) => {
+                let (codes, by_code) = (&values.codes[range], &values.indexes[..]);
+                indexes.clear();
+                match values.entries {
+                    1 => indexes.resize(codes.len(), 0),
+                    _ => indexes.extend(codes.iter().map(|code| by_code[*code as usize])),
+                }
+                let bits = indexes.iter().fold(0_u32, |bits, index| bits | index);
+                let width = u32::BITS - bits.leading_zeros();
+                out.put_varint(width.into());
+                put_rle_hybrid(indexes, width, out);
+            }
+            Self::Ids(bytes, size) => out.put_raw(&bytes[range.start * size..range.end * size]),
+            Self::Words(words) => put_byte_streams(&words[range], out),
+            Self::Integers(numbers) => put_deltas(&numbers[range], out),
+            Self::Booleans(bits) => {
+                put_with_length(out, |out| put_rle_hybrid(&bits[range], 1, out));
+            }
+            Self::Texts(codes, dict) => {
+                let texts = codes[range].iter().map(|code| dict.get(*code));
+                let lengths = texts.clone().map(|text| text.len() as i64);
+                put_deltas(&Vec::from_iter(lengths), out);
+                texts.for_each(|text| out.put_raw(text));
+            }
+        }
+    }
+}
+
+/// One leaf column of a row group, ready to be written.
+pub(super) struct ColumnChunk<'a> {
+    pub(super) rows: usize,
+    pub(super) levels: Levels<'a>,
+    pub(super) values: &'a Values<'a>,
+    /// The zstd level of the data pages, or `None` for an uncompressed column.
+    pub(super) zstd_level: Option<i32>,
+}
+
+impl ColumnChunk<'_> {
+    /// Returns the rows of the data page that begins at the row `first`.
+    fn page_rows(&self, first: usize) -> Range<usize> {
+        let rows = first..self.rows.min(first + PAGE_ROWS);
+        let Values::Texts(codes, dict) = self.values else {
+            return rows;
+        };
+        let mut bytes = 0;
+        let last = self.levels.values_in(rows.clone()).find(|value| {
+            bytes += dict.get(codes[*value]).len();
+            bytes >= PAGE_TEXT_BYTES
+        });
+        last.map_or(rows, |last| first..self.levels.row_of(last) + 1)
+    }
+}
+
+/// Writes the column chunks of a row group with one zstd context.
+#[derive(Default)]
+pub(super) struct ColumnChunkWriter {
     zstd: Compressor<'static>,
+    /// The uncompressed body of the current data page, and its dictionary indexes.
+    page: ByteWriter,
+    indexes: Vec<u32>,
 }
 
 impl ColumnChunkWriter {
-    pub(crate) fn new(properties: WriterPropertiesPtr) -> Self {
-        let zstd = Compressor::default();
-        Self { properties, zstd }
-    }
-
-    /// Writes the next column of a row group and returns true. Returns false if the caller must write it with the `parquet` crate.
-    pub(crate) fn try_append_column<W: Write + Send>(
+    /// Writes the next column of `group`. Returns for each page whether it is a data page with at least one value.
+    pub(super) fn append(
         &mut self,
-        group: &mut SerializedRowGroupWriter<'_, W>,
+        group: &mut SerializedRowGroupWriter<'_, Vec<u8>>,
         column: &ColumnDescPtr,
-        values: &OutputColumn<'_>,
-    ) -> Result<bool> {
-        let pages = match values {
-            OutputColumn::Dictionary(codes, dict) => {
-                let text = |code: usize, out: &mut ByteWriter| {
-                    let text = dict.text(code as u32);
-                    out.put_raw(&(text.len() as u32).to_le_bytes());
-                    out.put_raw(text.as_bytes());
-                };
-                Some(dictionary_pages(column, codes, dict.len(), &text))
-            }
-            OutputColumn::Array(array) if self.properties.dictionary_enabled(column.path()) => {
-                try_dictionary_pages(column, array)
-            }
-            OutputColumn::Array(array) => {
-                let ids = array.as_fixed_size_binary_opt();
-                ids.map(|ids| plain_pages(column, ids))
-            }
-        };
-        let Some(pages) = pages else {
-            return Ok(false);
-        };
-        let (bytes, close) = self.encode_chunk(column, pages)?;
-        group.append_column(&bytes, close)?;
-        Ok(true)
-    }
-
-    /// Returns the bytes of a column chunk, and its description for the footer.
-    fn encode_chunk(
-        &mut self,
-        column: &ColumnDescPtr,
-        pages: UncompressedPages,
-    ) -> Result<(Bytes, ColumnCloseResult)> {
-        let compression = self.properties.compression(column.path());
-        if let Compression::ZSTD(level) = compression {
-            self.zstd.set_compression_level(level.compression_level())?;
-        }
-        let capacity = pages.data.iter().map(|page| page.content.len() + 32).sum();
-        let mut sink = TrackedWrite::new(Vec::with_capacity(capacity));
+        chunk: &ColumnChunk<'_>,
+    ) -> Result<Vec<bool>> {
+        let mut sink = TrackedWrite::new(Vec::new());
         let mut writer = SerializedPageWriter::new(&mut sink);
-        let (mut stored_size, mut plain_size) = (0, 0);
-        let mut write = |plain: Vec<u8>, page: &dyn Fn(Bytes) -> Page| -> Result<PageWriteSpec> {
-            let length = plain.len();
-            let stored = match compression {
-                Compression::UNCOMPRESSED => plain,
-                _ => self.zstd.compress(&plain)?,
-            };
-            let spec = writer.write_page(CompressedPage::new(page(stored.into()), length))?;
-            stored_size += spec.compressed_size;
-            plain_size += spec.uncompressed_size;
-            Ok(spec)
-        };
-        let stats_of = |page_type, encoding, count| PageEncodingStats {
-            page_type,
-            encoding,
-            count,
-        };
-        // The page encoding statistics tell readers that the dictionary contains all values of the column.
-        let mut stats = Vec::new();
-        let (mut encoding, mut data_offset) = (Encoding::PLAIN, 0);
-        if let Some(DictionaryPage { count, content }) = pages.dictionary {
-            let spec = write(content, &|buf| Page::DictionaryPage {
-                buf,
-                num_values: count,
+        let (mut pages, mut has_values) = (Vec::new(), Vec::new());
+        if let Values::Dictionary(values) = chunk.values {
+            let level = chunk.zstd_level.map(|_| DICTIONARY_PAGE_ZSTD);
+            let page = Page::DictionaryPage {
+                buf: compress(&mut self.zstd, level, &values.page)?,
+                num_values: values.entries,
                 encoding: Encoding::PLAIN,
                 is_sorted: false,
-            })?;
-            (encoding, data_offset) = (Encoding::RLE_DICTIONARY, spec.compressed_size);
-            stats.push(stats_of(PageType::DICTIONARY_PAGE, Encoding::PLAIN, 1));
+            };
+            pages.push(writer.write_page(CompressedPage::new(page, values.page.len()))?);
+            has_values.push(false);
         }
-        let count = checked_page_size(pages.data.len())?;
-        stats.push(stats_of(PageType::DATA_PAGE, encoding, count));
-        let (mut index, mut all_rows) = (OffsetIndexBuilder::new(), 0);
-        for DataPage { rows, content } in pages.data {
-            let spec = write(content, &|buf| Page::DataPage {
-                buf,
-                num_values: rows,
-                encoding,
+        let (mut index, mut first) = (OffsetIndexBuilder::new(), 0);
+        while first < chunk.rows {
+            let rows = chunk.page_rows(first);
+            first = rows.end;
+            index.append_row_count(checked_size(rows.len())?);
+            let values = chunk.levels.values_in(rows.clone());
+            has_values.push(!values.is_empty());
+            self.page.0.clear();
+            let slots = chunk.levels.put(rows, &mut self.page);
+            chunk.values.put(values, &mut self.indexes, &mut self.page);
+            // Version 1 pages compress their levels along with the values. Version 2 pages would cost a bit per span and sparse column.
+            let page = Page::DataPage {
+                buf: compress(&mut self.zstd, chunk.zstd_level, &self.page.0)?,
+                num_values: checked_size(slots)?,
+                encoding: chunk.values.encoding(),
                 def_level_encoding: Encoding::RLE,
                 rep_level_encoding: Encoding::RLE,
                 statistics: None,
-            })?;
-            all_rows += rows;
-            index.append_row_count(i64::from(rows));
-            index.append_offset_and_size(
-                checked_page_size(spec.offset)?,
-                checked_page_size(spec.compressed_size)?,
-            );
+            };
+            let page = writer.write_page(CompressedPage::new(page, self.page.0.len()))?;
+            let (offset, size) = (page.offset, page.compressed_size);
+            index.append_offset_and_size(checked_size(offset)?, checked_size(size)?);
+            pages.push(page);
         }
-        let encodings = [Encoding::PLAIN, Encoding::RLE, encoding];
-        let metadata = ColumnChunkMetaData::builder(column.clone())
-            .set_compression(compression)
-            .set_encodings_mask(EncodingMask::new_from_encodings(encodings.iter()))
-            .set_page_encoding_stats(stats)
-            .set_total_compressed_size(checked_page_size(stored_size)?)
-            .set_total_uncompressed_size(checked_page_size(plain_size)?)
-            .set_num_values(i64::from(all_rows))
-            .set_dictionary_page_offset((data_offset > 0).then_some(0))
-            .set_data_page_offset(checked_page_size(data_offset)?)
-            .build()?;
-        let close = ColumnCloseResult {
-            bytes_written: stored_size as u64,
-            rows_written: u64::from(all_rows),
-            metadata,
-            bloom_filter: None,
-            column_index: None,
-            offset_index: Some(index.build()),
-        };
-        Ok((sink.into_inner()?.into(), close))
+        let mut close = describe_chunk(column, chunk, &pages)?;
+        close.offset_index = Some(index.build());
+        group.append_column(&Bytes::from(sink.into_inner()?), close)?;
+        Ok(has_values)
     }
 }
 
-fn checked_page_size<T, U: TryFrom<T>>(size: T) -> Result<U> {
+fn compress(zstd: &mut Compressor<'_>, level: Option<i32>, page: &[u8]) -> Result<Bytes> {
+    // A page header stores sizes in 31 bits.
+    checked_size::<_, i32>(page.len())?;
+    let Some(level) = level else {
+        return Ok(Bytes::copy_from_slice(page));
+    };
+    zstd.set_compression_level(level)?;
+    Ok(zstd.compress(page)?.into())
+}
+
+/// Returns the description of a column chunk for the footer, without its offset index.
+fn describe_chunk(
+    column: &ColumnDescPtr,
+    chunk: &ColumnChunk<'_>,
+    pages: &[PageWriteSpec],
+) -> Result<ColumnCloseResult> {
+    let has_dictionary = matches!(chunk.values, Values::Dictionary(_));
+    let data = &pages[usize::from(has_dictionary)..];
+    let count_pages = |page_type, encoding, count| PageEncodingStats {
+        page_type,
+        encoding,
+        count,
+    };
+    // The page encoding statistics tell readers that the dictionary contains all values of the column.
+    let dictionary = count_pages(PageType::DICTIONARY_PAGE, Encoding::PLAIN, 1);
+    let mut stats = Vec::from_iter(has_dictionary.then_some(dictionary));
+    let (encoding, count) = (chunk.values.encoding(), checked_size(data.len())?);
+    stats.push(count_pages(PageType::DATA_PAGE, encoding, count));
+    let encodings = stats.iter().map(|it| &it.encoding).chain([&Encoding::RLE]);
+    let stored_size: usize = pages.iter().map(|page| page.compressed_size).sum();
+    let plain_size: usize = pages.iter().map(|page| page.uncompressed_size).sum();
+    let mut metadata = ColumnChunkMetaData::builder(column.clone())
+        .set_compression(match chunk.zstd_level {
+            // The footer does not store the level.
+            Some(_) => Compression::ZSTD(ZstdLevel::default()),
+            None => Compression::UNCOMPRESSED,
+        })
+        .set_encodings_mask(EncodingMask::new_from_encodings(encodings))
+        .set_page_encoding_stats(stats)
+        .set_total_compressed_size(checked_size(stored_size)?)
+        .set_total_uncompressed_size(checked_size(plain_size)?)
+        .set_num_values(data.iter().map(|page| i64::from(page.num_values)).sum())
+        .set_dictionary_page_offset(has_dictionary.then_some(0))
+        .set_data_page_offset(checked_size(data.first().map_or(0, |page| page.offset))?);
+    let mut column_index = None;
+    // Only start times and durations have statistics. They are the only such columns with a value in every row.
+    if let Values::Words(times) = chunk.values
+        && column.max_def_level() == 0
+    {
+        let (statistics, index) = time_statistics(times);
+        metadata = metadata.set_statistics(statistics);
+        column_index = Some(index.build()?);
+    }
+    Ok(ColumnCloseResult {
+        bytes_written: stored_size as u64,
+        rows_written: chunk.rows as u64,
+        metadata: metadata.build()?,
+        bloom_filter: None,
+        column_index,
+        offset_index: None,
+    })
+}
+
+/// Returns the minimum and maximum of a column of unsigned integers without nulls, and those of each page.
+fn time_statistics(times: &[u64]) -> (Statistics, ColumnIndexBuilder) {
+    let mut index = ColumnIndexBuilder::new(Type::INT64);
+    let (mut all_min, mut all_max) = (u64::MAX, 0);
+    for page in times.chunks(PAGE_ROWS) {
+        let widen = |(min, max): (u64, u64), time: &u64| (min.min(*time), max.max(*time));
+        let (min, max) = page.iter().fold((u64::MAX, 0), widen);
+        let bytes = |time: u64| time.to_le_bytes().to_vec();
+        index.append(false, bytes(min), bytes(max), 0, None);
+        (all_min, all_max) = (all_min.min(min), all_max.max(max));
+    }
+    let (min, max) = (Some(all_min.cast_signed()), Some(all_max.cast_signed()));
+    (Statistics::int64(min, max, None, Some(0), false), index)
+}
+
+fn checked_size<T, U: TryFrom<T>>(size: T) -> Result<U> {
     U::try_from(size).map_err(|_| {
         ParquetError::General("a data page is larger than the Parquet format allows".to_owned())
     })
 }
 
-struct DataPage {
-    rows: u32,
-    content: Vec<u8>,
-}
-
-struct DictionaryPage {
-    count: u32,
-    content: Vec<u8>,
-}
-
-struct UncompressedPages {
-    dictionary: Option<DictionaryPage>,
-    data: Vec<DataPage>,
-}
-
-/// Splits a column of IDs into data pages with Parquet's `PLAIN` encoding.
-fn plain_pages(column: &ColumnDescPtr, ids: &FixedSizeBinaryArray) -> UncompressedPages {
-    let page = |from: usize| {
-        let ids = ids.slice(from, PAGE_ROWS.min(ids.len() - from));
-        let mut out = ByteWriter::default();
-        if column.max_def_level() > 0 {
-            put_definition_levels(ids.nulls(), ids.len(), &mut out);
-        }
-        match ids.nulls() {
-            None => out.put_raw(ids.value_data()),
-            Some(nulls) => {
-                out.0.reserve_exact(ids.value_data().len());
-                for row in nulls.valid_indices() {
-                    out.put_raw(ids.value(row));
-                }
-            }
-        }
-        DataPage {
-            rows: ids.len() as u32,
-            content: out.0,
-        }
-    };
-    UncompressedPages {
-        dictionary: None,
-        data: (0..ids.len()).step_by(PAGE_ROWS).map(page).collect(),
-    }
-}
-
-/// Dictionary-encodes a column of small integers or trace IDs without hashing. Returns `None` for any other column.
-fn try_dictionary_pages(column: &ColumnDescPtr, array: &ArrayRef) -> Option<UncompressedPages> {
-    let number = |code: usize, out: &mut ByteWriter| out.put_raw(&(code as u32).to_le_bytes());
-    if let Some(numbers) = array.as_primitive_opt::<UInt8Type>() {
-        return Some(dictionary_pages(column, numbers, 1 << 8, &number));
-    }
-    if let Some(numbers) = array.as_primitive_opt::<UInt32Type>() {
-        let max = numbers.values().iter().copied().max().unwrap_or(0) as usize;
-        return (max < MAX_DIRECT_CODE)
-            .then(|| dictionary_pages(column, numbers, max + 1, &number));
-    }
-    let ids = array.as_fixed_size_binary_opt()?;
-    // The only dictionary-encoded IDs are trace IDs. A trace's rows are contiguous, so its first row serves as its code.
-    let mut last = 0;
-    let codes = (0..ids.len()).map(|row| {
-        if ids.value(row) != ids.value(last as usize) {
-            last = row as u32;
-        }
-        last
-    });
-    let codes: PrimitiveArray<UInt32Type> = codes.collect::<Vec<u32>>().into();
-    let id = |code: usize, out: &mut ByteWriter| out.put_raw(ids.value(code));
-    Some(dictionary_pages(column, &codes, ids.len(), &id))
-}
-
-/// Builds the dictionary page and the data pages of a column chunk. Renumbers `codes`, which are below `limit`, in order of first use.
-/// `put` writes the value of an input code in Parquet's `PLAIN` encoding.
-fn dictionary_pages<T: ArrowPrimitiveType>(
-    column: &ColumnDescPtr,
-    codes: &PrimitiveArray<T>,
-    limit: usize,
-    put: &dyn Fn(usize, &mut ByteWriter),
-) -> UncompressedPages {
-    const UNUSED: u32 = u32::MAX;
-    let (mut renumbered, mut count, mut distinct) = (vec![UNUSED; limit], 0, ByteWriter::default());
-    let mut renumber = |code: usize| {
-        let number = &mut renumbered[code];
-        if *number == UNUSED {
-            *number = count;
-            count += 1;
-            put(code, &mut distinct);
-        }
-        *number
-    };
-    let mut used = Vec::with_capacity(PAGE_ROWS);
-    let page = |from: usize| {
-        let codes = codes.slice(from, PAGE_ROWS.min(codes.len() - from));
-        let mut out = ByteWriter::default();
-        if column.max_def_level() > 0 {
-            put_definition_levels(codes.nulls(), codes.len(), &mut out);
-        }
-        used.clear();
-        let values = codes.values();
-        match codes.nulls() {
-            None => used.extend(values.iter().map(|code| renumber(code.as_usize()))),
-            Some(nulls) => {
-                let rows = nulls.valid_indices();
-                used.extend(rows.map(|row| renumber(values[row].as_usize())));
-            }
-        }
-        let max = used.iter().copied().max().unwrap_or(0);
-        let width = u32::BITS - max.leading_zeros();
-        out.put_byte(width as u8);
-        put_rle_hybrid(&used, width, &mut out);
-        DataPage {
-            rows: codes.len() as u32,
-            content: out.0,
-        }
-    };
-    let data = (0..codes.len()).step_by(PAGE_ROWS).map(page).collect();
-    let dictionary = Some(DictionaryPage {
-        count,
-        content: distinct.0,
-    });
-    UncompressedPages { dictionary, data }
-}
-
-/// Writes the one-bit definition levels that mark which of `rows` rows are non-null.
-fn put_definition_levels(nulls: Option<&NullBuffer>, rows: usize, out: &mut ByteWriter) {
-    let mut levels = ByteWriter::default();
-    match nulls.filter(|nulls| nulls.null_count() > 0) {
-        Some(nulls) if nulls.null_count() < rows => {
-            // Arrow's validity bitmap already has the layout of a bit-packed Parquet run.
-            let bytes = rows.div_ceil(8);
-            levels.put_usize(bytes << 1 | 1);
-            levels.put_raw(&nulls.inner().sliced()[..bytes]);
-        }
-        all_or_none => {
-            levels.put_usize(rows << 1);
-            levels.put_byte(u8::from(all_or_none.is_none()));
-        }
-    }
-    out.put_raw(&(levels.0.len() as u32).to_le_bytes());
-    out.put_raw(&levels.0);
-}
-
-/// Writes integers of `width` bits in Parquet's hybrid encoding: runs of eight or more as RLE, and the rest bit-packed.
-fn put_rle_hybrid(numbers: &[u32], width: u32, out: &mut ByteWriter) {
-    let (mut packed, mut at) = (0, 0);
-    while at < numbers.len() {
-        let number = numbers[at];
-        let run = numbers[at..]
-            .iter()
-            .take_while(|other| **other == number)
-            .count();
-        // Bit-packed values come in groups of eight, so the pending ones take `fill` values from this run to complete a group.
-        let fill = (at - packed).next_multiple_of(8) - (at - packed);
-        at += run;
-        if run >= fill + 8 {
-            let begin = at - run + fill;
-            put_bit_packed(&numbers[packed..begin], width, out);
-            out.put_usize((run - fill) << 1);
-            out.put_raw(&number.to_le_bytes()[..width.div_ceil(8) as usize]);
-            packed = at;
-        }
-    }
-    put_bit_packed(&numbers[packed..], width, out);
-}
-
-fn put_bit_packed(numbers: &[u32], width: u32, out: &mut ByteWriter) {
-    if numbers.is_empty() {
-        return;
-    }
-    let groups = numbers.len().div_ceil(8);
-    out.put_usize(groups << 1 | 1);
-    let end = out.0.len() + groups * width as usize;
-    let (mut bits, mut length) = (0_u64, 0);
-    for number in numbers {
-        bits |= u64::from(*number) << length;
-        length += width;
-        if length >= 32 {
-            out.put_raw(&(bits as u32).to_le_bytes());
-            bits >>= 32;
-            length -= 32;
-        }
-    }
-    out.put_raw(&bits.to_le_bytes()[..length.div_ceil(8) as usize]);
-    out.0.resize(end, 0);
-}
+#[cfg(test)]
+mod tests;

@@ -1,154 +1,128 @@
-//! Chooses each column's Parquet encoding by counting distinct values, so that no dictionary falls back to plain pages.
-//!
-//! ADR 0004 has the measurements behind these choices.
+//! Parquet's encodings of values, as specified at <https://parquet.apache.org/docs/file-format/data-pages/encodings/>.
 
-use parquet::basic::{Compression, Encoding, ZstdLevel};
-use parquet::file::properties::{EnabledStatistics, WriterProperties, WriterVersion};
-use parquet::schema::types::ColumnPath;
-use takt_trace::{Column, Dict, SpanColumns, SparseColumn};
+#![expect(
+    clippy::cast_possible_truncation,
+    reason = "numbers are split into bytes, and a page is smaller than 4 GiB"
+)]
 
-use super::overflow::JsonColumn;
-use crate::Error;
-use crate::index::column_directory::{AttributeScope, AttributeType, ColumnEncoding};
-use crate::layout::{ColumnLayout, ColumnSource, LeafColumn, LeafContent, LeafType};
+use crate::codec::ByteWriter;
 
-/// Number of rows per data page. Reading a single trace decompresses at least this many rows of each column.
-pub(crate) const PAGE_ROWS: usize = 4_096;
-/// The size limit for dictionary pages, set so high that the writer never falls back to plain encoding.
-const DICTIONARY_LIMIT: usize = 1 << 30;
-const DICTIONARY_ZSTD: i32 = 3;
-/// The zstd level for columns without a dictionary. These columns are mostly random IDs and times, which higher levels do not shrink.
-const PLAIN_ZSTD: i32 = 1;
-/// Maximum number of distinct values for which a numeric attribute column is dictionary-encoded.
-const MAX_DISTINCT_NUMBERS: usize = 4_096;
+/// Number of integers in a block of the `DELTA_BINARY_PACKED` encoding, and number of miniblocks in a block.
+const DELTA_BLOCK: usize = 128;
+const MINIBLOCKS: usize = 4;
 
-pub(crate) fn choose_encodings(
-    columns: &SpanColumns,
-    layout: &ColumnLayout,
-    texts: &[Option<JsonColumn>],
-) -> Vec<ColumnEncoding> {
-    let leaves = layout.leaves.iter().zip(texts);
-    let pays = leaves.map(|(leaf, texts)| match texts {
-        Some(texts) => has_repetitive_strings(&texts.dict, &texts.codes.values),
-        None => should_use_dictionary(columns, leaf),
-    });
-    pays.map(|pays| match pays {
-        true => ColumnEncoding::Dictionary,
-        false => ColumnEncoding::Plain,
-    })
-    .collect()
+/// Writes what `put` writes, preceded by its length in four bytes.
+pub(super) fn put_with_length(out: &mut ByteWriter, put: impl FnOnce(&mut ByteWriter)) {
+    out.put_raw(&[0; 4]);
+    let start = out.0.len();
+    put(out);
+    let length = (out.0.len() - start) as u32;
+    out.0[start - 4..start].copy_from_slice(&length.to_le_bytes());
 }
 
-fn should_use_dictionary(columns: &SpanColumns, leaf: &LeafColumn) -> bool {
-    match leaf.content {
-        LeafContent::Fixed(_, fixed) => match &fixed.source {
-            ColumnSource::TraceIds(_)
-            | ColumnSource::SpanIds(_)
-            | ColumnSource::ParentIds
-            | ColumnSource::U64(_) => false,
-            ColumnSource::OfTrace => columns.traces.len() * 4 <= columns.len(),
-            ColumnSource::Names(codes, dict) => {
-                has_repetitive_strings((dict.of)(columns), (codes.of)(columns))
-            }
-            ColumnSource::Texts(codes, dict) => {
-                has_repetitive_strings((dict.of)(columns), &(codes.of)(columns).values)
-            }
-            ColumnSource::ParentRows
-            | ColumnSource::U8(_)
-            | ColumnSource::Rows(..)
-            | ColumnSource::Numbers(_)
-            | ColumnSource::OfScope(..) => true,
-        },
-        LeafContent::Overflow(_) => false,
-        LeafContent::Attr(scope, key, kind) => {
-            let column = &scope.attr_table(columns).columns[key];
-            match kind {
-                // Resource and scope values are repeated for every span, so they always get a dictionary.
-                _ if matches!(
-                    scope,
-                    AttributeScope::Resource | AttributeScope::Instrumentation
-                ) =>
-                {
-                    true
-                }
-                AttributeType::String => {
-                    has_repetitive_strings(&column.strings, &column.string.values)
-                }
-                AttributeType::Int => has_repetitive_numbers(&column.int, i64::to_le_bytes),
-                AttributeType::Float => has_repetitive_numbers(&column.float, f64::to_le_bytes),
-                AttributeType::Bool | AttributeType::Other => false,
-            }
+/// Writes integers of `width` bits in the hybrid encoding: runs of eight or more as RLE, and the rest bit-packed.
+pub(super) fn put_rle_hybrid(numbers: &[u32], width: u32, out: &mut ByteWriter) {
+    let (mut packed, mut at) = (0, 0);
+    // Bit-packed values come in groups of eight, so a run can only begin where a group begins.
+    while let Some(group) = numbers.get(at..).and_then(<[u32]>::first_chunk::<8>) {
+        let number = group[0];
+        if !are_all(group, number) {
+            at += 8;
+            continue;
+        }
+        put_bit_packed(&numbers[packed..at], width, out);
+        let rest = &numbers[at..];
+        let groups = rest.as_chunks::<8>().0.iter();
+        let mut run = 8 * groups.take_while(|it| are_all(*it, number)).count();
+        run += rest[run..].iter().take_while(|it| **it == number).count();
+        put_run(number, run, width, out);
+        at += run;
+        packed = at;
+    }
+    match &numbers[packed..] {
+        rest @ [number, ..] if are_all(rest, *number) => put_run(*number, rest.len(), width, out),
+        rest => put_bit_packed(rest, width, out),
+    }
+}
+
+/// Whether all `numbers` equal `number`. Has no branch for each of them, which would be unpredictable.
+#[inline]
+fn are_all(numbers: &[u32], number: u32) -> bool {
+    numbers.iter().fold(0, |bits, it| bits | (it ^ number)) == 0
+}
+
+/// Writes one RLE run of the hybrid encoding.
+pub(super) fn put_run(number: u32, length: usize, width: u32, out: &mut ByteWriter) {
+    out.put_usize(length << 1);
+    for byte in 0..width.div_ceil(8) {
+        out.put_byte((number >> (8 * byte)) as u8);
+    }
+}
+
+/// Writes one bit-packed run of the hybrid encoding, unless `numbers` is empty.
+fn put_bit_packed(numbers: &[u32], width: u32, out: &mut ByteWriter) {
+    if numbers.is_empty() {
+        return;
+    }
+    let count = numbers.len().div_ceil(8);
+    out.put_usize(count << 1 | 1);
+    let end = out.0.len() + count * width as usize;
+    let mut rest = numbers;
+    // Fast path: eight narrow integers fit in one word.
+    while width <= 8
+        && let Some((group, later)) = rest.split_first_chunk::<8>()
+    {
+        let pack = |word: u64, number: &u32| word << width | u64::from(*number);
+        let length = out.0.len() + width as usize;
+        out.put_raw(&group.iter().rev().fold(0, pack).to_le_bytes());
+        out.0.truncate(length);
+        rest = later;
+    }
+    put_bits(rest.iter().map(|number| u64::from(*number)), width, out);
+    out.0.resize(end, 0);
+}
+
+/// Packs integers of `width` bits, beginning at the least significant bit of each byte.
+fn put_bits(numbers: impl Iterator<Item = u64>, width: u32, out: &mut ByteWriter) {
+    let (mut bits, mut length) = (0_u64, 0);
+    for number in numbers {
+        bits |= number << length;
+        length += width;
+        if length >= 64 {
+            out.put_raw(&bits.to_le_bytes());
+            length -= 64;
+            bits = number.unbounded_shr(width - length);
+        }
+    }
+    out.put_raw(&bits.to_le_bytes()[..length.div_ceil(8) as usize]);
+}
+
+/// Writes integers in the `DELTA_BINARY_PACKED` encoding.
+pub(super) fn put_deltas(numbers: &[i64], out: &mut ByteWriter) {
+    out.put_usize(DELTA_BLOCK);
+    out.put_usize(MINIBLOCKS);
+    out.put_usize(numbers.len());
+    out.put_zigzag(numbers.first().copied().unwrap_or(0));
+    let deltas = Vec::from_iter(numbers.windows(2).map(|it| it[1].wrapping_sub(it[0])));
+    for block in deltas.chunks(DELTA_BLOCK) {
+        let min = block.iter().copied().min().unwrap_or(0);
+        out.put_zigzag(min);
+        let widths = out.0.len();
+        out.put_raw(&[0; MINIBLOCKS]);
+        for (at, miniblock) in (widths..).zip(block.chunks(DELTA_BLOCK / MINIBLOCKS)) {
+            let excess = miniblock.iter().map(|delta| delta.abs_diff(min));
+            let width = u64::BITS - excess.clone().max().unwrap_or(0).leading_zeros();
+            out.0[at] = width as u8;
+            let end = out.0.len() + DELTA_BLOCK / MINIBLOCKS / 8 * width as usize;
+            put_bits(excess, width, out);
+            out.0.resize(end, 0);
         }
     }
 }
 
-fn has_repetitive_strings(dict: &Dict, codes: &[u32]) -> bool {
-    let mut used = vec![false; dict.len()];
-    let mut distinct = 0;
-    for code in codes {
-        let seen = &mut used[*code as usize];
-        distinct += usize::from(!*seen);
-        *seen = true;
-    }
-    distinct * 2 <= codes.len().max(16)
-}
-
-fn has_repetitive_numbers<T: Copy>(sparse: &SparseColumn<T>, bytes: impl Fn(T) -> [u8; 8]) -> bool {
-    let max = MAX_DISTINCT_NUMBERS.min(sparse.len() / 4 + 4);
-    let mut seen = Dict::default();
-    sparse
-        .values
-        .iter()
-        .all(|value| (seen.intern(&bytes(*value)) as usize) < max)
-}
-
-pub(crate) fn writer_properties(
-    layout: &ColumnLayout,
-    codings: &[ColumnEncoding],
-) -> Result<WriterProperties, Error> {
-    let zstd = |level| {
-        let level = ZstdLevel::try_new(level).map_err(Error::Encode);
-        level.map(Compression::ZSTD)
-    };
-    // Version 1 pages compress their definition levels along with the values. Version 2 pages leave
-    // the levels uncompressed, which costs one bit per span in each sparse column.
-    let mut builder = WriterProperties::builder()
-        .set_writer_version(WriterVersion::PARQUET_1_0)
-        .set_max_row_group_row_count(None)
-        .set_data_page_row_count_limit(PAGE_ROWS)
-        .set_dictionary_page_size_limit(DICTIONARY_LIMIT)
-        .set_statistics_enabled(EnabledStatistics::None)
-        .set_compression(zstd(DICTIONARY_ZSTD)?);
-    for (leaf, coding) in layout.leaves.iter().zip(codings) {
-        let path = ColumnPath::new(leaf.path());
-        let dictionary = *coding == ColumnEncoding::Dictionary;
-        builder = builder.set_column_dictionary_enabled(path.clone(), dictionary);
-        if !dictionary {
-            builder = builder
-                .set_column_encoding(path.clone(), non_dictionary_encoding(leaf))
-                .set_column_compression(path.clone(), zstd(PLAIN_ZSTD)?);
-        }
-        let part_of = match leaf.content {
-            LeafContent::Fixed(_, fixed) => fixed.part_of,
-            LeafContent::Attr(..) | LeafContent::Overflow(_) => &[],
-        };
-        builder = match part_of {
-            [Column::SpanId] => builder.set_column_compression(path, Compression::UNCOMPRESSED),
-            [Column::Start | Column::Duration] => {
-                builder.set_column_statistics_enabled(path, EnabledStatistics::Page)
-            }
-            _ => builder,
-        };
-    }
-    Ok(builder.build())
-}
-
-fn non_dictionary_encoding(leaf: &LeafColumn) -> Encoding {
-    match leaf.leaf_type {
-        LeafType::U64 | LeafType::F64 => Encoding::BYTE_STREAM_SPLIT,
-        LeafType::I64 => Encoding::DELTA_BINARY_PACKED,
-        LeafType::Text => Encoding::DELTA_LENGTH_BYTE_ARRAY,
-        LeafType::Id(_) | LeafType::U8 | LeafType::U32 => Encoding::PLAIN,
-        LeafType::Bool => Encoding::RLE,
+/// Writes 64-bit values in the `BYTE_STREAM_SPLIT` encoding: byte 0 of every value, then byte 1, and so on.
+pub(super) fn put_byte_streams(numbers: &[u64], out: &mut ByteWriter) {
+    for shift in (0..u64::BITS).step_by(8) {
+        out.0.extend(numbers.iter().map(|it| (it >> shift) as u8));
     }
 }

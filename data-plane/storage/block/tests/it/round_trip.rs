@@ -469,3 +469,44 @@ fn equally_frequent_keys_get_columns_up_to_the_limit() {
     let own = columns.iter().filter(|(name, _)| name.contains("key"));
     assert_eq!(own.count(), 512);
 }
+
+/// Takt reads resources from the index, so only other programs read these columns.
+#[test]
+fn resource_attributes_are_repeated_for_each_span() {
+    use arrow_array::cast::AsArray as _;
+    use arrow_array::types::Int64Type;
+    use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
+    use parquet::arrow::arrow_reader::ParquetRecordBatchReader;
+
+    use crate::spans::{of_service, pair};
+
+    let service = |n: u8| format!("service {}", n % 5);
+    let pid = |n: u8| (n % 4 != 1).then_some(i64::from(n % 7));
+    let canary = |n: u8| (n % 3 != 1).then_some(n % 2 == 1);
+    let resource_spans = |n: u8| {
+        let span = Span {
+            trace_id: vec![n; 16],
+            span_id: vec![n; 8],
+            ..Span::default()
+        };
+        let mut spans = of_service(&service(n), span);
+        let attributes = &mut spans.resource.as_mut().unwrap().attributes;
+        attributes.extend(pid(n).map(|it| pair("pid", Any::IntValue(it))));
+        attributes.extend(canary(n).map(|it| pair("canary", Any::BoolValue(it))));
+        spans
+    };
+    let resource_spans = (1..=200).map(resource_spans).collect();
+    let block = stripe(&decoded(&[ExportTraceServiceRequest { resource_spans }]));
+    let mut reader = ParquetRecordBatchReader::try_new(block.data, 1_000).unwrap();
+    let batch = reader.next().unwrap().unwrap();
+    let column = |name: &str| batch.column_by_name(name).unwrap();
+    let ids = column("span_id").as_fixed_size_binary();
+    let numbers = || (0..200).map(|row| ids.value(row)[0]);
+    let services = column("resource.service.name").as_string::<i32>();
+    let services = services.iter().map(|it| it.unwrap().to_owned());
+    assert!(services.eq(numbers().map(service)));
+    let pids = column("resource.pid").as_primitive::<Int64Type>();
+    assert!(pids.iter().eq(numbers().map(pid)));
+    let canaries = column("resource.canary").as_boolean();
+    assert!(canaries.iter().eq(numbers().map(canary)));
+}
