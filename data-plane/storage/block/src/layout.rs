@@ -226,7 +226,7 @@ impl ColumnLayout {
         Self { leaves }
     }
 
-    /// Returns the Arrow schema for writing, in which all text columns are dictionary arrays.
+    /// Returns the Arrow schema from which the Parquet schema is derived.
     pub(crate) fn write_schema(&self) -> SchemaRef {
         self.schema(|_| dictionary_type())
     }

@@ -19,7 +19,7 @@ use parquet::file::writer::SerializedFileWriter;
 use takt_model::{BlockFormat, TimeRange, UnixNano};
 use takt_trace::{Column, SpanColumns, reorder};
 
-use crate::index::column_directory::{ColumnDirectory, ColumnEncoding};
+use crate::index::column_directory::{AttributeScope, ColumnDirectory, ColumnEncoding};
 use crate::index::groups::{self, PageInfo, RowGroupMeta};
 use crate::index::{self, IndexHeader, tables, traces, values};
 use crate::layout::{ColumnLayout, LeafColumn, LeafContent};
@@ -42,6 +42,8 @@ const GROUP_ROWS: u32 = 128 << 10;
 const USUAL_SPAN_BYTES: usize = 40;
 /// The zstd level for data pages. They contain codes, random IDs and times, which higher levels hardly shrink.
 const PAGE_ZSTD: i32 = 1;
+/// A zstd level without Huffman coding. It takes half the time for a page of dictionary codes, which grows by about an eighth.
+const FAST_PAGE_ZSTD: i32 = -1;
 
 /// The encoded objects of a block. Store `meta` last, because it makes the block visible.
 #[derive(Debug, Clone)]
@@ -139,7 +141,7 @@ fn encode_row_group(
         data,
         codings,
         has_values,
-    } = encode_parquet(columns, &layout, &catalogue)?;
+    } = encode_parquet(columns, &layout, &catalogue, spec)?;
     catalogue.codings = codings;
     let size = data.len() as u64;
     let footer = pages::parse_footer(&data, size)?;
@@ -194,6 +196,7 @@ fn encode_parquet(
     columns: &SpanColumns,
     layout: &ColumnLayout,
     catalogue: &ColumnDirectory,
+    spec: &BlockSpec,
 ) -> Result<ParquetFile, Error> {
     let texts = overflow::build_json_columns(columns, catalogue, layout);
     let events = ListElements::new(&columns.events.span);
@@ -221,7 +224,7 @@ fn encode_parquet(
                 is_nullable: leaf.nullable,
             },
             values: &values,
-            zstd_level: zstd_level(leaf),
+            zstd_level: zstd_level(leaf, coding, spec),
         };
         let appended = writer.append(&mut group, column, &chunk);
         has_values.push(appended.map_err(Error::Encode)?);
@@ -236,9 +239,15 @@ fn encode_parquet(
 }
 
 /// Returns the zstd level for the data pages of a leaf, or `None` if they are not compressed.
-fn zstd_level(leaf: &LeafColumn) -> Option<i32> {
+fn zstd_level(leaf: &LeafColumn, coding: ColumnEncoding, spec: &BlockSpec) -> Option<i32> {
     match leaf.content {
         LeafContent::Fixed(_, fixed) if matches!(fixed.part_of, [Column::SpanId]) => None,
+        // Most queries read the span's own fields.
+        LeafContent::Fixed(AttributeScope::Span, _) => Some(PAGE_ZSTD),
+        // Compaction soon rewrites a new block.
+        _ if spec.compaction_level == 0 && coding == ColumnEncoding::Dictionary => {
+            Some(FAST_PAGE_ZSTD)
+        }
         _ => Some(PAGE_ZSTD),
     }
 }
