@@ -20,8 +20,8 @@ use crate::{Error, Extent};
 const MAGIC: [u8; 8] = *b"TAKTIDX\n";
 /// Size of an entry in the section table: kind, compressed size, uncompressed size and CRC of the compressed bytes.
 const SECTION_ENTRY_BYTES: usize = 4 + 8 + 8 + 4;
-/// The zstd level for index sections. It compresses well and costs a few milliseconds per block.
-const LEVEL: i32 = 6;
+/// The zstd level for index sections. Level 6 takes three times as long, and saves about 5 %.
+const LEVEL: i32 = 3;
 /// The zstd level for the trace table, whose mostly random IDs and times do not shrink at higher levels.
 const TRACES_LEVEL: i32 = 1;
 /// Decompressed size in bytes that any section may have. A larger section may be up to [`MAX_RATIO`] times its compressed size.
