@@ -5,6 +5,7 @@
 use std::ops::Range;
 use std::sync::OnceLock;
 
+use hashbrown::HashMap;
 use takt_trace::{Dict, SpanColumns, SparseColumn, Value};
 
 use super::column_directory::{AttributeScope, AttributeType, ColumnDirectory};
@@ -173,16 +174,19 @@ fn put_numbers<T: Copy, const N: usize>(
     rows: &RowWeights,
     bytes: impl Fn(T) -> [u8; N],
 ) {
-    let (mut dict, mut counts) = (Dict::default(), Vec::new());
+    let mut positions: HashMap<[u8; N], usize> = HashMap::new();
+    let mut used: Vec<([u8; N], u32)> = Vec::new();
     for (row, value) in values.iter() {
-        let code = dict.intern(&bytes(value)) as usize;
-        if code == MAX_VALUES {
+        let value = bytes(value);
+        let at = *positions.entry(value).or_insert_with(|| {
+            used.push((value, 0));
+            used.len() - 1
+        });
+        if at == MAX_VALUES {
             return out.put_byte(0);
         }
-        counts.resize(dict.len(), 0);
-        counts[code] += rows.of(row);
+        used[at].1 += rows.of(row);
     }
-    let used = Vec::from_iter(dict.iter().zip(counts));
     put_value_counts(out, &used, ByteWriter::put_raw);
 }
 
