@@ -218,6 +218,7 @@ impl StripedBlockWriter {
             none => none.insert(create_file_writer(&footer).map_err(Error::Encode)?),
         };
         let base = file.bytes_written() as u64 - MAGIC_BYTES;
+        file.inner_mut().reserve(data.len());
         copy_columns(file, &footer, data).map_err(Error::Encode)?;
         match Some(file.bytes_written() as u64 - base) == pages::page_index_start(&footer) {
             true => Ok(base),
