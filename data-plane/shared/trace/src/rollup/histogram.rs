@@ -83,20 +83,33 @@ impl DurationHistogram {
         if self.buckets.is_empty() {
             return self.buckets.clone_from(&other.buckets);
         }
-        let mut sum = Vec::with_capacity(self.buckets.len() + other.buckets.len());
-        let mut others = other.buckets.iter().copied().peekable();
-        for mut bucket in self.buckets.iter().copied() {
-            sum.extend(std::iter::from_fn(|| {
-                others.next_if(|it| it.index < bucket.index)
-            }));
-            if let Some(same) = others.next_if(|it| it.index == bucket.index) {
-                bucket.add(same);
+        let (mut at, mut missing) = (0, 0);
+        for bucket in &other.buckets {
+            let rest = self.buckets[at..].iter();
+            at += rest.take_while(|it| it.index < bucket.index).count();
+            match self.buckets.get_mut(at) {
+                Some(same) if same.index == bucket.index => same.add(*bucket),
+                _ => missing += 1,
             }
-            sum.push(bucket);
         }
-        sum.extend(others);
-        sum.shrink_to_fit();
-        self.buckets = sum;
+        // Grow the list, and insert the missing buckets from its end, so that each bucket moves at most once.
+        let mut end = self.buckets.len();
+        self.buckets.reserve_exact(missing);
+        self.buckets.extend_from_slice(&other.buckets[..missing]);
+        let buckets = &mut self.buckets[..];
+        for bucket in other.buckets.iter().rev() {
+            if missing == 0 {
+                break;
+            }
+            while end > 0 && buckets[end - 1].index > bucket.index {
+                end -= 1;
+                buckets[end + missing] = buckets[end];
+            }
+            if end == 0 || buckets[end - 1].index != bucket.index {
+                missing -= 1;
+                buckets[end + missing] = *bucket;
+            }
+        }
     }
 
     /// Converts a fine histogram to a histogram by powers of two. Each fine bucket lies within one power of two.
@@ -223,6 +236,26 @@ mod tests {
             });
         }
         assert_eq!(fine.to_powers_of_two(), expected);
+    }
+
+    #[test]
+    fn merging_gives_the_same_histogram_as_recording_both_sets_of_spans() {
+        let histogram = |sets: &[(u32, f64)]| {
+            let mut histogram = DurationHistogram::default();
+            for &(bits, weight) in sets {
+                for power in (0..6_u32).filter(|&power| (bits >> power) & 1 == 1) {
+                    histogram.record(1_u64 << power, weight);
+                }
+            }
+            histogram
+        };
+        for first in 0..64 {
+            for second in 0..64 {
+                let mut sum = histogram(&[(first, 1.0)]);
+                sum.merge(&histogram(&[(second, 2.5)]));
+                assert_eq!(sum, histogram(&[(first, 1.0), (second, 2.5)]));
+            }
+        }
     }
 
     #[test]
