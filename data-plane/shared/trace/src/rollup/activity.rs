@@ -3,6 +3,7 @@
 
 use hashbrown::HashMap;
 
+use super::histogram::HistogramsBuilder;
 use super::{DurationHistogram, coarse_bucket_index, fine_bucket_index};
 use crate::services::{CallFailureEffect, CallOutcome, NodeTable, ServiceCall, ServiceModel};
 use crate::span_groups::SpanGroupKey;
@@ -157,29 +158,25 @@ impl ServiceActivity {
         spans: &SpanColumns,
         key_and_weight: impl Fn(u32) -> Option<(SpanGroupKey, f64)>,
     ) -> Self {
-        let (mut labels, mut entries) = (
-            Dict::default(),
-            HashMap::<ActivityKey, ActivityMeasures>::new(),
-        );
+        let mut labels = Dict::default();
+        // A call is often counted twice, because it also has an address or a queue delay.
+        let samples = 2 * model.calls.len() + model.requests.len();
+        let mut histograms = HistogramsBuilder::with_capacity(samples);
+        let mut tallies = HashMap::<ActivityKey, [WeightedCount; TALLIES]>::new();
         let mut count = |row: u32, subject, bucket: u16, amounts: &[u64]| {
-            let Some((
-                SpanGroupKey {
-                    minute, resource, ..
-                },
-                weight,
-            )) = key_and_weight(row)
-            else {
+            let Some((cell, weight)) = key_and_weight(row) else {
                 return;
             };
-            let measures = entries
-                .entry(ActivityKey {
-                    minute,
-                    resource,
-                    subject,
-                })
-                .or_default();
-            measures.durations.record_in_bucket(bucket, weight);
-            for (sum, amount) in measures.tallies.iter_mut().zip(amounts) {
+            let key = ActivityKey {
+                minute: cell.minute,
+                resource: cell.resource,
+                subject,
+            };
+            histograms.record(key, bucket, weight);
+            if amounts.iter().all(|amount| *amount == 0) {
+                return;
+            }
+            for (sum, amount) in tallies.entry(key).or_default().iter_mut().zip(amounts) {
                 sum.count = sum.count.saturating_add(*amount);
                 sum.weight += *amount as f64 * weight;
             }
@@ -232,10 +229,14 @@ impl ServiceActivity {
             };
             count(call.row, subject, 0, &call.tokens);
         }
+        let entries = histograms.finish().map(|(key, durations)| {
+            let tallies = tallies.get(&key).copied().unwrap_or_default();
+            (key, ActivityMeasures { durations, tallies })
+        });
         Self {
             nodes: model.nodes,
             labels,
-            entries: Vec::from_iter(entries),
+            entries: entries.collect(),
         }
     }
 

@@ -3,10 +3,11 @@
 use hashbrown::HashMap;
 use takt_policy::trace_state;
 
+use super::histogram::HistogramsBuilder;
 use super::merge::KeyImporter;
 use super::{
     PEER_GROUPINGS, ResourceGroups, Rollup, RollupLayout, ServiceActivity, SpanGroupRollup,
-    durations_for_node_role, layout, span_variance_contribution,
+    durations_for_node_role, fine_bucket_index, layout, span_variance_contribution,
 };
 use crate::services::ServiceModel;
 use crate::span_groups::{MINUTE, SERVICE, SpanExemplar, SpanGroupKey, exemplar_trace_rank};
@@ -65,11 +66,10 @@ impl Rollup {
         if !builder.weights.is_empty() {
             builder.sum_variances();
         }
+        // The keys alone stay in the processor's cache, but the cells would not.
+        let cell_keys = Vec::from_iter(builder.rollup.cells.iter().map(|(key, _)| *key));
         let activity = ServiceActivity::from_model(model, columns, |row| {
-            let (key, _) = builder
-                .rollup
-                .cells
-                .get(builder.cell_of_row[row as usize] as usize)?;
+            let key = cell_keys.get(builder.cell_of_row[row as usize] as usize)?;
             Some((*key, builder.weight(row as usize)))
         });
         let texts = activity.nodes.as_slice().len() + activity.labels.len();
@@ -152,17 +152,17 @@ impl<'a> RollupBuilder<'a> {
         let columns = self.columns;
         let ranks = Vec::from_iter(columns.traces.id.iter().copied().map(exemplar_trace_rank));
         let mut lowest_ranks = vec![None; self.rollup.cells.len()];
+        let mut parts = HistogramsBuilder::with_capacity(columns.len());
         for (row, at) in self
             .cell_of_row
             .iter()
             .enumerate()
             .filter(|it| *it.1 != NO_ROW)
         {
-            let weight = self.weight(row);
-            let cell = &mut self.rollup.cells[*at as usize].1;
             let node = model.resource_nodes[columns.resource[row] as usize];
-            durations_for_node_role(&mut cell.parts, node, model.role(row))
-                .record(columns.duration[row], weight);
+            let bucket = fine_bucket_index(columns.duration[row]);
+            parts.record((*at, node, model.role(row)), bucket, self.weight(row));
+            let cell = &mut self.rollup.cells[*at as usize].1;
             let (rank, lowest) = (
                 ranks[columns.trace[row] as usize],
                 &mut lowest_ranks[*at as usize],
@@ -173,6 +173,10 @@ impl<'a> RollupBuilder<'a> {
                 cell.exemplar
                     .keep_lower_rank(SpanExemplar::from_row(columns, row));
             }
+        }
+        for ((at, node, role), durations) in parts.finish() {
+            let cell = &mut self.rollup.cells[at as usize].1;
+            *durations_for_node_role(&mut cell.parts, node, role) = durations;
         }
         for (_, cell) in &mut self.rollup.cells {
             cell.powers = cell.fine_duration_histogram().to_powers_of_two();

@@ -1,5 +1,9 @@
 //! Sparse histograms of span durations, with plain and sample-weighted counts.
 
+use std::hash::Hash;
+
+use hashbrown::HashMap;
+
 use super::WeightedCount;
 use crate::span_groups::ceil_log2;
 
@@ -130,13 +134,8 @@ impl DurationHistogram {
     /// Adds one span to a fine histogram.
     #[inline]
     pub fn record(&mut self, duration: u64, weight: f64) {
-        self.record_in_bucket(fine_bucket_index(duration), weight);
-    }
-
-    #[inline]
-    pub(super) fn record_in_bucket(&mut self, index: u16, weight: f64) {
         self.add(DurationBucket {
-            index,
+            index: fine_bucket_index(duration),
             count: 1,
             weight,
         });
@@ -153,6 +152,98 @@ impl DurationHistogram {
 
     pub(super) fn memory(&self) -> usize {
         self.buckets.capacity() * size_of::<DurationBucket>()
+    }
+}
+
+/// Builds one fine histogram for each key. Unlike [`DurationHistogram::record`], it never searches or moves buckets, and it
+/// allocates each histogram once.
+pub(super) struct HistogramsBuilder<K> {
+    keys: Vec<K>,
+    /// The position of each key in `keys`.
+    positions: HashMap<K, u32>,
+    samples: Vec<BucketSample>,
+}
+
+struct BucketSample {
+    /// A position in [`HistogramsBuilder::keys`].
+    key: u32,
+    index: u16,
+    weight: f64,
+}
+
+impl<K: Copy + Eq + Hash> HistogramsBuilder<K> {
+    pub(super) fn with_capacity(samples: usize) -> Self {
+        Self {
+            keys: Vec::new(),
+            positions: HashMap::new(),
+            samples: Vec::with_capacity(samples),
+        }
+    }
+
+    /// Adds one span to the fine bucket `index` of the histogram for `key`.
+    #[inline]
+    pub(super) fn record(&mut self, key: K, index: u16, weight: f64) {
+        let key = *self.positions.entry(key).or_insert_with(|| {
+            self.keys.push(key);
+            u32::try_from(self.keys.len() - 1).expect("there are fewer than 2^32 histograms")
+        });
+        self.samples.push(BucketSample { key, index, weight });
+    }
+
+    /// Returns each key with its histogram.
+    pub(super) fn finish(self) -> impl Iterator<Item = (K, DurationHistogram)> {
+        const WORDS: usize = MAX_FINE as usize / 64 + 1;
+        const EMPTY: DurationBucket = DurationBucket {
+            index: 0,
+            count: 0,
+            weight: 0.0,
+        };
+        let (order, ends) = self.sort_samples_by_key();
+        let Self { keys, samples, .. } = self;
+        let (mut sums, mut start) = (vec![EMPTY; WORDS * 64], 0);
+        keys.into_iter().zip(ends).map(move |(key, end)| {
+            // A bit for each bucket of `sums` that has spans.
+            let mut used = [0_u64; WORDS];
+            for position in &order[start..end] {
+                let sample = &samples[*position as usize];
+                let at = usize::from(sample.index);
+                used[at / 64] |= 1_u64 << (at % 64);
+                let sum = &mut sums[at];
+                sum.index = sample.index;
+                sum.count += 1;
+                sum.weight += sample.weight;
+            }
+            start = end;
+            let length = used.iter().map(|word| word.count_ones() as usize).sum();
+            let mut buckets = Vec::with_capacity(length);
+            for (number, mut word) in used.into_iter().enumerate() {
+                while word != 0 {
+                    let at = number * 64 + word.trailing_zeros() as usize;
+                    buckets.push(std::mem::replace(&mut sums[at], EMPTY));
+                    word &= word - 1;
+                }
+            }
+            (key, DurationHistogram { buckets })
+        })
+    }
+
+    /// Sorts the positions of the samples with a counting sort. Also returns where each key's samples end in that order.
+    fn sort_samples_by_key(&self) -> (Vec<u32>, Vec<usize>) {
+        let mut offsets = vec![0_usize; self.keys.len()];
+        for sample in &self.samples {
+            offsets[sample.key as usize] += 1;
+        }
+        let mut total = 0_usize;
+        for offset in &mut offsets {
+            (*offset, total) = (total, total + *offset);
+        }
+        let mut order = vec![0_u32; total];
+        for (position, sample) in (0..).zip(&self.samples) {
+            let offset = &mut offsets[sample.key as usize];
+            order[*offset] = position;
+            *offset += 1;
+        }
+        (order, offsets)
     }
 }
 
@@ -256,6 +347,18 @@ mod tests {
                 assert_eq!(sum, histogram(&[(first, 1.0), (second, 2.5)]));
             }
         }
+    }
+
+    #[test]
+    fn the_builder_gives_the_same_histograms_as_recording_each_span() {
+        let mut builder = HistogramsBuilder::with_capacity(0);
+        let mut expected = vec![DurationHistogram::default(); 7];
+        for (number, duration) in durations().into_iter().enumerate() {
+            let (key, weight) = (number % 7, [0.0, 1.0, 0.1][number % 3]);
+            builder.record(key, fine_bucket_index(duration), weight);
+            expected[key].record(duration, weight);
+        }
+        assert!(builder.finish().eq(expected.into_iter().enumerate()));
     }
 
     #[test]
