@@ -56,11 +56,16 @@ impl StripeCounts {
 }
 
 /// Adds up the counts of a block's stripes in each resolution.
+///
+/// Regrouping a sum costs less than adding each stripe again. A resolution is therefore derived from the next finer one as late
+/// as possible: at the end, or before that one can lose anything to a limit.
 #[derive(Debug)]
 pub(crate) struct BlockRollupBuilder {
     set: RollupSet<Bytes>,
-    /// The resolutions that have not grown too large, coarsest first.
+    /// The resolutions that have been started and have not grown too large, coarsest first.
     tiers: Vec<RollupMerger>,
+    /// The resolutions that have not been started, finest first.
+    pending: &'static [u32],
     spans: usize,
     max_stored_cells: usize,
     max_bytes: usize,
@@ -70,15 +75,13 @@ impl BlockRollupBuilder {
     /// `max_bytes` limits the memory of the finest resolution. The others share half as much, so that they cannot displace it.
     pub(crate) fn new(extra: &RollupAttributes, max_bytes: usize) -> Self {
         let set = RollupSet::new(extra.keys());
-        let tier = |minutes| {
-            let attributes = set.attributes().map(str::to_owned).collect();
-            RollupMerger::new(RollupLayout {
-                minutes,
-                attributes,
-            })
-        };
+        let finest = RollupMerger::new(RollupLayout {
+            minutes: RESOLUTIONS[0],
+            attributes: set.attributes().map(str::to_owned).collect(),
+        });
         Self {
-            tiers: RESOLUTIONS.into_iter().rev().map(tier).collect(),
+            tiers: vec![finest],
+            pending: &RESOLUTIONS[1..],
             set,
             spans: 0,
             max_stored_cells: 0,
@@ -93,10 +96,18 @@ impl BlockRollupBuilder {
             return self.tiers.clear();
         };
         let (max_cells, mut free_bytes) = (max_unfinished_cells(self.spans), self.max_bytes / 2);
+        self.start_coarser_tiers(|coarsest| coarsest.sum().minutes < counts.minutes);
         self.tiers
             .retain(|tier| tier.sum().minutes >= counts.minutes);
-        self.tiers.retain_mut(|tier| {
+        for tier in &mut self.tiers {
             tier.add(counts);
+        }
+        // Two coarser rollups of this size would still fit into the memory that they share.
+        let small_bytes = free_bytes / 2;
+        self.start_coarser_tiers(|coarsest| {
+            coarsest.sum().span_group_count() > max_cells || coarsest.memory() > small_bytes
+        });
+        self.tiers.retain_mut(|tier| {
             let mut fits = shrink(tier, max_cells);
             if tier.sum().minutes == RESOLUTIONS[0] {
                 free_bytes = self.max_bytes;
@@ -114,8 +125,25 @@ impl BlockRollupBuilder {
         });
     }
 
+    /// Derives the next resolution from the coarsest one, as long as `is_needed` is true for the coarsest one.
+    fn start_coarser_tiers(&mut self, is_needed: impl Fn(&RollupMerger) -> bool) {
+        while let Some((&minutes, rest)) = self.pending.split_first()
+            && let Some(finer) = self.tiers.first()
+            && is_needed(finer)
+        {
+            let mut coarser = RollupMerger::new(RollupLayout {
+                minutes,
+                ..finer.sum().layout()
+            });
+            coarser.add(finer.sum());
+            self.tiers.insert(0, coarser);
+            self.pending = rest;
+        }
+    }
+
     /// Encodes the rollups that are small enough, and that save a query more than the next finer one does.
     pub(crate) fn finish(mut self) -> RollupSet<Bytes> {
+        self.start_coarser_tiers(|_| true);
         self.tiers
             .retain_mut(|tier| shrink(tier, self.max_stored_cells));
         let mut finer: Option<&Rollup> = None;
@@ -199,6 +227,34 @@ mod tests {
             rollup: Some(rollup),
             spans: 60_000,
         }
+    }
+
+    #[test]
+    fn a_resolution_that_starts_late_counts_each_stripe_once() {
+        let mut builder = BlockRollupBuilder::new(&RollupAttributes::default(), 64 << 20);
+        let counts = |builder: &BlockRollupBuilder| {
+            Vec::from_iter(builder.tiers.iter().map(|tier| {
+                let cells = tier.sum().cells.iter();
+                let spans: u64 = cells.map(|(_, cell)| cell.powers.count()).sum();
+                (tier.sum().minutes, spans)
+            }))
+        };
+        builder.add(&busy_stripe());
+        assert_eq!(counts(&builder), [(1, 60_000)]);
+        builder.max_bytes = 2 << 20;
+        builder.add(&busy_stripe());
+        assert_eq!(counts(&builder), [(10, 120_000), (1, 120_000)]);
+
+        let mut by_hour = RollupMerger::new(RollupLayout {
+            minutes: 60,
+            attributes: Vec::new(),
+        });
+        by_hour.add(&busy_stripe().rollup.unwrap());
+        builder.add(&StripeCounts {
+            rollup: Some(by_hour.sum().clone()),
+            spans: 60_000,
+        });
+        assert_eq!(counts(&builder), [(60, 180_000)]);
     }
 
     #[test]
