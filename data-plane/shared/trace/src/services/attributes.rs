@@ -3,7 +3,7 @@
 //! An attribute can have several keys. The model uses the first listed key that a span has.
 
 use super::tokens::{INPUT_KEYS, MODEL_KEYS, OUTPUT_KEYS};
-use crate::{AttrTable, Column, KeyColumn, Projection, SpanColumns, ValueRef};
+use crate::{AttrTable, Column, KeyColumn, Projection, SpanColumns, SparseColumn, ValueRef};
 
 pub const NAMESPACE: &str = "service.namespace";
 /// The keys of a resource's environment, in order of preference.
@@ -109,12 +109,60 @@ pub fn error_columns() -> Projection {
     )
 }
 
+/// A sparse column with an index that finds the value of a row without a search.
+struct IndexedColumn<'a, T> {
+    values: &'a [T],
+    /// For each 64 rows, a bit for each row that has a value, and the position of the first of these values.
+    words: Vec<(u64, usize)>,
+}
+
+impl<'a, T: Copy> IndexedColumn<'a, T> {
+    fn new(column: &'a SparseColumn<T>) -> Self {
+        let length = column.rows.last().map_or(0, |row| *row as usize / 64 + 1);
+        let mut words = vec![(0_u64, 0); length];
+        for (position, &row) in column.rows.iter().enumerate().rev() {
+            let word = &mut words[row as usize / 64];
+            *word = (word.0 | (1_u64 << (row % 64)), position);
+        }
+        Self {
+            values: &column.values,
+            words,
+        }
+    }
+
+    #[inline]
+    fn get(&self, row: u32) -> Option<T> {
+        let (bits, first) = *self.words.get(row as usize / 64)?;
+        let bit = 1_u64 << (row % 64);
+        (bits & bit != 0).then(|| self.values[first + (bits & (bit - 1)).count_ones() as usize])
+    }
+}
+
+/// The values of one attribute key, with indexes of its strings and integers.
+struct IndexedKey<'a> {
+    column: &'a KeyColumn,
+    string: IndexedColumn<'a, u32>,
+    int: IndexedColumn<'a, i64>,
+}
+
+impl<'a> IndexedKey<'a> {
+    #[inline]
+    fn text(&self, row: u32) -> Option<&'a str> {
+        Some(self.column.strings.text(self.string.get(row)?))
+    }
+}
+
 /// One attribute that libraries report under different keys: the column of each key, in order of preference.
-pub(super) struct Attribute<'a>(Vec<&'a KeyColumn>);
+pub(super) struct Attribute<'a>(Vec<IndexedKey<'a>>);
 
 impl<'a> Attribute<'a> {
     pub(super) fn new(table: &'a AttrTable, keys: &[&str]) -> Self {
-        Self(keys.iter().filter_map(|key| table.column(key)).collect())
+        let columns = keys.iter().filter_map(|key| table.column(key));
+        Self(Vec::from_iter(columns.map(|column| IndexedKey {
+            column,
+            string: IndexedColumn::new(&column.string),
+            int: IndexedColumn::new(&column.int),
+        })))
     }
 
     /// Returns whether the table has no column for any of the attribute's keys.
@@ -123,26 +171,43 @@ impl<'a> Attribute<'a> {
     }
 
     /// Returns the attribute's value at `row`, from the first key that has a non-empty string there.
+    #[inline]
     pub(super) fn text(&self, row: u32) -> Option<&'a str> {
-        self.0.iter().find_map(|column| {
-            let text = column.strings.text(column.string.get(row)?);
-            (!text.is_empty()).then_some(text)
-        })
+        let mut keys = self.0.iter();
+        keys.find_map(|key| key.text(row).filter(|text| !text.is_empty()))
     }
 
     /// Returns the attribute's value at `row`, from the first key that has a non-negative whole number there. Also
     /// accepts strings and floats, which Zipkin and some exporters send.
     pub(super) fn number(&self, row: u32) -> Option<u64> {
-        self.0.iter().find_map(|column| match column.get(row)? {
-            ValueRef::Int(number) => u64::try_from(number).ok(),
-            ValueRef::Float(number) => number.to_string().parse().ok(),
-            ValueRef::String(text) => text.parse().ok(),
-            _ => None,
+        self.0.iter().find_map(|key| {
+            if let Some(number) = key.int.get(row) {
+                return u64::try_from(number).ok();
+            }
+            match key.text(row) {
+                Some(text) => text.parse().ok(),
+                None => key.column.float.get(row)?.to_string().parse().ok(),
+            }
         })
     }
 
     pub(super) fn is_true(&self, row: u32) -> bool {
-        let mut values = self.0.iter().filter_map(|column| column.get(row));
+        let mut values = self.0.iter().filter_map(|key| key.column.get(row));
         values.any(|value| matches!(value, ValueRef::Bool(true) | ValueRef::String("true")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_indexed_column_has_the_values_of_its_sparse_column() {
+        let mut column = SparseColumn::default();
+        for row in [0, 1, 5, 63, 64, 127, 300, 301, 383] {
+            column.push(row, row + 1000);
+            let indexed = IndexedColumn::new(&column);
+            assert!((0..500).all(|row| indexed.get(row) == column.get(row)));
+        }
     }
 }
