@@ -56,8 +56,9 @@ const TEMPORARY_PREFIXES: [&str; 7] = [
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct UninstrumentedBackend<'a> {
     pub(super) kind: NodeKind,
-    system: &'a str,
-    name: &'a str,
+    // Missing texts are not empty strings, because comparing two empty strings is very slow on some processors.
+    system: Option<&'a str>,
+    name: Option<&'a str>,
     server: Option<Address<'a>>,
 }
 
@@ -78,7 +79,8 @@ pub(super) enum MessageOperation {
 
 impl UninstrumentedBackend<'_> {
     pub(super) fn to_node(self) -> Node {
-        let name = match (truncate_name(self.system), truncate_name(self.name)) {
+        let [system, name] = [self.system, self.name].map(Option::unwrap_or_default);
+        let name = match (truncate_name(system), truncate_name(name)) {
             ("", name) | (name, "") => name.to_owned(),
             (system, name) => format!("{system}/{name}"),
         };
@@ -86,7 +88,7 @@ impl UninstrumentedBackend<'_> {
             let protocol = if self.kind == NodeKind::External {
                 HTTP
             } else {
-                self.system
+                system
             };
             let host = truncate_name(host).to_ascii_lowercase();
             match port.filter(|port| !DEFAULT_PORTS.contains(&(protocol, *port))) {
@@ -105,16 +107,24 @@ impl UninstrumentedBackend<'_> {
 impl<'a> Address<'a> {
     /// Parses `host`, `host:port` or `[IPv6 address]:port`, also after the scheme of a gRPC target such as `dns:///`.
     fn parse(text: &'a str) -> Self {
-        let text = text.split_once(":///").map_or(text, |(_, target)| target);
-        let split = text
-            .rsplit_once(':')
-            .filter(|(host, _)| !host.contains(':') || host.ends_with(']'));
-        let (host, port) = match split.map(|(host, port)| (host, port.parse().ok())) {
-            Some((host, Some(port))) => (host, Some(port)),
-            _ => (text, None),
+        // Most addresses are only a host, and this check is much faster than the searches that it avoids.
+        let (host, port) = match text.contains(':') {
+            true => split_port(text.split_once(":///").map_or(text, |(_, target)| target)),
+            false => (text, None),
         };
         let host = host.trim_matches(['[', ']', '.']);
         Self { host, port }
+    }
+}
+
+/// Splits an address into its host and its port, if it ends in one.
+fn split_port(address: &str) -> (&str, Option<u64>) {
+    let split = address
+        .rsplit_once(':')
+        .filter(|(host, _)| !host.contains(':') || host.ends_with(']'));
+    match split.map(|(host, port)| (host, port.parse().ok())) {
+        Some((host, Some(port))) => (host, Some(port)),
+        _ => (address, None),
     }
 }
 
@@ -138,8 +148,8 @@ impl<'a> SpanAttributes<'a> {
         let name = self.database_name.text(row).filter(|name| *name != "0");
         Some(UninstrumentedBackend {
             kind: NodeKind::Database,
-            system: current_system_name(system),
-            name: name.unwrap_or_default(),
+            system: Some(current_system_name(system)),
+            name,
             server: self.address(row),
         })
     }
@@ -150,10 +160,10 @@ impl<'a> SpanAttributes<'a> {
         let server = self.address(row);
         let rpc_service = || self.rpc_service.text(row).filter(|_| server.is_none());
         let name = self.peer_name.text(row).or_else(rpc_service);
-        (name.is_some() || server.is_some()).then(|| UninstrumentedBackend {
+        (name.is_some() || server.is_some()).then_some(UninstrumentedBackend {
             kind: NodeKind::External,
-            system: "",
-            name: name.unwrap_or_default(),
+            system: None,
+            name,
             server,
         })
     }
@@ -190,12 +200,8 @@ impl<'a> SpanAttributes<'a> {
             });
         system.or(name).map(|_| UninstrumentedBackend {
             kind: NodeKind::Queue,
-            system: system.map_or("", current_system_name),
-            name: if is_temporary {
-                TEMPORARY
-            } else {
-                name.unwrap_or_default()
-            },
+            system: system.map(current_system_name),
+            name: if is_temporary { Some(TEMPORARY) } else { name },
             server: None,
         })
     }
