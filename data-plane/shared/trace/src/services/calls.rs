@@ -80,12 +80,14 @@ pub(super) fn find_calls<'a>(
     requests: &RequestClassification,
     nodes: &mut NodeTable,
 ) -> Vec<ServiceCall> {
+    let makes_call = |row: &&u32| tree.is_outgoing(**row) || tree.kind(**row) == SpanKind::CONSUMER;
+    let expected_calls = tree.top_down.iter().filter(makes_call).count();
     let mut finder = CallFinder {
         tree,
         attributes,
         nodes,
         backend_nodes: HashMap::new(),
-        calls: Vec::new(),
+        calls: Vec::with_capacity(expected_calls),
     };
     let is_answered = finder.add_calls_between_spans();
     finder.add_calls_to_backends(&is_answered, requests);
@@ -103,7 +105,7 @@ impl<'a> CallFinder<'_, 'a> {
             let Some(parent) = tree.parent(row) else {
                 continue;
             };
-            let is_remote = tree.service(parent) != tree.service(row);
+            let is_remote = tree.same_service_parent(row).is_none();
             match (tree.kind(parent), tree.kind(row)) {
                 (SpanKind::CLIENT, SpanKind::SERVER) => answers.push((parent, row)),
                 _ if !is_remote => {}
@@ -130,9 +132,9 @@ impl<'a> CallFinder<'_, 'a> {
         }
 
         // If a proxy retries, one client span has several answers from a service. The caller sees the last one.
-        answers.sort_unstable_by_key(|&(client, server)| {
-            (client, tree.service(server), tree.time_sort_key(server))
-        });
+        // Few client spans have several answers, so most comparisons need only the rows.
+        let order = |server: u32| (tree.service(server), tree.time_sort_key(server));
+        answers.sort_unstable_by(|a, b| a.0.cmp(&b.0).then_with(|| order(a.1).cmp(&order(b.1))));
         let mut is_answered = vec![false; tree.spans.len()];
         for attempts in
             answers.chunk_by(|a, b| a.0 == b.0 && tree.service(a.1) == tree.service(b.1))

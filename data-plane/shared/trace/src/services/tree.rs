@@ -19,6 +19,8 @@ const END_SLACK: u64 = 50_000_000;
 pub(super) struct CallTree<'a> {
     pub(super) spans: &'a SpanColumns,
     parents: Cow<'a, [u32]>,
+    /// The parent of each span if it belongs to the same service, and otherwise [`NO_ROW`].
+    same_service_parents: Vec<u32>,
     /// The rows of all spans, ordered so that each span comes after its parent.
     pub(super) top_down: Vec<u32>,
     pub(super) resource_nodes: Vec<u32>,
@@ -40,11 +42,19 @@ impl<'a> CallTree<'a> {
                 .entry(nodes.get(*node).service_name())
                 .or_insert(next)
         };
+        let resource_services = Vec::from_iter(resource_nodes.iter().map(service_number));
+        let service = |row: usize| resource_services[spans.resource[row] as usize];
+        let same_service_parents = parents.iter().enumerate().map(|(row, &parent)| {
+            let is_same = parent != NO_ROW && service(parent as usize) == service(row);
+            if is_same { parent } else { NO_ROW }
+        });
+        let same_service_parents = same_service_parents.collect();
         Self {
             spans,
             top_down: rows_parents_first(&parents),
             parents,
-            resource_services: resource_nodes.iter().map(service_number).collect(),
+            same_service_parents,
+            resource_services,
             resource_nodes,
         }
     }
@@ -54,15 +64,16 @@ impl<'a> CallTree<'a> {
     }
 
     /// Returns the parent if it belongs to the same service.
+    #[inline]
     pub(super) fn same_service_parent(&self, row: u32) -> Option<u32> {
-        self.parent(row)
-            .filter(|parent| self.service(*parent) == self.service(row))
+        Some(self.same_service_parents[row as usize]).filter(|parent| *parent != NO_ROW)
     }
 
     /// Returns the parent if it belongs to another service.
+    #[inline]
     pub(super) fn other_service_parent(&self, row: u32) -> Option<u32> {
         self.parent(row)
-            .filter(|parent| self.service(*parent) != self.service(row))
+            .filter(|_| self.same_service_parent(row).is_none())
     }
 
     /// Whether the span names no parent. A span whose parent is missing is not a root.
