@@ -80,17 +80,18 @@ impl StripedBlockWriter {
         self.stripes.len() * columns * COLUMN_CHUNK_BYTES + rollups
     }
 
-    /// Adds a stripe with its encoded rollup. No other stripe of the block may have spans of the same traces.
+    /// Adds a stripe with its encoded rollup. No other stripe of the block may have spans of the same traces. The spans must
+    /// be the result of [`reorder::cluster_by_trace`].
     ///
     /// # Errors
     /// When there are no spans, or they exceed a limit of the format.
     pub fn add_stripe(
         &mut self,
-        columns: &SpanColumns,
+        clustered: SpanColumns,
         arrived: Option<TimeRange>,
         rollup: Option<RollupSet<Bytes>>,
     ) -> Result<BytesToAppend, Error> {
-        let (stripe, scan) = self.encode_with_scan_index(columns, arrived)?;
+        let (stripe, scan) = self.encode_clustered(clustered, arrived)?;
         self.append_stripe(stripe, scan, rollup)
     }
 
@@ -184,10 +185,17 @@ impl StripedBlockWriter {
         columns: &SpanColumns,
         arrived: Option<TimeRange>,
     ) -> Result<(EncodedBlock, ScanIndexBuilder), Error> {
+        self.encode_clustered(reorder::cluster_by_trace(columns), arrived)
+    }
+
+    fn encode_clustered(
+        &self,
+        mut columns: SpanColumns,
+        arrived: Option<TimeRange>,
+    ) -> Result<(EncodedBlock, ScanIndexBuilder), Error> {
         if columns.is_empty() {
             return Err(Error::Empty);
         }
-        let mut columns = reorder::cluster_by_trace(columns);
         let (weights, mut catalogue) = (RowWeights::by_scope(&columns), ColumnDirectory::default());
         let tables = [
             &mut columns.attrs,

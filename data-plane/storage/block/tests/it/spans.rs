@@ -78,7 +78,8 @@ pub(crate) fn write_striped(stripes: &[SpanColumns], keys: &AttributeKeyCounts) 
         if let Some(rollup) = Rollup::from_spans(spans, &[], spans.len()) {
             rollups.push(&rollup, false);
         }
-        parts.push(writer.add_stripe(spans, None, Some(rollups)).unwrap());
+        let clustered = reorder::cluster_by_trace(spans);
+        parts.push(writer.add_stripe(clustered, None, Some(rollups)).unwrap());
     }
     let (last, meta) = writer.finish().unwrap();
     parts.push(last);

@@ -123,9 +123,11 @@ impl<'a> StripedBlockSink<'a> {
             };
             drop(buffer);
             reorder::dedup_resources_and_scopes(&mut spans);
+            // Clustering resolves the parents, which the rollup needs too.
+            spans = reorder::cluster_by_trace(&spans);
             let digest = SpanIndexData::from_spans(&spans, &attributes);
             let rollup = digest.counts.encode(&attributes);
-            let appended = open.writer.add_stripe(&spans, arrived, rollup);
+            let appended = open.writer.add_stripe(spans, arrived, rollup);
             (open, appended, digest)
         };
         let (mut open, appended, digest) = takt_kit::blocking(encode).await;

@@ -171,7 +171,8 @@ async fn striped(store: &Store) {
     let mut upload = Box::pin(writing.stage_striped_block(&spec)).await.unwrap();
     let mut writer = StripedBlockWriter::new(spec, &AttributeKeyCounts::default());
     for traces in [1..=3, 4..=9] {
-        let appended = writer.add_stripe(&spans(traces), None, None).unwrap();
+        let clustered = takt_trace::reorder::cluster_by_trace(&spans(traces));
+        let appended = writer.add_stripe(clustered, None, None).unwrap();
         upload.write(&appended).await.unwrap();
     }
     let (appended, meta) = writer.finish().unwrap();

@@ -141,7 +141,7 @@ fn the_metadata_describes_the_whole_block_and_has_no_filter() {
 #[test]
 fn empty_stripes_and_empty_blocks_are_rejected() {
     let mut writer = StripedBlockWriter::new(spec(), &AttributeKeyCounts::default());
-    let added = writer.add_stripe(&SpanColumns::default(), None, None);
+    let added = writer.add_stripe(SpanColumns::default(), None, None);
     assert!(matches!(added, Err(Error::Empty)));
     assert!(matches!(writer.finish(), Err(Error::Empty)));
 }
