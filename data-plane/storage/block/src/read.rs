@@ -26,7 +26,7 @@ use takt_trace::{ResourceTable, ScopeTable, SparseColumn};
 
 use crate::index::column_directory::ColumnDirectory;
 use crate::index::groups::{self, RowGroupMeta};
-use crate::index::traces::BlockTraceTable;
+use crate::index::traces::{BlockTraceTable, TraceRows};
 use crate::index::values::DistinctValues;
 use crate::index::{IndexFile, IndexSection, tables};
 use crate::layout::ColumnLayout;
@@ -45,7 +45,7 @@ pub struct NativeBlock {
     groups: Vec<RowGroupMeta>,
     /// The first trace number and first row of each row group, followed by the total numbers of traces and rows.
     group_starts: Vec<(u32, u32)>,
-    traces: Arc<BlockTraceTable>,
+    traces: TraceRows,
     resources: ResourceTable,
     scopes: ScopeTable,
     /// End time corrections for the spans that do not end at `start + duration`, by row of the block. See `SpanColumns::ends_before`.
@@ -78,7 +78,7 @@ impl NativeBlock {
         check::check_index_and_footer(&meta, &index_file, footer)?;
         let unpack = |section| index_file.decompress_section(section);
         let groups = groups::decode(&unpack(IndexSection::Groups)?)?;
-        let traces = BlockTraceTable::decode(&unpack(IndexSection::Traces)?)?;
+        let traces = TraceRows::decode(unpack(IndexSection::Traces)?)?;
         let resources = tables::decode_resources(&unpack(IndexSection::Resources)?, |_| true)?;
         let scopes = tables::decode_scopes(&unpack(IndexSection::Scopes)?)?;
         let ends_before = if index_file.has_section(IndexSection::Ends) {
@@ -101,7 +101,7 @@ impl NativeBlock {
             meta,
             index: index_file,
             groups,
-            traces: Arc::new(traces),
+            traces,
             resources,
             scopes,
             ends_before,
@@ -168,7 +168,7 @@ impl NativeBlock {
 
     #[must_use]
     pub fn trace_table(&self) -> &Arc<BlockTraceTable> {
-        &self.traces
+        &self.traces.table
     }
 
     /// Returns the IDs of all traces, indexed by trace number.
@@ -180,7 +180,7 @@ impl NativeBlock {
     /// Returns the start time of each trace in Unix nanoseconds, indexed by trace number.
     #[must_use]
     pub fn trace_starts(&self) -> &[u64] {
-        &self.traces.start
+        &self.traces.table.start
     }
 
     #[must_use]

@@ -1,6 +1,6 @@
 //! Loads the summary of each search result: the root, duration and services of the whole trace.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::{FutureExt as _, TryStreamExt as _};
@@ -90,10 +90,7 @@ async fn summaries_from_block(
             }
         }
     };
-    let work = move |_: &QueryHandle| {
-        let numbers = BTreeSet::from_iter(ids.iter().filter_map(|id| table.find(*id)));
-        Ok(table.summaries(&Vec::from_iter(numbers))?)
-    };
+    let work = move |_: &QueryHandle| Ok(table.summaries(&table.find_all(&ids))?);
     context.workers().run(handle, work).await
 }
 

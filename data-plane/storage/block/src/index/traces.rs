@@ -3,7 +3,7 @@
 //! Traces are numbered in row order, so a trace's first row is the total number of spans in the traces before it.
 
 use std::ops::Range;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use hashbrown::HashTable;
@@ -21,20 +21,33 @@ use crate::{BlockMeta, Error};
 const USUAL_TRACE_BYTES: usize = 56;
 
 /// The traces of a stripe, or of a block without stripes, indexed by their numbers.
+///
+/// Only their times are decoded, because a search needs everything else for just a few traces.
 #[derive(Debug)]
 pub struct BlockTraceTable {
+    section: Vec<u8>,
+    /// The positions in `section` of the IDs and of the root rows.
+    ids: Range<usize>,
+    roots: Range<usize>,
+    /// The offset in `section` of the root spans and the span counts by service.
+    summaries_offset: usize,
+    spans: u64,
+    pub(crate) start: Vec<u64>,
+    pub(crate) end: Vec<u64>,
+}
+
+/// A trace table with the columns that an opened block needs to read the rows of traces.
+#[derive(Debug)]
+pub(crate) struct TraceRows {
+    pub(crate) table: Arc<BlockTraceTable>,
     pub(crate) id: Vec<TraceId>,
     /// The first row of each trace within the block, followed by the total number of rows.
     pub(crate) first: Vec<u32>,
-    pub(crate) start: Vec<u64>,
-    pub(crate) end: Vec<u64>,
     /// The row of each trace's root span relative to the trace's first row, or [`NO_ROW`].
     pub(crate) root: Vec<u32>,
     pub(crate) bytes: Vec<u64>,
-    /// Maps a trace ID to its position in this table. Built on the first lookup, since scans and merges do not need it.
+    /// Maps a trace ID to its number. Built on the first lookup, since scans and merges do not need it.
     by_id: OnceLock<HashTable<u32>>,
-    /// The root span and the span counts by service of each trace. Only search results need them, for a few traces.
-    encoded_summaries: Vec<u8>,
 }
 
 /// Encodes the trace table. Also returns the offsets of the start of its IDs, and of the end of each chunk of IDs.
@@ -138,7 +151,7 @@ impl BlockTraceTable {
     /// When the bytes are damaged, or do not match `stripe`.
     pub fn parse(stripe: &BlockMeta, index: &Bytes) -> Result<Self, Error> {
         let section = IndexFile::parse(index)?.decompress_section(IndexSection::Traces)?;
-        let table = Self::decode(&section)?;
+        let table = Self::decode(section)?;
         match table.matches(stripe) {
             true => Ok(table),
             false => Err(Error::Traces("their number does not match the metadata")),
@@ -148,15 +161,19 @@ impl BlockTraceTable {
     /// Whether the table has as many traces and spans as the metadata of `stripe` says.
     #[must_use]
     pub fn matches(&self, stripe: &BlockMeta) -> bool {
-        (self.len() as u64, u64::from(self.row_count())) == (stripe.traces, stripe.takt.spans)
+        (self.len() as u64, self.spans) == (stripe.traces, stripe.takt.spans)
     }
 
-    pub(crate) fn decode(section: &[u8]) -> Result<Self, Error> {
-        let mut input = ByteReader::new("traces", section);
+    fn decode(section: Vec<u8>) -> Result<Self, Error> {
+        let (mut input, length) = (ByteReader::new("traces", &section), section.len());
+        let offset = |input: &ByteReader<'_>| length - input.remaining();
         let count = input.read_list_length(16)?;
-        let (ids, _) = input.read_raw(16 * count)?.as_chunks();
-        let id: Vec<TraceId> = ids.iter().copied().map(TraceId).collect();
-        let first = read_prefix_sums(&mut input, count)?;
+        let ids = offset(&input)..offset(&input) + 16 * count;
+        input.read_raw(ids.len())?;
+        let mut spans = 0;
+        for _ in 0..count {
+            spans += u64::from(input.read_varint32()?);
+        }
         let mut start = Vec::with_capacity(count);
         let mut before = 0_u64;
         for _ in 0..count {
@@ -167,34 +184,45 @@ impl BlockTraceTable {
         for start in &start {
             end.push(start.wrapping_add(input.read_varint()?));
         }
-        let root = read_roots(&mut input, &first)?;
+        let roots_offset = offset(&input);
+        input.skip_varints(count)?;
+        let roots = roots_offset..offset(&input);
+        // Skip the size of each trace in bytes.
+        input.skip_varints(count)?;
+        let summaries_offset = offset(&input);
         Ok(Self {
-            bytes: input.read_list(count, ByteReader::read_varint)?,
-            encoded_summaries: input.read_raw(input.remaining())?.to_vec(),
-            by_id: OnceLock::new(),
-            id,
-            first,
+            section,
+            ids,
+            roots,
+            summaries_offset,
+            spans,
             start,
             end,
-            root,
         })
     }
 
-    pub(crate) fn len(&self) -> usize {
-        self.id.len()
+    fn len(&self) -> usize {
+        self.start.len()
     }
 
-    pub(crate) fn row_count(&self) -> u32 {
-        self.first.last().copied().unwrap_or(0)
+    fn ids(&self) -> &[[u8; 16]] {
+        self.section[self.ids.clone()].as_chunks().0
     }
 
-    /// Returns the number of the trace with this ID.
+    fn reader_at(&self, offset: usize) -> ByteReader<'_> {
+        ByteReader::new("traces", &self.section[offset..])
+    }
+
+    /// Returns the ascending numbers of the traces that have one of `ids`.
     #[must_use]
-    pub fn find(&self, id: TraceId) -> Option<u32> {
-        self.by_id
-            .get_or_init(|| build_id_index(&self.id))
-            .find(dict::hash(&id.0), |trace| self.id[*trace as usize] == id)
-            .copied()
+    pub fn find_all(&self, ids: &[TraceId]) -> Vec<u32> {
+        let mut wanted = Vec::from_iter(ids.iter().map(|id| u128::from_le_bytes(id.0)));
+        wanted.sort_unstable();
+        let numbered = (0..).zip(self.ids());
+        numbered
+            .filter(|(_, id)| wanted.binary_search(&u128::from_le_bytes(**id)).is_ok())
+            .map(|(number, _)| number)
+            .collect()
     }
 
     /// Sets the IDs and times in `out` to those of the traces with the given `numbers`.
@@ -203,7 +231,8 @@ impl BlockTraceTable {
     /// When the table has no such trace.
     pub fn fill_ids_and_times(&self, numbers: &[u32], out: &mut TraceTable) {
         let numbers = || numbers.iter().map(|it| *it as usize);
-        out.id = numbers().map(|at| self.id[at]).collect();
+        let ids = self.ids();
+        out.id = numbers().map(|at| TraceId(ids[at])).collect();
         out.start = numbers().map(|at| self.start[at]).collect();
         out.end = numbers().map(|at| self.end[at]).collect();
     }
@@ -218,19 +247,19 @@ impl BlockTraceTable {
     pub fn summaries(&self, numbers: &[u32]) -> Result<Vec<TraceSummary>, Error> {
         let numbers = Vec::from_iter(numbers.iter().map(|it| *it as usize));
         let summary = |at: &usize| TraceSummary {
-            id: self.id[*at],
+            id: TraceId(self.ids()[*at]),
             start: self.start[*at],
             end: self.end[*at],
             ..TraceSummary::default()
         };
         let mut summaries = Vec::from_iter(numbers.iter().map(summary));
-        let mut input = ByteReader::new("traces", &self.encoded_summaries);
+        let mut input = self.reader_at(self.summaries_offset);
 
         // Only the traces with a root span have entries in the first three lists.
-        let (roots, total) = entries_of(
-            &numbers,
-            self.root.iter().map(|root| usize::from(*root != NO_ROW)),
-        );
+        // A trace without one has the root row 0, and the last byte of any other varint is not 0.
+        let encoded = self.section[self.roots.clone()].iter();
+        let last_bytes = encoded.filter(|byte| **byte < 0x80);
+        let (roots, total) = entries_of(&numbers, last_bytes.map(|byte| usize::from(*byte != 0)));
         let names = read_texts(&mut input)?;
         let root_names = read_entries(&mut input, &roots, total)?;
         let services = read_texts(&mut input)?;
@@ -267,7 +296,47 @@ impl BlockTraceTable {
     /// Estimates the memory in bytes that the table uses.
     #[must_use]
     pub fn memory(&self) -> usize {
-        self.id.len() * (16 + 4 + 8 + 8 + 4 + 8 + 5) + self.encoded_summaries.len()
+        self.section.len() + self.len() * (8 + 8)
+    }
+}
+
+impl TraceRows {
+    pub(crate) fn decode(section: Vec<u8>) -> Result<Self, Error> {
+        let table = BlockTraceTable::decode(section)?;
+        let first = read_prefix_sums(&mut table.reader_at(table.ids.end), table.len())?;
+        let mut input = table.reader_at(table.roots.start);
+        let root = read_roots(&mut input, &first)?;
+        let bytes = input.read_list(table.len(), ByteReader::read_varint)?;
+        let id = table.ids().iter().copied().map(TraceId).collect();
+        Ok(Self {
+            table: Arc::new(table),
+            id,
+            first,
+            root,
+            bytes,
+            by_id: OnceLock::new(),
+        })
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.id.len()
+    }
+
+    pub(crate) fn row_count(&self) -> u32 {
+        self.first.last().copied().unwrap_or(0)
+    }
+
+    /// Returns the number of the trace with this ID.
+    pub(crate) fn find(&self, id: TraceId) -> Option<u32> {
+        self.by_id
+            .get_or_init(|| build_id_index(&self.id))
+            .find(dict::hash(&id.0), |trace| self.id[*trace as usize] == id)
+            .copied()
+    }
+
+    /// Estimates the memory in bytes that the table uses.
+    pub(crate) fn memory(&self) -> usize {
+        self.table.memory() + self.len() * (16 + 4 + 4 + 8 + 5)
     }
 }
 

@@ -15,13 +15,13 @@ use takt_trace::{
 use super::projection::projected_rare_keys;
 use super::values::ColumnValues;
 use crate::index::column_directory::{AttributeScope, AttributeType, ColumnDirectory};
-use crate::index::traces::BlockTraceTable;
+use crate::index::traces::TraceRows;
 use crate::json;
 use crate::layout::{ColumnSource, LeafColumn, LeafContent};
 
 /// Creates `SpanColumns` for the traces in `selection` from the index alone: the trace table and the trace of each row.
 pub(crate) fn columns_from_trace_index(
-    traces: &BlockTraceTable,
+    traces: &TraceRows,
     selection: &[Range<u32>],
     rows: usize,
 ) -> SpanColumns {
@@ -32,8 +32,10 @@ pub(crate) fn columns_from_trace_index(
         .map(|it| it.start as usize..it.end as usize)
     {
         table.id.extend_from_slice(&traces.id[some.clone()]);
-        table.start.extend_from_slice(&traces.start[some.clone()]);
-        table.end.extend_from_slice(&traces.end[some.clone()]);
+        table
+            .start
+            .extend_from_slice(&traces.table.start[some.clone()]);
+        table.end.extend_from_slice(&traces.table.end[some.clone()]);
         table.bytes.extend_from_slice(&traces.bytes[some.clone()]);
         for at in some {
             let (first, spans) = (end, traces.first[at + 1] - traces.first[at]);

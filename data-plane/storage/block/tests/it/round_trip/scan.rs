@@ -7,8 +7,8 @@ use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use proptest::prelude::*;
 use takt_block::{
-    AttributeKeyCounts, ColumnScan, EncodedBlock, FetchedRanges, ScanRead, ScanRequest,
-    ScannedSpans, TraceDetail,
+    AttributeKeyCounts, BlockTraceTable, ColumnScan, EncodedBlock, FetchedRanges, ScanRead,
+    ScanRequest, ScannedSpans, TraceDetail,
 };
 use takt_trace::{Column, Projection, SpanColumns};
 
@@ -213,6 +213,19 @@ fn many_spans() -> SpanColumns {
     decoded(&[ExportTraceServiceRequest {
         resource_spans: (0..9000).map(span).collect(),
     }])
+}
+
+#[test]
+fn a_trace_table_finds_and_summarizes_traces_without_the_stripe() {
+    let (block, stripe) = second_stripe(&many_spans());
+    let index = extent(&block, stripe.meta.takt.stripe.as_ref().unwrap().index).unwrap();
+    let table = BlockTraceTable::parse(&stripe.meta, &index).unwrap();
+    let ids = &stripe.spans.traces.id;
+    let absent = takt_model::TraceId([0xff; 16]);
+    let numbers = table.find_all(&[ids[899], absent, ids[0], ids[300], ids[0]]);
+    assert_eq!(numbers, [0, 300, 899]);
+    let expected = [0, 300, 899].map(|trace| stripe.spans.trace_summary(trace));
+    assert_eq!(table.summaries(&numbers).unwrap(), expected);
 }
 
 #[test]
