@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use takt_block::{ColumnScan, ScanIndex, ScanRead, ScanRequest, ScannedSpans, TraceDetail};
 use takt_model::TimeRange;
-use takt_trace::Column;
+use takt_trace::{Column, ResourceTable};
 use takt_traceql::{Field, FieldKind, Filter, Scope};
 
 use super::job::{BlockJob, EXPANSION, JobOutput, PartialResult, QueryCost, with_eval_context};
@@ -30,6 +30,8 @@ struct SpanScan<'a> {
     index: Arc<ScanIndex>,
     /// Reserves the memory of the last read.
     lease: Option<MemoryLease>,
+    /// The resource table of the first read, which the second one need not decode again.
+    resources: Box<ResourceTable>,
     bytes_read: u64,
 }
 
@@ -90,6 +92,7 @@ async fn try_scan(
         handle,
         index,
         lease: None,
+        resources: Box::default(),
         bytes_read: 0,
     };
     let result = match &*job.plan {
@@ -164,14 +167,14 @@ impl SpanScan<'_> {
             .store()
             .fetch_scan(&self.job.meta, &read)
             .await?;
-        let job = Arc::clone(self.job);
+        let (job, resources) = (Arc::clone(self.job), std::mem::take(&mut self.resources));
         let run = move |handle: &QueryHandle| {
             lease.resize(
                 fetched
                     .saturating_mul(EXPANSION)
                     .max(read.span_count() * ROW_BYTES),
             )?;
-            let mut scan = ColumnScan::new(&read, &index, &data)?;
+            let mut scan = ColumnScan::new(&read, &index, &data, *resources)?;
             for (column, filter) in &filters {
                 scan.add_filter(column, |values| {
                     let passing = with_eval_context(TimeRange::ALL, None, handle, |scope| {

@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use takt_model::{SpanId, TraceId};
-use takt_trace::{Column, NO_ROW, Projection, SpanColumns};
+use takt_trace::{Column, NO_ROW, Projection, ResourceTable, SpanColumns};
 
 use super::columns::SpanColumnFiller;
 use super::decompress::{decompress_page, page_body};
@@ -54,7 +54,8 @@ pub struct ColumnScan<'a> {
 }
 
 impl<'a> ColumnScan<'a> {
-    /// `index` and `data` must have the extents of `read`.
+    /// `index` and `data` must have the extents of `read`. `resources` is the table of an earlier scan of the stripe with the same
+    /// [resource keys](crate::ScanRequest::resource_keys), or else empty.
     ///
     /// # Errors
     /// When bytes are missing or damaged.
@@ -62,6 +63,7 @@ impl<'a> ColumnScan<'a> {
         read: &'a ScanRead,
         index: &'a FetchedRanges,
         data: &'a FetchedRanges,
+        resources: ResourceTable,
     ) -> Result<Self, Error> {
         let leaf = |column: &'a PlannedColumn| LeafReader {
             leaf: &read.index.layout.leaves[column.leaf],
@@ -81,7 +83,9 @@ impl<'a> ColumnScan<'a> {
             is_ruled_out: false,
         };
         let (parts, projection) = (&read.index.parts, &read.request.projection);
-        if projection.has(&Column::Resource) {
+        if !resources.service.is_empty() {
+            this.out.resources = resources;
+        } else if projection.has(&Column::Resource) {
             let is_wanted = |key: &[u8]| {
                 read.request
                     .resource_keys

@@ -52,19 +52,18 @@ impl SpanScan<'_> {
             let (partials, counted): (Vec<PartialMetrics>, Vec<Bitmap>) = each.into_iter().unzip();
             let stripe = job.meta.stripe_id();
             let seed = mix_bits(stripe.block.0.as_u64_pair().1 ^ u64::from(stripe.number));
-            Ok((
-                partials,
-                if has_exemplars {
-                    exemplar_rows(&spans.rows, &counted, max_pages, seed)
-                } else {
-                    Vec::new()
-                },
-            ))
+            let rows = if has_exemplars {
+                exemplar_rows(&spans.rows, &counted, max_pages, seed)
+            } else {
+                Vec::new()
+            };
+            Ok((partials, rows, Box::new(spans.columns.resources)))
         };
-        let (mut partials, rows) = self
+        let (mut partials, rows, resources) = self
             .read(&request, Rows::Filtered(column_filters(metrics)), count)
             .await?;
         if !rows.is_empty() {
+            self.resources = resources;
             let request = ScanRequest {
                 traces: TraceDetail::Ids,
                 ..shown

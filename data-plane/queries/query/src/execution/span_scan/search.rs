@@ -62,12 +62,13 @@ impl SpanScan<'_> {
                 .flat_map(|trace| spans.columns.trace_rows(trace));
             let mut rows = Vec::from_iter(rows.map(|row| spans.rows[row as usize]));
             rows.sort_unstable();
-            Ok((rows, split))
+            Ok((rows, split, Box::new(spans.columns.resources)))
         };
-        let (rows, split) = context.workers().run(handle, rank).await?;
+        let (rows, split, resources) = context.workers().run(handle, rank).await?;
         if rows.is_empty() {
             return Ok(split);
         }
+        self.resources = resources;
         let show = move |job: &BlockJob, mut spans: ScannedSpans, handle: &QueryHandle| {
             table.fill_ids_and_times(&spans.traces, &mut spans.columns.traces);
             evaluate_columns(&job.plan, &spans.columns, &[], handle)

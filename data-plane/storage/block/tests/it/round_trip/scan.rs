@@ -10,7 +10,7 @@ use takt_block::{
     AttributeKeyCounts, BlockTraceTable, ColumnScan, EncodedBlock, FetchedRanges, ScanRead,
     ScanRequest, ScannedSpans, TraceDetail,
 };
-use takt_trace::{Column, Projection, SpanColumns};
+use takt_trace::{Column, Projection, ResourceTable, SpanColumns};
 
 use crate::spans::{
     ReadStripe, decoded, extent, of_service, pair, read_stripes, request, write_striped,
@@ -85,7 +85,7 @@ fn scan(
                 extents.iter().map(|it| extent(object, *it).unwrap()),
             )
         });
-    let mut scan = ColumnScan::new(read, &index, &data).unwrap();
+    let mut scan = ColumnScan::new(read, &index, &data, ResourceTable::default()).unwrap();
     for (column, passes) in filters {
         let test = |values: &SpanColumns| {
             let rows = (0..).take(values.len());
