@@ -24,24 +24,16 @@ pub(crate) fn step_columns(steps: &[PipelineStep]) -> Projection {
     Projection::Only(columns)
 }
 
-/// What the spans that a pipeline found are shown with.
-pub(crate) fn result_columns(result_fields: &ResultFields) -> Projection {
-    let mut columns = BTreeSet::new();
-    result_fields.for_each_field(&mut |field| add_field(field, &mut columns));
-    Projection::Only(columns).union(summary_columns())
-}
-
-/// What the head of a trace in an answer is made of.
-fn summary_columns() -> Projection {
-    Projection::only([
+/// Returns the columns that identify and show the spans that a pipeline has found.
+pub(crate) fn hit_columns(result_fields: &ResultFields) -> Projection {
+    let mut columns = BTreeSet::from([
         Column::SpanId,
         Column::Start,
         Column::Duration,
         Column::Kind,
-        Column::Name,
-        Column::Status,
-        Column::Resource,
-    ])
+    ]);
+    result_fields.for_each_field(&mut |field| add_field(field, &mut columns));
+    Projection::Only(columns)
 }
 
 /// What [`crate::tag_values`] reads of one field, with a filter.

@@ -25,7 +25,7 @@ pub struct SearchPlan {
     steps: Vec<PipelineStep>,
     result_fields: ResultFields,
     predicate_columns: Projection,
-    result_columns: Projection,
+    hit_columns: Projection,
     shows_probability: bool,
     needs_trace_ids: bool,
 }
@@ -45,13 +45,12 @@ impl SearchPlan {
         let steps = compile_steps(pipeline);
         let result_fields = ResultFields::from_pipeline(pipeline);
         let predicate_columns = projection::step_columns(&steps);
-        let result_columns =
-            projection::result_columns(&result_fields).union(predicate_columns.clone());
+        let hit_columns = projection::hit_columns(&result_fields).union(predicate_columns.clone());
         Self {
             steps,
             result_fields,
             predicate_columns,
-            result_columns,
+            hit_columns,
             shows_probability: false,
             needs_trace_ids: refers_to(pipeline, &Field::intrinsic(Intrinsic::TraceId)),
         }
@@ -61,7 +60,7 @@ impl SearchPlan {
     #[must_use]
     pub fn with_sampling_probability(self) -> Self {
         Self {
-            result_columns: self.result_columns.union(Projection::only([Column::Rest])),
+            hit_columns: self.hit_columns.union(Projection::only([Column::Rest])),
             shows_probability: true,
             ..self
         }
@@ -73,11 +72,17 @@ impl SearchPlan {
         self.predicate_columns.clone()
     }
 
-    /// What [`search`] reads, and what the head of a trace in the answer is made of
-    /// ([`SpanColumns::trace_summary`]).
+    /// Returns the columns that [`search`] reads.
+    #[must_use]
+    pub fn hit_columns(&self) -> Projection {
+        self.hit_columns.clone()
+    }
+
+    /// Returns the columns that [`search`] and [`SpanColumns::trace_summary`] read.
     #[must_use]
     pub fn result_columns(&self) -> Projection {
-        self.result_columns.clone()
+        let summary = Projection::only([Column::Name, Column::Status, Column::Resource]);
+        self.hit_columns().union(summary)
     }
 
     /// Whether the pipeline refers to the IDs of traces.

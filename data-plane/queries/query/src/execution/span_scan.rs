@@ -74,7 +74,11 @@ async fn try_scan(
     }
     // The columns that are only shown must be readable too, or the job would read its stripe twice.
     let shown = ScanRequest {
-        projection: job.plan.columns_for_source(true),
+        projection: match &*job.plan {
+            // The summaries of the traces come from the trace table.
+            QueryPlan::Search(search) => search.plan.hit_columns(),
+            plan => plan.columns_for_source(true),
+        },
         resource_keys: resource_keys(&job.plan),
         is_start_coarse: false,
         is_duration_coarse: false,

@@ -36,7 +36,7 @@ pub(crate) fn ask(
     let expected = expected_hits(&takt_reference::search(&sources.corpus, pipeline));
     let live = run(&sources.live, &options)?;
     same("live", &found_hits(&live), &expected)?;
-    let least = restrict(&sources.clustered, &plan.result_columns());
+    let least = restrict(&sources.clustered, &plan.hit_columns());
     let clustered = found_hits(&run(&least, &options)?);
     if ordered {
         same("clustered", &clustered, &expected)?;
