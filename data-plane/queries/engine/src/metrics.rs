@@ -68,10 +68,14 @@ use takt_trace::rollup::FINE_PER_POWER;
 use takt_trace::{Column, Projection};
 use takt_traceql::{Field, Hint, Intrinsic, MetricsFunction, MetricsQuery, Static};
 
+use crate::search::SearchPlan;
+
 /// One metrics query over one interval.
 #[derive(Debug, Clone)]
 pub struct MetricsPlan {
     query: MetricsQuery,
+    /// The compiled pipeline, which selects the spans.
+    filter: SearchPlan,
     interval: SteppedTimeRange,
     options: MetricsOptions,
     is_ranking: bool,
@@ -157,7 +161,10 @@ impl MetricsPlan {
         if query.by.len() > max_group_by_fields(&query.function) {
             return Err(MetricsPlanError::GroupBy(query.by.len()));
         }
-        matching::validate_pipeline(&query.pipeline)?;
+        let filter = SearchPlan::new(&query.pipeline);
+        if let Some(error) = filter.validation_error() {
+            return Err(error.into());
+        }
         let counts = matches!(
             query.function,
             MetricsFunction::Rate
@@ -173,6 +180,7 @@ impl MetricsPlan {
         }
         let plan = Self {
             query: query.clone(),
+            filter,
             interval,
             options,
             is_ranking: false,
@@ -245,7 +253,9 @@ impl MetricsPlan {
     /// Like [`columns_for_source`](Self::columns_for_source), for [`compute_partial_without_exemplars`].
     #[must_use]
     pub fn columns_without_exemplars(&self, has_parent_rows: bool) -> Projection {
-        let mut columns = matching::predicate_columns(&self.query.pipeline)
+        let mut columns = self
+            .filter
+            .predicate_columns()
             .union(Projection::only([Column::Start]));
         if let MetricsFunction::Compare(compare) = &self.query.function {
             columns = columns.union(compare::columns(compare, has_parent_rows));
@@ -273,7 +283,7 @@ impl MetricsPlan {
         matches!(query.function, MetricsFunction::Compare(_))
             || measured_field(&query.function) == Some(&duration) && !is_by_power
             || query.by.contains(&duration)
-            || matching::predicate_columns(&query.pipeline).has(&Column::Duration)
+            || self.filter.predicate_columns().has(&Column::Duration)
     }
 
     /// Whether the groups depend on the IDs of traces.
@@ -295,7 +305,7 @@ impl MetricsPlan {
     /// Whether no span matches, whatever the spans are.
     #[must_use]
     pub fn never_matches(&self) -> bool {
-        matching::never_matches(&self.query.pipeline)
+        self.filter.never_matches()
     }
 
     #[must_use]

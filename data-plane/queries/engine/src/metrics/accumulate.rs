@@ -123,7 +123,7 @@ fn scan(
         None => candidates,
         Some(ratio) => sampling::sample_rows(&search, &candidates, ratio, &mut partial.sampling)?,
     };
-    let rows = matching::matching_rows(&search, &plan.query.pipeline, &candidates)?;
+    let rows = plan.filter.matching_rows(&search, candidates.clone())?;
     let mut run = MetricsScan {
         evaluator: &search,
         plan,

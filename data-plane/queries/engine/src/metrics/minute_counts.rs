@@ -40,7 +40,7 @@ impl MetricsPlan {
             [Intrinsic::Name, Intrinsic::Kind, Intrinsic::Status].map(Field::intrinsic);
         fields.retain(|field| !intrinsics.contains(field));
         // Of `nestedSetParent`, only the question for roots does without the tree.
-        let reads_tree = || matching::predicate_columns(&query.pipeline).has(&Column::Parent);
+        let reads_tree = || self.filter.predicate_columns().has(&Column::Parent);
         let fits = counts && query.pipeline.stages.iter().all(is_filter) && !reads_tree();
         fits.then(|| resource_attributes(fields))?
     }
@@ -97,7 +97,9 @@ pub(super) fn fill_groups_from_counts(
         evaluator: &search,
         plan,
         field_reader: FirstValueReader::new(&plan.query.pipeline),
-        rows: matching::matching_rows(&search, &plan.query.pipeline, &Bitmap::ones(columns.len()))?,
+        rows: plan
+            .filter
+            .matching_rows(&search, Bitmap::ones(columns.len()))?,
         weights: Some(weights),
     };
     run.fill_partial(&mut |_| {}, partial)

@@ -124,7 +124,7 @@ pub fn filter_rollup_rows(
     scope: &EvalContext<'_>,
 ) -> Result<Bitmap, EvalAborted> {
     let search = matching::new_evaluator(rows, scope);
-    matching::matching_rows(&search, &plan.query.pipeline, &Bitmap::ones(rows.len()))
+    plan.filter.matching_rows(&search, Bitmap::ones(rows.len()))
 }
 
 /// Returns the cells that lie in the plan's interval and pass its filters.
