@@ -51,7 +51,7 @@ use takt_lane::JournalTopics;
 use takt_lane::quarantine::QuarantineDir;
 use takt_log::Dialer;
 use takt_meter::Meter;
-use takt_model::UnixNano;
+use takt_model::{TenantId, UnixNano};
 use takt_oidc::KeyCache;
 use takt_peers::Peers;
 use takt_placement::{GrpcControlClient, Placement};
@@ -550,6 +550,12 @@ impl<'a> ServerBuilder<'a> {
         distributor: &Distributor,
         cells: CellRouter,
     ) -> Result<Executor> {
+        if !self.settings.query.multitenancy_enabled && storage.placement.peers().is_none() {
+            let (catalogue, tasks) = (storage.catalogue.reader(), &self.stages.api);
+            tasks.spawn_until_stopped("catalogue_preload", async move {
+                catalogue.preload(&TenantId::for_single_tenant_mode()).await;
+            });
+        }
         let executor = Executor::new(takt_query::ExecutorDeps {
             settings: self.settings.query.clone(),
             placement: Arc::new(storage.placement.clone()),

@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use moka::ops::compute::Op;
 use moka::sync::Cache;
+use object_store::ObjectStoreExt as _;
 use parking_lot::Mutex;
 use takt_block::BlockMeta;
 use takt_kit::{StoreAccessLevel, Tasks};
@@ -119,6 +120,17 @@ impl CatalogueReader {
     pub async fn blocks(&self, tenant: &TenantId) -> Result<BlockListing, Error> {
         self.blocks_with_delta(tenant, &CatalogueDelta::default())
             .await
+    }
+
+    /// Loads a tenant's list of blocks before its first query, if that is cheap: the store is local, and has a catalogue index.
+    pub async fn preload(&self, tenant: &TenantId) {
+        let index = self.store.index_path(tenant);
+        if self.store.local_directory().is_some()
+            && self.store.objects.head(&index).await.is_ok()
+            && let Err(error) = Box::pin(self.blocks(tenant)).await
+        {
+            tracing::warn!(%tenant, %error, "cannot load the list of blocks; the first query will try again");
+        }
     }
 
     /// Returns the blocks of a tenant, including at least the updates in `delta`, which other processes have announced.

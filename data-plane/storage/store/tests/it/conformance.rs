@@ -352,6 +352,25 @@ async fn a_partition_that_a_killed_process_left_in_a_directory_is_unfinished() {
 }
 
 #[tokio::test]
+async fn a_local_list_of_blocks_is_preloaded_only_if_it_has_an_index() {
+    for has_index in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(&Settings::local(dir.path().into()), Metrics::default()).unwrap();
+        let (stored, writer, reader) = (block(1, "a", 3), catalogue(&store), catalogue(&store));
+        let tenant = &stored.meta.tenant;
+        store.put_block(&stored).await.unwrap();
+        if has_index {
+            writer.clean_up(tenant, Duration::ZERO).await.unwrap();
+        }
+        reader.preload(tenant).await;
+        // Only a list that is already in memory can still have the block.
+        std::fs::remove_dir_all(dir.path().join("a")).unwrap();
+        let listed = reader.blocks(tenant).await.unwrap();
+        assert_eq!(listed.blocks.metas.len(), usize::from(has_index));
+    }
+}
+
+#[tokio::test]
 async fn a_reader_loses_no_block_when_the_index_that_it_has_read_is_damaged() {
     let objects = Arc::new(InMemory::new());
     let store = Store::from_client(
