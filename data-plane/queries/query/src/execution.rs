@@ -427,14 +427,23 @@ impl QueryExecution {
     /// Returns the maximum number of concurrent jobs. A search that may stop early starts with two, and adds two for each
     /// finished job, so that it wastes little work. While it lacks traces, it adds jobs more slowly if few should find the rest.
     fn concurrency(&self) -> usize {
-        let max = self.input.context.settings().concurrent_blocks.max(1);
+        let (context, settings) = (&self.input.context, self.input.context.settings());
+        let max = settings.concurrent_blocks.max(1);
         let finished = self.progress.completed_jobs as usize;
         match &self.result {
             MergedResult::Search(best) if self.input.can_stop_early => {
                 let expected = best
                     .estimate_sources_to_fill(finished)
                     .map_or(max, |it| it.max(2 + finished / 4));
-                max.min(2 + 2 * finished).min(expected)
+                let count = max.min(2 + 2 * finished).min(expected);
+                // Local jobs rarely wait for a read, so those that exceed the workers would only delay the newest stripes.
+                let is_local = context.store().local_directory().is_some()
+                    && context.executor().peers().is_none()
+                    && settings.queriers.is_empty();
+                match is_local {
+                    true => count.min(settings.workers.max(2) + finished / 2),
+                    false => count,
+                }
             }
             MergedResult::Search(_) | MergedResult::Merged(_) => max,
         }
