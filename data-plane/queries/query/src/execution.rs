@@ -10,6 +10,7 @@
 //! - A metrics query on single spans assembles the split traces that may contain duplicate spans.
 
 mod candidates;
+mod corrections;
 mod dispatch;
 pub(crate) mod gather;
 pub(crate) mod job;
@@ -268,8 +269,12 @@ impl QueryExecution {
             }
         };
         let started = self.start_jobs(&mut schedule).await;
+        let corrections = std::mem::take(&mut schedule.corrections);
         self.schedule = Some(schedule);
         started?;
+        for output in corrections {
+            self.merge_output(output).await?;
+        }
         let step = tokio::select! {
             biased;
             Some(step) = self.splits.in_flight.next() => step?,

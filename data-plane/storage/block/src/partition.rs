@@ -84,6 +84,9 @@ pub struct SplitTraceLists {
     /// The location of a second list, with only the traces that have duplicated spans.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copied: Option<Extent>,
+    /// The locations of the [corrections](crate::rollup::SplitTraceCorrection) whose traces have parts in the block.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub corrections: Vec<Extent>,
     /// The time range that covers all parts of the listed traces. Absent in partitions of version 0.
     #[serde(
         default,

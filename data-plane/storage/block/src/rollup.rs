@@ -4,6 +4,7 @@
 //! serve TraceQL queries. The *detail* adds high-resolution histograms and the activity of services, and can be decoded only with the
 //! head of its counts. Both parts store the cells by *series*, which are the cells that differ only in their time.
 
+mod correction;
 mod counts;
 mod detail;
 mod frame;
@@ -19,6 +20,7 @@ use takt_trace::SpanColumns;
 use takt_trace::rollup::{Rollup, RollupDetailLevel, SpanGroupRollup};
 use takt_trace::span_groups::SpanGroupKey;
 
+pub use self::correction::SplitTraceCorrection;
 use self::counts::{Chunk, Series};
 use self::frame::{COUNTS, DETAIL, DecodedFrame, FRAME_CRC, first_frame};
 pub use self::set::{RollupLocations, RollupSet, RollupTier};

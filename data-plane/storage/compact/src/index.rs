@@ -2,6 +2,7 @@
 
 mod builder;
 mod compare;
+mod corrections;
 mod plan;
 mod rollups;
 

@@ -289,12 +289,25 @@ pub(crate) fn sort_by_stripe(stripes: BTreeMap<u64, BTreeSet<StripeId>>) -> Vec<
 }
 
 /// Reads the parts of `traces` from the stripes that contain them. `blocks` must include the block of every such stripe.
+/// The parts are in the order of arrival, because deduplication keeps the first copy of a span.
 pub(crate) async fn read_parts(
     store: &Store,
     blocks: &HashMap<BlockId, Arc<BlockMeta>>,
     traces: &[SplitTrace],
     projection: &Projection,
 ) -> Result<Vec<SpanColumns>, Error> {
+    let read = read_parts_within(store, blocks, traces, projection, usize::MAX);
+    Ok(Box::pin(read).await?.unwrap_or_default())
+}
+
+/// Like [`read_parts`], but returns `None` as soon as the parts take more than `max_bytes` of memory.
+pub(crate) async fn read_parts_within(
+    store: &Store,
+    blocks: &HashMap<BlockId, Arc<BlockMeta>>,
+    traces: &[SplitTrace],
+    projection: &Projection,
+    max_bytes: usize,
+) -> Result<Option<Vec<SpanColumns>>, Error> {
     let mut by_stripe = BTreeMap::<StripeId, Vec<u64>>::new();
     for trace in traces {
         for stripe in &trace.stripes {
@@ -304,7 +317,7 @@ pub(crate) async fn read_parts(
                 .push(trace.fingerprint);
         }
     }
-    let mut parts = Vec::new();
+    let mut reads = Vec::new();
     for (id, mut fingerprints) in by_stripe {
         fingerprints.sort_unstable();
         let stripes = store.read_stripes(&blocks[&id.block]).await?;
@@ -312,8 +325,18 @@ pub(crate) async fn read_parts(
             block: id.block,
             source: takt_block::Error::NoGroup(id.number as usize),
         })?;
-        parts
-            .extend(Box::pin(store.read_traces_uncached(stripe, &fingerprints, projection)).await?);
+        reads.push((Arc::clone(stripe), fingerprints));
     }
-    Ok(parts)
+    reads.sort_by_key(|(stripe, _)| stripe.arrival_sort_key());
+    let (mut parts, mut bytes) = (Vec::new(), 0);
+    for (stripe, fingerprints) in reads {
+        let read = store.read_traces_uncached(&stripe, &fingerprints, projection);
+        let of_stripe = Box::pin(read).await?;
+        bytes += of_stripe.iter().map(SpanColumns::memory).sum::<usize>();
+        if bytes > max_bytes {
+            return Ok(None);
+        }
+        parts.extend(of_stripe);
+    }
+    Ok(Some(parts))
 }

@@ -243,6 +243,51 @@ async fn the_report_is_the_same_wherever_the_spans_are() {
 }
 
 #[tokio::test]
+async fn traces_that_are_split_between_indexed_blocks_are_counted_without_their_spans() {
+    let spans = incident();
+    let (live, fixture) = (
+        Fixture::open(Settings::default()),
+        Fixture::open(Settings::default()),
+    );
+    live.send(SINGLE, &spans).await;
+    // The last 20 orders have spans in both blocks, and the spans of the last two are stored twice.
+    let (earlier, split) = spans.split_at(380 * 6);
+    let half = |first| Vec::from_iter(split.iter().skip(first).step_by(2).cloned());
+    for block in [
+        [earlier.to_vec(), half(0)].concat(),
+        [half(1), half(0)[18 * 3..].to_vec()].concat(),
+    ] {
+        fixture.store_spans(SINGLE, &block).await;
+    }
+    let filter = format!("&q={}", escaped(r#"{ resource.service.name = "payment" }"#));
+    let opened_stripes = async || {
+        let process = fixture.start_process(Settings::default());
+        for query in ["", "&service=payment", filter.as_str()] {
+            let found = process.get(&format!("{REPORT}{query}")).await.json();
+            assert_eq!(found, report(&live, query).await, "{query}");
+        }
+        process.opened_stripes()
+    };
+    let maintenance = fixture.maintenance(SINGLE, stripes_of(4096));
+    maintenance.index_each_block().await;
+    assert_eq!(Box::pin(opened_stripes()).await, 0);
+    maintenance.merge_all_partitions().await;
+    assert_eq!(Box::pin(opened_stripes()).await, 0);
+
+    // One trace gains a third part, so the stored counts no longer apply.
+    let late = span(&format!("{:x}", 400), 7).of("stock").kind(SERVER);
+    let late = [late.under(3).at(660, 1)];
+    live.send(SINGLE, &late).await;
+    fixture.store_spans(SINGLE, &late).await;
+    assert!(Box::pin(opened_stripes()).await > 0);
+    maintenance.index_each_block().await;
+    maintenance.merge_all_partitions().await;
+    assert_eq!(Box::pin(opened_stripes()).await, 0);
+    live.close().await;
+    fixture.close().await;
+}
+
+#[tokio::test]
 async fn a_label_policy_gives_the_report_of_the_visible_spans() {
     let spans = incident();
     let rule = VisibilityRule {

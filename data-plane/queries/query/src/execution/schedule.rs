@@ -14,6 +14,8 @@ use takt_store_reader::splits::SplitScope;
 use takt_trace::TraceSummary;
 
 use super::candidates::CandidateStripes;
+use super::corrections::{apply_corrections, read_corrections};
+use super::job::JobOutput;
 use super::locate::SplitTraceLocator;
 use super::rollups::{self, EncodedRollup};
 use super::source_table::{SpanSourceId, SpanSourceTable};
@@ -66,6 +68,8 @@ pub(super) struct ScanSchedule {
     candidates: CandidateStripes,
     locator: SplitTraceLocator,
     pub(super) splits: SplitTraceTracker,
+    /// The counts of the split traces that stored corrections cover. The query must merge them into its result.
+    pub(super) corrections: Vec<JobOutput>,
     /// The split traces that earlier runs of a search had missed.
     missed: Vec<SplitTraceSources>,
     /// The blocks whose stripes are not listed yet, newest first.
@@ -131,6 +135,7 @@ impl ScanSchedule {
             candidates,
             locator,
             splits: SplitTraceTracker::default(),
+            corrections: Vec::new(),
             missed: Vec::new(),
             unexpanded: VecDeque::new(),
             batch: if input.can_stop_early { 2 } else { MAX_BATCH },
@@ -275,8 +280,9 @@ impl ScanSchedule {
         let (read, unread): (Vec<_>, Vec<_>) = blocks.into_iter().partition(is_read);
         let has_rollup = |meta: &Arc<BlockMeta>| job_rollup(meta, partitions, plan).is_some();
         let (whole, mut by_stripe): (Vec<_>, Vec<_>) = read.into_iter().partition(has_rollup);
-        let (listed, mut rollups, _heads_are_cached) = futures::join!(
+        let (listed, corrections, mut rollups, _heads_are_cached) = futures::join!(
             Box::pin(self.locator.read_lists(&with_lists)),
+            Box::pin(read_corrections(&input, partitions, &with_lists)),
             Box::pin(rollups::read_block_rollups(
                 &input.context,
                 &input.handle,
@@ -287,6 +293,9 @@ impl ScanSchedule {
             Box::pin(list_stripes(store, &by_stripe, &|_| true)),
         );
         self.add_split_traces(listed);
+        let apply = apply_corrections(&input, corrections, &self.locator.sources, &mut self.splits);
+        let corrected = Box::pin(apply).await;
+        self.corrections.extend(corrected);
         let with_splits = self.splits.blocks_with_split_traces(self.sources());
         by_stripe.extend(
             unread

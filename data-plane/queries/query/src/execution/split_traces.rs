@@ -65,6 +65,18 @@ impl SplitTraceTracker {
         skip
     }
 
+    /// Returns the sources of a split trace that the query has not reached yet, and no sources for any other trace.
+    pub(super) fn pending_sources(&self, trace: TraceFingerprint) -> &[SpanSourceId] {
+        self.pending.get(&trace).map_or(&[][..], Vec::as_slice)
+    }
+
+    /// Records that a trace was evaluated without its spans, so that [`take`](Self::take) does not return it as new.
+    pub(super) fn mark_evaluated(&mut self, trace: TraceFingerprint) {
+        if let Some(sources) = self.pending.remove(&trace) {
+            self.taken.insert(trace, sources.len());
+        }
+    }
+
     /// Returns the number of sources from which the query has read a trace that it has reached.
     pub(super) fn source_count(&self, trace: TraceFingerprint) -> usize {
         self.taken.get(&trace).copied().unwrap_or(1)

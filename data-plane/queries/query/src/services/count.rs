@@ -183,7 +183,7 @@ impl ServiceSpanCounter {
     }
 
     /// Counts what matches the filter in a rollup, which must have its full detail and the [filter's attributes](Self::rollup_attributes).
-    pub(super) fn count_from_rollup(
+    pub(crate) fn count_from_rollup(
         &self,
         rollup: &Rollup,
         scope: &EvalContext<'_>,

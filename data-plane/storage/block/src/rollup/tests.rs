@@ -252,6 +252,27 @@ fn the_head_and_the_detail_give_all_parts_and_entries() {
 }
 
 #[test]
+fn a_correction_is_decoded_unchanged_and_a_truncated_one_is_rejected() {
+    let traces = [crate::partition::SplitTrace {
+        fingerprint: 7,
+        has_duplicates: true,
+        stripes: Vec::new(),
+    }];
+    let rollups = [1, 2].map(|minutes| generate(minutes, 2, SampleWeights::Mixed));
+    let stored = SplitTraceCorrection::encode(&traces, &rollups[0], &rollups[1]).unwrap();
+    let stored = bytes::Bytes::from(stored);
+    let correction = SplitTraceCorrection::parse(&stored).unwrap();
+    assert_eq!(correction.traces, traces);
+    for (read, written) in correction.decode_rollups().unwrap().iter().zip(&rollups) {
+        assert_eq!(read.activity.entries, written.activity.entries);
+    }
+    for length in 0..stored.len() {
+        let truncated = SplitTraceCorrection::parse(&stored.slice(..length));
+        assert!(truncated.and_then(|it| it.decode_rollups()).is_err());
+    }
+}
+
+#[test]
 fn version_1_gives_its_counts_fine_histograms_and_first_exemplar() {
     let mut counts = b"\x01\x04shop\x01\x03GET".to_vec();
     // One cell of two spans in minute 5, with variances of 2.

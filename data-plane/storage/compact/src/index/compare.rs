@@ -18,6 +18,7 @@ use takt_store::{Error, IndexPartitions, ObjectUpload, Store, TenantBlocks};
 use takt_trace::span_groups::{exemplar_span_rank, exemplar_trace_rank, mix_bits};
 use takt_trace::{Projection, SpanColumns, reorder};
 
+use super::corrections::write_corrections;
 use super::plan::{is_due_for_full_comparison, is_partition_full};
 use crate::TenantCompactor;
 use crate::split_traces::{read_parts, sort_by_stripe};
@@ -32,6 +33,8 @@ pub(super) struct SplitTraceLister<'a> {
     store: Store,
     /// The blocks that the tenant will have after the new partition is committed.
     blocks: HashMap<BlockId, Arc<BlockMeta>>,
+    /// The partitions that the new partition supersedes.
+    replaced: Vec<Arc<IndexPartition>>,
     /// The other partitions in which every trace of the new partition is looked up. Empty if no full comparison is made.
     others: Vec<Arc<IndexPartition>>,
     compared: ComparisonCoverage,
@@ -60,6 +63,7 @@ impl<'a> SplitTraceLister<'a> {
             job,
             store: job.catalogue.store().uncached(),
             blocks: staying.collect(),
+            replaced: replaced.to_vec(),
             others: Vec::new(),
             compared: ComparisonCoverage::All,
             has_unchecked_traces: false,
@@ -228,8 +232,8 @@ impl<'a> SplitTraceLister<'a> {
         }
     }
 
-    /// Verifies the candidates, and writes to `upload` one list of split traces for each block that contains any. Records the
-    /// lists and the extent of the comparison in `partition`.
+    /// Verifies the candidates, and writes to `upload` one list of split traces for each block that contains any, and their
+    /// corrections. Records these and the extent of the comparison in `partition`.
     pub(super) async fn write_split_trace_lists(
         mut self,
         upload: &mut ObjectUpload,
@@ -241,6 +245,8 @@ impl<'a> SplitTraceLister<'a> {
         }
         partition.has_unchecked_traces = self.has_unchecked_traces;
         self.verify_candidates().await?;
+        let write = write_corrections(self.job, &self.blocks, &self.known, &self.replaced, upload);
+        let mut corrections = Box::pin(write).await?;
         let mut by_block = BTreeMap::<BlockId, Vec<&SplitTrace>>::new();
         for trace in self.known.values() {
             for same in trace.stripes.chunk_by(|one, next| one.block == next.block) {
@@ -256,6 +262,7 @@ impl<'a> SplitTraceLister<'a> {
                 block: *block,
                 all,
                 copied: None,
+                corrections: corrections.remove(block).unwrap_or_default(),
                 times,
             });
         }

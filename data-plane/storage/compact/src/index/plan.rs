@@ -168,11 +168,16 @@ fn plan_merge(blocks: &TenantBlocks, sizes: &SizeLimits) -> Option<IndexStep> {
 }
 
 fn plan_stale_partition_rewrite(blocks: &TenantBlocks, now: UnixNano) -> Option<IndexStep> {
+    let active: BTreeSet<BlockId> = blocks.metas.iter().map(|meta| meta.block).collect();
     let is_due = |partition: &&Arc<IndexPartition>| {
         let all: u64 = partition.blocks.iter().map(|it| it.traces).sum();
         let live = blocks.partitions.live_blocks(partition);
         let live: u64 = live.map(|it| it.traces).sum();
-        let is_stale = live < all && now.since(partition.created_at()) >= MAX_STALE;
+        // A correction also contains names and error messages from the blocks of other partitions.
+        let has_stale_correction = (partition.splits.iter())
+            .any(|lists| !lists.corrections.is_empty() && !active.contains(&lists.block));
+        let is_stale =
+            (live < all || has_stale_correction) && now.since(partition.created_at()) >= MAX_STALE;
         2 * live < all || is_stale || is_due_for_full_comparison(partition, now)
     };
     let due = blocks.partitions.all().iter().find(is_due)?;
