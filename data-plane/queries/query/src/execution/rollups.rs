@@ -131,16 +131,27 @@ fn is_read_selectively(tier: &RollupTier, plan: &QueryPlan) -> bool {
         && matches!(plan, QueryPlan::Metrics(metrics) if metrics.queries().iter().all(has_filter))
 }
 
-/// Whether the query covers so little of a block's time that the rollups of its stripes are smaller than the block's `tier`.
-fn are_stripes_cheaper(tier: &RollupTier, meta: &BlockMeta, plan: &QueryPlan) -> bool {
-    /// A minute takes up to this many times as much space in stripes, because several of them have cells for it.
-    const OVERHEAD: u32 = 2;
+/// Whether the query covers so little of a block's time that the rollups of its stripes are smaller than `tier`, which is one of
+/// the block's `rollups`.
+fn are_stripes_cheaper(
+    tier: &RollupTier,
+    rollups: &RollupSet,
+    meta: &BlockMeta,
+    plan: &QueryPlan,
+) -> bool {
+    /// A minute takes about this many times as much space in stripes, because several of them have cells for it.
+    const OVERHEAD: u128 = 4;
+    /// A smaller rollup costs less than reading the list of stripes first.
+    const MIN_BYTES: u64 = 256 << 10;
     let window = plan.window();
     let overlap = meta.end.min(window.end).since(meta.start.max(window.start));
+    // The stripes have the attributes of the block's largest rollup.
+    let largest = rollups.tiers.iter().map(|it| it.counts.length).max();
+    let in_stripes = OVERHEAD * u128::from(largest.unwrap_or(0)) * overlap.as_millis();
     (tier.minutes, tier.detail) == (1, None)
-        && tier.counts.length > MIN_SELECTIVE_BYTES
+        && tier.counts.length > MIN_BYTES
         && !is_read_selectively(tier, plan)
-        && OVERHEAD * overlap < meta.end.since(meta.start)
+        && in_stripes < u128::from(tier.counts.length) * meta.end.since(meta.start).as_millis()
 }
 
 /// Returns the smallest rollup of a block or stripe that can answer the query. It has a detail only if the query needs that,
@@ -186,8 +197,9 @@ pub(super) fn choose_block_rollup<'a>(
     plan: &QueryPlan,
 ) -> Option<(&'a IndexPartition, RollupTier)> {
     let (partition, indexed) = partitions.find_block(meta)?;
-    let tier = choose_rollup(&indexed.rollups.as_set(), meta, plan)?;
-    (!are_stripes_cheaper(&tier, meta, plan)).then_some((partition, tier))
+    let rollups = indexed.rollups.as_set();
+    let tier = choose_rollup(&rollups, meta, plan)?;
+    (!are_stripes_cheaper(&tier, &rollups, meta, plan)).then_some((partition, tier))
 }
 
 /// Reads the block-level rollups of `blocks` that can answer the query. Unreadable rollups are omitted.
