@@ -23,7 +23,7 @@ use crate::stripes::IndexPartitionsByTenant;
 use crate::work::QueryHandle;
 
 /// A smaller rollup is read whole, because reading less would save too little to pay for another round trip.
-const MIN_SELECTIVE_BYTES: u64 = 256 << 10;
+const MIN_SELECTIVE_BYTES: u64 = 128 << 10;
 
 /// A rollup as it is stored.
 #[derive(Debug, Clone)]
