@@ -243,7 +243,7 @@ async fn read_from_partition(
         false => [Some(tier.counts), tier.detail],
     };
     let extents = Vec::from_iter(tiers.iter().flat_map(first_parts).flatten());
-    let mut parts = reader.read_extents_cached(&extents).await.ok()?.into_iter();
+    let mut parts = read_parts(reader, &extents).await?.into_iter();
     let (mut rollups, mut chunks) = (Vec::new(), Vec::new());
     for (block, tier) in tiers {
         let rollup = EncodedRollup::new(parts.next()?, tier.detail.and_then(|_| parts.next()));
@@ -267,14 +267,19 @@ async fn read_from_partition(
     }
     let (owners, extents): (Vec<_>, Vec<_>) = chunks.into_iter().unzip();
     if !extents.is_empty() {
-        for ((at, offset), bytes) in owners
-            .into_iter()
-            .zip(reader.read_extents_cached(&extents).await.ok()?)
-        {
+        for ((at, offset), bytes) in owners.into_iter().zip(read_parts(reader, &extents).await?) {
             rollups[at].1.chunks.insert(offset, bytes);
         }
     }
     Some(rollups)
+}
+
+async fn read_parts(reader: PartitionReader<'_>, extents: &[Extent]) -> Option<Vec<Bytes>> {
+    let parts = reader.read_extents_cached(extents).await;
+    let log = |error: &takt_store_reader::Error| {
+        tracing::warn!(%error, "cannot read the rollups of an index partition; reading its blocks instead");
+    };
+    parts.inspect_err(log).ok()
 }
 
 /// Reads the rollups of `stripes` that can answer the query. `stripes` must be grouped by block. Unreadable rollups are omitted.
