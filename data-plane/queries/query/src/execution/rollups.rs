@@ -276,10 +276,13 @@ async fn read_from_partition(
 
 async fn read_parts(reader: PartitionReader<'_>, extents: &[Extent]) -> Option<Vec<Bytes>> {
     let parts = reader.read_extents_cached(extents).await;
-    let log = |error: &takt_store_reader::Error| {
+    // The reader has already logged damage, once for each partition.
+    if let Err(error) = &parts
+        && !matches!(error, takt_store_reader::Error::Partition { .. })
+    {
         tracing::warn!(%error, "cannot read the rollups of an index partition; reading its blocks instead");
-    };
-    parts.inspect_err(log).ok()
+    }
+    parts.ok()
 }
 
 /// Reads the rollups of `stripes` that can answer the query. `stripes` must be grouped by block. Unreadable rollups are omitted.

@@ -32,6 +32,14 @@ pub struct RollupTier<T = Extent> {
     pub detail: Option<T>,
 }
 
+impl<T> RollupTier<T> {
+    /// Whether the rollup has any attribute besides the service name.
+    #[must_use]
+    pub fn has_attributes(&self) -> bool {
+        self.attributes != 0
+    }
+}
+
 impl RollupTier {
     /// Returns the first part of the counts, which lists the series and says where their cells are.
     #[must_use]
@@ -83,17 +91,17 @@ impl<T> RollupSet<T> {
         self.version < VERSION || self.version == VERSION && extra.iter().any(is_new)
     }
 
-    /// Converts each part. `convert` also gets the rollup's resolution, and whether the part is its detail.
-    pub fn map<'a, U>(&'a self, mut convert: impl FnMut(&'a T, u32, bool) -> U) -> RollupSet<U> {
+    /// Converts each part. `convert` also gets the part's rollup, and whether the part is its detail.
+    pub fn map<'a, U>(
+        &'a self,
+        mut convert: impl FnMut(&'a T, &'a RollupTier<T>, bool) -> U,
+    ) -> RollupSet<U> {
         let tiers = self.tiers.iter().map(|tier| RollupTier {
             minutes: tier.minutes,
             attributes: tier.attributes,
             head: tier.head,
-            counts: convert(&tier.counts, tier.minutes, false),
-            detail: tier
-                .detail
-                .as_ref()
-                .map(|it| convert(it, tier.minutes, true)),
+            counts: convert(&tier.counts, tier, false),
+            detail: tier.detail.as_ref().map(|it| convert(it, tier, true)),
         });
         RollupSet {
             version: self.version,

@@ -495,16 +495,19 @@ impl<'a> IndexPartitionBuilder<'a> {
     ) -> Result<Vec<IndexedBlock>, Error> {
         // Each section gets a number, and a kind by which it is sorted.
         let mut sections = Vec::new();
-        let mut enqueue = |section, minutes: u32, is_detail: bool| {
-            sections.push(((minutes, is_detail), sections.len(), section));
+        let mut enqueue = |section, kind: (u32, bool, bool)| {
+            sections.push((kind, sections.len(), section));
             sections.len() - 1
         };
         let numbers = Vec::from_iter(self.blocks.iter().map(|added| {
             let rootless = added
                 .rootless
                 .as_ref()
-                .map(|it| enqueue(it, u32::MAX, false));
-            (added.rollups.map(&mut enqueue), rootless)
+                .map(|it| enqueue(it, (u32::MAX, false, false)));
+            let rollups = added.rollups.map(|part, tier, is_detail| {
+                enqueue(part, (tier.minutes, is_detail, tier.has_attributes()))
+            });
+            (rollups, rootless)
         }));
         sections.sort_by_key(|(kind, ..)| *kind);
         let mut extents = HashMap::new();

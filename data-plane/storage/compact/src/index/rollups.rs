@@ -14,6 +14,8 @@ const SPANS_PER_UNFINISHED_CELL: usize = 16;
 const EXTRA_UNFINISHED_CELLS: usize = 4096;
 /// A coarser rollup with the same attributes is stored only if the finer one has at least this many times its cells.
 const MIN_REDUCTION: usize = 3;
+/// A rollup with this many cells, which take about 50 kB, is also stored without its attributes.
+const LARGE_ROLLUP_CELLS: usize = 1024;
 
 /// The counts of one stripe or row group, as finely grouped as they can usefully be.
 #[derive(Debug)]
@@ -156,10 +158,28 @@ impl BlockRollupBuilder {
             };
             if finer.is_none_or(is_worthwhile) {
                 self.set.push(rollup, true);
+                push_without_attributes(&mut self.set, rollup);
                 finer = Some(rollup);
             }
         }
         self.set
+    }
+}
+
+/// Adds the counts of a large rollup for the queries that need none of its attributes, if that at least halves its cells.
+fn push_without_attributes(set: &mut RollupSet<Bytes>, rollup: &Rollup) {
+    let cells = rollup.span_group_count();
+    if cells < LARGE_ROLLUP_CELLS {
+        return;
+    }
+    let mut smaller = RollupMerger::new(RollupLayout {
+        minutes: rollup.minutes,
+        attributes: Vec::new(),
+    });
+    smaller.drop_detail();
+    smaller.add(rollup);
+    if 2 * smaller.sum().span_group_count() <= cells {
+        set.push(smaller.sum(), false);
     }
 }
 
@@ -177,7 +197,7 @@ fn shrink(tier: &mut RollupMerger, max_cells: usize) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use takt_trace::rollup::{NodeRoleDurations, SpanGroupRollup};
+    use takt_trace::rollup::{NodeRoleDurations, ResourceGroups, SpanGroupRollup};
     use takt_trace::services::{Node, NodeKind, SpanWorkKind};
     use takt_trace::span_groups::{SpanExemplar, SpanGroupKey};
 
@@ -255,6 +275,31 @@ mod tests {
             spans: 60_000,
         });
         assert_eq!(counts(&builder), [(60, 180_000)]);
+    }
+
+    #[test]
+    fn a_large_rollup_is_also_stored_without_its_attributes() {
+        let mut stripe = busy_stripe();
+        let rollup = stripe.rollup.as_mut().unwrap();
+        rollup.resources = ResourceGroups::new(vec!["cloud.region".to_owned()]);
+        let cells = std::mem::take(&mut rollup.cells);
+        for region in ["east", "west"] {
+            let resource = rollup.resources.intern([Some("shop"), Some(region)]);
+            for (key, cell) in &cells {
+                let key = SpanGroupKey { resource, ..*key };
+                rollup.cells.push((key, cell.clone()));
+            }
+        }
+        let mut builder = BlockRollupBuilder::new(&RollupAttributes::default(), 64 << 20);
+        builder.add(&stripe);
+        let set = builder.finish();
+        let minutes =
+            |attributes: &[&str]| Vec::from_iter(set.tiers_with(attributes).map(|it| it.minutes));
+        assert_eq!(minutes(&[]), [1, 1, 10, 60]);
+        assert_eq!(minutes(&["cloud.region"]), [1, 10, 60]);
+        let smaller = takt_block::rollup::decode(&set.tiers[1].counts, None).unwrap();
+        let spans: u64 = smaller.cells.iter().map(|(_, it)| it.powers.count()).sum();
+        assert_eq!((smaller.span_group_count(), spans), (600, 120_000));
     }
 
     #[test]
