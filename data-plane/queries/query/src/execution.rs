@@ -14,6 +14,7 @@ mod corrections;
 mod dispatch;
 pub(crate) mod gather;
 pub(crate) mod job;
+pub(crate) mod job_cache;
 pub(crate) mod locate;
 mod restart;
 pub(crate) mod rollups;
@@ -37,11 +38,13 @@ use takt_model::{TenantId, TraceId, UnixNano};
 use takt_trace::{Segment, TraceSummary};
 
 use self::job::{BlockJob, JobOutput, PartialResult, QueryCost};
+use self::job_cache::JobCacheEntry;
 use self::schedule::{ScanAction, ScanSchedule, ScanTask, ScheduleInput};
 use crate::context::RequestContext;
 use crate::error::QueryError;
 use crate::plan::QueryPlan;
 use crate::recent::SegmentLocation;
+use crate::services::remove_zero_counts;
 use crate::slow_queries::QueryTimer;
 use crate::sources::{QuerySources, list_sources_for_plan};
 use crate::stripes::TraceFingerprint;
@@ -542,10 +545,7 @@ impl QueryExecution {
     fn start_split_trace_job(&mut self, batch: Vec<SplitTraceSources>, schedule: &ScanSchedule) {
         self.started_jobs += 1;
         let (input, sources) = (Arc::clone(&self.input), Arc::clone(&schedule.sources().all));
-        let gathered = async move {
-            let gather = || gather::query_split_traces(&input, &sources, &batch).boxed();
-            input.handle.retry_for_memory(gather).await
-        };
+        let gathered = run_split_trace_job(input, sources, batch);
         let queue = match &self.result {
             MergedResult::Search(_) => &mut self.splits.in_flight,
             // The scans' queue merges results in a fixed order, which keeps floating-point sums reproducible.
@@ -576,6 +576,32 @@ async fn run_block_job(input: Arc<ScheduleInput>, job: BlockJob) -> Result<JobOu
     let output = handle.retry_for_memory(run).await;
     let output = handle.tolerate_block_error(job.meta.key(), output)?;
     Ok(output.unwrap_or_else(|| JobOutput::empty(&job.plan)))
+}
+
+/// Evaluates a query on a batch of split traces, unless the job cache has the result.
+async fn run_split_trace_job(
+    input: Arc<ScheduleInput>,
+    sources: Arc<Vec<SpanSource>>,
+    batch: Vec<SplitTraceSources>,
+) -> Result<CompletedJob, QueryError> {
+    let (context, handle, rolled_up) = (&input.context, &input.handle, &input.sources.rolled_up);
+    let cache = &context.executor().state().dispatch.cache;
+    let entry = JobCacheEntry::for_split_traces(&input.plan, &batch, &sources, rolled_up);
+    if let Some(entry) = &entry
+        && let Some(output) = cache.get(context, entry).await
+    {
+        let kind = CompletedJobKind::Gathered(Vec::new());
+        return Ok(CompletedJob { output, kind });
+    }
+    let gather = || gather::query_split_traces(&input, &sources, &batch).boxed();
+    let mut job = handle.retry_for_memory(gather).await?;
+    if let Some(entry) = entry
+        && !handle.has_skipped_blocks()
+    {
+        remove_zero_counts(&mut job.output.result);
+        cache.insert(context, entry, &job.output).await;
+    }
+    Ok(job)
 }
 
 /// Evaluates a query on its live segment with the index `at`, in the process that has the segment.

@@ -293,6 +293,14 @@ impl QueryPlan {
         }
     }
 
+    /// Returns the span counter of a service report, or `None` for any other query.
+    pub(crate) fn service_counter(&self) -> Option<&ServiceSpanCounter> {
+        match self {
+            Self::Metrics(metrics) => metrics.services.as_deref(),
+            Self::Search(_) | Self::List(_) => None,
+        }
+    }
+
     /// Returns the query's time range.
     pub(crate) fn window(&self) -> TimeRange {
         match self {

@@ -4,6 +4,8 @@
 //! its spans and counts that. The report therefore shares the scheduling, label policies, limits and protocol of metrics queries.
 //!
 //! A rollup counts the part of a split trace as if it were whole. The query subtracts those parts again, and counts the whole trace.
+//!
+//! The job cache has the counts of stored spans, so a repeated report counts little more than the new spans (ADR 135).
 
 mod count;
 pub(crate) mod report_key;
@@ -11,7 +13,7 @@ pub(crate) mod report_key;
 use std::sync::Arc;
 
 use futures::{FutureExt as _, TryStreamExt as _};
-use takt_block::BlockMeta;
+use takt_block::{BlockKey, BlockMeta};
 use takt_engine::{GroupStepValues, PartialMetrics, SteppedTimeRange};
 use takt_model::{TenantId, TimeRange};
 use takt_trace::rollup::RollupDetailLevel;
@@ -23,16 +25,20 @@ pub(crate) use self::count::ServiceSpanCounter;
 use crate::context::RequestContext;
 use crate::error::QueryError;
 use crate::execution::job::{JobOutput, PartialResult, with_eval_context};
+use crate::execution::job_cache::{JobCacheEntry, group_blocks_with_rollups};
 use crate::execution::rollups::{EncodedRollup, read_block_rollups};
 use crate::execution::{MergedResult, QueryExecution};
 use crate::plan::{self, QueryPlan};
 use crate::response::QueryResponse;
 use crate::series::{prepare_extrapolation, route_metrics};
 use crate::sources::{QuerySources, list_sources_for_plan};
+use crate::stripes::IndexPartitionsByTenant;
 use crate::work::{QueryHandle, buffered_in_order};
 
-/// Maximum number of blocks whose rollups are in memory together.
-const ROLLUP_BATCH: usize = 64;
+/// Number of [groups of blocks](group_blocks_with_rollups) that are counted concurrently.
+const CONCURRENT_GROUPS: usize = 4;
+/// Maximum number of blocks of a group whose rollups are in memory together.
+const ROLLUP_BATCH: usize = 16;
 
 /// Minimum count to report. Smaller counts are rounding errors from subtracting split traces, because a span weighs at least 1.
 const MIN_COUNT: f64 = 0.01;
@@ -199,25 +205,42 @@ async fn count_spans_in_rollups(
     sources: &mut QuerySources,
     handle: &QueryHandle,
 ) -> Result<JobOutput, QueryError> {
-    let mut total = JobOutput::empty(plan);
-    let counter = match &**plan {
-        QueryPlan::Metrics(metrics) => metrics.services.as_deref(),
-        _ => None,
+    let mut jobs = Vec::new();
+    for blocks in group_blocks_with_rollups(sources, plan) {
+        jobs.push(count_block_group(context, plan, blocks, &sources.partitions, handle).boxed());
+    }
+    let (mut total, mut lease) = (JobOutput::empty(plan), handle.new_memory_lease());
+    let mut results = buffered_in_order(jobs, CONCURRENT_GROUPS);
+    while let Some((output, counted)) = results.try_next().await? {
+        sources.rolled_up.extend(counted);
+        total.result.merge(output.result);
+        total.cost += output.cost;
+        lease.resize_waiting(total.result.memory()).await?;
+    }
+    Ok(total)
+}
+
+/// Adds up the rollups of `blocks`, unless the job cache has their sum. Also returns the blocks whose rollups were readable.
+async fn count_block_group(
+    context: &RequestContext,
+    plan: &Arc<QueryPlan>,
+    blocks: Vec<Arc<BlockMeta>>,
+    partitions: &IndexPartitionsByTenant,
+    handle: &QueryHandle,
+) -> Result<(JobOutput, Vec<BlockKey>), QueryError> {
+    let (mut total, mut counted) = (JobOutput::empty(plan), Vec::new());
+    let entry = JobCacheEntry::for_rollups(plan, &blocks, partitions);
+    let (Some(counter), Some(entry)) = (plan.service_counter(), entry) else {
+        return Ok((total, counted));
     };
-    let Some(counter) = counter else {
-        return Ok(total);
-    };
-    let blocks = sources.blocks_that_may_match(plan);
+    let cache = &context.executor().state().dispatch.cache;
+    if let Some(cached) = cache.get(context, &entry).await {
+        return Ok((cached, blocks.iter().map(|meta| meta.key()).collect()));
+    }
     let mut lease = handle.new_memory_lease();
     for batch in blocks.chunks(ROLLUP_BATCH) {
-        let mut rollups = Box::pin(read_block_rollups(
-            context,
-            handle,
-            batch,
-            &sources.partitions,
-            plan,
-        ))
-        .await;
+        let mut rollups =
+            Box::pin(read_block_rollups(context, handle, batch, partitions, plan)).await;
         let encoded_bytes: usize = rollups.values().map(EncodedRollup::size).sum();
         lease
             .resize_waiting(encoded_bytes + total.result.memory())
@@ -240,7 +263,7 @@ async fn count_spans_in_rollups(
         let mut results = buffered_in_order(jobs, context.settings().workers);
         while let Some(result) = results.try_next().await? {
             if let Some((block, output)) = result {
-                sources.rolled_up.insert(block);
+                counted.push(block);
                 total.result.merge(output.result);
                 total.cost += output.cost;
                 lease
@@ -249,7 +272,11 @@ async fn count_spans_in_rollups(
             }
         }
     }
-    Ok(total)
+    remove_zero_counts(&mut total.result);
+    if counted.len() == blocks.len() {
+        cache.insert(context, entry, &total).await;
+    }
+    Ok((total, counted))
 }
 
 /// Returns a result that cancels the counts of `result` when the two are merged.
@@ -266,10 +293,24 @@ pub(crate) fn negate_counts(mut result: PartialResult) -> PartialResult {
 
 /// Removes the cells and groups whose counts were [cancelled](negate_counts).
 fn remove_cancelled_counts(partial: &mut PartialMetrics) {
+    retain_counts(partial, |count| count >= MIN_COUNT);
+}
+
+/// Makes a result small for the job cache. Most counts of a split trace cancel those of its parts.
+pub(crate) fn remove_zero_counts(result: &mut PartialResult) {
+    if let PartialResult::Metrics(partials) = result {
+        for partial in partials {
+            retain_counts(partial, |count| count != 0.0);
+        }
+    }
+}
+
+/// Adds up the counts of each cell, and keeps the cells whose count passes `keep`.
+fn retain_counts(partial: &mut PartialMetrics, keep: impl Fn(f64) -> bool) {
     partial.normalize();
     partial.groups.retain_mut(|group| match &mut group.cells {
         GroupStepValues::Counts(cells) => {
-            cells.retain(|(_, count)| *count >= MIN_COUNT);
+            cells.retain(|(_, count)| keep(*count));
             !cells.is_empty()
         }
         _ => true,

@@ -15,6 +15,7 @@ mod find;
 mod fixture;
 mod growth;
 mod incidents;
+mod job_cache;
 mod latency;
 mod mcp;
 mod orders;

@@ -5,16 +5,11 @@ use std::future::ready;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use moka::future::Cache;
-use prost::Message as _;
-use takt_block::{BlockMeta, StripeKey};
 use takt_kit::Hedger;
-use takt_model::{BlockFormat, TimeRange};
 use takt_peers::LocalOrPeer;
-use takt_store_reader::shared::{self, CacheRole};
 
-use super::job::{BlockJob, JobOutput, PartialResult, QueryCost};
-use super::wire;
+use super::job::{BlockJob, JobOutput, PartialResult};
+use super::job_cache::{JobCache, JobCacheEntry};
 use crate::context::{KeptOrDropped, RequestContext};
 use crate::error::QueryError;
 use crate::metrics::Metrics;
@@ -29,44 +24,17 @@ pub(crate) struct JobDispatcher {
     queriers: Vec<QuerierClient>,
     next: AtomicUsize,
     hedger: Hedger,
-    cache: Cache<JobCacheKey, Arc<JobOutput>>,
+    pub(crate) cache: JobCache,
     metrics: Metrics,
-}
-
-/// The key of the job cache: all inputs that determine a job's output.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-struct JobCacheKey {
-    query: String,
-    /// The stripe and its size. The size detects a block that Tempo rewrote under the same ID.
-    block: (StripeKey, u64),
-    groups: (usize, usize),
-    skip: Arc<Vec<crate::stripes::TraceFingerprint>>,
-}
-
-impl JobCacheKey {
-    /// Returns the key for the shared cache. It includes Takt's version, because results may differ between versions.
-    fn to_shared_key(&self, block: &BlockMeta) -> shared::SharedCacheKey {
-        let groups = format!("{} {:?}", env!("CARGO_PKG_VERSION"), self.groups);
-        let skip: Vec<u8> = self.skip.iter().flat_map(|it| it.to_le_bytes()).collect();
-        let details = [groups.as_bytes(), self.query.as_bytes(), &skip];
-        shared::SharedCacheKey::new(CacheRole::Jobs, block, &details)
-    }
 }
 
 impl JobDispatcher {
     pub(crate) fn new(settings: &Settings, queriers: Vec<QuerierClient>, metrics: Metrics) -> Self {
-        let cache = Cache::builder()
-            .max_capacity(settings.job_cache_bytes as u64)
-            .weigher(|key: &JobCacheKey, output: &Arc<JobOutput>| {
-                let key = key.query.len() + 8 * key.skip.len() + 128;
-                u32::try_from(key + output.result.memory()).unwrap_or(u32::MAX)
-            })
-            .build();
         Self {
             queriers,
             next: AtomicUsize::new(0),
             hedger: Hedger::new(settings.hedge_jobs_at, metrics.job_hedges.clone()),
-            cache,
+            cache: JobCache::new(settings.job_cache_bytes, metrics.clone()),
             metrics,
         }
     }
@@ -111,55 +79,18 @@ impl JobDispatcher {
         job: BlockJob,
         handle: &QueryHandle,
     ) -> Result<JobOutput, QueryError> {
-        let Some(key) = job_cache_key(&job) else {
+        let Some(entry) = JobCacheEntry::for_block_job(&job) else {
             return self.run_with_retries(context, &job, handle).await;
         };
-        if let Some(cached) = self.get_cached(context, &job, &key).await {
-            self.metrics.job_cache_hits.inc();
-            // A cache hit reads no data, so it reports no bytes, spans or traces.
-            return Ok(JobOutput {
-                result: cached.result.clone(),
-                cost: QueryCost::default(),
-            });
+        if let Some(cached) = self.cache.get(context, &entry).await {
+            return Ok(cached);
         }
         let output = self.run_with_retries(context, &job, handle).await?;
-        self.metrics.job_cache_misses.inc();
-        // Do not cache the output: the job may have skipped values above this query's `compare()` cutoffs, which another query needs.
-        if !handle.largest_kept_values().is_empty() {
-            return Ok(output);
-        }
-        let encoded = || {
-            wire::encode_output(output.clone(), &job.plan, 0)
-                .encode_to_vec()
-                .into()
-        };
-        let shared = context.store().shared_caches();
-        shared.put(key.to_shared_key(&job.meta), encoded);
-        if output.result.memory() < context.settings().job_cache_bytes {
-            self.cache.insert(key, Arc::new(output.clone())).await;
+        // With `compare()` cutoffs, the job may have skipped values that another query needs.
+        if handle.largest_kept_values().is_empty() {
+            self.cache.insert(context, entry, &output).await;
         }
         Ok(output)
-    }
-
-    /// Looks up a job's output in the local cache, then in the cache that processes share.
-    async fn get_cached(
-        &self,
-        context: &RequestContext,
-        job: &BlockJob,
-        key: &JobCacheKey,
-    ) -> Option<Arc<JobOutput>> {
-        if let Some(cached) = self.cache.get(key).await {
-            return Some(cached);
-        }
-        let encoded = context
-            .store()
-            .shared_caches()
-            .get(&key.to_shared_key(&job.meta))
-            .await;
-        let response = prost::Message::decode(encoded?).ok()?;
-        let cached = Arc::new(wire::decode_output(response, &job.plan).ok()?);
-        self.cache.insert(key.clone(), Arc::clone(&cached)).await;
-        Some(cached)
     }
 
     /// Runs a job and retries transient failures, on a different querier if there is one.
@@ -267,31 +198,4 @@ impl JobDispatcher {
             .filter(|at| Some(*at) != not)
             .min_by_key(|at| self.queriers[*at].load_score())
     }
-}
-
-/// Returns a job's cache key, or `None` if its output is not cacheable. Searches and tag lists are cached only for blocks
-/// entirely within the time range, where the output does not depend on that range.
-fn job_cache_key(job: &BlockJob) -> Option<JobCacheKey> {
-    let is_within = |window: TimeRange| job.meta.is_within(window);
-    let plan = match &*job.plan {
-        QueryPlan::Search(search) => {
-            is_within(search.window).then(|| format!("{:?} {}", search.options, search.text))
-        }
-        // Tag lists of native blocks are not cached: the block's index serves most of them, and the column cache serves the rest.
-        QueryPlan::List(list) if job.meta.block_format() != BlockFormat::Native => {
-            is_within(list.window)
-                .then(|| format!("{:?} {:?} {}", list.target, list.limits, list.query))
-        }
-        QueryPlan::List(_) => None,
-        QueryPlan::Metrics(metrics) => Some(format!(
-            "{:?} {:?} {}",
-            metrics.interval, metrics.options, metrics.text
-        )),
-    }?;
-    Some(JobCacheKey {
-        query: plan,
-        block: (job.meta.stripe_key(), job.meta.size),
-        groups: (job.groups.start, job.groups.end),
-        skip: Arc::clone(&job.skip),
-    })
 }

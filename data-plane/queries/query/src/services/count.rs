@@ -1,5 +1,6 @@
 //! Counts the spans or the rollup of one source for a service report.
 
+mod cache_key;
 mod timeline;
 
 use std::borrow::Cow;
@@ -236,6 +237,19 @@ impl ServiceSpanCounter {
         u32::try_from(slot).ok().filter(|_| is_within)
     }
 
+    /// Whether a key has a time slot for each step. In any other key, all steps share one slot.
+    fn has_series(&self, key: ServiceReportKey<'_>) -> bool {
+        match key {
+            ServiceReportKey::Uncountable => false,
+            _ if self.is_timeline => true,
+            ServiceReportKey::Requests(service) | ServiceReportKey::OtherSpans(service) => {
+                self.selection.includes(service.service_name())
+            }
+            ServiceReportKey::Operation { .. } | ServiceReportKey::Version(_) => true,
+            _ => false,
+        }
+    }
+
     /// Whether a node is in the selected environment. A node that names no environment is in all of them.
     fn is_in_environment(&self, node: &Node) -> bool {
         let selected = self.selection.environment.as_ref();
@@ -332,8 +346,7 @@ impl<'a> CountsByReportKey<'a> {
                     SpanWorkKind::Other => ServiceReportKey::OtherSpans(service),
                     SpanWorkKind::Background => ServiceReportKey::BackgroundSpans(service),
                 };
-                let has_series = part.role != SpanWorkKind::Background
-                    && counter.selection.includes(node.service_name());
+                let has_series = counter.has_series(subject);
                 let service_slot = if has_series { slot } else { period };
                 self.add(subject, service_slot, durations, errors.as_slice());
                 if part.role == SpanWorkKind::Request && counter.counts_by_environment(node) {

@@ -60,6 +60,11 @@ impl QueryHandle {
         }
     }
 
+    /// Whether the query has left out a block that it could not read.
+    pub(crate) fn has_skipped_blocks(&self) -> bool {
+        !self.query.partial_reasons.lock().unread.is_empty()
+    }
+
     /// Records that a block cannot be read, which marks the result as partial.
     pub(crate) fn record_skipped_block(&self, block: BlockKey, error: takt_store_reader::Error) {
         let _nothing = self.tolerate_block_error::<()>(block, Err(error.into()));
