@@ -28,8 +28,8 @@ pub(super) fn read_section(
         );
         let kept = fields.value_or(
             "job_cache_bytes",
-            server.memory_divided_by(64),
-            "a 64th of `server.max_memory`",
+            server.memory_divided_by(16),
+            "a 16th of `server.max_memory`",
             "Memory for caching the results of query jobs, so that repeated queries skip that work. 0 disables this in-process cache.",
         );
         let index = fields.value_or(
