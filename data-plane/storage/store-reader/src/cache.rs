@@ -197,14 +197,21 @@ where
     let requested = Vec::from_iter(missing.iter().map(|at| extents[*at]));
     let fetched = read(requested).await?;
     for (at, bytes) in missing.into_iter().zip(fetched) {
-        // A slice would keep the whole response in memory. Bytes that have their own buffer are not copied.
-        all[at] = Vec::from(bytes).into_boxed_slice().into();
+        all[at] = shrink_to_fit(bytes);
         cache.insert(
             key(extents[at].offset),
             CachedIndexPart::Bytes(all[at].clone()),
         );
     }
     Ok(all)
+}
+
+/// Returns `bytes` in a buffer of exactly their size, so that a cache can weigh them by their length.
+///
+/// A slice keeps its whole buffer in memory, and even a whole response can be a slice of the HTTP client's larger read buffer.
+/// Bytes that already have such a buffer to themselves are not copied.
+pub(crate) fn shrink_to_fit(bytes: Bytes) -> Bytes {
+    Vec::from(bytes).into_boxed_slice().into()
 }
 
 /// Estimates the memory of a set of columns. A `BTreeSet` node has 11 slots and is at least about half full.
@@ -218,4 +225,21 @@ fn column_set_bytes(set: &BTreeSet<Column>) -> usize {
 
 fn cache_weight(bytes: usize) -> u32 {
     u32::try_from(bytes.max(1)).unwrap_or(u32::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shrinking_releases_a_shared_buffer_and_does_not_copy_an_exact_one() {
+        let response = Bytes::from(vec![7_u8; 4096]);
+        let part = shrink_to_fit(response.slice(8..16));
+        assert!(response.is_unique());
+        assert_eq!(part, response.slice(8..16));
+
+        let address = part.as_ptr();
+        let again = shrink_to_fit(part);
+        assert_eq!(again.as_ptr(), address);
+    }
 }

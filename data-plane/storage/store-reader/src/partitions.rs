@@ -12,7 +12,7 @@ use takt_block::partition::{
 };
 use takt_model::TenantId;
 
-use crate::cache::{CachedIndexPart, IndexPartKey};
+use crate::cache::{CachedIndexPart, IndexPartKey, shrink_to_fit};
 use crate::objects::{PARTITIONS, TAKT_DIR};
 use crate::{Error, StoreReader, object_error};
 
@@ -123,13 +123,15 @@ impl PartitionReader<'_> {
         let slot = self
             .read_range(run.slot_range(number).unwrap_or_default())
             .await?;
-        let bucket = match run.bucket_from_slot(number, slot) {
+        let mut bucket = match run.bucket_from_slot(number, slot) {
             Some(bucket) => bucket,
             None => self.read_buckets(run, numbers).await?,
         };
         let found = bucket
             .find(hashes, bits)
             .map_err(|it| self.report_damage(it))?;
+        bucket.directory = shrink_to_fit(bucket.directory);
+        bucket.data = shrink_to_fit(bucket.data);
         caches.parts.insert(key, CachedIndexPart::Bucket(bucket));
         Ok(found)
     }

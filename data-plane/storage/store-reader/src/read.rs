@@ -12,6 +12,7 @@ use takt_block::{
 use takt_model::BlockFormat;
 use takt_trace::{Projection, SpanColumns, reorder};
 
+use crate::cache::shrink_to_fit;
 use crate::shared::{CacheRole, SharedCacheKey, SharedCaches};
 use crate::stripes::to_block_error;
 use crate::{DATA, Error, INDEX, StoreReader, object_error};
@@ -224,6 +225,8 @@ impl StoreReader {
             shared.get_or_read(key(CacheRole::Footer), self.read_footer(meta)),
         )?;
         self.metrics.opens.inc();
+        // The opened block keeps slices of the index.
+        let index = shrink_to_fit(index);
         let parts = (meta.clone(), index.clone(), footer.clone());
         let parse = move || NativeBlock::parse(parts.0, &parts.1, &parts.2);
         let opened = takt_kit::spawn_blocking(parse).await?;
