@@ -11,6 +11,9 @@ use redb::{Database, DatabaseError, StorageBackend};
 use super::reserved_file::FileWithDiskReserve;
 use crate::disk_reserve::DiskReserve;
 
+/// Size of the database's page cache. redb's default, 1 GiB, would let memory grow with the file.
+const CACHE_BYTES: usize = 16 << 20;
+
 /// Storage for the control log.
 #[derive(Debug, Clone, Default)]
 pub enum Disk {
@@ -51,13 +54,15 @@ impl Disk {
         file: &Path,
         reserve: Option<Arc<DiskReserve>>,
     ) -> Result<Database, DatabaseError> {
+        let mut builder = Database::builder();
+        builder.set_cache_size(CACHE_BYTES);
         match (self, reserve) {
-            (Self::File, None) => Database::create(file),
+            (Self::File, None) => builder.create(file),
             (Self::File, Some(reserve)) => {
-                Database::builder().create_with_backend(FileWithDiskReserve::open(file, reserve)?)
+                builder.create_with_backend(FileWithDiskReserve::open(file, reserve)?)
             }
             (Self::Simulated(medium), _) => {
-                Database::builder().create_with_backend(SimulatedDiskBackend(Arc::clone(medium)))
+                builder.create_with_backend(SimulatedDiskBackend(Arc::clone(medium)))
             }
         }
     }
