@@ -118,7 +118,7 @@ impl<'a> Cluster<'a> {
         let tls = format!("cert_file: {name}.pem, key_file: {name}.key");
         // Five minutes is the default. A short run must write blocks too.
         let block_seconds = (self.arguments.seconds / 3).min(300);
-        // The read cache is small, so that it is full before the test looks for growth.
+        // The read cache and the job cache are small, so that they are full before the test looks for growth.
         let config = format!(
             "\
 data_dir: {name}
@@ -126,6 +126,7 @@ auth: required
 multitenancy: {{ enabled: true }}
 cluster: {{ enabled: true }}
 storage: {{ backend: s3, s3: {s3}, cache_bytes: 32MiB }}
+query: {{ job_cache_bytes: 256KiB }}
 ingest: {{ max_block_age: {block_seconds}s, decision_wait: 5s, max_decision_wait: 5s }}
 server:
   max_memory: 2GiB
