@@ -34,9 +34,9 @@ impl SizeLimits {
         self.memory_bytes / 4
     }
 
-    /// Maximum memory for the finest rollup of a block while it is built.
+    /// Maximum memory for the finest rollup of a block while it is built. An hour of busy traffic takes about 60 MB.
     pub(crate) fn max_rollup_bytes(&self) -> usize {
-        self.memory_bytes / 4
+        self.memory_bytes / 2
     }
 
     /// Number of spans after which a step that rebuilds rollups takes no further block. Each step rewrites the whole partition.

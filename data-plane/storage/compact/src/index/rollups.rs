@@ -74,7 +74,7 @@ pub(crate) struct BlockRollupBuilder {
 }
 
 impl BlockRollupBuilder {
-    /// `max_bytes` limits the memory of the finest resolution. The others share half as much, so that they cannot displace it.
+    /// `max_bytes` limits the memory of the finest resolution. The others share a quarter as much, so that they cannot displace it.
     pub(crate) fn new(extra: &RollupAttributes, max_bytes: usize) -> Self {
         let set = RollupSet::new(extra.keys());
         let finest = RollupMerger::new(RollupLayout {
@@ -97,7 +97,7 @@ impl BlockRollupBuilder {
         let Some(counts) = &stripe.rollup else {
             return self.tiers.clear();
         };
-        let (max_cells, mut free_bytes) = (max_unfinished_cells(self.spans), self.max_bytes / 2);
+        let (max_cells, mut free_bytes) = (max_unfinished_cells(self.spans), self.max_bytes / 4);
         self.start_coarser_tiers(|coarsest| coarsest.sum().minutes < counts.minutes);
         self.tiers
             .retain(|tier| tier.sum().minutes >= counts.minutes);
@@ -197,11 +197,15 @@ fn shrink(tier: &mut RollupMerger, max_cells: usize) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use takt_trace::rollup::{NodeRoleDurations, ResourceGroups, SpanGroupRollup};
+    use takt_trace::rollup::{
+        ActivityKey, ActivityKind, ActivityMeasures, NodeRoleDurations, ResourceGroups,
+        SpanGroupRollup,
+    };
     use takt_trace::services::{Node, NodeKind, SpanWorkKind};
     use takt_trace::span_groups::{SpanExemplar, SpanGroupKey};
 
     use super::*;
+    use crate::sizes::SizeLimits;
 
     /// Returns the counts of one operation over ten hours, with durations in many fine buckets each minute.
     fn busy_stripe() -> StripeCounts {
@@ -317,6 +321,57 @@ mod tests {
         };
         assert_eq!(tiers(2 << 20), [(1, true), (10, true), (60, true)]);
         assert_eq!(tiers(500 << 10), [(1, false), (10, true), (60, true)]);
-        assert_eq!(tiers(200 << 10), [(10, true), (60, true)]);
+        assert_eq!(tiers(200 << 10), [(60, true)]);
+    }
+
+    /// Returns one minute of the load generator's shop, with an eighth of its spans, cells and activity entries.
+    fn shop_minute(minute: u32) -> StripeCounts {
+        let mut stripe = busy_stripe();
+        let rollup = stripe.rollup.as_mut().unwrap();
+        let (mut key, mut cell) = rollup.cells[0].clone();
+        key.minute = minute;
+        cell.exemplar.start = key.minute_end();
+        cell.parts[0].durations.buckets.drain(..35);
+        cell.powers = cell.parts[0].durations.to_powers_of_two();
+        let mut measures = ActivityMeasures {
+            durations: cell.parts[0].durations.clone(),
+            ..ActivityMeasures::default()
+        };
+        measures.durations.buckets.truncate(14);
+        rollup.cells.clear();
+        for number in 0..95_u8 {
+            key.name = rollup.names.intern(&[b'a', number]);
+            rollup.cells.push((key, cell.clone()));
+        }
+        for number in 0..120_u8 {
+            let key = ActivityKey {
+                minute,
+                resource: key.resource,
+                subject: ActivityKind::OwnTime {
+                    service: cell.parts[0].node,
+                    operation: rollup.activity.labels.intern(&[b'a', number]),
+                },
+            };
+            rollup.activity.entries.push((key, measures.clone()));
+        }
+        stripe.spans = 15_000;
+        stripe
+    }
+
+    #[test]
+    fn a_full_block_keeps_its_detail_by_minute_on_a_small_server() {
+        // An eighth of what a job has if `server.max_memory` is 1 GiB.
+        let sizes = SizeLimits {
+            block_spans: 1_000_000,
+            memory_bytes: 16 << 20,
+        };
+        let mut builder =
+            BlockRollupBuilder::new(&RollupAttributes::default(), sizes.max_rollup_bytes());
+        for minute in 1..=65 {
+            builder.add(&shop_minute(minute));
+        }
+        let set = builder.finish();
+        let tiers = Vec::from_iter(set.tiers.iter().map(|it| (it.minutes, it.detail.is_some())));
+        assert_eq!(tiers, [(1, true), (10, true), (60, true)]);
     }
 }
