@@ -5,7 +5,7 @@ steps:
   query     runs each query in a new process, over an S3 server with 20 ms of latency; checks results and limits
   services  like `query`, for the requests of the console's Services page and service map over 24 hours
   growth    compares the queries on a tenth of the traces with the queries on all of them
-  price     compares stored bytes, CPU time and repeated queries with the binary in --before
+  price     compares stored bytes, CPU time and repeated queries with the binary in --before, filling in turns
   scans     compares first scans of 1.8 million shop spans with DuckDB
   dashboards
             compares ten everyday queries on the store of `scans` with ClickHouse
@@ -28,7 +28,7 @@ import signal
 import sys
 from pathlib import Path
 
-from compare import print_growth, print_price
+from compare import Price, print_growth, print_price
 from dashboards import compare_dashboards
 from differences import measure_first_ranking, measure_speedup
 from fill import FillOptions, Store, fill, print_fill
@@ -44,6 +44,7 @@ from takt import BenchmarkError, Binary
 DEFAULT_TRACES = {"two-span": 100_000_000, "shop": 10 * SCAN_TRACES}
 # Each of these is about 100 million spans.
 DIFFERENCES_TRACES = {"two-span": 50_000_000, "shop": 5_560_000}
+PRICE_TRACES = {"two-span": 5_000_000, "shop": 300_000}
 STEPS = [
     "fill",
     "query",
@@ -124,11 +125,12 @@ class Benchmark:
         self.stores: dict[Path, Store] = {}
         self.measurements: dict[Store, list[Measurement]] = {}
 
-    def store(self, binary: Binary, data: str, traces: int) -> Store:
+    def store(self, binary: Binary, data: str, traces: int, *, refill: bool = False) -> Store:
         is_current = binary is self.binary
         directory = self.arguments.dir.resolve() / f"{data}-{traces}{'' if is_current else '-before'}"
-        if directory not in self.stores:
-            store = self.kept_store(binary, directory) or fill(binary, directory, data, traces, self.fill_options)
+        if refill or directory not in self.stores:
+            kept = None if refill else self.kept_store(binary, directory)
+            store = kept or fill(binary, directory, data, traces, self.fill_options)
             print_fill(store, self.report if is_current else Report())
             self.stores[directory] = store
         return self.stores[directory]
@@ -162,8 +164,13 @@ class Benchmark:
 
     def price(self, data: str, traces: int) -> None:
         before = Binary(self.arguments.before, {})
-        old, new = self.store(before, data, traces), self.store(self.binary, data, traces)
-        print_price(old, self.query(before, old), new, self.query(self.binary, new), self.report)
+        old: list[Price] = []
+        new: list[Price] = []
+        for _ in range(max(1, self.arguments.repeats)):
+            old.append(Price.of(self.store(before, data, traces, refill=True)))
+            new.append(Price.of(self.store(self.binary, data, traces, refill=True)))
+        old_queries, new_queries = (self.query(it, self.store(it, data, traces)) for it in (before, self.binary))
+        print_price(old, old_queries, new, new_queries, self.report)
 
     def differences(self, data: str, traces: int) -> None:
         store, runs = self.store(self.binary, data, traces), max(1, self.arguments.repeats)
@@ -202,7 +209,7 @@ class Benchmark:
         if step == "differences":
             self.differences(data, self.arguments.traces or DIFFERENCES_TRACES[data])
         if step in ("price", "all") and self.arguments.before:
-            self.price(data, sizes[data])
+            self.price(data, self.arguments.traces or PRICE_TRACES[data])
 
 
 def main() -> int:

@@ -1,11 +1,15 @@
 """Compares two stores: a small one with a large one, or the stores of two binaries."""
 
+import statistics
+from dataclasses import dataclass
+
 from fill import CHANGE_RECORDS, Store
 from measure import Measurement
 from report import Report, mebibytes, megabytes, milliseconds, print_table, ratio
 
 MAX_BYTES_GROWTH, MAX_MEMORY_GROWTH = 1.5, 1.3
-MAX_STORED_RATIO, MAX_CPU_RATIO = 1.2, 1.5
+# These limits are relative to the preview of 0.2.0, commit 613eef3b.
+MAX_STORED_RATIO, MAX_CPU_RATIO = 1.15, 0.9
 # A repeated query counts as slower only if its time exceeds both of these margins together.
 NOISE_RATIO, NOISE_SECONDS = 1.2, 0.002
 
@@ -36,18 +40,26 @@ def print_growth(data: str, small: list[Measurement], large: list[Measurement], 
     print_table(["query", "read", "ratio", "peak memory", "ratio"], rows)
 
 
-def lasting_bytes(store: Store) -> int:
+@dataclass(frozen=True)
+class Price:
+    """What one fill costs."""
+
+    cpu_seconds: float
+    stored_bytes: int
     """Excludes the change records, which Takt deletes after a day."""
-    sizes = store.bytes_by_kind()
-    return sizes.total() - sizes[CHANGE_RECORDS]
+
+    @staticmethod
+    def of(store: Store) -> "Price":
+        sizes = store.bytes_by_kind()
+        return Price(store.record.cpu_seconds, sizes.total() - sizes[CHANGE_RECORDS])
 
 
 def print_price(
-    old: Store, old_queries: list[Measurement], new: Store, new_queries: list[Measurement], report: Report
+    old: list[Price], old_queries: list[Measurement], new: list[Price], new_queries: list[Measurement], report: Report
 ) -> None:
-    report.section(f"Price compared with the earlier binary, {new.directory.name}")
-    old_bytes, new_bytes = lasting_bytes(old), lasting_bytes(new)
-    old_cpu, new_cpu = old.record.cpu_seconds, new.record.cpu_seconds
+    report.section(f"Price compared with the earlier binary, medians of {len(new)} fills")
+    old_bytes, new_bytes = (statistics.median(it.stored_bytes for it in runs) for runs in (old, new))
+    old_cpu, new_cpu = (statistics.median(it.cpu_seconds for it in runs) for runs in (old, new))
     stored = report.at_most("stored bytes", new_bytes / old_bytes, MAX_STORED_RATIO, ratio)
     cpu = report.at_most("CPU time", new_cpu / old_cpu, MAX_CPU_RATIO, ratio)
     rows = [
