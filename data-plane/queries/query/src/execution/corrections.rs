@@ -16,7 +16,7 @@ use super::schedule::ScheduleInput;
 use super::source_table::SpanSourceTable;
 use super::split_traces::SplitTraceTracker;
 use crate::error::QueryError;
-use crate::plan::{CompiledMetrics, QueryPlan};
+use crate::plan::QueryPlan;
 use crate::services::negate_counts;
 use crate::stripes::IndexPartitionsByTenant;
 use crate::work::QueryHandle;
@@ -50,6 +50,8 @@ pub(super) async fn read_corrections(
     for read in join_all(reads).await {
         match read {
             Ok(read) => corrections.extend(read),
+            // The reader has already logged damage, once for each partition.
+            Err(takt_store_reader::Error::Partition { .. }) => {}
             Err(error) => {
                 tracing::warn!(%error, "cannot read the counts of split traces; reading their spans instead");
             }
@@ -96,9 +98,16 @@ pub(super) async fn apply_corrections(
     }
     let plan = Arc::clone(&input.plan);
     let count = move |handle: &QueryHandle| count_corrections(&plan, corrections, handle);
-    // If this fails, the jobs that assemble the traces wait for the missing memory or report the cancellation.
     let counted = input.context.workers().run(&input.handle, count).await;
-    let (output, traces) = counted.ok()?;
+    // After a failure, the jobs that assemble the traces wait for the missing memory or report the cancellation.
+    let (output, traces) = match counted {
+        Ok(counted) => counted,
+        Err(QueryError::Cancelled) => return None,
+        Err(error) => {
+            tracing::warn!(%error, "cannot add the counts of split traces; reading their spans instead");
+            return None;
+        }
+    };
     for trace in traces {
         splits.mark_evaluated(trace.fingerprint);
     }
@@ -157,11 +166,7 @@ fn count_rollup(
     rollup: &Rollup,
     handle: &QueryHandle,
 ) -> Result<Option<PartialResult>, QueryError> {
-    let QueryPlan::Metrics(CompiledMetrics {
-        services: Some(counter),
-        ..
-    }) = plan
-    else {
+    let Some(counter) = plan.service_counter() else {
         return Ok(None);
     };
     let is_stored = |key: &&str| rollup.resources.attributes().iter().any(|it| it == *key);
