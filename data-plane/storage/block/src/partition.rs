@@ -96,6 +96,19 @@ pub struct SplitTraceLists {
     pub times: Option<TimeRange>,
 }
 
+impl SplitTraceLists {
+    /// Returns the locations of the corrections in some `lists` of one partition, sorted. Returns each location once, although
+    /// every block of a correction lists it.
+    #[must_use]
+    pub fn correction_extents<'a>(lists: impl IntoIterator<Item = &'a Self>) -> Vec<Extent> {
+        let listed = lists.into_iter().flat_map(|it| &it.corrections);
+        let mut extents = Vec::from_iter(listed.copied());
+        extents.sort_by_key(|it| it.offset);
+        extents.dedup();
+        extents
+    }
+}
+
 impl IndexPartition {
     /// The partition format version that this build writes. Partitions with a later version are ignored.
     pub const VERSION: u32 = 1;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use futures::future::join_all;
-use takt_block::partition::{PartitionId, SplitTrace};
+use takt_block::partition::{PartitionId, SplitTrace, SplitTraceLists};
 use takt_block::rollup::SplitTraceCorrection;
 use takt_block::{BlockMeta, Extent};
 use takt_model::TimeRange;
@@ -28,22 +28,23 @@ pub(super) async fn read_corrections(
     blocks: &[Arc<BlockMeta>],
 ) -> Vec<SplitTraceCorrection> {
     let store = input.context.store();
-    let mut requests = BTreeMap::<PartitionId, (PartitionReader<'_>, Vec<Extent>)>::new();
+    let mut requests = BTreeMap::<PartitionId, (PartitionReader<'_>, Vec<&SplitTraceLists>)>::new();
     for meta in blocks {
         if input.sources.rolled_up.contains(&meta.key())
             && let Some(of_tenant) = partitions.0.get(&meta.tenant)
         {
             for (partition, lists) in of_tenant.split_trace_lists(meta.block) {
-                let reader = store.partition_reader(&meta.tenant, partition);
-                for extent in &lists.corrections {
-                    let (_, extents) = requests.entry(partition.id).or_insert((reader, Vec::new()));
-                    extents.push(*extent);
+                if !lists.corrections.is_empty() {
+                    let reader = store.partition_reader(&meta.tenant, partition);
+                    let (_, all) = requests.entry(partition.id).or_insert((reader, Vec::new()));
+                    all.push(lists);
                 }
             }
         }
     }
     let mut reads = Vec::new();
-    for (reader, extents) in requests.into_values() {
+    for (reader, lists) in requests.into_values() {
+        let extents = SplitTraceLists::correction_extents(lists);
         reads.push(read_from_partition(reader, extents));
     }
     let mut corrections = Vec::new();
@@ -62,11 +63,8 @@ pub(super) async fn read_corrections(
 
 async fn read_from_partition(
     reader: PartitionReader<'_>,
-    mut extents: Vec<Extent>,
+    extents: Vec<Extent>,
 ) -> Result<Vec<SplitTraceCorrection>, takt_store_reader::Error> {
-    // Each block of a correction lists it.
-    extents.sort_by_key(|it| it.offset);
-    extents.dedup();
     let mut corrections = Vec::new();
     for stored in reader.read_extents_cached(&extents).await? {
         let parsed = SplitTraceCorrection::parse(&stored);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use takt_block::partition::{IndexPartition, SplitTrace};
+use takt_block::partition::{IndexPartition, SplitTrace, SplitTraceLists};
 use takt_block::rollup::{RollupSet, SplitTraceCorrection};
 use takt_block::{BlockMeta, Extent};
 use takt_model::BlockId;
@@ -38,7 +38,7 @@ pub(super) async fn write_corrections(
     let (mut groups, mut written) = (choose_groups(blocks, traces), Vec::new());
     for partition in replaced {
         let reader = store.partition_reader(job.tenant, partition);
-        for extent in correction_extents(partition) {
+        for extent in SplitTraceLists::correction_extents(&partition.splits) {
             let bytes = reader.read_extents(&[extent]).await?.swap_remove(0);
             let stored = SplitTraceCorrection::parse(&bytes);
             let stored = stored.map_err(|source| reader.report_damage(source))?;
@@ -107,15 +107,6 @@ fn blocks_of(trace: &SplitTrace) -> Vec<BlockId> {
     let mut blocks = Vec::from_iter(trace.stripes.iter().map(|it| it.block));
     blocks.dedup();
     blocks
-}
-
-/// Returns each correction of a partition once, although all of its blocks list it.
-fn correction_extents(partition: &IndexPartition) -> Vec<Extent> {
-    let listed = partition.splits.iter().flat_map(|it| &it.corrections);
-    let mut extents = Vec::from_iter(listed.copied());
-    extents.sort_by_key(|it| it.offset);
-    extents.dedup();
-    extents
 }
 
 /// Counts the parts separately and joined. Returns `None` if a rollup cannot count their spans.
