@@ -19,6 +19,7 @@ pub(crate) mod locate;
 mod restart;
 pub(crate) mod rollups;
 mod row_groups;
+mod run_jobs;
 mod schedule;
 mod source_table;
 mod span_scan;
@@ -35,16 +36,14 @@ use futures::{FutureExt as _, TryFutureExt as _};
 use takt_block::{BlockMeta, TraceFilter};
 use takt_engine::TopTraces;
 use takt_model::{TenantId, TraceId, UnixNano};
-use takt_trace::{Segment, TraceSummary};
+use takt_trace::TraceSummary;
 
 use self::job::{BlockJob, JobOutput, PartialResult, QueryCost};
-use self::job_cache::JobCacheEntry;
+use self::run_jobs::{query_recent_segment, run_block_job, run_split_trace_job};
 use self::schedule::{ScanAction, ScanSchedule, ScanTask, ScheduleInput};
 use crate::context::RequestContext;
 use crate::error::QueryError;
 use crate::plan::QueryPlan;
-use crate::recent::SegmentLocation;
-use crate::services::remove_zero_counts;
 use crate::slow_queries::QueryTimer;
 use crate::sources::{QuerySources, list_sources_for_plan};
 use crate::stripes::TraceFingerprint;
@@ -52,6 +51,7 @@ use crate::work::{MemoryLease, QueryHandle, RunningQuery};
 
 pub(crate) use dispatch::JobDispatcher;
 pub use row_groups::RowGroup;
+pub(crate) use run_jobs::query_local_segment;
 pub(crate) use source_table::{SpanSource, SpanSourceId};
 pub(crate) use split_traces::SplitTraceSources;
 
@@ -566,81 +566,4 @@ fn split_row_groups(meta: &BlockMeta, target: u64) -> Vec<Range<usize>> {
         .step_by(at_once)
         .map(|first: usize| first..groups.min(first.saturating_add(at_once)))
         .collect()
-}
-
-/// Runs a job on stored spans. If its block cannot be read, returns an empty output and marks the query as partial.
-async fn run_block_job(input: Arc<ScheduleInput>, job: BlockJob) -> Result<JobOutput, QueryError> {
-    let (context, handle) = (&input.context, &input.handle);
-    let dispatch = &context.executor().state().dispatch;
-    let run = || dispatch.run(context, job.clone(), handle).boxed();
-    let output = handle.retry_for_memory(run).await;
-    let output = handle.tolerate_block_error(job.meta.key(), output)?;
-    Ok(output.unwrap_or_else(|| JobOutput::empty(&job.plan)))
-}
-
-/// Evaluates a query on a batch of split traces, unless the job cache has the result.
-async fn run_split_trace_job(
-    input: Arc<ScheduleInput>,
-    sources: Arc<Vec<SpanSource>>,
-    batch: Vec<SplitTraceSources>,
-) -> Result<CompletedJob, QueryError> {
-    let (context, handle, rolled_up) = (&input.context, &input.handle, &input.sources.rolled_up);
-    let cache = &context.executor().state().dispatch.cache;
-    let entry = JobCacheEntry::for_split_traces(&input.plan, &batch, &sources, rolled_up);
-    if let Some(entry) = &entry
-        && let Some(output) = cache.get(context, entry).await
-    {
-        let kind = CompletedJobKind::Gathered(Vec::new());
-        return Ok(CompletedJob { output, kind });
-    }
-    let gather = || gather::query_split_traces(&input, &sources, &batch).boxed();
-    let mut job = handle.retry_for_memory(gather).await?;
-    if let Some(entry) = entry
-        && !handle.has_skipped_blocks()
-    {
-        remove_zero_counts(&mut job.output.result);
-        cache.insert(context, entry, &job.output).await;
-    }
-    Ok(job)
-}
-
-/// Evaluates a query on its live segment with the index `at`, in the process that has the segment.
-async fn query_recent_segment(
-    input: Arc<ScheduleInput>,
-    at: usize,
-    skip: Arc<Vec<TraceFingerprint>>,
-) -> Result<JobOutput, QueryError> {
-    let (context, plan, handle) = (&input.context, &input.plan, &input.handle);
-    let recent = &input.sources.recent[at];
-    let query = || match &recent.location {
-        SegmentLocation::Local(segment) => {
-            let (plan, skip) = (Arc::clone(plan), Arc::clone(&skip));
-            query_local_segment(context, segment, plan, skip, handle).boxed()
-        }
-        SegmentLocation::Remote(remote) => remote.run_query(plan, &skip, handle).boxed(),
-    };
-    handle.retry_for_memory(query).await
-}
-
-/// Evaluates a query on a live segment of this process, except for the traces in `skip`.
-pub(crate) async fn query_local_segment(
-    context: &RequestContext,
-    segment: &Segment,
-    plan: Arc<QueryPlan>,
-    skip: Arc<Vec<TraceFingerprint>>,
-    handle: &QueryHandle,
-) -> Result<JobOutput, QueryError> {
-    context
-        .workers()
-        .run_on_segment(segment, handle, move |columns, handle| {
-            Ok(JobOutput {
-                result: job::evaluate_columns(&plan, columns, &skip, handle)?,
-                cost: QueryCost {
-                    bytes: columns.memory() as u64,
-                    spans: columns.len() as u64,
-                    traces: columns.traces.len() as u64,
-                },
-            })
-        })
-        .await
 }

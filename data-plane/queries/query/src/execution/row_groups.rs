@@ -8,9 +8,10 @@ use futures::future::BoxFuture;
 use futures::{FutureExt as _, TryFutureExt as _, TryStreamExt as _};
 use takt_block::BlockMeta;
 
+use super::QueryExecution;
 use super::candidates::CandidateStripes;
 use super::job::{BlockJob, JobOutput, PartialResult};
-use super::{QueryExecution, query_recent_segment, run_block_job};
+use super::run_jobs::{query_recent_segment, run_block_job};
 use crate::context::RequestContext;
 use crate::error::QueryError;
 use crate::stripes::list_stripes;
