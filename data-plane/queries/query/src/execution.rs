@@ -10,6 +10,7 @@
 //! - A metrics query on single spans assembles the split traces that may contain duplicate spans.
 
 mod candidates;
+mod concurrency;
 mod corrections;
 mod dispatch;
 pub(crate) mod gather;
@@ -38,6 +39,7 @@ use takt_engine::TopTraces;
 use takt_model::{TenantId, TraceId, UnixNano};
 use takt_trace::TraceSummary;
 
+use self::concurrency::search_concurrency;
 use self::job::{BlockJob, JobOutput, PartialResult, QueryCost};
 use self::run_jobs::{query_recent_segment, run_block_job, run_split_trace_job};
 use self::schedule::{ScanAction, ScanSchedule, ScanTask, ScheduleInput};
@@ -432,28 +434,18 @@ impl QueryExecution {
         !self.in_flight.is_empty() && best.can_skip_sources_before(newest)
     }
 
-    /// Returns the maximum number of concurrent jobs. A search that may stop early starts with two, and adds two for each
-    /// finished job, so that it wastes little work. While it lacks traces, it adds jobs more slowly if few should find the rest.
+    /// Returns the maximum number of concurrent jobs.
     fn concurrency(&self) -> usize {
         let (context, settings) = (&self.input.context, self.input.context.settings());
-        let max = settings.concurrent_blocks.max(1);
-        let finished = self.progress.completed_jobs as usize;
         match &self.result {
             MergedResult::Search(best) if self.input.can_stop_early => {
-                let expected = best
-                    .estimate_sources_to_fill(finished)
-                    .map_or(max, |it| it.max(2 + finished / 4));
-                let count = max.min(2 + 2 * finished).min(expected);
-                // Local jobs rarely wait for a read, so those that exceed the workers would only delay the newest stripes.
-                let is_local = context.store().local_directory().is_some()
-                    && context.executor().peers().is_none()
-                    && settings.queriers.is_empty();
-                match is_local {
-                    true => count.min(settings.workers.max(2) + finished / 2),
-                    false => count,
-                }
+                let is_single_node = context.store().local_directory().is_some()
+                    && context.executor().peers().is_none();
+                let finished = self.progress.completed_jobs as usize;
+                let sources_to_fill = best.estimate_sources_to_fill(finished);
+                search_concurrency(settings, is_single_node, finished, sources_to_fill)
             }
-            MergedResult::Search(_) | MergedResult::Merged(_) => max,
+            MergedResult::Search(_) | MergedResult::Merged(_) => settings.concurrent_blocks.max(1),
         }
     }
 

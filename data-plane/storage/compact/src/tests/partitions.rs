@@ -1,19 +1,21 @@
 //! The steps of the index job.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use object_store::ObjectStoreExt as _;
-use takt_block::partition::{ComparisonCoverage, IndexPartition};
+use takt_block::partition::{ComparisonCoverage, IndexPartition, SplitTrace, StripeId};
 use takt_block::{BlockSpec, TraceFilter};
 use takt_model::{BlockFormat, BlockId};
 use takt_store::BlockDisposal;
+use takt_trace::{SpanColumns, services};
 
 use super::snapshot::distinct;
 use super::{COLLIDING, HOUR, Tenant, spans, trace_id};
 use crate::index::IndexStep;
 use crate::plan::plan_merges;
+use crate::split_traces::read_parts_within;
 
 #[tokio::test]
 async fn a_tenant_with_one_trace_is_indexed() {
@@ -172,6 +174,53 @@ async fn too_many_split_traces_are_not_listed() {
     let stored = tenant.checked().await;
     let last = &stored.partitions()[1];
     assert!(last.compared == ComparisonCoverage::Nothing && last.splits.is_empty());
+}
+
+#[tokio::test]
+async fn the_memory_limit_of_a_correction_applies_to_all_parts_together() {
+    let tenant = Tenant::new();
+    let first = tenant.put(0, &spans(0..1, 1)).await;
+    let second = tenant.put(0, &spans(0..1, 2)).await;
+    let stripes = [first.block, second.block].map(|block| StripeId { block, number: 0 });
+    let traces = [SplitTrace {
+        fingerprint: TraceFilter::fingerprint(trace_id(0)),
+        has_duplicates: false,
+        stripes: stripes.to_vec(),
+    }];
+    let blocks = HashMap::from([(first.block, first), (second.block, second)]);
+    let (catalogue, projection) = (tenant.catalogue(), services::columns());
+    let read = async |max_bytes: usize| {
+        let parts = read_parts_within(catalogue.store(), &blocks, &traces, &projection, max_bytes);
+        Box::pin(parts).await.unwrap()
+    };
+    let parts = read(usize::MAX).await.unwrap();
+    assert_eq!(parts.len(), 2);
+    let largest = parts.iter().map(SpanColumns::memory).max().unwrap();
+    assert!(read(2 * largest).await.is_some());
+    assert!(read(largest).await.is_none());
+}
+
+#[tokio::test]
+async fn a_correction_with_an_expired_block_is_removed_after_a_day() {
+    let tenant = Tenant::new();
+    let expired = tenant.put_indexed(0, &spans(0..12, 1)).await;
+    // This block's partition has the correction, and loses none of its own blocks.
+    tenant.put_indexed(0, &spans(10..22, 2)).await;
+    let catalogue = tenant.catalogue();
+    let expire = catalogue.commit(
+        &tenant.id,
+        Vec::new(),
+        vec![expired.block],
+        BlockDisposal::Expire,
+    );
+    Box::pin(expire).await.unwrap();
+    for (wait, has_correction) in [(HOUR, true), (24 * HOUR, false)] {
+        tenant.clock.advance(wait);
+        tenant.settle().await;
+        let blocks = tenant.blocks().await;
+        let mut lists = blocks.partitions.all().iter().flat_map(|it| &it.splits);
+        assert_eq!(lists.any(|it| !it.corrections.is_empty()), has_correction);
+    }
 }
 
 #[tokio::test]
