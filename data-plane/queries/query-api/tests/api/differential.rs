@@ -1,6 +1,7 @@
 //! Compares the results from striped and indexed blocks with the results from the live store, on random traces.
 
 mod corpus;
+mod exemplars;
 mod model;
 
 use serde_json::json;
@@ -9,6 +10,7 @@ use takt_query::{Executor, QuerierService, Settings};
 use tonic::service::Routes;
 
 use self::corpus::{Corpus, TRACES};
+use self::exemplars::assert_exemplars;
 use crate::access_filter::escaped;
 use crate::fixture::{Fixture, Span, Where, ask_as, pages_of, stripes_of};
 use crate::results::{
@@ -63,7 +65,7 @@ const PAGED_SEARCHES: &[&str] = &[
     "{ span.code = 500 } | order by duration desc",
 ];
 
-/// Rollups answer a query with whole minutes. Their best exemplar is that of a scan.
+/// Rollups answer a query with whole minutes. Their best exemplar is that of a scan. [`assert_exemplars`] checks the others.
 const WHOLE_MINUTES: &str = "start=3000&end=9000&step=60&exemplars=1";
 const RATE: &str = "{ } | rate() by (resource.service.name)";
 const WEIGHTED_COUNT: &str = "{ } | count_over_time() by (status) with (extrapolate=true)";
@@ -235,6 +237,7 @@ async fn indexed_blocks_give_the_same_results_as_live_spans() {
     let expected = Box::pin(live_results(&corpus, "a")).await;
     let process = fixture.start_process(without_trace_index());
     assert_same("indexed", &process.executor, "a", &expected).await;
+    assert_exemplars(&process.executor, &corpus).await;
     fixture.close().await;
 }
 
@@ -258,6 +261,7 @@ async fn striped_blocks_give_the_same_results_as_live_spans() {
     assert!(opened < stripes, "a rate opened all {stripes} stripes");
 
     assert_same("striped", &process.executor, "a", &expected).await;
+    assert_exemplars(&process.executor, &corpus).await;
     fixture.close().await;
 }
 
@@ -283,6 +287,7 @@ async fn mixed_placements_give_the_same_results_for_two_tenants_and_on_other_que
 
     let expected = Box::pin(live_results(&corpus, "a")).await;
     assert_same("one tenant", &fixture.executor, "a", &expected).await;
+    assert_exemplars(&fixture.executor, &corpus).await;
 
     let querier = QuerierService::new(fixture.start_process(settings()).executor);
     let queriers = vec![fixture.serve(Routes::new(querier.into_server())).await];
@@ -291,5 +296,6 @@ async fn mixed_placements_give_the_same_results_for_two_tenants_and_on_other_que
         ..settings()
     });
     assert_same("another querier", &executor, "a", &expected).await;
+    assert_exemplars(&executor, &corpus).await;
     fixture.close().await;
 }

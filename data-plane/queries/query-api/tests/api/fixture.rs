@@ -93,6 +93,14 @@ pub(crate) fn span(trace: &str, id: u8) -> Span {
 }
 
 impl Span {
+    pub(crate) fn otlp(&self) -> &otlp::Span {
+        &self.span
+    }
+
+    pub(crate) fn service(&self) -> &str {
+        &self.service
+    }
+
     pub(crate) fn under(mut self, parent: u8) -> Self {
         self.span.parent_span_id = vec![parent; 8];
         self
