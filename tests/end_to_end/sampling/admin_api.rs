@@ -246,6 +246,8 @@ async fn a_process_with_only_the_control_plane_role_explains_and_counts_decision
         let counts = get_counts(&control)?;
         let missing = counts["missing"].to_string();
         ensure!(missing.contains("the sampler of partition"), "{counts}");
+        let days = data.client().get("/api/sampling/days").await?.text();
+        ensure!(days.contains("the sampler of partition"), "{days}");
         Ok(())
     });
     reported.await.expect("the counts are marked as incomplete");

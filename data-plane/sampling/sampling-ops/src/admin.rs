@@ -6,9 +6,8 @@ use std::collections::BTreeMap;
 use std::slice;
 
 use takt_kit::{ApiError, ErrorCode};
-use takt_model::{TenantId, TimeRange, TraceId, UnixNano};
+use takt_model::{TenantId, TraceId, UnixNano};
 use takt_policy::sampling::PolicyId;
-use takt_query::scan::list_sources;
 use takt_query::work::Deadline;
 use takt_query::{Executor, QueryError, RequestContext};
 use takt_sampling::{DailySamplingCounts, PolicyEffect, TailPolicySet};
@@ -104,19 +103,12 @@ async fn count_decisions(
     context: &RequestContext,
     tenant: &TenantId,
 ) -> Result<wire::GetDecisionCountsResponse, QueryError> {
-    let (tenants, now) = (slice::from_ref(tenant), context.executor().now());
-    // The samplers' report skips processes that are known to be down. Listing a query's sources detects those.
-    let window = TimeRange {
-        start: now,
-        end: now,
-    };
-    let (_, running) = Box::pin(list_sources(context, tenants, window, None)).await?;
+    let tenants = slice::from_ref(tenant);
+    let report = Box::pin(decision_history(context, tenants, RETENTION)).await?;
     let mut response = wire::GetDecisionCountsResponse {
-        missing: running.partial_reasons()?,
+        missing: Vec::from_iter(report.missing),
         ..wire::GetDecisionCountsResponse::default()
     };
-    let report = Box::pin(decision_history(context, tenants, RETENTION)).await?;
-    response.missing.extend(report.missing);
     let view = context.executor().view();
     let policies = view.sampling.tail_policies(tenant).map(AsRef::as_ref);
     for day in &report.days {

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
 use serde::Serialize;
-use takt_model::{TenantId, UnixNano};
+use takt_model::{TenantId, TimeRange, UnixNano};
+use takt_query::scan::list_sources;
 use takt_query::{QueryError, RequestContext};
 use takt_sampling::{DailySamplingCounts, SamplerCounts};
 use takt_store::decision_counts::CountsKey;
@@ -36,9 +37,17 @@ pub async fn decision_history(
 ) -> Result<DecisionHistory, QueryError> {
     let (tenant, now) = (single_tenant(context, tenants)?, context.executor().now());
     let is_recent = |day: u64| UnixNano::from_secs(day).plus(max_age) > now;
-    // Read the store second, so that it has the final counts of a sampler that stops in the meantime.
+    // The samplers' report does not say which of them lag or are known to be down. Listing a query's sources detects those.
+    let window = TimeRange {
+        start: now,
+        end: now,
+    };
+    let (_, listing) = Box::pin(list_sources(context, tenants, window, None)).await?;
+    let mut missing = BTreeSet::from_iter(listing.partial_reasons()?);
+    // Read the store last, so that it has the final counts of a sampler that stops in the meantime.
     let running = observed_traffic(context, tenants).await?;
-    let (mut found, mut missing) = (running.days, BTreeSet::from_iter(running.missing));
+    let mut found = running.days;
+    missing.extend(running.missing);
     let keys = match context.store().list_decision_counts(tenant).await {
         Ok(keys) => keys,
         Err(error) => {
