@@ -17,7 +17,16 @@ fn nanoseconds(number: u64, _: u64) -> u64 {
 
 /// Samples 3,000 traces with the trace state `state`, and returns whether the window reports their tenant.
 fn is_reported(sampling_rule: Rule, state: &str, generator: IdGenerator) -> bool {
-    let spans = (0..3000_u64).map(|number| {
+    is_reported_after(3000, sampling_rule, state, generator)
+}
+
+fn is_reported_after(
+    traces: u64,
+    sampling_rule: Rule,
+    state: &str,
+    generator: IdGenerator,
+) -> bool {
+    let spans = (0..traces).map(|number| {
         let low = generator(number, combine_hashes(number, 0));
         Span {
             trace_id: [(number + 1).to_be_bytes(), low.to_be_bytes()].concat(),
@@ -69,6 +78,14 @@ fn ids_that_are_not_random_are_reported() {
     }
 }
 
+/// An SDK's `traceidratio` sampler keeps the lowest IDs. At a rate of 1%, a policy then keeps 22% too few traces.
+#[test]
+fn a_slight_skew_is_reported_after_more_traces() {
+    let reported = |generator: IdGenerator| is_reported_after(30_000, share(30), "", generator);
+    assert!(reported(|_, random| random / 100));
+    assert!(!reported(|_, random| random));
+}
+
 #[test]
 fn ids_are_checked_when_a_budget_selects_by_them() {
     let budget = Rule::RateLimiting(RateLimitingRule {
@@ -80,7 +97,7 @@ fn ids_are_checked_when_a_budget_selects_by_them() {
 
 #[test]
 fn ids_that_are_sampled_correctly_are_not_reported() {
-    let generators: [(&str, IdGenerator); 8] = [
+    let generators: [(&str, IdGenerator); 7] = [
         ("random", |_, random| random),
         ("UUID", |_, random| (random >> 2) | (1 << 63)),
         ("counter, which is hashed", |number, _| number),
@@ -91,7 +108,6 @@ fn ids_that_are_sampled_correctly_are_not_reported() {
         ("upstream threshold for one in a million", |_, random| {
             !(random >> 28)
         }),
-        ("the lowest 1% of random IDs", |_, random| random / 100),
         ("canary", |_, random| {
             if random.is_multiple_of(2) {
                 1 << 32
