@@ -8,6 +8,7 @@
 //! @owner.json       the installation that owns the store; created once, and changed only by `takt store take-over`
 //! @control.json     the owner's heartbeat, and the position of its newest backup
 //! @position.json    the number of the heartbeat again, if several processes may write it
+//! @stale-log.json   the position of a backup whose changes the control log was found to lack
 //! @control.backup   the control log of a single process; a cluster keeps it under `cluster.prefix`
 //! @problems/<node>  a process's warnings and errors, so that other processes can show them in the console
 //! ```

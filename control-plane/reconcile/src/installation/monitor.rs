@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use object_store::path::Path;
-use takt_domain::MAX_RECENT_COMMANDS;
+use takt_domain::{MAX_RECENT_COMMANDS, State};
 use takt_kit::{Problem, Tasks};
 use takt_log::{HistoryPage, Leader, LogHandle};
 use takt_model::{Revision, UnixNano};
@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::ownership::{OtherHeartbeatWriters, StoreOwnershipStatus};
 use super::records::{
-    BACKUP, BackupPosition, LogRestoreRecord, StoreOwnerHeartbeat, StoreOwnerRecord,
+    BACKUP, BackupPosition, LogRestoreRecord, StaleLogRecord, StoreOwnerHeartbeat, StoreOwnerRecord,
 };
 use super::{StoreOwnershipChecker, StoreOwnershipError, reports};
 use crate::backup;
@@ -344,11 +344,17 @@ impl StoreOwnershipMonitor {
                 if !is_current() {
                     sleep(self.installation.settings.period / 10).await;
                 }
-                return Ok(match is_current() {
-                    true => StoreOwnershipStatus::Owner,
-                    false => StoreOwnershipStatus::Pending(
+                if !is_current() {
+                    return Ok(StoreOwnershipStatus::Pending(
                         "this process's view is older than the control log's backup",
+                    ));
+                }
+                // An outdated log also reaches the backup's revision, with other changes.
+                return Ok(match Box::pin(self.is_recorded_as_missing(backup)).await? {
+                    true => StoreOwnershipStatus::Pending(
+                        "the control plane's log is outdated; see `takt ctl attention get`",
                     ),
+                    false => StoreOwnershipStatus::Owner,
                 });
             }
         };
@@ -357,16 +363,46 @@ impl StoreOwnershipMonitor {
         }
         // This replica may just be lagging, so check again with a linearizable read.
         let state = log.read_state().await?;
-        // Do not report a stale log if the backup's command ID is too old to be in the state. A voter with its own
-        // store backs up only while it is the leader, so its backup can be that old.
-        let is_forgotten = state.revision.0 > backup.revision + MAX_RECENT_COMMANDS as u64
-            && !self.is_only_replica();
-        Ok(match backup.is_applied_in(&state) || is_forgotten {
-            true => StoreOwnershipStatus::Owner,
-            false => StoreOwnershipStatus::StaleLog {
-                backup: backup.revision,
-            },
+        Box::pin(self.compare_with_backup(&state, backup)).await
+    }
+
+    /// Returns `Owner` if `state` includes the changes of `backup`. Otherwise returns `StaleLog`, and records that in
+    /// the store (ADR 137).
+    async fn compare_with_backup(
+        &self,
+        state: &State,
+        backup: &BackupPosition,
+    ) -> Result<StoreOwnershipStatus, StoreOwnershipError> {
+        if backup.is_applied_in(state) {
+            return Ok(StoreOwnershipStatus::Owner);
+        }
+        if !self.is_recorded_as_missing(backup).await? {
+            // Do not report a stale log if the backup's command ID is too old to be in the state. A voter with its own
+            // store backs up only while it is the leader, so its backup can be that old.
+            let is_forgotten = state.revision.0 >= backup.revision + MAX_RECENT_COMMANDS as u64;
+            if is_forgotten && !self.is_only_replica() {
+                return Ok(StoreOwnershipStatus::Owner);
+            }
+            let record = StaleLogRecord {
+                backup: backup.clone(),
+            };
+            if let Err(error) = self.installation.settings.blocks.write(&record).await {
+                tracing::warn!(%error, "cannot record in the store that the control log is outdated; retrying");
+            }
+        }
+        Ok(StoreOwnershipStatus::StaleLog {
+            backup: backup.revision,
         })
+    }
+
+    /// Returns whether a replica has recorded that the control log lacks the changes of `backup`.
+    async fn is_recorded_as_missing(
+        &self,
+        backup: &BackupPosition,
+    ) -> Result<bool, StoreOwnershipError> {
+        let blocks = &self.installation.settings.blocks;
+        let record = blocks.read::<StaleLogRecord>().await?;
+        Ok(record.is_some_and(|it| it.backup == *backup))
     }
 
     /// Backs up the control log if a backup is due, then writes the heartbeat to the block store. Normally only the
@@ -579,7 +615,7 @@ fn recent_restore_warning(restore: LogRestoreRecord, now: UnixNano) -> Option<Pr
 mod tests {
     use object_store::ObjectStoreExt as _;
     use prometheus_client::registry::Registry;
-    use takt_domain::{CommandId, State};
+    use takt_domain::CommandId;
     use takt_kit::{StoreAccessLevel, SystemClock};
     use takt_log::StartMode;
     use takt_model::NodeId;
@@ -652,6 +688,55 @@ mod tests {
         assert_eq!(stored.bytes().await.unwrap(), "newer");
         tasks.stop();
         tasks.drain(SHUTDOWN_TIMEOUT).await;
+    }
+
+    #[tokio::test]
+    async fn a_process_that_follows_an_outdated_log_is_not_the_owner_until_a_takeover() {
+        let (dir, tasks) = (tempfile::tempdir().unwrap(), Tasks::default());
+        let alone = takt_log::Settings::new(dir.path().to_owned());
+        let parts = takt_log::LogDependencies::new(Arc::new(SystemClock));
+        let mut registry = Registry::default();
+        let log = Box::pin(takt_log::open(alone, parts, &tasks, &mut registry));
+        let log = log.await.unwrap();
+        log.record_cluster_id().await;
+        let id = log.local_state().cluster.id.unwrap().to_string();
+        let shared = settings(&dir, "blocks");
+        record_backup(&shared.blocks, &id).await;
+        let replica = ControlStateSource::Replica {
+            log,
+            cluster_backup: None,
+        };
+        let mut voter = StoreOwnershipMonitor::new(installation(shared.clone()), replica);
+        let view = (id.clone(), Revision(100));
+        let view = ControlStateSource::View(Box::new(move || Some(view.clone())));
+        let mut follower = StoreOwnershipMonitor::new(installation(shared), view);
+
+        voter.refresh_ownership_status().await.unwrap();
+        follower.refresh_ownership_status().await.unwrap();
+        assert_ne!(follower.verdict, Some(StoreOwnershipStatus::Owner));
+
+        voter.installation.take_over_store(&id).await.unwrap();
+        follower.refresh_ownership_status().await.unwrap();
+        assert_eq!(follower.verdict, Some(StoreOwnershipStatus::Owner));
+        tasks.stop();
+        tasks.drain(SHUTDOWN_TIMEOUT).await;
+    }
+
+    #[tokio::test]
+    async fn a_log_that_was_found_to_be_outdated_stays_outdated_at_any_revision() {
+        let dir = tempfile::tempdir().unwrap();
+        let process = installation(settings(&dir, "blocks"));
+        record_backup(&process.settings.blocks, "a").await;
+        let heartbeat = process.settings.blocks.read::<StoreOwnerHeartbeat>().await;
+        let backup = heartbeat.unwrap().unwrap().backup.unwrap();
+        let no_view = ControlStateSource::View(Box::new(|| None));
+        let monitor = StoreOwnershipMonitor::new(process, no_view);
+        let (mut state, forgotten) = (State::default(), 100 + MAX_RECENT_COMMANDS as u64);
+        for (revision, is_owner) in [(forgotten, true), (100, false), (forgotten + 1, false)] {
+            state.revision = Revision(revision);
+            let status = monitor.compare_with_backup(&state, &backup).await.unwrap();
+            assert_eq!(status == StoreOwnershipStatus::Owner, is_owner);
+        }
     }
 
     #[tokio::test]

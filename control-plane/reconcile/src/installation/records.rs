@@ -71,6 +71,13 @@ pub(super) struct RollbackRecord {
     pub(super) expected: StorePosition,
 }
 
+/// Record that a replica found its control log to lack the changes of `backup`. It is stored in the block store, and has
+/// no effect once the heartbeat names another backup.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct StaleLogRecord {
+    pub(super) backup: BackupPosition,
+}
+
 /// Record that pairs a cluster with its block store. It is stored under the cluster's prefix.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ClusterStoreBinding {
@@ -94,6 +101,10 @@ impl JsonRecord for StorePosition {
 
 impl JsonRecord for RollbackRecord {
     const NAME: &'static str = "rollback.json";
+}
+
+impl JsonRecord for StaleLogRecord {
+    const NAME: &'static str = "@stale-log.json";
 }
 
 impl JsonRecord for ClusterStoreBinding {

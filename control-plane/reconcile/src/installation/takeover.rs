@@ -6,8 +6,8 @@ use takt_model::UnixNano;
 
 use super::ownership::{OtherHeartbeatWriters, StoreOwnershipStatus};
 use super::records::{
-    BACKUP, ClusterStoreBinding, JsonRecord, RollbackRecord, StoreOwnerHeartbeat, StoreOwnerRecord,
-    StorePosition,
+    BACKUP, ClusterStoreBinding, JsonRecord, RollbackRecord, StaleLogRecord, StoreOwnerHeartbeat,
+    StoreOwnerRecord, StorePosition,
 };
 use super::rollback::RollbackCheck;
 use super::{StoreLocation, StoreOwnershipChecker, StoreOwnershipError};
@@ -162,6 +162,7 @@ impl StoreOwnershipChecker {
         // Write the heartbeat first, so that a process that sees the new owner also sees the new heartbeat.
         blocks.write(&heartbeat).await?;
         blocks.write(&owner).await?;
+        blocks.delete(&blocks.path(StaleLogRecord::NAME)).await?;
         // Keep an earlier owner's position, because a check that has just read that owner still needs it.
         let position = blocks.read::<StorePosition>().await;
         if !matches!(position, Ok(Some(it)) if it.owner.takeovers < takeovers) {
