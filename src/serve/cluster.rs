@@ -225,6 +225,7 @@ impl ServerBuilder<'_> {
         };
         let cluster = BucketCluster::new(settings, parts);
         if let Some((spool, marker)) = spool {
+            self.watch_stopped_spools(marker.clone(), view.clone());
             let (stages, clock) = (&self.stages.pipeline, Arc::clone(&self.clock));
             let lanes = cluster.lanes().clone();
             let uploading = spool.clone().run(lanes, view, clock, stages.sample.clone());

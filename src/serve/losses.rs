@@ -1,5 +1,6 @@
 //! Detects disks that were lost with acknowledged spans, and serves the list of all recorded losses (ADR 123).
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,13 +9,16 @@ use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Json, Router};
+use futures::TryStreamExt as _;
 use http::StatusCode;
 use object_store::path::Path;
-use object_store::{ObjectStore, ObjectStoreExt as _, PutPayload};
+use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt as _, PutPayload};
 use serde_json::json;
+use takt_follower::ViewHandle;
 use takt_journal::bucket::{JournalName, PartitionRole};
 use takt_journal::{OpenError, ReadError};
-use takt_kit::{Problems, Tasks};
+use takt_kit::{Problem, Problems, Tasks};
+use takt_model::UnixNano;
 use takt_peers::{LossRegistry, SpanLoss};
 use takt_placement::bucket::Spool;
 use takt_placement::kafka::DataLossReports;
@@ -27,6 +31,8 @@ use crate::config::{ClusterConfig, Settings};
 
 /// Interval at which the process checks whether its list of lost disks is due for a refresh.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval at which the process looks for the [`SpoolMarker`]s of stopped nodes.
+const MARKER_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum time by which the removal of a [`SpoolMarker`] delays a shutdown.
 const REMOVE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -70,6 +76,33 @@ impl ServerBuilder<'_> {
         Ok(())
     }
 
+    /// Starts a task that makes results partial while a node that has a spool marker is not running (ADR 137). `own` is
+    /// the marker of this process.
+    pub(super) fn watch_stopped_spools(&self, own: SpoolMarker, view: ViewHandle) {
+        let Some(reports) = &self.stores.disk_losses else {
+            return;
+        };
+        let (losses, problems) = (reports.losses.clone(), self.problems.clone());
+        let (clock, tasks) = (Arc::clone(&self.clock), &self.stages.cluster);
+        tasks.spawn_until_stopped("stopped_spools", async move {
+            let mut noticed: BTreeMap<Path, UnixNano> = BTreeMap::new();
+            loop {
+                sleep(MARKER_CHECK_INTERVAL).await;
+                let Some(stopped) = own.list_stopped_nodes(&view).await else {
+                    continue;
+                };
+                // A marker counts only from its second check, because a starting node creates it before it joins.
+                noticed.retain(|marker, _| stopped.contains(marker));
+                losses.set_stopped_spool_time(noticed.values().max().copied());
+                let problem = noticed.keys().next().map(stopped_spool_problem);
+                problems.set("stopped_spool", problem);
+                for marker in stopped {
+                    noticed.entry(marker).or_insert_with(|| clock.now());
+                }
+            }
+        });
+    }
+
     /// Returns the locations of spans that a redaction cannot remove. In a cluster, also starts to list this process's
     /// files in the bucket.
     pub(super) fn start_leftover_tracking(&self) -> Result<Leftovers> {
@@ -106,17 +139,39 @@ impl ServerBuilder<'_> {
 
 /// An object in the cluster's bucket that exists while a node's spool may contain spans that are not uploaded yet.
 /// A node that finds its marker but no spool has lost its disk.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct SpoolMarker {
     store: Arc<dyn ObjectStore>,
+    /// The directory of all nodes' markers.
+    dir: Path,
     path: Path,
 }
 
 impl SpoolMarker {
     pub(super) fn new(settings: &Settings, cluster: &ClusterConfig) -> Result<Self> {
         let (store, root) = takt_store::client(&wiring::journal_store_settings(settings, cluster))?;
-        let path = root.join(SPOOL_MARKERS).join(wiring::node_name(settings));
-        Ok(Self { store, path })
+        let dir = root.join(SPOOL_MARKERS);
+        let path = dir.clone().join(wiring::node_name(settings));
+        Ok(Self { store, dir, path })
+    }
+
+    /// Returns the markers of the nodes that are not running. Returns `None` if the bucket is unavailable, or if `view`
+    /// does not list this process, and so may not list the other running nodes either.
+    async fn list_stopped_nodes(&self, view: &ViewHandle) -> Option<Vec<Path>> {
+        let listing = self.store.list(Some(&self.dir));
+        let objects: Vec<ObjectMeta> = match listing.try_collect().await {
+            Ok(objects) => objects,
+            Err(error) => {
+                tracing::warn!(%error, "cannot check whether stopped nodes have spans on their disks; retrying");
+                return None;
+            }
+        };
+        let view = view.load();
+        let nodes = view.nodes.iter().map(|it| it.node.as_str());
+        let running: Vec<Path> = nodes.map(|it| self.dir.clone().join(it)).collect();
+        let markers = objects.into_iter().map(|it| it.location);
+        let stopped = markers.filter(|it| !running.contains(it)).collect();
+        running.contains(&self.path).then_some(stopped)
     }
 
     pub(super) async fn exists(&self) -> Result<bool> {
@@ -151,6 +206,17 @@ impl SpoolMarker {
         }
         Ok(())
     }
+}
+
+fn stopped_spool_problem(marker: &Path) -> Problem {
+    let node = marker.filename().unwrap_or_default();
+    Problem::warning(
+        format!("Node `{node}` stopped, and may have spans that are only on its disk"),
+        format!(
+            "Queries whose time range starts before the node stopped return partial results. Start the node again. If \
+             its disk is gone for good, delete `{marker}` from the cluster's bucket to accept the loss."
+        ),
+    )
 }
 
 /// Returns the route that lists and dismisses the losses in `reports`.

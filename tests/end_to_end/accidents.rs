@@ -196,6 +196,33 @@ async fn a_lost_spool_makes_results_partial_only_after_a_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "waits for several periodic checks; run by `make test-all`"]
+async fn a_crashed_node_with_a_spool_makes_results_partial_until_it_returns() {
+    let (dir, bucket) = (directory(), Bucket::start(0).await.expect("a port is free"));
+    let cluster = Cluster {
+        binary: Path::new(env!("CARGO_BIN_EXE_takt")),
+        dir: dir.path(),
+        bucket: &bucket,
+        fields: ", ack: disk",
+        storage: "",
+        more: UNBOUNDED,
+    };
+    let [server] = cluster.start(["running"]).await.expect("it starts");
+    let marker = "takt-cluster/spools/crashed";
+    bucket.insert(marker, bytes::Bytes::new()).await;
+    attention(&server, marker, true).await;
+    let (_, why) = count(&server, "").await.expect("a result");
+    assert!(why.is_some_and(|it| it.contains("may not have uploaded")));
+
+    let [_returned] = cluster.start(["crashed"]).await.expect("it joins");
+    let is_resolved = eventually(SOON, || async {
+        ensure!(server.log().contains("resolved: Node `crashed` stopped"));
+        Ok(())
+    });
+    is_resolved.await.expect("the node has returned");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_replacement_restores_the_control_log_of_an_owner_that_stops_while_it_waits() {
     let (dir, new_dir, store) = (directory(), directory(), directory());
     let (mut owner, spans) = filled(&dir, store.path()).await;

@@ -52,6 +52,8 @@ struct LossRegistryInner {
     /// Locked during a listing, so that concurrent queries share one.
     listing: Mutex<LastListingTimes>,
     known: parking_lot::Mutex<CachedLosses>,
+    /// See [`LossRegistry::set_stopped_spool_time`].
+    stopped_spool: parking_lot::Mutex<Option<UnixNano>>,
 }
 
 #[derive(Debug, Default)]
@@ -78,6 +80,7 @@ impl LossRegistry {
             version: AtomicU64::new(0),
             listing: Mutex::default(),
             known: parking_lot::Mutex::default(),
+            stopped_spool: parking_lot::Mutex::default(),
         }))
     }
 
@@ -120,14 +123,24 @@ impl LossRegistry {
         cached()
     }
 
-    /// Returns a warning if a lost disk may have had spans of a time range that begins at `start`.
+    /// Sets the latest time at which this process noticed that a node had stopped with spans that may be only on its
+    /// disk. `None` means that there is no such node.
+    pub fn set_stopped_spool_time(&self, noticed: Option<UnixNano>) {
+        *self.0.stopped_spool.lock() = noticed;
+    }
+
+    /// Returns a warning if a lost or unavailable disk may have spans of a time range that begins at `start`.
     pub async fn lost_disk_warning(&self, start: UnixNano) -> Option<String> {
+        let stopped_spool = *self.0.stopped_spool.lock();
         let reason = match self.current().await {
             None => {
                 "results may be incomplete: cannot read the list of lost disks, because the store is not responding"
             }
             Some(losses) if losses.iter().any(|it| it.detected >= start) => {
                 "a disk was lost before its newest spans were stored, so spans may be missing"
+            }
+            Some(_) if stopped_spool.is_some_and(|noticed| noticed >= start) => {
+                "a stopped process may not have uploaded its newest spans, so spans may be missing"
             }
             Some(_) => return None,
         };
