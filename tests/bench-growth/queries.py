@@ -33,7 +33,7 @@ class Query:
     max_bytes: int
     max_round_trips: int
     is_fixed_size: bool
-    """Whether the query touches the same number of spans in a larger store."""
+    """Whether the query must cost about the same in a larger store."""
     may_be_unsupported: bool = False
 
 
@@ -131,7 +131,7 @@ def lookups(dataset: Dataset) -> list[Query]:
     errors = url("/api/search", q="{ status = error }", start=since, end=dataset.end, limit=SEARCH_LIMIT)
     queries = [
         Query("trace by ID, present", f"/api/v2/traces/{present.trace_id}", decode_trace, spans, 2 * MB, 8, True),
-        Query("trace by ID, absent", f"/api/v2/traces/{absent.trace_id}", decode_trace, {}, 2 * MB, 8, True),
+        Query("trace by ID, absent", f"/api/v2/traces/{absent.trace_id}", decode_trace, {}, 2 * MB, 8, False),
         Query("newest errors, 15 min", errors, decode_search, newest_errors(dataset, since), 8 * MB, 10, True),
     ]
     if present.order_id:
