@@ -23,7 +23,7 @@ from queries import (
 )
 from report import Report, milliseconds, print_table, ratio
 from scans import RATE_STEP, reading
-from takt import Binary, Response, url
+from takt import Binary, Json, Response, url
 
 MIN_SPEEDUP, MIN_MEAN_FIRST_SPEEDUP, MIN_MEAN_REPEATED_SPEEDUP = 1, 5, 8
 MAX_BYTES_PER_SPAN = 3
@@ -166,6 +166,10 @@ def check_results(query: DashboardQuery, responses: list[Response], timed: Rows,
     return next(filter(None, (find_problem(response, decode, expected) for response in responses)), None)
 
 
+def count_series(body: Json) -> Result:
+    return {"series": len(body.get("series", []))}
+
+
 def compare_dashboards(binary: Binary, store: Store, runs: int, report: Report) -> None:
     """Both engines use every CPU that this process may use. They take turns, so that other load affects both."""
     threads, dataset = len(os.sched_getaffinity(0)), store.dataset
@@ -199,7 +203,7 @@ def compare_dashboards(binary: Binary, store: Store, runs: int, report: Report) 
 
         if not query.is_search:
             scan = run_takt(query.path(dataset, RATE_STEP), binary, store, threads)
-            if problem := find_problem(scan.first, lambda _: {}, {}):
+            if problem := find_problem(scan.first, count_series, count_series(ours[0].first.json())):
                 report.fail(f"{query.name}, without rollups: {problem}")
             timed_bytes = check_bytes(query.name, max(ours, key=lambda it: it.bytes_read))
             byte_rows.append([query.name, timed_bytes, check_bytes(f"{query.name}, without rollups", scan)])
