@@ -80,6 +80,9 @@ pub(crate) fn describe_cell(cell: &str) -> String {
 
 /// Formats the value of a limit with its unit, such as `120,000,000 bytes per second`.
 fn format_limit(name: &str, value: &str) -> String {
+    if value.is_empty() {
+        return "empty".to_owned();
+    }
     let field = Limits::fields().iter().find(|field| field.name == name);
     let (Some(field), Ok(number)) = (field, value.parse()) else {
         return value.to_owned();
@@ -322,4 +325,22 @@ pub(crate) fn describe_tax(ppm: u32) -> String {
         .filter(|_| ppm > 0);
     tax.map(|tax| format!(", with {tax} tax"))
         .unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{OverrideLayer, overrides};
+
+    #[test]
+    fn an_override_with_an_empty_value_is_described_as_empty() {
+        let event = overrides::Event::Set {
+            layer: OverrideLayer::Defaults,
+            name: "compaction.rollup_attributes".to_owned(),
+            value: String::new(),
+        };
+        assert_eq!(
+            event.to_string(),
+            "compaction.rollup_attributes is empty for all tenants"
+        );
+    }
 }
