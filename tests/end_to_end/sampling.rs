@@ -6,6 +6,7 @@ mod canary;
 mod decisions;
 mod head;
 mod isolation;
+mod limits;
 mod policy_sources;
 mod segments;
 pub(crate) mod timing;

@@ -342,7 +342,7 @@ fn spawn_sampler(
             meter: Some(meter.clone()),
             samplers,
             metrics: parts.metrics.sampler.clone(),
-            id_warning: parts.metrics.id_warning.clone(),
+            warnings: parts.metrics.sampling_warnings.clone(),
         },
     );
     let saver = CountSaver::new(handle.clone(), parts.clone());

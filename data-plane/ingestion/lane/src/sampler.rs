@@ -12,10 +12,10 @@ mod arriving;
 mod checkpoints;
 mod copy;
 mod handle;
-mod id_warning;
 mod metrics;
 mod stats_file;
 mod time_budgets;
+mod warnings;
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -42,9 +42,9 @@ use arriving::IncomingSpanDecoder;
 use checkpoints::{DecisionRecordEncoder, LatestStatsCheckpoints};
 use copy::{KeptAndDroppedRecords, SpanCopier, SpanCopyPass};
 pub use handle::SamplerHandle;
-pub use id_warning::TraceIdWarning;
 pub use metrics::Metrics;
 use time_budgets::PolicyTimeBudgets;
+pub use warnings::SamplingWarnings;
 
 /// Maximum size of one read from a journal.
 const BATCH_BYTES: usize = 8 << 20;
@@ -79,7 +79,7 @@ pub struct SamplerDeps {
     /// Returns the number of samplers in the cluster among which a tenant's traces and sampling budgets are divided.
     pub samplers: fn(&View, &TenantId) -> usize,
     pub metrics: Metrics,
-    pub id_warning: TraceIdWarning,
+    pub warnings: SamplingWarnings,
 }
 
 /// Applies tail sampling to one journal of arrivals (acknowledged spans that wait for a sampling decision).
@@ -114,7 +114,7 @@ pub enum SamplerError {
 impl Sampler {
     #[must_use]
     pub fn new(settings: takt_sampling::Settings, deps: SamplerDeps) -> (Self, SamplerHandle) {
-        deps.id_warning.add_sampler();
+        deps.warnings.add_sampler();
         let arrivals = &deps.arrivals;
         let (source, end) = (arrivals.log.id(), *arrivals.log.watch_end().borrow());
         let copied = |to: &OpenedLog, pass: SpanCopyPass| {
@@ -223,8 +223,8 @@ impl Sampler {
                 let view = self.deps.view.load();
                 let samples = |tenant: &TenantId| view.sampling.tail_policies(tenant).is_some();
                 self.window.lock().clear_obsolete_root_waits(samples);
-                let detected = self.window.lock().take_tenants_with_non_random_ids();
-                self.deps.id_warning.update(detected, Instant::now());
+                let detected = self.window.lock().take_issues();
+                self.deps.warnings.update(detected, Instant::now());
                 self.truncate_journals().await;
                 truncate_at = Instant::now() + TRUNCATE_EVERY;
             }
@@ -490,7 +490,7 @@ impl Sampler {
 
 impl Drop for Sampler {
     fn drop(&mut self) {
-        self.deps.id_warning.remove_sampler();
+        self.deps.warnings.remove_sampler();
     }
 }
 

@@ -54,7 +54,7 @@ pub struct LaneDeps {
 #[derive(Debug, Clone, Default)]
 pub struct Metrics {
     pub(crate) sampler: sampler::Metrics,
-    pub(crate) id_warning: sampler::TraceIdWarning,
+    pub(crate) sampling_warnings: sampler::SamplingWarnings,
     pub(crate) kept: LaneMetrics,
     pub(crate) dropped: LaneMetrics,
 }
@@ -75,7 +75,7 @@ impl Metrics {
         };
         Self {
             sampler: sampler::Metrics::register(registry),
-            id_warning: sampler::TraceIdWarning::new(problems),
+            sampling_warnings: sampler::SamplingWarnings::new(problems),
             kept: of_lane(registry),
             dropped: of_lane(registry.sub_registry_with_prefix("dropped")),
         }

@@ -35,10 +35,11 @@ pub use decision::{
 };
 pub use policies::{PolicyVote, TailPolicySet, UnsupportedPolicy, check_policy};
 pub use selector::SpanSelector;
-pub use span::truncate_strings;
+pub use span::{TruncatedField, truncate_strings};
 pub use traffic::TrafficStats;
 pub use traffic::anomaly::{Anomaly, Symptom};
 pub use window::{
     ActivePolicySets, ArrivalLogRecord, DecisionsByTenant, EvaluatedRecords, PolicyEffectCounts,
-    ResumeOffsets, SamplingWindow, Settings, TenantSamplingDecisions, TrafficStatsByTenant,
+    ResumeOffsets, SamplingIssue, SamplingWindow, Settings, TenantSamplingDecisions,
+    TrafficStatsByTenant,
 };

@@ -13,6 +13,7 @@ use std::cmp::Ordering;
 use regex::Regex;
 use takt_trace::SpanColumns;
 
+use crate::span::TruncatedField;
 use functions::Function;
 pub(crate) use parse::parse;
 use paths::{FieldGetter, KeyedGetter, SpanOrEventRef};
@@ -53,6 +54,11 @@ enum BoolExpr {
 }
 
 impl Condition {
+    /// Returns whether the condition may read `field`.
+    pub(crate) fn may_read(&self, field: &TruncatedField) -> bool {
+        self.1.may_read(field)
+    }
+
     /// Returns whether the condition is true for the span or, in the event context, for any of its events. Returns
     /// `None` if `keep_going` returns false.
     pub(crate) fn matches(
@@ -79,6 +85,26 @@ impl Condition {
 }
 
 impl Expr {
+    fn may_read(&self, field: &TruncatedField) -> bool {
+        let any = |all: &[Self]| all.iter().any(|one| one.may_read(field));
+        match self {
+            Self::Literal(_) => false,
+            Self::List(all) | Self::Convert(_, all) => any(all),
+            Self::Field(_) => *field == TruncatedField::BuiltIn,
+            Self::Lookup(_, key, _) => field.is_attribute(key),
+            Self::Arithmetic(first, steps) => {
+                first.may_read(field) || steps.iter().any(|(_, step)| step.may_read(field))
+            }
+            Self::Test(test) => match &**test {
+                BoolExpr::Is(one) | BoolExpr::IsMatch(one, _) | BoolExpr::Not(one) => {
+                    one.may_read(field)
+                }
+                BoolExpr::Compare(_, both) => any(both.as_slice()),
+                BoolExpr::All(all) | BoolExpr::Any(all) => any(all),
+            },
+        }
+    }
+
     fn evaluate_bool(&self, at: SpanOrEventRef<'_>) -> Option<bool> {
         Some(matches!(self.evaluate(at)?, Value::Bool(true)))
     }

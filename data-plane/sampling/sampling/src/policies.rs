@@ -12,7 +12,7 @@ use takt_trace::{Column, Projection, SpanColumns};
 use crate::decision::{DecisionTiming, SamplingDecision, SamplingWeightMode};
 use crate::features::{FeatureExtractor, TraceFeatures};
 use crate::rule::{CompiledSamplingRule, RuleCompiler, RuleVote};
-use crate::span::{SpanPredicate, attribute_columns};
+use crate::span::{SpanPredicate, TruncatedField, attribute_columns};
 use crate::traffic::{RuleStateId, TrafficStats};
 
 /// The error for a policy that cannot be applied. One such policy disables the tenant's whole policy set, because the
@@ -171,6 +171,15 @@ impl TailPolicySet {
         policies
             .find(|policy| policy.id == id)
             .map(|policy| policy.name.as_str())
+    }
+
+    /// Returns whether a policy's condition may depend on the removed part of one of the `truncated` fields.
+    #[must_use]
+    pub fn may_read(&self, truncated: &BTreeSet<TruncatedField>) -> bool {
+        let tests = &self.probes.tests;
+        truncated
+            .iter()
+            .any(|field| tests.iter().any(|test| test.may_read(field)))
     }
 
     /// Returns the span columns that are needed to evaluate the policies.

@@ -1,12 +1,14 @@
 //! Predicates on single spans. For each trace, the sampler records only whether any span matches each predicate.
 
+use std::collections::BTreeSet;
+
 use regex::Regex;
 use takt_engine::EvalContext;
 use takt_model::{KINDS, TimeRange};
 use takt_policy::trace_state;
 use takt_stored::SpanStatus;
 use takt_trace::{Column, Dict, Projection, SpanColumns, SpanStatusCode, ValueRef};
-use takt_traceql::Filter;
+use takt_traceql::{FieldKind, Filter, Intrinsic};
 
 use crate::matching::{AttributeComparison, as_float, value_as_number};
 use crate::ottl;
@@ -50,6 +52,21 @@ pub(crate) enum ValuePredicate {
     /// A number within these inclusive limits.
     Within(Option<i64>, Option<i64>),
     Flag(bool),
+}
+
+/// A field in which [`truncate_strings`] has truncated a value.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TruncatedField {
+    /// The attribute with this key, in any scope.
+    Attribute(String),
+    /// A string that is not an attribute, such as the span's name or status message.
+    BuiltIn,
+}
+
+impl TruncatedField {
+    pub(crate) fn is_attribute(&self, key: &str) -> bool {
+        matches!(self, Self::Attribute(own) if own == key)
+    }
 }
 
 pub(crate) fn otlp_status_code(status: SpanStatus) -> Option<u8> {
@@ -101,6 +118,44 @@ impl SpanPredicate {
             }
             Self::Attribute { key, .. } => Projection::only([Column::Attr(key.clone())]),
             Self::Compare(_) | Self::Ottl(_) | Self::Filter(_) | Self::All(_) => Projection::All,
+        }
+    }
+
+    /// Returns whether the result may depend on the part of `field` that was removed.
+    pub(crate) fn may_read(&self, field: &TruncatedField) -> bool {
+        let is_built_in = *field == TruncatedField::BuiltIn;
+        match self {
+            Self::Status(_) | Self::TraceState { .. } | Self::Sampled | Self::Root => false,
+            Self::Attribute { key, is } => {
+                matches!(is, ValuePredicate::Pattern(_)) && field.is_attribute(key)
+            }
+            Self::Compare(compare) => compare.fields.iter().any(|key| {
+                field.is_attribute(key)
+                    || is_built_in
+                        && matches!(key.as_str(), "name" | "status_message" | "library.name")
+            }),
+            Self::Ottl(condition) => condition.may_read(field),
+            Self::Filter(filter) => {
+                let mut reads = false;
+                if let Some(expr) = &filter.expr {
+                    expr.for_each_field(&mut |read| {
+                        reads |= match &read.kind {
+                            FieldKind::Attribute(_, key) => field.is_attribute(key),
+                            FieldKind::Intrinsic(Intrinsic::AnyAttribute) => true,
+                            FieldKind::Intrinsic(
+                                Intrinsic::Name
+                                | Intrinsic::StatusMessage
+                                | Intrinsic::EventName
+                                | Intrinsic::InstrumentationName
+                                | Intrinsic::InstrumentationVersion,
+                            ) => is_built_in,
+                            FieldKind::Intrinsic(_) => false,
+                        };
+                    });
+                }
+                reads
+            }
+            Self::All(tests) => tests.iter().any(|test| test.may_read(field)),
         }
     }
 
@@ -244,8 +299,8 @@ pub(crate) fn span_trace_state(columns: &SpanColumns, row: u32) -> &str {
 }
 
 /// Truncates the long strings of spans that are decoded only for sampling. This limits the time for matching a regular
-/// expression, which cannot be interrupted and may take seconds for a megabyte.
-pub fn truncate_strings(columns: &mut SpanColumns) {
+/// expression, which cannot be interrupted and may take seconds for a megabyte. Returns the affected fields.
+pub fn truncate_strings(columns: &mut SpanColumns) -> BTreeSet<TruncatedField> {
     let (events, links, scopes) = (&mut columns.events, &mut columns.links, &mut columns.scopes);
     let tables = [
         &mut columns.attrs,
@@ -254,7 +309,7 @@ pub fn truncate_strings(columns: &mut SpanColumns) {
         &mut events.attrs,
         &mut links.attrs,
     ];
-    let mut texts = vec![
+    let texts = [
         &mut columns.names,
         &mut columns.messages,
         &mut columns.trace_states,
@@ -263,21 +318,34 @@ pub fn truncate_strings(columns: &mut SpanColumns) {
         &mut scopes.versions,
         &mut events.names,
     ];
-    for column in tables.into_iter().flat_map(|table| &mut table.columns) {
-        texts.push(&mut column.strings);
-        // The truncated value is no longer a valid message, so leave it just above the limit for decoding.
-        truncate_entries(&mut column.others, |_| MAX_VALUE_BYTES + 1);
+    let mut truncated = BTreeSet::new();
+    for table in tables {
+        for (key, column) in table.keys.iter().zip(&mut table.columns) {
+            // The truncated value is no longer a valid message, so leave it just above the limit for decoding.
+            let had_long_list = truncate_entries(&mut column.others, |_| MAX_VALUE_BYTES + 1);
+            if truncate_entries(&mut column.strings, truncated_length) || had_long_list {
+                let key = String::from_utf8_lossy(key).into_owned();
+                truncated.insert(TruncatedField::Attribute(key));
+            }
+        }
     }
     for dict in texts {
-        truncate_entries(dict, |text| {
-            str::from_utf8(text).map_or(0, |it| it.floor_char_boundary(MAX_VALUE_BYTES))
-        });
+        if truncate_entries(dict, truncated_length) {
+            truncated.insert(TruncatedField::BuiltIn);
+        }
     }
+    truncated
 }
 
-/// Truncates each entry above [`MAX_VALUE_BYTES`] to the size that `length` returns for it.
-fn truncate_entries(dict: &mut Dict, length: fn(&[u8]) -> usize) {
-    if dict.iter().any(|entry| entry.len() > MAX_VALUE_BYTES) {
+fn truncated_length(text: &[u8]) -> usize {
+    str::from_utf8(text).map_or(0, |it| it.floor_char_boundary(MAX_VALUE_BYTES))
+}
+
+/// Truncates each entry above [`MAX_VALUE_BYTES`] to the size that `length` returns for it. Returns whether there
+/// was such an entry.
+fn truncate_entries(dict: &mut Dict, length: fn(&[u8]) -> usize) -> bool {
+    let has_long_entry = dict.iter().any(|entry| entry.len() > MAX_VALUE_BYTES);
+    if has_long_entry {
         let mut short = Dict::default();
         for entry in dict.iter() {
             short.push(if entry.len() > MAX_VALUE_BYTES {
@@ -288,4 +356,5 @@ fn truncate_entries(dict: &mut Dict, length: fn(&[u8]) -> usize) {
         }
         *dict = short;
     }
+    has_long_entry
 }

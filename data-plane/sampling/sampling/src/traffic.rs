@@ -70,6 +70,9 @@ pub struct TrafficStats {
     pub(crate) waits: waits::RootSpanWaitTimes,
     #[serde(skip)]
     pub(crate) id_check: trace_ids::TraceIdCheck,
+    /// Whether a rule has reached its limit on groups, operations or call patterns since this flag was cleared.
+    #[serde(skip)]
+    pub(crate) has_full_rule: bool,
     /// The number of other samplers that get an equal part of the tenant's traces.
     #[serde(skip)]
     others: u32,
@@ -198,6 +201,7 @@ impl TrafficStats {
             AdaptiveSampler::Rates(rates) => {
                 let volumes = self.rates.entry(slot).or_default();
                 rates.apply(volumes, now, (most_keys, samplers), candidates);
+                self.has_full_rule |= volumes.key_count() >= most_keys;
             }
             AdaptiveSampler::Diversity(diversity) => {
                 let kinds = self.kinds.entry(slot).or_default();
@@ -207,12 +211,14 @@ impl TrafficStats {
                     (most_keys, samplers),
                     candidates,
                 );
+                self.has_full_rule |= kinds.fingerprint_count() >= most_keys;
             }
             AdaptiveSampler::Anomaly(detector) => {
                 let sharing = self.baselines.len().max(1);
                 let baselines = self.baselines.entry(slot).or_default();
                 let names = (&self.operations, sharing);
                 detector.retain_anomalous_traces(baselines, now, names, samplers, candidates);
+                self.has_full_rule |= baselines.is_full(&self.operations, sharing);
             }
         }
     }

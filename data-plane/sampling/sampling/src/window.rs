@@ -103,7 +103,17 @@ pub struct SamplingWindow {
     traffic_stats: TrafficStatsByTenant,
     tally: PolicyEffectCounts,
     counts: DecisionCounts,
-    tenants_with_non_random_ids: BTreeSet<TenantId>,
+    issues: BTreeSet<(SamplingIssue, TenantId)>,
+}
+
+/// A reason why a tenant's policies do not keep the traces that they should.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum SamplingIssue {
+    NonRandomIds,
+    /// A condition reads a value of which it sees only the start.
+    LongValues,
+    /// A rule tracks as many groups, operations or call patterns as it can.
+    TooManyGroups,
 }
 
 /// The number of traces by tenant, policy and effect.
@@ -152,7 +162,7 @@ impl SamplingWindow {
             traffic_stats,
             tally: PolicyEffectCounts::new(),
             counts: DecisionCounts::default(),
-            tenants_with_non_random_ids: BTreeSet::new(),
+            issues: BTreeSet::new(),
         }
     }
 
@@ -278,8 +288,13 @@ impl SamplingWindow {
             day.traces += 1;
             day.kept += u64::from(decision.is_kept);
             if traffic.id_check.add(trace, stands.threshold) {
-                self.tenants_with_non_random_ids.insert(tenant.clone());
+                self.issues
+                    .insert((SamplingIssue::NonRandomIds, tenant.clone()));
             }
+        }
+        if std::mem::take(&mut traffic.has_full_rule) {
+            self.issues
+                .insert((SamplingIssue::TooManyGroups, tenant.clone()));
         }
         self.cache.record(tenant, made);
         for ((policy, effect), traces) in counts {
@@ -390,9 +405,13 @@ impl SamplingWindow {
         &mut self.counts
     }
 
-    /// Returns the tenants whose trace IDs were found not to be random since the last call.
-    pub fn take_tenants_with_non_random_ids(&mut self) -> BTreeSet<TenantId> {
-        std::mem::take(&mut self.tenants_with_non_random_ids)
+    pub fn record_issue(&mut self, issue: SamplingIssue, tenant: &TenantId) {
+        self.issues.insert((issue, tenant.clone()));
+    }
+
+    /// Returns the issues that were found since the last call.
+    pub fn take_issues(&mut self) -> BTreeSet<(SamplingIssue, TenantId)> {
+        std::mem::take(&mut self.issues)
     }
 
     /// Returns the traffic statistics, so that the caller can read them, save them or remove a tenant.

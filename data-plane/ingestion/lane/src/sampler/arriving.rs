@@ -7,7 +7,7 @@ use takt_follower::{View, ViewHandle};
 use takt_journal::{LogId, Record};
 use takt_meter::Meter;
 use takt_model::TenantId;
-use takt_sampling::{ArrivalLogRecord, SamplingWindow};
+use takt_sampling::{ArrivalLogRecord, SamplingIssue, SamplingWindow};
 use takt_trace::SpanColumns;
 use takt_trace::decode::{DecodeLimits, Decoder};
 use takt_trace::filter::original_size;
@@ -73,7 +73,12 @@ impl IncomingSpanDecoder {
                     meter.record(*log, record, count, &view);
                 }
             }
-            takt_sampling::truncate_strings(&mut columns);
+            let truncated = takt_sampling::truncate_strings(&mut columns);
+            if policies.is_some_and(|policies| policies.may_read(&truncated)) {
+                self.window
+                    .lock()
+                    .record_issue(SamplingIssue::LongValues, tenant);
+            }
             let (sets, count) = (
                 self.window.lock().policy_sets(tenant, policies),
                 span_count(&columns),

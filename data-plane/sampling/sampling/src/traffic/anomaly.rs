@@ -365,6 +365,13 @@ impl TraceObservation {
 }
 
 impl AnomalyBaselines {
+    /// Returns whether the rule ignores new operations or call patterns. `sharing` rules share the limits.
+    pub(super) fn is_full(&self, names: &OperationNames, sharing: usize) -> bool {
+        names.0.len() >= MAX_OPERATIONS
+            || self.series.len() >= MAX_OPERATIONS / sharing
+            || self.patterns.len() >= MAX_PATTERNS / sharing
+    }
+
     fn update_from_trace(&mut self, now: u64, trace_observation: &TraceObservation) {
         // Do not learn from a trace with a slowed operation. It slows its callers too, before their own tests detect
         // that.

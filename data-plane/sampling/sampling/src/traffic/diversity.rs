@@ -28,6 +28,12 @@ pub(super) struct FingerprintCounts {
     taken: BTreeMap<u64, u32>,
 }
 
+impl FingerprintCounts {
+    pub(super) fn fingerprint_count(&self) -> usize {
+        self.taken.len()
+    }
+}
+
 impl DiversitySampler {
     /// Keeps only the first few candidates of each kind (fingerprint) in a time window. The allowed number is divided
     /// among `samplers`.

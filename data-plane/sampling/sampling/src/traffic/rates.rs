@@ -131,6 +131,10 @@ impl RateAllocation {
 }
 
 impl VolumeByGroupingKey {
+    pub(super) fn key_count(&self) -> usize {
+        self.by_key.len()
+    }
+
     fn decay(&mut self, now: u64, horizon: f64) {
         let one_second = decay_factor(0, 1, horizon);
         let before = self.second.replace(now);

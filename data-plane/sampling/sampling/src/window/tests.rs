@@ -1,4 +1,5 @@
 mod hold;
+mod limits;
 mod trace_ids;
 
 use opentelemetry_proto::tonic::trace::v1::{Span, Status};

@@ -44,7 +44,8 @@ fn is_reported_after(
         window.advance_to(UnixNano::from_secs(second));
     }
     assert_eq!(window.waiting_trace_count(), 0);
-    window.take_tenants_with_non_random_ids().contains(&tenant)
+    let issue = (SamplingIssue::NonRandomIds, tenant);
+    window.take_issues().contains(&issue)
 }
 
 #[test]
