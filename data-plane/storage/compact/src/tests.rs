@@ -1,6 +1,5 @@
 //! Tests of striped merges and partitions, over a store in memory and with tiny sizes.
 
-mod distant_parts;
 mod interruptions;
 mod partitions;
 mod sampled;

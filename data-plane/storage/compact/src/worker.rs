@@ -1,6 +1,5 @@
 //! The compaction worker: leases maintenance jobs from the control plane and runs them one at a time.
 
-mod distant_parts;
 mod expire;
 mod index;
 #[cfg(test)]
@@ -90,7 +89,6 @@ pub(crate) struct CompactionWorker<S> {
     control: JobClient<S>,
     is_for_dropped_traces: bool,
     rebuilds: Arc<index::RebuildThrottle>,
-    distant_parts: Arc<distant_parts::DistantPartsWarning>,
 }
 
 /// The progress of a running job, counted in blocks or index steps.
@@ -127,7 +125,6 @@ impl<S: ControlChannel> CompactionWorker<S> {
             control,
             is_for_dropped_traces: false,
             rebuilds: Arc::new(index::RebuildThrottle::new()),
-            distant_parts: Arc::default(),
         }
     }
 
@@ -138,8 +135,6 @@ impl<S: ControlChannel> CompactionWorker<S> {
     pub(crate) async fn run(self, tasks: Tasks) -> Result<(), Infallible> {
         let mut kinds = KINDS;
         while let Some(leased) = self.lease_job(kinds, &tasks).await {
-            // The warning must also expire on a worker that gets no index job.
-            self.distant_parts.report(&self.parts);
             let rest = match leased {
                 Ok(Some(job)) => {
                     self.run_and_report(&job, &tasks).await;
@@ -299,7 +294,6 @@ impl<S: ControlChannel> CompactionWorker<S> {
             control: self.control.clone(),
             is_for_dropped_traces: true,
             rebuilds: Arc::clone(&self.rebuilds),
-            distant_parts: Arc::clone(&self.distant_parts),
         })
     }
 

@@ -54,7 +54,6 @@ impl<S: ControlChannel> CompactionWorker<S> {
     ) -> Result<log::JobResult, JobError> {
         progress.reset(2 * MAX_STEPS);
         self.run_index_steps(tenant, progress).await?;
-        self.distant_parts.report(&self.parts);
         let mut deleted = self.clean_up_catalogue(tenant).await?;
         // Clean up only after a step. Otherwise tenants without sampling would get a catalogue of dropped traces.
         if let Some(dropped) = self.for_dropped_traces()
@@ -89,12 +88,7 @@ impl<S: ControlChannel> CompactionWorker<S> {
             let Some(step) = next_step(&blocks, &candidates, &policy) else {
                 return Ok(taken);
             };
-            if self.try_index_step(tenant, &step).await?
-                && let IndexStep::Merge(merged) = &step
-            {
-                let (warning, before) = (&self.distant_parts, &blocks.partitions);
-                Box::pin(warning.check_merge(&self.parts, tenant, before, merged)).await;
-            }
+            self.try_index_step(tenant, &step).await?;
             progress.increment();
         }
         Ok(MAX_STEPS)
