@@ -51,6 +51,14 @@ impl AttributeComparison {
         })
     }
 
+    /// Returns whether the comparison looks for a match anywhere in a string.
+    pub(crate) fn searches_text(&self) -> bool {
+        matches!(
+            self.operator,
+            Operator::Contains | Operator::DoesNotContain | Operator::Matches
+        )
+    }
+
     /// Returns whether the attribute value `found` satisfies the comparison. As in Honeycomb's Refinery, a missing
     /// value satisfies `NotIn` and `DoesNotContain`, but neither `Equal` nor `NotEqual`.
     pub(crate) fn matches(&self, found: Option<ValueRef<'_>>) -> bool {

@@ -99,6 +99,13 @@ impl Expr {
                 BoolExpr::Is(one) | BoolExpr::IsMatch(one, _) | BoolExpr::Not(one) => {
                     one.may_read(field)
                 }
+                // The start of a value is enough to compare it with a literal.
+                BoolExpr::Compare(_, [Self::Field(_), Self::Literal(_)]) => false,
+                BoolExpr::Compare(_, [Self::Lookup(_, _, keys), Self::Literal(_)])
+                    if keys.is_empty() =>
+                {
+                    false
+                }
                 BoolExpr::Compare(_, both) => any(both.as_slice()),
                 BoolExpr::All(all) | BoolExpr::Any(all) => any(all),
             },

@@ -8,7 +8,7 @@ use takt_model::{KINDS, TimeRange};
 use takt_policy::trace_state;
 use takt_stored::SpanStatus;
 use takt_trace::{Column, Dict, Projection, SpanColumns, SpanStatusCode, ValueRef};
-use takt_traceql::{FieldKind, Filter, Intrinsic};
+use takt_traceql::{Expr, FieldKind, Filter, Intrinsic};
 
 use crate::matching::{AttributeComparison, as_float, value_as_number};
 use crate::ottl;
@@ -67,6 +67,27 @@ impl TruncatedField {
     pub(crate) fn is_attribute(&self, key: &str) -> bool {
         matches!(self, Self::Attribute(own) if own == key)
     }
+
+    /// Returns whether the result of a TraceQL expression may depend on the part of this field that was removed.
+    fn matters_to(&self, expr: &Expr) -> bool {
+        match expr {
+            Expr::Static(_) | Expr::Exists { .. } => false,
+            Expr::Unary { operand, .. } | Expr::Match { operand, .. } => self.matters_to(operand),
+            Expr::Binary { left, right, .. } => self.matters_to(left) || self.matters_to(right),
+            Expr::Field(field) | Expr::In { field, .. } => match &field.kind {
+                FieldKind::Attribute(_, key) => self.is_attribute(key),
+                FieldKind::Intrinsic(Intrinsic::AnyAttribute) => true,
+                FieldKind::Intrinsic(
+                    Intrinsic::Name
+                    | Intrinsic::StatusMessage
+                    | Intrinsic::EventName
+                    | Intrinsic::InstrumentationName
+                    | Intrinsic::InstrumentationVersion,
+                ) => *self == Self::BuiltIn,
+                FieldKind::Intrinsic(_) => false,
+            },
+        }
+    }
 }
 
 pub(crate) fn otlp_status_code(status: SpanStatus) -> Option<u8> {
@@ -123,38 +144,19 @@ impl SpanPredicate {
 
     /// Returns whether the result may depend on the part of `field` that was removed.
     pub(crate) fn may_read(&self, field: &TruncatedField) -> bool {
-        let is_built_in = *field == TruncatedField::BuiltIn;
         match self {
             Self::Status(_) | Self::TraceState { .. } | Self::Sampled | Self::Root => false,
             Self::Attribute { key, is } => {
                 matches!(is, ValuePredicate::Pattern(_)) && field.is_attribute(key)
             }
+            Self::Compare(compare) if !compare.searches_text() => false,
             Self::Compare(compare) => compare.fields.iter().any(|key| {
                 field.is_attribute(key)
-                    || is_built_in
+                    || *field == TruncatedField::BuiltIn
                         && matches!(key.as_str(), "name" | "status_message" | "library.name")
             }),
             Self::Ottl(condition) => condition.may_read(field),
-            Self::Filter(filter) => {
-                let mut reads = false;
-                if let Some(expr) = &filter.expr {
-                    expr.for_each_field(&mut |read| {
-                        reads |= match &read.kind {
-                            FieldKind::Attribute(_, key) => field.is_attribute(key),
-                            FieldKind::Intrinsic(Intrinsic::AnyAttribute) => true,
-                            FieldKind::Intrinsic(
-                                Intrinsic::Name
-                                | Intrinsic::StatusMessage
-                                | Intrinsic::EventName
-                                | Intrinsic::InstrumentationName
-                                | Intrinsic::InstrumentationVersion,
-                            ) => is_built_in,
-                            FieldKind::Intrinsic(_) => false,
-                        };
-                    });
-                }
-                reads
-            }
+            Self::Filter(filter) => filter.expr.iter().any(|expr| field.matters_to(expr)),
             Self::All(tests) => tests.iter().any(|test| test.may_read(field)),
         }
     }

@@ -102,13 +102,13 @@ fn describe(issue: SamplingIssue, tenants: &[&str]) -> Problem {
             "policies track too many kinds of traces",
             format!(
                 "A `diversity`, `adaptive`, `volumetric` or `anomaly` policy of `{names}`{more} has reached its limit on groups, operations or call patterns, so it may miss rare or unusual traces. \
-                 Remove IDs from span names, or group by attributes with fewer values."
+                 Remove IDs from span names, or group by attributes with fewer values. Then delete the policy and create it again, because it can remember old traces for weeks."
             ),
         ),
     };
     Problem::warning(
         format!("Sampling is inaccurate for {count} {noun} whose {cause}"),
-        format!("{detail} This warning ends an hour after the last such traces."),
+        format!("{detail} This warning ends an hour after its cause."),
     )
 }
 

@@ -76,11 +76,11 @@ fn a_long_value_matters_only_to_conditions_that_read_it() {
                 ..StringAttributeRule::default()
             }),
             Rule::Traceql(TraceqlRule {
-                query: format!(r#"{{ name = "a" || span.{key} =~ ".*b" }}"#),
+                query: format!(r#"{{ span.prompt != nil && span.{key} =~ ".*b" }}"#),
             }),
             Rule::OttlCondition(OttlConditionRule {
                 span: vec![format!(
-                    r#"name == "a" or IsMatch(attributes["{key}"], "b")"#
+                    r#"attributes["prompt"] != nil and IsMatch(attributes["{key}"], "b")"#
                 )],
                 ..OttlConditionRule::default()
             }),
