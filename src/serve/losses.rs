@@ -92,7 +92,12 @@ impl ServerBuilder<'_> {
                     continue;
                 };
                 // A marker counts only from its second check, because a starting node creates it before it joins.
+                let count = noticed.len();
                 noticed.retain(|marker, _| stopped.contains(marker));
+                if noticed.len() < count {
+                    // A node that has returned without its disk has recorded a loss.
+                    losses.invalidate();
+                }
                 losses.set_stopped_spool_time(noticed.values().max().copied());
                 let problem = noticed.keys().next().map(stopped_spool_problem);
                 problems.set("stopped_spool", problem);
@@ -213,8 +218,8 @@ fn stopped_spool_problem(marker: &Path) -> Problem {
     Problem::warning(
         format!("Node `{node}` stopped, and may have spans that are only on its disk"),
         format!(
-            "Queries whose time range starts before the node stopped return partial results. Start the node again. If \
-             its disk is gone for good, delete `{marker}` from the cluster's bucket to accept the loss."
+            "Queries whose time range starts before Takt noticed this return partial results. Start the node again. \
+             If its disk is gone for good, delete `{marker}` from the cluster's bucket to accept the loss."
         ),
     )
 }

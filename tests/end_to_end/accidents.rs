@@ -197,7 +197,7 @@ async fn a_lost_spool_makes_results_partial_only_after_a_crash() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "waits for several periodic checks; run by `make test-all`"]
-async fn a_crashed_node_with_a_spool_makes_results_partial_until_it_returns() {
+async fn a_crashed_node_with_a_spool_makes_results_partial() {
     let (dir, bucket) = (directory(), Bucket::start(0).await.expect("a port is free"));
     let cluster = Cluster {
         binary: Path::new(env!("CARGO_BIN_EXE_takt")),
@@ -220,6 +220,8 @@ async fn a_crashed_node_with_a_spool_makes_results_partial_until_it_returns() {
         Ok(())
     });
     is_resolved.await.expect("the node has returned");
+    let (_, why) = count(&server, "").await.expect("a result");
+    assert!(why.is_some(), "it has returned without its disk");
 }
 
 #[tokio::test(flavor = "multi_thread")]
