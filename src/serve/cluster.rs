@@ -246,15 +246,16 @@ impl ServerBuilder<'_> {
         Peers::new(own, view.clone(), journals, dial, &mut self.registry)
     }
 
-    /// Opens the spool, the local journal that buffers spans with `cluster.ack: disk`. An existing spool is opened
-    /// whatever that setting is, because it may still contain spans. Reports a loss if the spool is gone after a crash.
+    /// Opens the spool, the local journal that buffers spans with `cluster.ack: disk`, and reports a loss if it is gone
+    /// after a crash. With `cluster.ack: bucket`, still does so if this node has a spool or any node has a marker,
+    /// because spans from before the change of that setting may not be uploaded yet.
     async fn open_spool(&self, cluster: &ClusterConfig) -> Result<Option<(Spool, SpoolMarker)>> {
         let (journal, takes_spans) = (&self.settings.journal, cluster.ack == AckMode::Disk);
         let has_spool = LocalJournals::has_log(&journal.dir, Topic::SPOOL)?;
-        if !takes_spans && !has_spool {
+        let marker = SpoolMarker::new(self.settings, cluster)?;
+        if !takes_spans && !has_spool && !marker.exists_for_any_node().await? {
             return Ok(None);
         }
-        let marker = SpoolMarker::new(self.settings, cluster)?;
         if !has_spool && marker.exists().await? {
             self.report_lost_disk(wiring::node_name(self.settings))
                 .await?;

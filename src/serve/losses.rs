@@ -188,6 +188,14 @@ impl SpoolMarker {
         }
     }
 
+    pub(super) async fn exists_for_any_node(&self) -> Result<bool> {
+        let mut listing = self.store.list(Some(&self.dir));
+        let first = listing.try_next().await;
+        let first =
+            first.with_context(|| format!("cannot list `{}` in the cluster's bucket", self.dir))?;
+        Ok(first.is_some())
+    }
+
     pub(super) async fn create(&self) -> Result<()> {
         let put = self.store.put(&self.path, PutPayload::new()).await;
         put.with_context(|| format!("cannot write `{}` to the cluster's bucket", self.path))?;

@@ -191,8 +191,14 @@ async fn a_lost_spool_makes_results_partial_only_after_a_crash() {
 
     server.kill().expect("it runs");
     fs::remove_dir_all(server.data_path("journal")).expect("its journal");
+    // The loss is recorded even if the node no longer acknowledges spans from its disk.
+    let file = dir.path().join("only/takt.yaml");
+    let config = fs::read_to_string(&file).expect("its configuration");
+    fs::write(&file, config.replace("ack: disk", "ack: bucket")).expect("it is written");
     server.run().await.expect("it starts again");
     dismisses_lost_disk(&mut server, 0).await;
+    let names = bucket.object_names().await;
+    assert!(!names.iter().any(|it| it.contains("/spools/")), "{names:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -207,9 +213,13 @@ async fn a_crashed_node_with_a_spool_makes_results_partial() {
         storage: "",
         more: UNBOUNDED,
     };
-    let [server] = cluster.start(["running"]).await.expect("it starts");
     let marker = "takt-cluster/spools/crashed";
     bucket.insert(marker, bytes::Bytes::new()).await;
+    let replacement = Cluster {
+        fields: ", ack: bucket",
+        ..cluster
+    };
+    let [server] = replacement.start(["running"]).await.expect("it starts");
     attention(&server, marker, true).await;
     let (_, why) = count(&server, "").await.expect("a result");
     assert!(why.is_some_and(|it| it.contains("may not have uploaded")));
