@@ -16,8 +16,10 @@ use tokio_util::io::{StreamReader, SyncIoBridge};
 use super::call::AdminClient;
 use super::schema::MethodCommand;
 use super::{flags, string_arg};
+use crate::config::{self, Settings};
 use crate::location::StorageLocation;
 use crate::serve::wiring;
+use crate::store::open_ownership_checker;
 
 pub(super) const NOUN: &str = "log";
 pub(super) const BACKUP: &str = "backup";
@@ -111,7 +113,9 @@ pub(super) async fn restore(
 ) -> Result<()> {
     let from = string_arg(matches, "from");
     let location = StorageLocation::parse(from)?;
-    let (log, mut bucket) = restore_targets(matches)?;
+    let file = matches.get_one::<PathBuf>("config");
+    let settings = Box::new(config::load(file.map(PathBuf::as_path), None)?.settings);
+    let mut bucket = cluster_bucket(&settings)?;
     if let Some(configured) = &bucket {
         let exists = configured.has_control_plane().await;
         if !exists.context("cannot read the cluster's bucket")? {
@@ -132,33 +136,40 @@ pub(super) async fn restore(
     }
     let bytes = found.into_stream().map_err(std::io::Error::other);
     let bytes = SyncIoBridge::new(StreamReader::new(bytes));
-    let dir = log.dir.clone();
+    let log = settings.control.log.clone();
     let restored = tokio::task::spawn_blocking(move || log.restore(bytes)).await??;
+    // The log must be restorable while the store is unavailable.
+    if let Err(error) = Box::pin(restore_browser_marker(&settings)).await {
+        emit(&format!(
+            "warning: cannot restore the protection against DNS rebinding from the store, so set `server.allowed_hosts`: {error}\n"
+        ))?;
+    }
     emit(&format!(
         "restored revisions {} to {} into {}; start this node, then let the other nodes join it\n",
         restored.oldest,
         restored.newest,
-        dir.display()
+        settings.control.log.dir.display()
     ))
 }
 
-/// Reads `--config`, and returns the settings of the local control log and, for a cluster, its bucket.
-fn restore_targets(
-    matches: &ArgMatches,
-) -> Result<(takt_log::Settings, Option<ControlPlaneBucket>)> {
-    let file = matches.get_one::<PathBuf>("config");
-    let settings = crate::config::load(file.map(PathBuf::as_path), None)?.settings;
-    let mut bucket = None;
-    if let Some(cluster) = &settings.cluster {
-        let (store, prefix) =
-            takt_store::client(&wiring::journal_store_settings(&settings, cluster))?;
-        bucket = Some(ControlPlaneBucket::new(
-            store,
-            prefix,
-            cluster.restore_after,
-        ));
+/// Makes the restored node reject browsers' requests for unknown hosts if the store's owner did (ADR 121).
+async fn restore_browser_marker(settings: &Settings) -> Result<()> {
+    // A read-only process is never the owner.
+    if !settings.storage.read_only {
+        let checker = open_ownership_checker(settings)?;
+        checker.restore_browser_marker().await?;
     }
-    Ok((settings.control.log, bucket))
+    Ok(())
+}
+
+/// Returns the bucket of the cluster that `settings` describe, or `None` for a single process.
+fn cluster_bucket(settings: &Settings) -> Result<Option<ControlPlaneBucket>> {
+    let Some(cluster) = &settings.cluster else {
+        return Ok(None);
+    };
+    let (store, prefix) = takt_store::client(&wiring::journal_store_settings(settings, cluster))?;
+    let bucket = ControlPlaneBucket::new(store, prefix, cluster.restore_after);
+    Ok(Some(bucket))
 }
 
 /// Restores `backup` into a cluster's bucket, and returns the operator's next steps.

@@ -16,15 +16,13 @@ use takt_gateway::routes::{RouteAccess, required_access};
 use takt_http::BrowserPolicy;
 use takt_kit::{Problem, Problems};
 use takt_policy::credentials::Credentials;
+use takt_reconcile::installation::BROWSER_MARKER;
 
 use crate::config::{CorsConfig, Settings};
 
-/// Name of the marker, both in `control.dir` and in a cluster's bucket.
-const MARKER: &str = "checks-browsers";
-
 /// Returns the file whose presence says that the installation has checked browsers since it was created.
 fn marker_path(settings: &Settings) -> PathBuf {
-    settings.control.log.dir.join(MARKER)
+    settings.control.log.dir.join(BROWSER_MARKER)
 }
 
 /// Whether this process is about to create an installation that is not a cluster. A member of a cluster must ask the
@@ -49,7 +47,7 @@ pub(super) async fn share_marker(
     root: &Path,
     is_founding: bool,
 ) -> Result<()> {
-    let path = root.clone().join(MARKER);
+    let path = root.clone().join(BROWSER_MARKER);
     if !marker_path(settings).exists() {
         match store.head(&path).await {
             Err(object_store::Error::NotFound { .. }) => {}

@@ -7,7 +7,7 @@ use std::process::Command;
 use reqwest::RequestBuilder;
 use takt_testkit::{Bucket, Cluster, Server, plain_http_client};
 
-use super::{directory, start};
+use super::{ctl, directory, start};
 
 const BROWSER: &str = "Mozilla/5.0 (X11; Linux x86_64) Gecko/20100101 Firefox/140.0";
 
@@ -61,6 +61,27 @@ async fn a_new_installation_rejects_pages_of_unknown_hosts() {
 }
 
 #[tokio::test]
+async fn a_restored_installation_still_rejects_unknown_hosts() {
+    let dir = directory();
+    let mut server = start(&dir, "").await;
+    let backup = dir.path().join("control.backup").display().to_string();
+    ctl(&server, &["log", "backup", "--to", &backup]);
+    for is_manual in [false, true] {
+        server.stop().await.unwrap();
+        fs::remove_dir_all(server.data_path("control")).unwrap();
+        if is_manual {
+            let mut restore = Command::new(env!("CARGO_BIN_EXE_takt"));
+            restore.args(["ctl", "log", "restore", "--from", &backup, "--config"]);
+            let output = restore.arg(dir.path().join("takt.yaml")).output().unwrap();
+            assert!(output.status.success(), "{output:?}");
+        }
+        server.run().await.unwrap();
+        let search = from_page(&server, "evil.test", "/api/search");
+        assert_eq!(status(search).await, 403, "manual restore: {is_manual}");
+    }
+}
+
+#[tokio::test]
 async fn an_upgraded_installation_only_warns_until_its_hosts_are_listed() {
     let dir = directory();
     let mut server = start(&dir, "").await;
@@ -77,6 +98,12 @@ async fn an_upgraded_installation_only_warns_until_its_hosts_are_listed() {
     let search = |server: &Server, host: &str| from_page(server, host, "/api/search");
     assert_eq!(status(search(&server, "takt.test")).await, 200);
     assert!(server.log().contains("the host `takt.test`"));
+
+    // A restore of the control log does not make the installation a new one.
+    server.stop().await.unwrap();
+    fs::remove_dir_all(server.data_path("control")).unwrap();
+    server.run().await.unwrap();
+    assert_eq!(status(search(&server, "takt.test")).await, 200);
 
     server.stop().await.unwrap();
     server.configure("  allowed_hosts: [takt.test]").unwrap();

@@ -55,6 +55,9 @@ pub(super) struct StoreOwnerHeartbeat {
     /// The paths of the cluster's blocks and journals, or `None` for a single process.
     pub(super) layout: Option<StorageLayout>,
     pub(super) restored: Option<LogRestoreRecord>,
+    /// Whether the process has the file [`BROWSER_MARKER`](super::BROWSER_MARKER). Earlier releases omit the field.
+    #[serde(default)]
+    pub(super) checks_browsers: bool,
 }
 
 /// A point in the history of a block store: its owner, and the sequence number of a heartbeat.
