@@ -101,14 +101,21 @@ export type DailySamplingStats = {
 /** Delay in milliseconds before a row loads its data, so that rows that are only scrolled past send no request. */
 const SCROLL_DELAY_MS = 150;
 
-/** Loads a tenant's sampling statistics for today and yesterday. Days without traces are omitted. */
+type SamplingHistory = {
+  /** Today and yesterday, newest first. Days without traces are omitted. */
+  days?: DailySamplingStats[];
+  /** Reasons why the counts may be too low. */
+  missing?: string[];
+};
+
+/** Loads a tenant's sampling statistics for today and yesterday. */
 export const useDailySamplingStats = (tenant: string, enabled = true) =>
   useQuery({
     enabled: useServesTenantTraces(tenant) && enabled,
     queryKey: ["days", tenant],
     queryFn: async ({ signal }) => {
       await delay(SCROLL_DELAY_MS, signal);
-      return (await queryApi<{ days?: DailySamplingStats[] }>("sampling/days", {}, tenant, { signal })).days ?? [];
+      return queryApi<SamplingHistory>("sampling/days", {}, tenant, { signal });
     },
     retry: false,
   });

@@ -165,6 +165,17 @@ test("a policy is tried on what came before it is written", async ({ page, start
   await expect(page.getByRole("row", { name: /12.5 % today so far/ })).toBeVisible();
 });
 
+test("counts that may be too low are marked", async ({ page, start }) => {
+  const takt = await start(SOON);
+  await keepErrors(takt);
+  const days = [{ start: Math.floor(Date.now() / 1000), traces: 8, kept: 1 }];
+  await page.route(/api\/sampling\/days/, (route) => route.fulfill({ json: { days, missing: ["a sampler lags"] } }));
+  await page.goto(`${takt.console}tenants/single-tenant/sampling`);
+  await expect(page.getByText("The counts may be too low: a sampler lags.")).toBeVisible();
+  await page.getByRole("navigation", { name: "Main" }).getByRole("link", { name: "Sampling" }).click();
+  await expect(page.getByRole("row", { name: /12.5 % today so far, partial/ })).toBeVisible();
+});
+
 test("a form stays ready while the page behind it is drawn anew", async ({ page, start }) => {
   const takt = await start(SOON);
   await keepErrors(takt);

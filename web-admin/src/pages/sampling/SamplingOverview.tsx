@@ -134,16 +134,21 @@ const pastColumns = columns.slice(0, -2);
 /** Shows the fraction of a tenant's traces that are kept. Only visible rows render, and each loads its own data. */
 function KeptPercentCell({ tenant }: { tenant: string }) {
   const { data, error } = useDailySamplingStats(tenant);
-  const day = pickDayToShow(data);
+  const day = pickDayToShow(data?.days);
+  const problem = error?.message ?? data?.missing?.join("; ");
   if (day)
     return (
       <>
-        {formatPercent(day.kept / day.traces)} <span className={page.faint}>{day.when}</span>
+        {formatPercent(day.kept / day.traces)}{" "}
+        <span className={page.faint} title={problem}>
+          {day.when}
+          {data?.missing && ", partial"}
+        </span>
       </>
     );
   return (
-    <span className={page.faint} title={error?.message}>
-      {error ? "Unknown" : data && "No traces"}
+    <span className={page.faint} title={problem}>
+      {problem ? "Unknown" : data && "No traces"}
     </span>
   );
 }

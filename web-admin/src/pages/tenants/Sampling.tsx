@@ -32,8 +32,8 @@ export function TenantSamplingTab() {
   const { data: lint } = useQuery(lintPolicySet, { tenant });
   const isNow = revisionTime === undefined;
   const isLive = useServesTenantTraces(tenant) && isNow;
-  const days = useDailySamplingStats(tenant, isLive);
-  const day = isLive ? pickDayToShow(days.data) : undefined;
+  const stats = useDailySamplingStats(tenant, isLive);
+  const day = isLive ? pickDayToShow(stats.data?.days) : undefined;
   const hasBudget = data?.set?.policies.some(({ spec }) => spec?.maxAmountPerMonth !== undefined) ?? false;
   const currency = useInvoicePreview(tenant, {}, isNow && hasBudget).bill?.currency;
   if (error) return <ErrorMessage error={error} />;
@@ -73,8 +73,11 @@ export function TenantSamplingTab() {
           empty=""
         />
       )}
-      {policies.length > 0 && isLive && days.error && (
-        <p className={page.faint}>Could not load the sampling statistics. {capitalize(days.error.message)}</p>
+      {policies.length > 0 && isLive && stats.data?.missing && (
+        <p className={page.faint}>The counts may be too low: {stats.data.missing.join("; ")}.</p>
+      )}
+      {policies.length > 0 && isLive && stats.error && (
+        <p className={page.faint}>Could not load the sampling statistics. {capitalize(stats.error.message)}</p>
       )}
       {!isNow && <NoHistoryNotice what="statistics, anomalies and recommendations" />}
       {isLive && <AnomaliesSection tenant={tenant} />}
