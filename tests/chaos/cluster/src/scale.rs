@@ -33,8 +33,11 @@ query: { search: { max_spans_per_span_set: 0, max_result_limit: 0 } }
 /// Long enough for a node to count as lost, which takes nine seconds here.
 const LONG: Duration = Duration::from_secs(14);
 const HANGS_FOR: Duration = Duration::from_secs(30);
-/// Maximum duration of a lookup while the bucket hangs. It waits up to ten seconds for a listing and a check of the
-/// blocks, each queued behind one in progress. It does so twice for a missing trace, which may have been dropped.
+/// Searches a time range without blocks. A query that reads an uncached block waits for the bucket until it times out,
+/// and the load makes it impossible to know what is cached.
+const SEARCH_WITHOUT_BLOCKS: &str = "/api/search?q=%7B%7D&start=1000000000&end=1000000060";
+/// Maximum duration of that search while the bucket hangs. It waits a few seconds each for the list of journals, the list
+/// of blocks and the metadata of new blocks.
 const GIVES_UP_WITHIN: Duration = Duration::from_secs(22);
 
 #[derive(Debug, Args)]
@@ -213,11 +216,12 @@ impl ScaleTest<'_> {
         bucket.set_delay(u64::try_from(HANGS_FOR.as_millis())?);
         sleep(LONG / 3).await;
         try_join_all(self.servers.iter().map(async |server| {
-            let answer = timeout(GIVES_UP_WITHIN, server.client().get("/api/traces/1")).await;
-            let answer = answer.context("a question hangs with the bucket")??;
+            let answer = timeout(GIVES_UP_WITHIN, server.client().get(SEARCH_WITHOUT_BLOCKS)).await;
+            let answer = answer.context("a search waits for the hanging bucket")??;
             ensure!(
-                answer.partial.is_some() || answer.status == 500,
-                "{}",
+                answer.status == 200 && answer.partial.is_some(),
+                "expected a partial result, got {}: {}",
+                answer.status,
                 answer.text()
             );
             Ok(())
