@@ -223,7 +223,8 @@ async fn a_process_with_only_the_control_plane_role_explains_and_counts_decision
         ("data", "gateway, ingester"),
         ("sampler", "sampler"),
     ];
-    let [control, data, mut sampler] = deployment.start(Some(2), nodes).await.expect("they start");
+    let started = deployment.start(Some(2), nodes).await;
+    let [mut control, data, mut sampler] = started.expect("they start");
     Deployment::wait_for_ring(&control, 2, 1)
         .await
         .expect("both partitions accept spans");
@@ -240,6 +241,22 @@ async fn a_process_with_only_the_control_plane_role_explains_and_counts_decision
     }
     send_traces(&data).await;
     check_decisions(&control).await;
+
+    control.kill().expect("it runs");
+    let found = eventually(WAIT, || async {
+        for (trace, outcome) in [(0, "kept"), (HALF, "dropped")] {
+            let path = format!("/api/sampling/decisions?ids={:032x}", trace_id(trace));
+            let response = data.client().get(&path).await?.json()?;
+            let decision = &response["traces"][0];
+            ensure!(
+                decision["outcome"] == outcome && decision["policy"]["name"] == "half",
+                "{response}"
+            );
+        }
+        Ok(())
+    });
+    found.await.expect("lookups work without the control plane");
+    control.run().await.expect("it starts again");
 
     sampler.kill().expect("it runs");
     let reported = eventually(WAIT, || async {
