@@ -67,10 +67,11 @@ class World:
         self.log = stack.enter_context(open(self.dir / "log", "w+"))
         self.contract = Contract(self.dir)
         self.driver = None
-        port, issuer = free_ports(2)
+        port, issuer, self.otlp_port = free_ports(3)
         self.spawn(["node", ROOT / "tests/services/issuer.mjs", str(issuer), TOOLS], stdout=self.log, stderr=self.log)
         certify(self.dir)
-        (self.dir / "takt.yaml").write_text((HERE / "takt.yaml").read_text().replace("${PORT}", str(port)))
+        config = (HERE / "takt.yaml").read_text().replace("${PORT}", str(port)).replace("${OTLP_PORT}", str(self.otlp_port))
+        (self.dir / "takt.yaml").write_text(config)
         trust = grpc.ssl_channel_credentials((self.dir / "ca.pem").read_bytes())
         self.proxy = Proxy(grpc.secure_channel(f"localhost:{port}", trust, [("grpc.max_reconnect_backoff_ms", 200)]), self.contract)
         stack.callback(self.proxy.server.stop, 0)
@@ -126,6 +127,26 @@ class World:
 
     def ctl(self, words):
         self.output([self.takt, "ctl", "--endpoint", self.names["server"], "--ca", "ca.pem", *shlex.split(words)])
+
+    def send(self, trace):
+        now = time.time_ns()
+        span = {"traceId": trace["trace_id"].zfill(32), "spanId": "1" * 16, "startTimeUnixNano": now, "endTimeUnixNano": now}
+        body = json.dumps({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]}).encode()
+        headers = {"Content-Type": "application/json", "X-Scope-OrgID": trace["tenant"]}
+        urllib.request.urlopen(urllib.request.Request(f"http://127.0.0.1:{self.otlp_port}/v1/traces", body, headers)).close()
+
+    def eventually(self, steps):
+        """Repeats the steps until all of them pass."""
+        deadline = time.monotonic() + PATIENCE_SECONDS
+        while True:
+            try:
+                for step in steps:
+                    self.run(step)
+                return
+            except AssertionError:
+                if time.monotonic() > deadline:
+                    raise
+                time.sleep(0.2)
 
     def write(self, contents):
         for name, text in contents.items():
