@@ -8,15 +8,19 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use rcgen::SanType;
+use takt_kit::{Clock as _, SystemClock};
 use takt_model::Limits;
 use takt_server::auth::generate_secret;
 use takt_testkit::{ControlPlane, eventually};
 
 use super::{ADA, Authority, Server, tls_client};
+use crate::sampling::timing::{send_spans, span};
 use crate::{UNBOUNDED, ctl, directory, send, shop, start};
 
 const SOON: Duration = Duration::from_secs(60);
 const LOOPBACK: SanType = SanType::IpAddress(IpAddr::V4(Ipv4Addr::LOCALHOST));
+/// The response to a client that trusts the destination, but has no token.
+const REJECTED_AFTER_HANDSHAKE: &str = "401 Unauthorized";
 
 /// Creates a new CA, and writes it to `dir` with certificates for the server and for one client.
 fn write_certificates(dir: &Path) -> Authority<'_> {
@@ -147,29 +151,77 @@ async fn a_valid_admin_token_replaces_the_previous_one() {
     assert_eq!(status(&old_token).await, 401);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_forwarder_reloads_its_ca_file() {
-    let (dir, sender_dir) = (directory(), directory());
-    write_certificates(dir.path());
-    Authority::new(dir.path(), "trusted");
-    let destination = Server::start(dir.path(), "optional").await;
-    let file = dir.path().join("trusted.ca");
-    let config = format!(
-        "{}forwarders: {{ next: {{ endpoint: 'https://127.0.0.1:{}', protocol: http, ca_file: {} }} }}",
-        UNBOUNDED.replace("defaults: {", "defaults: { forwarders: [next],"),
-        destination.receivers[0],
-        file.display(),
-    );
+/// Starts a destination with TLS, and a sender whose CA file does not verify it. Then corrects that file. `config`
+/// returns the sender's configuration for the destination's OTLP URL and the path of the file.
+async fn start_and_replace_ca_file(
+    dir: &Path,
+    config: impl FnOnce(&str, &str) -> String,
+) -> (Server, takt_testkit::Server) {
+    write_certificates(dir);
+    Authority::new(dir, "trusted");
+    let destination = Server::start(dir, "optional").await;
+    let url = format!("https://127.0.0.1:{}", destination.receivers[0]);
+    let (file, sender_dir) = (dir.join("trusted.ca"), dir.join("sender"));
+    fs::create_dir(&sender_dir).unwrap();
+    let config = config(&url, file.to_str().unwrap());
     let binary = Path::new(env!("CARGO_BIN_EXE_takt"));
-    let sender = takt_testkit::Server::start(binary, sender_dir.path(), &config).await;
-    let sender = sender.unwrap();
+    let sender = takt_testkit::Server::start(binary, &sender_dir, &config).await;
+    fs::copy(dir.join("ours.ca"), &file).unwrap();
+    (destination, sender.unwrap())
+}
 
-    fs::copy(dir.path().join("ours.ca"), &file).unwrap();
-    send(&sender, &shop(), 0..1).await;
-    // The forwarder has no token, so a handshake leads to this response.
-    let connected = eventually(SOON, || async {
-        ensure!(sender.log().contains("401 Unauthorized"));
+async fn wait_for_log(server: &takt_testkit::Server, text: &str) {
+    let logged = eventually(SOON, || async {
+        ensure!(server.log().contains(text));
         Ok(())
     });
-    assert!(connected.await.is_ok(), "{}", sender.log());
+    assert!(logged.await.is_ok(), "no `{text}` in:\n{}", server.log());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_forwarder_reloads_its_ca_file() {
+    let dir = directory();
+    let config = |url: &str, file: &str| {
+        format!(
+            "{}forwarders: {{ next: {{ endpoint: '{url}', protocol: http, ca_file: {file} }} }}",
+            UNBOUNDED.replace("defaults: {", "defaults: { forwarders: [next],"),
+        )
+    };
+    let (_destination, sender) = start_and_replace_ca_file(dir.path(), config).await;
+    send(&sender, &shop(), 0..1).await;
+    wait_for_log(&sender, REJECTED_AFTER_HANDSHAKE).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_canary_reloads_its_ca_file() {
+    let dir = directory();
+    let config = |url: &str, file: &str| {
+        format!(
+            "canary: {{ tenant: single-tenant, pause: 1s, patience: 1s, otlp_url: '{url}', ca_file: {file} }}"
+        )
+    };
+    let (_destination, sender) = start_and_replace_ca_file(dir.path(), config).await;
+    wait_for_log(&sender, REJECTED_AFTER_HANDSHAKE).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn remote_write_reloads_its_ca_file() {
+    let dir = directory();
+    let config = |url: &str, file: &str| {
+        format!(
+            "overrides: {{ defaults: {{ metrics_generator: {{ processors: [span-metrics], ingestion_time_range_slack: 12h }} }} }}
+metrics_generator:
+  registry: {{ collection_interval: 250ms }}
+  storage: {{ remote_write: {{ main: {{ url: '{url}/v1/traces', ca_file: {file} }} }} }}"
+        )
+    };
+    let (_destination, sender) = start_and_replace_ca_file(dir.path(), config).await;
+    // Remote write logs only one failure a minute, so its first request must follow the reload.
+    wait_for_log(&sender, "reloaded `metrics_generator.storage").await;
+    let mut recent = span(1, false);
+    recent.name = "checkout".into();
+    recent.start_time_unix_nano = SystemClock.now().0;
+    recent.end_time_unix_nano = recent.start_time_unix_nano;
+    send_spans(&sender, "single-tenant", vec![recent]).await;
+    wait_for_log(&sender, REJECTED_AFTER_HANDSHAKE).await;
 }
