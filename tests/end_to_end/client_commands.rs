@@ -1,6 +1,9 @@
 //! Tests which environment variables the client commands read, and what they print to standard error.
 
 use std::process::{Command, Output};
+use std::time::Duration;
+
+use takt_testkit::eventually;
 
 use super::access::{CLOSED, token};
 use super::{GOLDEN, complaint, ctl, directory, start};
@@ -82,6 +85,12 @@ async fn a_retention_in_minutes_is_accepted_with_a_warning() {
         set("compaction.block_retention=6m"),
         "warning: `compaction.block_retention`: `6m` is in minutes, not months; if you mean months, write `180d`\n"
     );
+    // The server logs the warning too, for the clients that do not check the value.
+    let logged = eventually(Duration::from_secs(60), || async {
+        anyhow::ensure!(server.log().contains("`6m` is in minutes, not months"));
+        Ok(())
+    });
+    assert!(logged.await.is_ok(), "{}", server.log());
     let stored = ctl(&server, &["overrides", "get", "--defaults"]);
     assert!(stored.contains("compaction.block_retention=6m"), "{stored}");
     for value in [

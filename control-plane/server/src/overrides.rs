@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use prost::Message as _;
-use takt_domain::overrides::{Command, LayerOverrides, OverridesCommand, RULES_FIELD};
+use takt_domain::overrides::{
+    Command, LayerOverrides, OverridesCommand, RULES_FIELD, retention_unit_warning,
+};
 use takt_domain::{OverrideLayer, State};
-use takt_model::{Limits, OverridesPatch, RetentionRules, Revision};
+use takt_model::{Limits, OverridesPatch, RetentionRules, Revision, TenantId};
 use takt_wire::methods::AdminMethod;
 use takt_wire::takt::admin::v1 as wire;
 use tonic::Status;
@@ -140,6 +142,13 @@ async fn change_override_layer(
     layer: OverrideLayer,
     wish: OverridesCommand,
 ) -> Result<(Option<wire::Outcome>, Option<wire::Overrides>), Status> {
+    let (OverridesCommand::Change { set: fields, .. }
+    | OverridesCommand::Replace { fields }
+    | OverridesCommand::RollBack { fields, .. }) = &wish;
+    let unit_warnings: Vec<String> = fields
+        .iter()
+        .filter_map(|(name, value)| retention_unit_warning(name, value))
+        .collect();
     let command = Command {
         layer: layer.clone(),
         change: wish,
@@ -149,6 +158,12 @@ async fn change_override_layer(
     let ChangeResult {
         mut outcome, state, ..
     } = call.execute(command).await?;
+    if !call.dry_run {
+        let tenant = layer.tenant().map(TenantId::as_str);
+        for warning in unit_warnings {
+            tracing::warn!(tenant, "{warning}");
+        }
+    }
     let overrides = visible_overrides(call, &state, &layer);
     let preview = call.shared.retention.as_ref().filter(|_| call.dry_run);
     if let Some((outcome, preview)) = outcome.as_mut().zip(preview) {

@@ -77,6 +77,10 @@ func refusals(w *world) {
 	w.edit(`name         = "shop"`, `name = "mall"`, `"2027-01"`, `"2027-02"`)
 	w.contains(w.refused("plan"), "Tenant `shop` would be deleted", "the card has prices from 2027-01")
 
+	w.write("main.tf", example)
+	w.edit(`"compaction.block_retention" = "720h"`, `"compaction.block_retention" = "6m"`)
+	w.contains(w.tofu("plan").text, "`6m` is in minutes, not months")
+
 	w.write("main.tf", example+`
 resource "takt_overrides" "twice" { fields = { "ingestion.rate_limit_spans" = 1 } }
 resource "takt_tenant" "bad" { name = "a b" }`)

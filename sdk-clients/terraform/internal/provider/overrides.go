@@ -3,9 +3,13 @@ package provider
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
+	"regexp"
 
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
+	"github.com/hashicorp/terraform-plugin-framework/schema/validator"
+	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	adminv1 "takt.example/sdk-clients/go/gen/takt/admin/v1"
 )
@@ -22,7 +26,7 @@ var overrideLayers = kind[overrides]{
 	keys: []string{"tenant"},
 	schema: schema.Schema{Description: "All overrides of one tenant, or the defaults for all tenants. Rules are managed separately, with `takt_rule_group`.", Attributes: attributes{
 		"tenant": optional.fixed("Tenant ID. If omitted, the resource manages the defaults that every tenant inherits."),
-		"fields": required.textMap("Values by field name. `takt ctl overrides list-override-fields` lists the fields.", check{notRules}),
+		"fields": required.textMap("Values by field name. `takt ctl overrides list-override-fields` lists the fields.", check{notRules}, retentionUnits{}),
 	}},
 	read: func(ctx context.Context, api api, known *overrides) (*overrides, uint64, error) {
 		layer, err := readLayer(ctx, api, known.Tenant)
@@ -64,6 +68,22 @@ func notRules(name string) error {
 		return errors.New("rules cannot be set in takt_overrides: use a takt_rule_group resource")
 	}
 	return nil
+}
+
+// retentionUnits warns about a retention such as `6m`, which is probably meant in months.
+type retentionUnits struct{ check }
+
+// leadingMinutes matches at the start of any line, because each line of `compaction.keep` starts with a duration.
+var leadingMinutes = regexp.MustCompile(`(?m)^\s*([1-9]\d*m)(\s|$)`)
+
+func (retentionUnits) ValidateMap(_ context.Context, req validator.MapRequest, resp *validator.MapResponse) {
+	for _, name := range []string{retentionField, "compaction.keep", "sampling.dropped_retention"} {
+		value, _ := req.ConfigValue.Elements()[name].(types.String)
+		if match := leadingMinutes.FindStringSubmatch(value.ValueString()); match != nil {
+			detail := fmt.Sprintf("`%s`: `%s` is in minutes, not months; if you mean months, write the number of days, such as `180d`", name, match[1])
+			resp.Diagnostics.AddAttributeWarning(req.Path.AtMapKey(name), "The retention is very short", detail)
+		}
+	}
 }
 
 func readLayer(ctx context.Context, api api, tenant *string) (*adminv1.Overrides, error) {
