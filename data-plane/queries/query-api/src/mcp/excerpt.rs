@@ -15,6 +15,8 @@ const MIN_ITEM_BYTES: usize = 2_000;
 const MIN_FIELD_BYTES: usize = 300;
 /// Space for brackets or quotes, and for the digits by which a marker can grow.
 const PUNCTUATION_BYTES: usize = 16;
+/// Number of bytes shown of a field name that is too long for any excerpt.
+const TRUNCATED_NAME_BYTES: usize = 100;
 /// The field that contains the summary of a shortened result.
 const SUMMARY: &str = "summary";
 
@@ -125,7 +127,11 @@ pub(super) fn json_excerpt<'a>(
         true => MIN_ITEM_BYTES,
         false => max_bytes,
     };
-    let excerpt = ExcerptWriter { min_item_bytes }.write(&node, part, max_bytes);
+    let writer = ExcerptWriter {
+        min_item_bytes,
+        requested_path: &part.path,
+    };
+    let excerpt = writer.write(&node, part, max_bytes);
     excerpt.ok_or_else(|| invalid_offset(part))
 }
 
@@ -149,13 +155,24 @@ impl Entry<'_> {
         let label = self.key.map(|key| format!("{}:", Json::from(key)));
         label.unwrap_or_default()
     }
+
+    /// Returns the JSON text that replaces an entry that fits in no excerpt.
+    fn placeholder(&self) -> String {
+        let label = self.key.map(|key| {
+            let start = &key[..key.floor_char_boundary(TRUNCATED_NAME_BYTES)];
+            format!("{}:", Json::from(format!("{start}…")))
+        });
+        label.unwrap_or_default()
+            + r#""[omitted, because its name or path is too long; use the HTTP API]""#
+    }
 }
 
-struct ExcerptWriter {
+struct ExcerptWriter<'a> {
     min_item_bytes: usize,
+    requested_path: &'a str,
 }
 
-impl ExcerptWriter {
+impl ExcerptWriter<'_> {
     /// Writes `node`, which is the value at `part`, in at most `max_bytes`. Returns `None` if not even a marker fits,
     /// or if the offset is invalid.
     fn write(&self, node: &Node<'_>, part: &ResultPart, max_bytes: usize) -> Option<String> {
@@ -214,12 +231,19 @@ impl ExcerptWriter {
             } else {
                 None
             };
-            let Some(value) = value else {
-                written.push(marker(index));
-                break;
+            let text = match value {
+                Some(value) => format!("{label}{value}"),
+                // A marker would lead to this same excerpt.
+                None if written.is_empty() && part.path == self.requested_path => {
+                    entry.placeholder()
+                }
+                None => {
+                    written.push(marker(index));
+                    break;
+                }
             };
-            left -= label.len() + value.len() + ",".len();
-            written.push(format!("{label}{value}"));
+            left = left.saturating_sub(text.len() + ",".len());
+            written.push(text);
         }
         let written = written.join(",");
         Some(match is_list {
@@ -347,6 +371,22 @@ mod tests {
             assert_eq!(first["status"], whole["status"], "small fields stay");
             assert_eq!(follow_markers(&result, &first), whole);
         }
+    }
+
+    #[test]
+    fn markers_lead_past_fields_whose_names_are_too_long() {
+        // The second name fits, but leaves no space for its value or for a marker.
+        let fields = BTreeMap::from([
+            ("K".repeat(6_000), "v".to_owned()),
+            ("L".repeat(3_000), "v".repeat(3_000)),
+            ("a".to_owned(), "b".to_owned()),
+        ]);
+        let result = to_raw_value(&fields).unwrap();
+        let first = excerpt(&result, &ResultPart::default());
+        assert_eq!(first["..."], "[2 more fields: result_offset=1]");
+        let whole = follow_markers(&result, &first);
+        assert_eq!(whole["a"], "b");
+        assert_eq!(whole.to_string().matches("[omitted, because").count(), 2);
     }
 
     #[test]
