@@ -38,6 +38,25 @@ fn a_small_journal_has_smaller_segments() {
 }
 
 #[test]
+fn allowed_hosts_that_match_nothing_or_other_domains_are_rejected() {
+    let config = |host: &str| format!("server:\n  allowed_hosts: [\"{host}\"]\n");
+    for host in ["takt.example.com", "*.example.com", "*"] {
+        assert!(read(&config(host)).is_ok(), "{host}");
+    }
+    for host in [
+        "takt.example.com.",
+        ".example.com",
+        "",
+        "*ample.com",
+        "takt.*",
+        "takt:3200",
+    ] {
+        let error = problems(&config(host));
+        assert!(error.contains("server.allowed_hosts"), "{error}");
+    }
+}
+
+#[test]
 fn the_request_size_defaults_to_the_decompressed_size() {
     let lowered = "receivers: { otlp: { max_decompressed_bytes: 32MiB } }";
     for (text, size) in [("", ByteSize::mib(64)), (lowered, ByteSize::mib(32))] {

@@ -109,15 +109,22 @@ fn read_allowed_hosts(fields: &mut SectionReader<'_>) -> Option<Vec<String>> {
     let doc = "Host names that browsers may use for Takt without credentials, such as `takt.example.com` or `*.example.com`. IP addresses, names without a dot and cluster-internal names are always allowed. This prevents DNS rebinding.";
     let absent = "none; an upgraded installation only warns about other names";
     let hosts: Vec<String> = fields.optional_value("allowed_hosts", absent, doc)?;
-    let is_legal = |c: char| c.is_ascii_alphanumeric() || "-._*".contains(c);
-    let is_invalid = |it: &&String| !it.chars().all(is_legal) || it.matches('*').count() > 1;
-    if let Some(host) = hosts.iter().find(is_invalid) {
+    if let Some(host) = hosts.iter().find(|host| !is_host_pattern(host)) {
         let message = format!(
-            "invalid host `{host}`: write a name without a scheme or a port and with at most one `*`, such as `takt.example.com`"
+            "invalid host `{host}`: write a name such as `takt.example.com`, without a scheme, a port or a final dot, or `*.example.com` for all subdomains"
         );
         fields.reject_field("allowed_hosts", message);
     }
     Some(hosts)
+}
+
+/// Whether `pattern` is a host name with an optional leading `*.`, or only `*`. Any other `*` could match the domains
+/// of other owners.
+fn is_host_pattern(pattern: &str) -> bool {
+    let is_legal = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
+    let is_label = |label: &str| !label.is_empty() && label.chars().all(is_legal);
+    let name = pattern.strip_prefix("*.").unwrap_or(pattern);
+    pattern == "*" || name.split('.').all(is_label)
 }
 
 impl ListenerTlsConfig {
