@@ -179,17 +179,28 @@ impl McpServer {
         let executor = &self.state.executor;
         let longest = executor.settings().max_query_expression_size_bytes;
         let part = tools::requested_part(arguments)?;
+        let ignored = tool.describe_unknown_argument(arguments);
+        let ignored = ignored.map(|it| truncate_message(format!("Warning: ignored the {it}")));
         let request = match tool.plan_action(arguments, executor.now(), longest)? {
             ToolAction::SendRequest(request) => request,
             ToolAction::ReadDocument(document) => {
                 let text = excerpt::text_excerpt(document.text(), part.offset, MAX_RESULT_BYTES)?;
-                return Ok(success_result(tool, text, "markdown"));
+                return Ok(success_result(tool, text, "markdown", ignored));
             }
         };
         let RouteResponse {
             mut body,
             mut notes,
         } = self.send_request(*request).await?;
+        notes.extend(ignored);
+        // As in Tempo, an unknown trace is not an error. The result only lacks its first field.
+        if tool == Tool::GetTrace && !body.starts_with(br#"{"trace":"#) {
+            let note = match arguments.contains_key("filter-query") {
+                true => "Trace not found, or none of its spans matches filter-query.",
+                false => "Trace not found.",
+            };
+            notes.push(note.to_owned());
+        }
         if tool == Tool::Incidents {
             body = Bytes::from(summary::without_charts(&body).map_err(invalid_json)?);
         }
@@ -204,11 +215,7 @@ impl McpServer {
         } else {
             String::from_utf8_lossy(&body).into_owned()
         };
-        let mut result = success_result(tool, text, "json");
-        result
-            .content
-            .extend(notes.into_iter().map(ContentBlock::text));
-        Ok(result)
+        Ok(success_result(tool, text, "json", notes))
     }
 
     /// Returns as much of `part` of a JSON result as fits, with the tool's summary. The work runs on a query worker,
@@ -312,7 +319,12 @@ fn error_result(reason: String) -> CallToolResult {
     CallToolResult::error(vec![ContentBlock::text(truncate_message(reason))])
 }
 
-fn success_result(tool: Tool, text: String, encoding: &str) -> CallToolResult {
+fn success_result(
+    tool: Tool,
+    text: String,
+    encoding: &str,
+    notes: impl IntoIterator<Item = String>,
+) -> CallToolResult {
     let (kind, version) = tool.result_type_and_version();
     let meta = [("type", kind), ("encoding", encoding), ("version", version)];
     let meta: JsonObject = meta
@@ -320,6 +332,9 @@ fn success_result(tool: Tool, text: String, encoding: &str) -> CallToolResult {
         .map(|(key, value)| (key.to_owned(), value.into()))
         .collect();
     let mut result = CallToolResult::success(vec![ContentBlock::text(text)]);
+    result
+        .content
+        .extend(notes.into_iter().map(ContentBlock::text));
     result.meta = Some(meta.into());
     result
 }

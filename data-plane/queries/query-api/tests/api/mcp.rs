@@ -363,6 +363,26 @@ async fn what_a_tool_cannot_do_is_a_result_and_not_a_failure_of_the_protocol() {
 }
 
 #[tokio::test]
+async fn a_note_reports_an_unknown_trace_or_an_ignored_argument() {
+    let fixture = Fixture::open(enabled());
+    fixture.fill(&shop(), Where::HalfAndHalf).await;
+    let notes = async |arguments: Value| {
+        let result = call(&fixture, "get-trace", arguments).await;
+        assert_ne!(result["isError"], true, "{result}");
+        json!(result["content"].as_array().unwrap()[1..]).to_string()
+    };
+    let unknown = notes(json!({"trace_id": "abcdef"})).await;
+    assert!(unknown.contains("Trace not found."), "{unknown}");
+    let misspelled = notes(json!({"trace_id": "1", "filter_query": "{ false }"})).await;
+    assert!(
+        misspelled.contains("ignored the unknown argument"),
+        "{misspelled}"
+    );
+    assert!(!misspelled.contains("not found"), "{misspelled}");
+    fixture.close().await;
+}
+
+#[tokio::test]
 async fn tools_see_the_tenant_of_their_caller_only() {
     let fixture = Fixture::open(Settings {
         multitenancy_enabled: true,

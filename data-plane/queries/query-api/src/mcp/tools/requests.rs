@@ -25,7 +25,7 @@ pub(in crate::mcp) enum ToolAction {
 
 impl Tool {
     /// Fails if a call has an argument that the tool does not define. Only Takt's own analysis tools are checked. The
-    /// other tools ignore unknown arguments, for compatibility with Tempo.
+    /// other tools only warn, for compatibility with Tempo.
     fn reject_unknown_arguments(self, arguments: &JsonObject) -> Result<(), String> {
         use Tool::{AnalyzeTrace, CompareLatency, Differences, FindValue, Incidents, Services};
         if !matches!(
@@ -34,17 +34,23 @@ impl Tool {
         ) {
             return Ok(());
         }
+        self.describe_unknown_argument(arguments)
+            .map_or(Ok(()), Err)
+    }
+
+    /// Returns a message about the first argument of a call that the tool does not define.
+    pub(in crate::mcp) fn describe_unknown_argument(
+        self,
+        arguments: &JsonObject,
+    ) -> Option<String> {
         let known = Vec::from_iter(self.arguments().iter().map(|it| it.name));
-        match arguments
+        let name = arguments
             .keys()
-            .find(|name| !known.contains(&name.as_str()))
-        {
-            Some(name) => Err(format!(
-                "unknown argument {name:?}; the arguments are {}",
-                known.join(", ")
-            )),
-            None => Ok(()),
-        }
+            .find(|name| !known.contains(&name.as_str()))?;
+        Some(format!(
+            "unknown argument {name:?}; the arguments are {}",
+            known.join(", ")
+        ))
     }
 
     /// Validates the arguments of a tool call, and returns the action to perform or an error message for the caller.
@@ -189,18 +195,27 @@ impl<'a> ToolArguments<'a> {
             .ok_or_else(|| format!("invalid {name}: out of range"))
     }
 
-    /// Builds a request that sends `query` to `path`. `start` defaults to one hour ago, and `end` to now.
+    /// Returns `start` and `end`. As in Tempo, they default to one hour ago and to now.
+    fn time_range(&self, now: UnixNano) -> Result<(UnixNano, UnixNano), String> {
+        let hour_ago = now.minus(std::time::Duration::from_secs(3600));
+        let start = self.optional_timestamp("start")?;
+        let end = self.optional_timestamp("end")?.unwrap_or(now);
+        if start.is_none() && end < hour_ago {
+            return Err(
+                "end is before the default start, which is one hour ago; set start too".to_owned(),
+            );
+        }
+        Ok((start.unwrap_or(hour_ago), end))
+    }
+
+    /// Builds a request that sends `query` to `path`, with the time range.
     fn time_range_request(
         &self,
         path: &str,
         query: &str,
         now: UnixNano,
     ) -> Result<Request, String> {
-        const HOUR: std::time::Duration = std::time::Duration::from_secs(3600);
-        let start = self
-            .optional_timestamp("start")?
-            .unwrap_or_else(|| now.minus(HOUR));
-        let end = self.optional_timestamp("end")?.unwrap_or(now);
+        let (start, end) = self.time_range(now)?;
         let parameters = [
             ("q", query.to_owned()),
             ("start", rfc3339(start)),
@@ -271,13 +286,10 @@ impl<'a> ToolArguments<'a> {
     }
 
     fn latency_request(&self, now: UnixNano) -> Result<Request, String> {
-        let hour_ago = now.minus(std::time::Duration::from_secs(3600));
+        let (start, end) = self.time_range(now)?;
         let times = [
-            (
-                "start",
-                self.optional_timestamp("start")?.or(Some(hour_ago)),
-            ),
-            ("end", self.optional_timestamp("end")?.or(Some(now))),
+            ("start", Some(start)),
+            ("end", Some(end)),
             ("baselineStart", self.optional_timestamp("baseline_start")?),
             ("baselineEnd", self.optional_timestamp("baseline_end")?),
         ];

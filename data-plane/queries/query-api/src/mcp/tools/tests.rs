@@ -108,6 +108,11 @@ fn what_cannot_be_asked_is_said_in_words_that_help() {
             "invalid start: ",
         ),
         (
+            Tool::Search,
+            json!({"query": "{}", "end": "2020-01-01T00:00:00Z"}),
+            "end is before the default start",
+        ),
+        (
             Tool::MetricsInstant,
             json!({"query": "{}"}),
             "TraceQL search query received on instant query tool.",
