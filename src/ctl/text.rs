@@ -192,7 +192,7 @@ pub(super) fn format_with_unit(field: &str, number: u64) -> Option<String> {
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
-    reason = "it has no sign, and too much is refused later"
+    reason = "the percentage is between 0 and 100"
 )]
 fn parse_with_unit(field: &str, text: &str) -> Result<u64> {
     if let Some(number) =
@@ -206,15 +206,16 @@ fn parse_with_unit(field: &str, text: &str) -> Result<u64> {
     if field.ends_with("_ns") {
         return Ok(takt_model::parse_duration(text)?.as_nanos().try_into()?);
     }
+    ensure!(is_fraction_field(field), "`{text}` is not a whole number");
     match text
         .strip_suffix('%')
         .and_then(|percent| percent.trim().parse::<f64>().ok())
     {
         // Never round a positive percentage to 0, which can mean unlimited.
-        Some(percent) if is_fraction_field(field) && percent >= 0.0 => {
+        Some(percent) if (0.0..=100.0).contains(&percent) => {
             Ok(((percent * 1e7).round() as u64).max(u64::from(percent > 0.0)))
         }
-        _ => bail!("`{text}` is not a whole number"),
+        _ => bail!("`{text}` is not a percentage from 0% to 100%, such as `30%`"),
     }
 }
 
@@ -287,6 +288,11 @@ mod tests {
         for meant in [Value::from(0.3), Value::from(30), Value::from("30")] {
             let error = spelled(meant).unwrap_err().to_string();
             assert!(error.contains("such as `30%`"), "{error}");
+        }
+        assert_eq!(spelled("100%".into()).unwrap(), 1_000_000_000);
+        for invalid in ["101%", "-5%", "0,3", "1/3"] {
+            let error = format!("{:#}", spelled(invalid.into()).unwrap_err());
+            assert!(error.contains("from 0% to 100%"), "{error}");
         }
     }
 

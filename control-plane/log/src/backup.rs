@@ -518,7 +518,11 @@ impl<R: Read> BackupReader<R> {
             return Ok(None);
         };
         let mut bytes = vec![0; length];
-        self.file.read_exact(&mut bytes)?;
+        let read = self.file.read_exact(&mut bytes);
+        read.map_err(|error| match error.kind() {
+            io::ErrorKind::UnexpectedEof => truncated_error(),
+            _ => error,
+        })?;
         self.checksum.update(&bytes);
         let part = BackupPart::decode(bytes.as_slice())
             .map_err(io::Error::other)?
@@ -536,7 +540,7 @@ impl<R: Read> BackupReader<R> {
             if self.file.read(&mut byte)? == 0 {
                 return match prefix.as_slice() {
                     [] => Ok(None),
-                    _ => Err(io::ErrorKind::UnexpectedEof.into()),
+                    _ => Err(truncated_error()),
                 };
             }
             prefix.push(byte[0]);
@@ -554,6 +558,13 @@ impl<R: Read> BackupReader<R> {
         }
         Ok(Some(length))
     }
+}
+
+fn truncated_error() -> io::Error {
+    io::Error::new(
+        io::ErrorKind::UnexpectedEof,
+        "the file is truncated or damaged; copy it again, or use another backup",
+    )
 }
 
 fn part_too_large_error() -> io::Error {

@@ -80,6 +80,8 @@ async fn a_damaged_backup_is_refused_and_leaves_nothing() {
     for cut in [0, 1, backup.len() / 2, backup.len() - 1] {
         assert!(refused(&backup[..cut]), "cut at {cut}");
     }
+    let error = takt_log::replay_backup(&backup[..backup.len() - 1]).unwrap_err();
+    assert!(format!("{error:?}").contains("truncated"), "{error:?}");
     for at in (0..backup.len()).step_by(backup.len() / 12) {
         let mut flipped = backup.clone();
         flipped[at] ^= 1;

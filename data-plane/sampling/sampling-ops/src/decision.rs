@@ -147,9 +147,9 @@ pub async fn find_decision(
         }
         None => return Ok(Box::pin(explain(context, tenants, id)).await?.decided),
     }
-    decided.missing.extend(kept.missing);
+    decided.add_missing(kept.missing);
     if outcome == SamplingOutcome::Dropped {
-        decided.missing.extend(dropped.missing);
+        decided.add_missing(dropped.missing);
     }
     Ok(decided)
 }
@@ -195,6 +195,15 @@ pub(crate) async fn recent_sampling_decision(
 }
 
 impl SamplingDecisionReport {
+    /// Adds the notices that the report does not have yet. The kept and the dropped traces can give the same ones.
+    pub(crate) fn add_missing(&mut self, notices: Vec<String>) {
+        for notice in notices {
+            if !self.missing.contains(&notice) {
+                self.missing.push(notice);
+            }
+        }
+    }
+
     /// Replaces the outcome and verdict, and looks up the name of the policy.
     pub(crate) fn set_verdict(
         &mut self,

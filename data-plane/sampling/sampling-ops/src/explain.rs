@@ -97,10 +97,9 @@ pub async fn explain(
     ] {
         let Some(dataset) = dataset else { continue };
         let read = read_trace(&dataset, tenant, id, &projection).await?;
-        let missing = &mut explained.decided.missing;
-        missing.extend(read.partial_reasons);
+        explained.decided.add_missing(read.partial_reasons);
         let Some(spans) = read.spans else { continue };
-        missing.extend(
+        explained.decided.missing.extend(
             read.has_buffered_spans
                 .then(|| BUFFERED_SPANS_NOTICE.to_owned()),
         );
