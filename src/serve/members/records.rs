@@ -25,6 +25,8 @@ const MIN_INTERVAL: Duration = Duration::from_millis(250);
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 const INTERVAL: Duration = Duration::from_secs(60);
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// Time in which every running member notices that its record was deleted, and writes it again.
+const RECOVERY_TIME: Duration = Duration::from_secs(120);
 
 /// This process's access to the records, and its latest copy of them.
 #[derive(Debug)]
@@ -46,7 +48,29 @@ struct Listing {
     has_failed: bool,
     /// Whether the records are known to be incomplete, so that every certificate is admitted.
     is_open: bool,
+    /// Whether the records have ever been complete. The port then never opens again.
+    was_closed: bool,
     identities: HashSet<String>,
+    /// Until this time, `identities` keeps the entries that have no record.
+    recovers_until: Option<Instant>,
+}
+
+impl Listing {
+    fn update(&mut self, identities: HashSet<&str>, has_marker: bool, has_own_record: bool) {
+        let now = Instant::now();
+        // The whole directory may have been deleted, and another process may already have restored the marker.
+        let is_intact = has_marker && has_own_record;
+        if self.was_closed && !is_intact {
+            self.recovers_until = Some(now + RECOVERY_TIME);
+        }
+        if self.recovers_until.is_none_or(|until| until <= now) {
+            self.identities.clear();
+        }
+        let identities = identities.into_iter().map(str::to_owned);
+        self.identities.extend(identities);
+        self.was_closed |= has_marker;
+        self.is_open = !self.was_closed;
+    }
 }
 
 impl MemberRecords {
@@ -74,7 +98,11 @@ impl MemberRecords {
 
     /// Makes all processes reject the certificates that have no record.
     pub(in crate::serve) async fn mark_complete(&self) -> Result<()> {
-        self.create(COMPLETE.to_owned()).await
+        self.create(COMPLETE.to_owned()).await?;
+        self.listing.send_modify(|listing| {
+            (listing.is_open, listing.was_closed) = (false, true);
+        });
+        Ok(())
     }
 
     fn own_record(&self) -> String {
@@ -148,15 +176,19 @@ impl MemberRecords {
             .collect();
         let (identities, nodes): (HashSet<&str>, HashSet<&str>) =
             names.iter().filter_map(|it| it.split_once('.')).unzip();
-        let is_open = !names.contains(COMPLETE);
-        self.listing.send_modify(|listing| {
-            listing.is_open = is_open;
-            listing.identities = identities.into_iter().map(str::to_owned).collect();
-        });
-        if !names.contains(encode(&self.own_record()).as_str()) {
+        let has_marker = names.contains(COMPLETE);
+        let has_own_record = names.contains(encode(&self.own_record()).as_str());
+        self.listing
+            .send_modify(|listing| listing.update(identities, has_marker, has_own_record));
+        if !has_own_record {
             self.record_own_certificate().await?;
         }
+        let is_open = self.listing.borrow().is_open;
         if !is_open {
+            if !has_marker {
+                self.mark_complete().await?;
+                tracing::warn!(dir = %self.dir, "restored the deleted object `{COMPLETE}`, which keeps other certificates out of the internal port");
+            }
             return Ok(None);
         }
         // Nodes that are lost or have left count too, because they can return.
@@ -169,7 +201,6 @@ impl MemberRecords {
         let is_complete = has_joined && unrecorded.is_empty();
         if std::mem::replace(was_complete, is_complete) && is_complete {
             self.mark_complete().await?;
-            self.listing.send_modify(|listing| listing.is_open = false);
         }
         Ok((!unrecorded.is_empty()).then(|| {
             Problem::warning(

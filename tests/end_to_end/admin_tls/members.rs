@@ -126,6 +126,37 @@ async fn a_new_cluster_admits_only_its_own_processes_by_default() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn deleting_the_records_neither_admits_other_certificates_nor_rejects_members() {
+    let temporary = directory();
+    let (dir, [port_a, port_b]) = (temporary.path(), free_ports().unwrap());
+    let authority = Authority::new(dir, "ours");
+    for name in ["a", "b", "outsider"] {
+        issue(&authority, name);
+    }
+    let _a = start_node(dir, "a", port_a, "").await;
+    let _b = start_node(dir, "b", port_b, "").await;
+    // An unknown certificate makes the process list the records.
+    let check_both_ports = async || {
+        for port in [port_a, port_a, port_b] {
+            for (caller, expected) in [("outsider", true), ("a", false), ("b", false)] {
+                assert_eq!(is_denied(dir, caller, port).await, expected, "{caller}");
+            }
+        }
+    };
+    check_both_ports().await;
+
+    let records = dir.join("blocks-cluster/takt-cluster/members");
+    fs::rename(&records, dir.join("deleted")).unwrap();
+    check_both_ports().await;
+    let restored = eventually(SOON, || async {
+        ensure!(records.join("complete").exists(), "no marker");
+        ensure!(fs::read_dir(&records)?.count() == 3, "a record is missing");
+        Ok(())
+    });
+    restored.await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes about 20 seconds; run by make test-all"]
 async fn an_upgraded_cluster_rejects_other_certificates_once_all_nodes_are_upgraded() {
     let temporary = directory();
