@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
 use reqwest::{Certificate, Client, ClientBuilder};
-use takt_http::{Acceptor, ClientCertPolicy, ServerTls};
+use takt_http::{Acceptor, ClientCertPolicy, ServerTls, check_last_pem_line};
 use tokio::sync::watch;
 
 use super::reload::FileReloader;
@@ -105,6 +105,7 @@ pub(super) fn reloading_client(
     let (sender, client) = watch::channel(build(current.as_slice())?);
     let read = move || read_file(&file, setting);
     reloader.watch(setting, current, read, move |pem: &Vec<u8>| {
+        check_last_pem_line(pem, "CA certificates")?;
         sender.send_replace(build(pem.as_slice())?);
         Ok(())
     });

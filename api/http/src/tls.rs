@@ -5,7 +5,7 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 use rustls::RootCertStore;
 use rustls::ServerConfig;
-use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::pem::{Error as PemError, PemObject as _};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
 use takt_kit::Clock;
@@ -46,7 +46,9 @@ impl std::fmt::Debug for ClientCertPolicy {
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     #[error("cannot parse the {0} as PEM")]
-    Pem(&'static str, #[source] rustls::pki_types::pem::Error),
+    Pem(&'static str, #[source] PemError),
+    #[error("the PEM data for the {0} is incomplete; write the whole file again")]
+    Incomplete(&'static str),
     #[error("no certificate found in the PEM data for the {0}")]
     Empty(&'static str),
     #[error("the client CA certificates are invalid")]
@@ -83,6 +85,11 @@ impl Acceptor {
     /// certificate is not valid at this time.
     pub fn replace(&self, tls: &ServerTls, clock: &dyn Clock) -> Result<(), TlsError> {
         let mut config = server_config(tls)?;
+        // `new` accepts such files, so that a process still starts with them.
+        check_last_pem_line(&tls.certificates, CERTIFICATES)?;
+        if let ClientCertPolicy::Optional(pem) | ClientCertPolicy::Required(pem) = &tls.clients {
+            check_last_pem_line(pem, AUTHORITIES)?;
+        }
         let chain = parse_certificates(&tls.certificates, CERTIFICATES)?;
         let (own, now) = (chain.first(), clock.now().as_secs());
         if own.is_some_and(|own| is_outside_validity(own, now)) {
@@ -104,7 +111,7 @@ impl Acceptor {
 fn server_config(tls: &ServerTls) -> Result<ServerConfig, TlsError> {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let key = PrivateKeyDer::from_pem_slice(&tls.private_key)
-        .map_err(|error| TlsError::Pem("private key", error))?;
+        .map_err(|error| pem_error("private key", error))?;
     let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()
         .map_err(TlsError::Unusable)?;
@@ -145,11 +152,33 @@ fn parse_certificates(
 ) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let found: Vec<_> = CertificateDer::pem_slice_iter(pem)
         .collect::<Result<_, _>>()
-        .map_err(|error| TlsError::Pem(what, error))?;
+        .map_err(|error| pem_error(what, error))?;
     if found.is_empty() {
         return Err(TlsError::Empty(what));
     }
     Ok(found)
+}
+
+fn pem_error(what: &'static str, error: PemError) -> TlsError {
+    match error {
+        // The messages of these errors print the line as a list of numbers.
+        PemError::MissingSectionEnd { .. } | PemError::IllegalSectionStart { .. } => {
+            TlsError::Incomplete(what)
+        }
+        error => TlsError::Pem(what, error),
+    }
+}
+
+/// Detects a file that is truncated at the start of a section, which the PEM parser reads as a comment.
+///
+/// # Errors
+/// Fails if `pem` ends with a part of `-----BEGIN`. `what` names the contents in the error.
+pub fn check_last_pem_line(pem: &[u8], what: &'static str) -> Result<(), TlsError> {
+    let last = pem.rsplit(|byte| *byte == b'\n').next().unwrap_or_default();
+    if !last.is_empty() && b"-----BEGIN".starts_with(last) {
+        return Err(TlsError::Incomplete(what));
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -186,6 +215,26 @@ mod tests {
         }
         acceptor.replace(&valid_in(2023), &clock).unwrap();
         assert_eq!(acceptor.0.read().alpn_protocols, [b"h2".to_vec()]);
+    }
+
+    #[test]
+    fn a_truncated_replacement_is_rejected_as_incomplete() {
+        let made = rcgen::generate_simple_self_signed(vec!["a".to_owned()]).unwrap();
+        let pem = made.cert.pem();
+        let files = |chain_end: &str, bundle_end: &str| ServerTls {
+            certificates: format!("{pem}{chain_end}").into_bytes(),
+            private_key: made.signing_key.serialize_pem().into_bytes(),
+            clients: ClientCertPolicy::Required(format!("{pem}{bundle_end}").into_bytes()),
+        };
+        let acceptor = Acceptor::new(&files("", "-----"), &[b"h2"]).unwrap();
+        let clock = takt_kit::ManualClock::new(takt_model::UnixNano::from_secs(1_700_000_000));
+        for length in [1, 5, 10, 11, 20, 27, 100] {
+            for tls in [files(&pem[..length], ""), files("", &pem[..length])] {
+                let error = acceptor.replace(&tls, &clock).unwrap_err().to_string();
+                assert!(error.contains("is incomplete"), "{length}: {error}");
+            }
+        }
+        acceptor.replace(&files("", &pem), &clock).unwrap();
     }
 
     #[test]
