@@ -68,6 +68,7 @@ pub(super) fn load_tls(nodes: &NodePortConfig, reloader: &FileReloader) -> Resul
         client: ClientTls::new(&credentials).context(failed)?,
         identity: watch::Sender::new(own_identity(&credentials).context(failed)?),
     };
+    reloader.report_expiry("control.tls", tls.server.clone());
     let (shared, clock) = (tls.clone(), Arc::clone(&reloader.clock));
     reloader.watch("control.tls", credentials, read, move |credentials| {
         // The server's checks include the client's, so either both sides change or neither does.

@@ -34,6 +34,7 @@ pub(super) fn reloading_acceptor(
     reloader: &FileReloader,
 ) -> Result<Acceptor> {
     let (acceptor, pem) = load_acceptor(tls, section)?;
+    reloader.report_expiry(section, acceptor.clone());
     let (tls, shared, clock) = (tls.clone(), acceptor.clone(), Arc::clone(&reloader.clock));
     reloader.watch(
         section,

@@ -6,6 +6,7 @@
 
 mod members;
 mod rotation;
+mod unusable_certificates;
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr};

@@ -65,7 +65,12 @@ const AUTHORITIES: &str = "client CA certificates";
 /// Accepts encrypted connections. Clones share the certificates.
 #[derive(Clone, derive_more::Debug)]
 #[debug("Acceptor(..)")]
-pub struct Acceptor(Arc<RwLock<Arc<ServerConfig>>>);
+pub struct Acceptor(Arc<RwLock<LoadedTls>>);
+
+struct LoadedTls {
+    config: Arc<ServerConfig>,
+    chain: Vec<CertificateDer<'static>>,
+}
 
 impl Acceptor {
     /// Creates an acceptor that offers `protocols` through ALPN.
@@ -75,7 +80,9 @@ impl Acceptor {
     pub fn new(tls: &ServerTls, protocols: &[&[u8]]) -> Result<Self, TlsError> {
         let mut config = server_config(tls)?;
         config.alpn_protocols = protocols.iter().map(|name| name.to_vec()).collect();
-        Ok(Self(Arc::new(RwLock::new(Arc::new(config)))))
+        let chain = parse_certificates(&tls.certificates, CERTIFICATES)?;
+        let config = Arc::new(config);
+        Ok(Self(Arc::new(RwLock::new(LoadedTls { config, chain }))))
     }
 
     /// Uses `tls` for new connections. Open connections continue.
@@ -91,21 +98,35 @@ impl Acceptor {
             check_last_pem_line(pem, AUTHORITIES)?;
         }
         let chain = parse_certificates(&tls.certificates, CERTIFICATES)?;
-        let (own, now) = (chain.first(), clock.now().as_secs());
-        if own.is_some_and(|own| is_outside_validity(own, now)) {
+        if !is_valid_now(&chain, clock) {
             return Err(TlsError::OutsideValidity);
         }
         let mut current = self.0.write();
-        config.alpn_protocols.clone_from(&current.alpn_protocols);
-        *current = Arc::new(config);
+        config
+            .alpn_protocols
+            .clone_from(&current.config.alpn_protocols);
+        let config = Arc::new(config);
+        *current = LoadedTls { config, chain };
         Ok(())
+    }
+
+    /// Returns `false` if the certificate in use has expired or is not valid yet.
+    #[must_use]
+    pub fn has_valid_certificate(&self, clock: &dyn Clock) -> bool {
+        is_valid_now(&self.0.read().chain, clock)
     }
 
     /// Performs the TLS handshake with the current certificates.
     pub fn accept<S: AsyncRead + AsyncWrite + Unpin>(&self, stream: S) -> Accept<S> {
-        let config = self.0.read().clone();
+        let config = Arc::clone(&self.0.read().config);
         TlsAcceptor::from(config).accept(stream)
     }
+}
+
+/// Checks only the server's own certificate, because clients may not need the rest of the chain.
+fn is_valid_now(chain: &[CertificateDer<'_>], clock: &dyn Clock) -> bool {
+    let (own, now) = (chain.first(), clock.now().as_secs());
+    own.is_some_and(|own| !is_outside_validity(own, now))
 }
 
 fn server_config(tls: &ServerTls) -> Result<ServerConfig, TlsError> {
@@ -213,8 +234,12 @@ mod tests {
             let replaced = acceptor.replace(&valid_in(year), &clock);
             assert!(matches!(replaced, Err(TlsError::OutsideValidity)), "{year}");
         }
+        assert!(!acceptor.has_valid_certificate(&clock));
         acceptor.replace(&valid_in(2023), &clock).unwrap();
-        assert_eq!(acceptor.0.read().alpn_protocols, [b"h2".to_vec()]);
+        assert_eq!(acceptor.0.read().config.alpn_protocols, [b"h2".to_vec()]);
+        assert!(acceptor.has_valid_certificate(&clock));
+        let later = takt_kit::ManualClock::new(takt_model::UnixNano::from_secs(1_800_000_000));
+        assert!(!acceptor.has_valid_certificate(&later));
     }
 
     #[test]

@@ -60,7 +60,7 @@ control:
 }
 
 /// Issues the certificate `name`. All of them have the same IP address, domain and common name.
-fn issue(authority: &Authority<'_>, name: &str) {
+pub(super) fn issue(authority: &Authority<'_>, name: &str) {
     let host = SanType::DnsName(format!("{name}.takt.example").try_into().unwrap());
     let loopback = SanType::IpAddress(Ipv4Addr::LOCALHOST.into());
     authority.issue_with_names(name, vec![loopback, host]);
@@ -82,7 +82,7 @@ control:
     )
 }
 
-async fn start_node(dir: &Path, node: &str, port: u16, more: &str) -> Server {
+pub(super) async fn start_node(dir: &Path, node: &str, port: u16, more: &str) -> Server {
     let (binary, own) = (Path::new(env!("CARGO_BIN_EXE_takt")), dir.join(node));
     fs::create_dir(&own).unwrap();
     let config = node_config(dir, node, port, more);
